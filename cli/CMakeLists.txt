@@ -11,15 +11,13 @@ set(SKEP_HEADERS json)
 skep_library(skep_engine_client SOURCES client/engine_client.cpp client/hijacked_connection.cpp
   LINK skep_os skep_model PRIVATE_LINK CURL::libcurl nlohmann_json::nlohmann_json)
 
-skep_library(skep_cli_outcome SOURCES output/outcome.cpp LINK skep_model PRIVATE_LINK CLI11::CLI11)
-
 skep_library(skep_playground
   SOURCES playground/ceph.cpp playground/cgroups.cpp playground/cluster.cpp playground/commands.cpp
     playground/forward.cpp playground/image_builder.cpp playground/layout.cpp
     playground/network.cpp playground/node.cpp playground/node_config.cpp playground/node_init.cpp
     playground/playground.cpp playground/process.cpp playground/registry.cpp playground/shared_volumes.cpp
   LINK skep_model skep_engine_client
-  PRIVATE_LINK skep_cli_outcome CLI11::CLI11 nlohmann_json::nlohmann_json LibArchive::LibArchive
+  PRIVATE_LINK CLI11::CLI11 nlohmann_json::nlohmann_json LibArchive::LibArchive
     OpenSSL::Crypto Threads::Threads)
 # Tests run this script from the tree. The playground has it as a string.
 set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS playground/ceph_store.sh)
@@ -29,8 +27,8 @@ target_include_directories(skep_playground PRIVATE ${CMAKE_CURRENT_BINARY_DIR}/e
 
 # Values, tables, templates, histories, the progress display's rules: no socket, no clock.
 skep_library(skep_cli_text
-  SOURCES json.cpp values.cpp client/framed_stream.cpp output/listing.cpp output/log_line.cpp output/progress.cpp output/table.cpp
-    output/task_history.cpp output/format.cpp
+  SOURCES json.cpp values.cpp client/framed_stream.cpp output/listing.cpp output/progress.cpp
+    output/format.cpp
   LINK skep_model skep_compose PRIVATE_LINK nlohmann_json::nlohmann_json)
 skep_library(skep_cli_grammar SOURCES grammar/grammar.cpp grammar/help_text.cpp
   LINK skep_model PRIVATE_LINK skep_cli_text CLI11::CLI11)
@@ -57,7 +55,7 @@ skep_library(skep_cli_commands
     commands/containers.cpp commands/endpoint_options.cpp commands/events.cpp
     commands/run.cpp
     commands/files.cpp commands/images.cpp commands/inspect.cpp commands/logs.cpp commands/mount_option.cpp
-    commands/net.cpp commands/networks.cpp commands/nodes.cpp commands/option_fields.cpp commands/plugin.cpp
+    commands/net.cpp commands/networks.cpp commands/nodes.cpp commands/plugin.cpp
     commands/option_table.cpp commands/service_options.cpp commands/service_pretty.cpp commands/services.cpp
     commands/snapshot.cpp commands/spec_lists.cpp commands/swarm.cpp commands/swarm_lock.cpp
     commands/ui.cpp

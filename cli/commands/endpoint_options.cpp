@@ -7,7 +7,7 @@
 #include <set>
 #include <tuple>
 
-#include "cli/commands/option_fields.hpp"
+#include "cli/commands/spec_lists.hpp"
 #include "core/model/words.hpp"
 
 namespace skep::cli {

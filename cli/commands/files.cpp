@@ -11,7 +11,7 @@
 
 #include "cli/clock.hpp"
 #include "cli/commands/commands.hpp"
-#include "cli/commands/option_fields.hpp"
+#include "cli/commands/spec_lists.hpp"
 #include "cli/output/listing.hpp"
 #include "cli/values.hpp"
 #include "core/model/base64.hpp"

@@ -3,22 +3,74 @@
 // A container sends raw bytes if it has a terminal, and frames otherwise. We inspect it to find
 // out. A service's lines come with their task's ids, which we turn into names.
 // SPDX-License-Identifier: Apache-2.0
+#include <algorithm>
 #include <atomic>
 #include <cstdio>
 #include <map>
 #include <nlohmann/json.hpp>
+#include <optional>
+#include <string>
+#include <string_view>
 #include <thread>
 
 #include "cli/client/framed_stream.hpp"
 #include "cli/clock.hpp"
 #include "cli/commands/commands.hpp"
 #include "cli/commands/task_rows.hpp"
-#include "cli/output/log_line.hpp"
 #include "cli/output/terminal.hpp"
 #include "cli/values.hpp"
 
 namespace skep::cli {
 namespace {
+
+// --- the lines of a service's log
+//
+// Takes apart a line of a service's log, as the daemon sends it with `details`:
+//
+//   [TIME ]team=a,com.docker.swarm.node.id=N,....service.id=S,....task.id=T TEXT
+
+struct ServiceLogLine {
+  std::string time;     // includes the following space; empty without --timestamps
+  std::string details;  // the pairs other than the three ids, as sent
+  std::string node;
+  std::string service;
+  std::string task;
+  std::string text;
+};
+
+// Returns nullopt for a line that names no task, such as the daemon's error in a terminal's stream.
+std::optional<ServiceLogLine> parse_service_log_line(std::string_view line) {
+  const auto take = [](std::string_view& from, char separator) {
+    const std::string_view word = from.substr(0, from.find(separator));
+    from.remove_prefix(std::min(word.size() + 1, from.size()));
+    return word;
+  };
+  ServiceLogLine parsed;
+  std::string_view details = take(line, ' ');
+  if (details.find('=') == std::string_view::npos) {  // unlike the details, a time has no "="
+    parsed.time = std::string(details) + " ";
+    details = take(line, ' ');
+  }
+  while (!details.empty()) {
+    const std::string_view pair = take(details, ',');
+    std::string_view value = pair;
+    const std::string_view name = take(value, '=');
+    if (name == "com.docker.swarm.node.id") {
+      parsed.node = value;
+    } else if (name == "com.docker.swarm.service.id") {
+      parsed.service = value;
+    } else if (name == "com.docker.swarm.task.id") {
+      parsed.task = value;
+    } else {
+      parsed.details.append(parsed.details.empty() ? "" : ",").append(pair);
+    }
+  }
+  if (parsed.task.empty()) return std::nullopt;
+  parsed.text = line;
+  return parsed;
+}
+
+// --- the commands
 
 struct LogOptions {
   bool follow = false;

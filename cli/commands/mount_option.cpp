@@ -8,7 +8,6 @@
 #include <optional>
 #include <vector>
 
-#include "cli/commands/option_fields.hpp"
 #include "cli/commands/option_table.hpp"
 #include "cli/commands/spec_lists.hpp"
 #include "cli/values.hpp"

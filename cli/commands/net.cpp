@@ -7,7 +7,7 @@
 #include <nlohmann/json.hpp>
 
 #include "cli/commands/commands.hpp"
-#include "cli/output/table.hpp"
+#include "cli/output/listing.hpp"
 #include "cli/values.hpp"
 
 namespace skep::cli {

@@ -15,6 +15,7 @@
 
 #include "cli/grammar/grammar.hpp"
 #include "cli/json.hpp"
+#include "core/model/result.hpp"
 
 namespace skep::cli {
 
@@ -37,5 +38,23 @@ using NameOf = std::function<std::string(const Json& item)>;
 // Changes `list`, which may be null. `remove` has the names of items, as `name_of` returns them.
 void change_list(Json& list, const Words& remove, const std::vector<Json>& add,
                  const NameOf& name_of);
+
+// --- the fields of a list's item
+//
+// The long syntax that --mount, --network and --publish share: "key=value,key=value".
+//
+// The value is one CSV record: a field in double quotes may contain commas, and a doubled quote
+// inside it is a literal quote. Keys are case-insensitive. Pure.
+
+// The fields of the record, without their quotes. Errors: invalid, for a misplaced quote.
+Result<std::vector<std::string>> fields_of(const std::string& text);
+
+struct OptionPair {
+  std::string key;  // in lower case
+  std::string value;
+};
+
+// Splits a record whose fields are all "key=value". Errors: invalid, also for any other field.
+Result<std::vector<OptionPair>> pairs_of(const std::string& text);
 
 }  // namespace skep::cli

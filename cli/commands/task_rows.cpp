@@ -7,13 +7,12 @@
 #include <algorithm>
 #include <cstdio>
 #include <nlohmann/json.hpp>
+#include <set>
 #include <sstream>
 
-#include <set>
 #include "cli/client/framed_stream.hpp"
 #include "cli/clock.hpp"
 #include "cli/output/listing.hpp"
-#include "cli/output/task_history.hpp"
 #include "cli/values.hpp"
 #include "core/model/image_reference.hpp"
 #include "core/model/printable.hpp"
@@ -170,6 +169,25 @@ Result<std::string> task_filters(const Words& filters, const std::string& key,
   Words all = filters;
   for (const std::string& owner : owners) all.push_back(key + "=" + owner);
   return filters_value(all);
+}
+
+void arrange(std::vector<TaskLine>& lines, HistoryMark mark) {
+  std::ranges::stable_sort(lines, [](const TaskLine& a, const TaskLine& b) {
+    if (a.name != b.name) return natural_less(a.name, b.name);
+    // Parse the times: the daemon drops trailing zeros, so the strings don't sort correctly.
+    const model::WallTime a_time = model::time_or_unset(a.created_at);
+    const model::WallTime b_time = model::time_or_unset(b.created_at);
+    return a_time > b_time;
+  });
+  if (mark == HistoryMark::none) return;
+  std::string slot;
+  for (TaskLine& line : lines) {
+    if (line.name == slot) {
+      line.name = " \\_ " + line.name;
+    } else {
+      slot = line.name;
+    }
+  }
 }
 
 }  // namespace skep::cli

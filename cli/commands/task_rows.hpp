@@ -6,6 +6,7 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "cli/client/daemon.hpp"
 #include "cli/grammar/grammar.hpp"
@@ -51,5 +52,21 @@ void print_last_failures(const Daemon& daemon, const Json& tasks, const TaskList
 // Builds the API's task filters: the user's, plus one that matches any of `owners` under `key`
 // ("service" or "node").
 Result<std::string> task_filters(const Words& filters, const std::string& key, const Words& owners);
+
+// --- history
+//
+// Orders tasks for `service ps` and `node ps`: by name, newest first. A slot's earlier tasks appear
+// under its current one, marked with a branch.
+
+struct TaskLine {
+  std::string name;        // "web.1"; the branch is added by arrange()
+  std::string created_at;  // RFC 3339, as the daemon gave it
+  size_t index = 0;        // index into the caller's task data
+};
+
+enum class HistoryMark { branch, none };
+
+// Sorts, and with `branch` prefixes the earlier tasks of a slot with " \_ ".
+void arrange(std::vector<TaskLine>& lines, HistoryMark mark);
 
 }  // namespace skep::cli

@@ -41,4 +41,17 @@ void print_warnings_of(const Json& answer);
 // Formats labels for a row: "a=1,b=2".
 std::string labels_text(const Json& labels);
 
+// --- tables
+//
+// Prints columns like docker's lists: left-aligned, three spaces apart, at least ten characters
+// wide, with no padding after the last one.
+//
+// Debian packages no C++ table printer; libsmartcols fits columns to the terminal, which docker's
+// lists don't. Width is counted in code points.
+
+using TableRow = std::vector<std::string>;
+
+// One line per row, each ending in a newline. Rows may differ in length.
+std::string format_table(const std::vector<TableRow>& rows);
+
 }  // namespace skep::cli

@@ -11,14 +11,38 @@
 #include <memory>
 #include <optional>
 
-#include "cli/output/outcome.hpp"
 #include "cli/playground/forward.hpp"
 #include "cli/playground/network.hpp"
 #include "cli/playground/node_init.hpp"
 #include "cli/playground/playground.hpp"
+#include "core/model/result.hpp"
 
 namespace skep::cli {
 namespace {
+
+// --- exit codes
+//
+// Reports a command's result: one line on stderr, and the exit code for the error's kind.
+//
+// CLI11 runs a command as a void callback and accepts an exit code only through its RuntimeError.
+// Only this file throws it, and only grammar.cpp catches it.
+
+// Returns on success. On error, prints "Error: " and the message, and throws CLI::RuntimeError with
+// the kind's exit code. Call it last in a command's callback.
+void finish(const Status& status) {
+  if (status) return;
+  std::fflush(stdout);
+  std::fprintf(stderr, "Error: %s\n", status.error().message.c_str());
+  throw CLI::RuntimeError(info(status.error().kind).exit_code);
+}
+
+// Ends the command with this exit code and prints nothing (exec passes on what its child returned).
+void finish_with_code(int exit_code) {
+  std::fflush(stdout);
+  if (exit_code != 0) throw CLI::RuntimeError(exit_code);
+}
+
+// --- the subcommands
 
 using playground::Layout;
 using playground::Node;

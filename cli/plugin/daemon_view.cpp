@@ -8,7 +8,6 @@
 #include <nlohmann/json.hpp>
 
 #include "cli/output/listing.hpp"
-#include "cli/output/table.hpp"
 #include "core/model/words.hpp"
 
 namespace skep::cli {

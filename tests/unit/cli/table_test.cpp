@@ -1,6 +1,6 @@
 // Tests table layout.
 // SPDX-License-Identifier: Apache-2.0
-#include "cli/output/table.hpp"
+#include "cli/output/listing.hpp"
 
 #include <catch2/catch.hpp>
 

@@ -1,6 +1,6 @@
 // Tests the order of tasks in `service ps`.
 // SPDX-License-Identifier: Apache-2.0
-#include "cli/output/task_history.hpp"
+#include "cli/commands/task_rows.hpp"
 
 #include <catch2/catch.hpp>
 
