@@ -12,10 +12,10 @@ skep_library(skep_engine_client SOURCES client/engine_client.cpp client/hijacked
   LINK skep_os skep_model PRIVATE_LINK CURL::libcurl nlohmann_json::nlohmann_json)
 
 skep_library(skep_playground
-  SOURCES playground/ceph.cpp playground/cgroups.cpp playground/cluster.cpp playground/commands.cpp
-    playground/forward.cpp playground/image_builder.cpp playground/layout.cpp
+  SOURCES playground/ceph.cpp playground/commands.cpp
+    playground/forward.cpp playground/layout.cpp
     playground/network.cpp playground/node.cpp playground/node_config.cpp playground/node_init.cpp
-    playground/playground.cpp playground/process.cpp playground/registry.cpp playground/shared_volumes.cpp
+    playground/playground.cpp playground/process.cpp playground/registry.cpp
   LINK skep_model skep_engine_client
   PRIVATE_LINK CLI11::CLI11 nlohmann_json::nlohmann_json LibArchive::LibArchive
     OpenSSL::Crypto Threads::Threads)

@@ -21,7 +21,7 @@ struct Settings {
   std::string net = "10.77.0";                             // first three bytes of a /24
   std::string hostname_prefix = "node";
   int nodes = 3;                // 1 to kNodesMax
-  bool shared_volumes = false;  // see shared_volumes.hpp
+  bool shared_volumes = false;  // see node_config.hpp
   bool ceph = false;            // see ceph.hpp
 };
 

@@ -58,4 +58,19 @@ Status resume_node(const Layout& layout, const Node& node);
 Result<int> run_in_node(const Layout& layout, const Node& node,
                         const std::vector<std::string>& arguments);
 
+// --- cgroups
+//
+// Cleans up the cgroups that a node left behind: /skep/NODE in every hierarchy.
+//
+// The kernel keeps a cgroup after its last process exits, so a crashed node leaves them behind. On
+// a real machine the reboot would clear them.
+
+// Removes /skep/NODE below every hierarchy (v1, unified, v2), and /skep when that leaves it empty.
+// The node's processes must have been killed; thaws them, and waits a few seconds for their end.
+Status remove_node_cgroups(const std::string& node_name);
+
+// Thaws the node's frozen processes. runc briefly freezes containers. If it is killed at that
+// moment, under cgroups v1 not even SIGKILL terminates the frozen processes.
+void thaw_node_cgroups(const std::string& node_name);
+
 }  // namespace skep::cli::playground

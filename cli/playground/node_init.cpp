@@ -19,8 +19,8 @@
 #include <sstream>
 #include <system_error>
 
+#include "cli/playground/node_config.hpp"
 #include "cli/playground/process.hpp"
-#include "cli/playground/shared_volumes.hpp"
 #include "sdk/os/fail.hpp"
 #include "sdk/os/process.hpp"
 #include "sdk/os/sockets.hpp"

@@ -6,21 +6,17 @@
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
-#include <optional>
-#include <vector>
+#include <string>
 
-#include "cli/playground/image_builder.hpp"
 #include "cli/playground/layout.hpp"
 #include "cli/playground/process.hpp"
 #include "core/model/result.hpp"
 
 namespace skep::cli::playground {
 
-// Starts the registry unless it is running, and waits until it responds. Requires: ensure_bridge.
-Status start_registry(const Layout& layout);
-
-// Sends what the registry doesn't have yet. Blocks; each request has a deadline.
-Status push_images(const Layout& layout, const std::vector<Image>& images);
+// Starts the registry, and pushes the images that it lacks. Returns the names of all images, for a
+// message. Blocks; each request has a deadline. Requires: ensure_bridge().
+Result<std::string> fill_registry(const Layout& layout);
 
 Status stop_registry(const Layout& layout);
 
