@@ -44,7 +44,7 @@ add_custom_command(
 
 # Tools for plugin authors. They work on files and processes, without the daemon.
 skep_library(skep_cli_plugin
-  SOURCES plugin/console.cpp plugin/console_line.cpp plugin/daemon_view.cpp plugin/file_report.cpp plugin/input_lines.cpp
+  SOURCES plugin/console.cpp plugin/console_line.cpp plugin/daemon_view.cpp plugin/file_report.cpp
     plugin/object_book.cpp plugin/project.cpp ${CMAKE_CURRENT_BINARY_DIR}/templates.cpp
   LINK skep_model skep_cli_text skep_cli_grammar skep_plugin_host_lib skep_elf_facts
     skep_driver_harness

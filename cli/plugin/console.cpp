@@ -5,30 +5,124 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/plugin/console.hpp"
 
+#include <poll.h>
+#include <sys/signalfd.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include <algorithm>
+#include <array>
+#include <cerrno>
 #include <chrono>
+#include <csignal>
+#include <cstdint>
 #include <filesystem>
 #include <memory>
 #include <nlohmann/json.hpp>
 #include <optional>
+#include <string>
+#include <utility>
 #include <vector>
 
 #include "cli/json.hpp"
 #include "cli/plugin/console_line.hpp"
-#include "cli/plugin/input_lines.hpp"
 #include "cli/plugin/object_book.hpp"
+#include "core/model/result.hpp"
 #include "sdk/conformance/child.hpp"
 #include "sdk/conformance/driver.hpp"
 #include "sdk/conformance/namespaces.hpp"
+#include "sdk/os/descriptor.hpp"
 #include "sdk/os/fail.hpp"
 #include "sdk/os/files.hpp"
 #include "sdk/os/json.hpp"
 
 namespace skep::cli {
 namespace {
+
+// --- input
+//
+// Reads lines from a terminal or a pipe, for a caller that has other things to poll.
+//
+// Waits with a timeout and reports Ctrl-C as an event. SIGINT is blocked for this thread and the
+// threads it starts, so it also doesn't kill an in-process driver or a helper that inherits the
+// mask.
+
+enum class Heard : uint8_t { nothing, line, interrupt, end };
+
+class InputLines {
+ public:
+  // The caller keeps ownership of `descriptor`. Requires: no other thread is running yet.
+  static Result<InputLines> on(int descriptor);
+
+  // Waits for up to `timeout_ms`. After `line`, `text()` is the line without its terminator. An
+  // unterminated last line counts; every later call returns `end`. Errors: a line over 2 MiB.
+  Result<Heard> next(int timeout_ms);
+  const std::string& text() const { return text_; }
+  // Whether Ctrl-C was pressed. Doesn't consume any lines.
+  bool interrupted();
+
+ private:
+  InputLines(int descriptor, int signals) : descriptor_(descriptor), signals_(signals) {}
+  bool take_line();
+
+  int descriptor_;
+  Descriptor signals_;
+  std::string buffer_;
+  std::string text_;
+  bool ended_ = false;
+};
+
+constexpr size_t kLineBytesMax = 2u << 20;  // twice the request size limit
+
+Result<InputLines> InputLines::on(int descriptor) {
+  sigset_t signals;
+  sigemptyset(&signals);
+  sigaddset(&signals, SIGINT);
+  pthread_sigmask(SIG_BLOCK, &signals, nullptr);
+  const int file = ::signalfd(-1, &signals, SFD_CLOEXEC | SFD_NONBLOCK);
+  if (file < 0) {
+    return fail_errno("cannot catch Ctrl-C");
+  }
+  return InputLines(descriptor, file);
+}
+
+bool InputLines::take_line() {
+  const size_t end = buffer_.find('\n');
+  if (end == std::string::npos && (!ended_ || buffer_.empty())) return false;
+  text_ = buffer_.substr(0, end);
+  buffer_.erase(0, end == std::string::npos ? end : end + 1);
+  return true;
+}
+
+bool InputLines::interrupted() {
+  signalfd_siginfo told{};
+  return ::read(signals_.get(), &told, sizeof told) == sizeof told;
+}
+
+Result<Heard> InputLines::next(int timeout_ms) {
+  if (take_line()) return Heard::line;
+  std::array<pollfd, 2> files = {pollfd{signals_.get(), POLLIN, 0}, pollfd{descriptor_, POLLIN, 0}};
+  // A pipe stays readable after EOF, so wait only for signals then.
+  if (::poll(files.data(), ended_ ? 1 : 2, timeout_ms) <= 0) {
+    return ended_ ? Heard::end : Heard::nothing;
+  }
+  if (files[0].revents != 0 && interrupted()) return Heard::interrupt;
+  if (ended_) return Heard::end;
+  if (files[1].revents == 0) return Heard::nothing;
+  std::array<char, 65536> bytes{};
+  const ssize_t count = ::read(descriptor_, bytes.data(), bytes.size());
+  if (count < 0 && errno == EINTR) return Heard::nothing;
+  if (count < 0) {
+    return fail_errno("cannot read the input");
+  }
+  ended_ = count == 0;
+  buffer_.append(bytes.data(), static_cast<size_t>(count));
+  if (take_line()) return Heard::line;
+  if (buffer_.size() > kLineBytesMax) return fail(ErrorKind::invalid, "a line over 2 MiB");
+  return ended_ ? Heard::end : Heard::nothing;
+}
+
+// --- the console
 
 namespace fs = std::filesystem;
 using conformance::Driver;

@@ -26,7 +26,7 @@ foreach(pair volume-cpp=volume-dir volume-c=volume-dir-c lb-cpp=lb-null network-
 endforeach()
 file(WRITE ${TO} "// Made by cli/plugin/embed.cmake from sdk/examples.
 // SPDX-License-Identifier: Apache-2.0
-#include \"cli/plugin/templates.hpp\"
+#include \"cli/plugin/project.hpp\"
 
 namespace skep::cli {
 namespace {

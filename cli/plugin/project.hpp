@@ -2,17 +2,29 @@
 //
 // The files are written to a temporary sibling folder, which is then renamed in one step that fails
 // rather than overwrites. An interruption never leaves a partial project.
+//
+// The templates are the examples of sdk/examples, which embed.cmake embeds in the binary at build
+// time. `@name@` stands for the plugin's name, in paths and in texts.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
 #include <span>
 #include <string>
+#include <string_view>
 #include <vector>
 
-#include "cli/plugin/templates.hpp"
 #include "core/model/result.hpp"
 
 namespace skep::cli {
+
+struct PluginTemplateFile {
+  std::string_view project;  // "volume-cpp": kind and language
+  std::string_view path;     // inside the project: "src/@name@.cpp"
+  std::string_view text;
+};
+
+// The files of all templates, sorted by project, then path.
+std::span<const PluginTemplateFile> plugin_template_files();
 
 struct NewPlugin {
   std::string kind;      // "volume"
