@@ -1,10 +1,10 @@
 # The command line's pure parts: values, tables, templates, histories, progress, argument reading.
 find_package(nlohmann_json REQUIRED)
 
-add_executable(cli_tests framed_stream_test.cpp grammar_test.cpp hijacked_connection_test.cpp mount_option_test.cpp
-  playground_test.cpp plugin_command_test.cpp progress_test.cpp registry_login_test.cpp rollout_test.cpp
-  service_pretty_test.cpp service_options_test.cpp swarm_lock_test.cpp table_test.cpp
-  endpoint_options_test.cpp task_history_test.cpp format_test.cpp import_plan_test.cpp values_test.cpp)
+add_executable(cli_tests framed_stream_test.cpp grammar_test.cpp mount_option_test.cpp
+  playground_test.cpp progress_test.cpp registry_login_test.cpp rollout_test.cpp
+  service_pretty_test.cpp service_options_test.cpp swarm_lock_test.cpp
+  endpoint_options_test.cpp format_test.cpp import_plan_test.cpp values_test.cpp)
 target_include_directories(cli_tests PRIVATE ${CMAKE_SOURCE_DIR})
 target_link_libraries(cli_tests PRIVATE skep_cli_import skep_playground skep_cli_commands skep_cli_grammar skep_cli_text
   skep_cli_stack nlohmann_json::nlohmann_json skep_test_main)
@@ -12,7 +12,7 @@ skep_warnings(cli_tests)
 add_test(NAME unit-cli COMMAND cli_tests)
 
 # Whole commands against a fake daemon that records requests.
-add_executable(cli_command_tests fake_daemon.cpp plugin_network_test.cpp service_commands_test.cpp
+add_executable(cli_command_tests fake_daemon.cpp plugin_command_test.cpp service_commands_test.cpp
   network_commands_test.cpp run_commands_test.cpp volume_commands_test.cpp)
 target_include_directories(cli_command_tests PRIVATE ${CMAKE_SOURCE_DIR})
 target_link_libraries(cli_command_tests PRIVATE skep_model skep_os Threads::Threads skep_test_main)

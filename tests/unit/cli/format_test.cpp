@@ -1,12 +1,13 @@
-// Tests --format: templates over the daemon's JSON.
+// Tests the output of lists: --format templates, the layout of tables, and the order of tasks.
 // SPDX-License-Identifier: Apache-2.0
-#include "cli/output/format.hpp"
-
 #include <catch2/catch.hpp>
 #include <nlohmann/json.hpp>
 
-using skep::cli::Format;
-using skep::cli::Json;
+#include "cli/commands/task_rows.hpp"
+#include "cli/output/format.hpp"
+#include "cli/output/listing.hpp"
+
+using namespace skep::cli;
 
 namespace {
 
@@ -62,4 +63,32 @@ TEST_CASE("a table heading is the column's, or the upper-case field name as in d
   const Json names = Json::parse(R"({"Name":"VOLUME NAME"})");
   CHECK(Format::parse("{{.Name}}\\t{{.Size}}\\t{{.CreatedAt}}\\t{{.ID}}")->header(names) ==
         "VOLUME NAME\tSIZE\tCREATED AT\tID");
+}
+
+TEST_CASE("columns are as wide as their widest cell plus three spaces, and at least ten") {
+  CHECK(format_table({{"ID", "A LONG HEADING", "PORTS"}, {"abcdefghijkl", "x", ""}}) ==
+        "ID             A LONG HEADING   PORTS\n"
+        "abcdefghijkl   x                \n");
+  CHECK(format_table({{"ID", "NAME"}}) == "ID        NAME\n");
+}
+
+TEST_CASE("width is counted in characters, not bytes") {
+  CHECK(format_table({{"0123456789…", "B"}, {"01234567890", "C"}}) ==
+        "0123456789…   B\n01234567890   C\n");
+}
+
+TEST_CASE("a slot's earlier tasks are listed below its current one") {
+  std::vector<TaskLine> lines = {{"web.10", "2026-01-01T00:00:00Z", 0},
+                                 {"web.2", "2026-01-01T00:00:00Z", 1},
+                                 {"web.2", "2026-01-01T00:00:09.5Z", 2},
+                                 {"web.2", "2026-01-01T00:00:09.45Z", 3}};
+  arrange(lines, skep::cli::HistoryMark::branch);
+  std::vector<size_t> order;
+  std::vector<std::string> names;
+  for (const TaskLine& line : lines) {
+    order.push_back(line.index);
+    names.push_back(line.name);
+  }
+  CHECK(order == std::vector<size_t>{2, 3, 1, 0});
+  CHECK(names == std::vector<std::string>{"web.2", " \\_ web.2", " \\_ web.2", "web.10"});
 }

@@ -1,53 +1,44 @@
-// Tests what `skep plugin` rejects before contacting a daemon.
+// Tests what `skep plugin` rejects without a daemon, and which network `plugin run` may change.
 // SPDX-License-Identifier: Apache-2.0
 #include <unistd.h>
 
 #include <catch2/catch.hpp>
-#include <cstdio>
+#include <cstdlib>
 #include <string>
-#include <vector>
 
-#include "cli/commands/commands.hpp"
-
-using namespace skep;
-using namespace skep::cli;
+#include "tests/unit/cli/fake_daemon.hpp"
+#include "tests/unit/skip.hpp"
 
 namespace {
 
-// A command's stderr when there is no daemon.
-std::string stderr_without_daemon(Words words) {
-  Daemon daemon;
-  daemon.host = "unix:///no/daemon/here.sock";
-  Grammar grammar("skep", "test", "skep version 0");
-  add_plugin_commands(grammar.root(), daemon);
-  words.insert(words.begin(), "skep");
-  std::vector<char*> raw;
-  for (std::string& word : words) raw.push_back(word.data());
-
-  std::FILE* const said = std::tmpfile();
-  REQUIRE(said != nullptr);
-  const int before = ::dup(STDERR_FILENO);
-  ::dup2(::fileno(said), STDERR_FILENO);
-  const int exit_code = grammar.parse_and_run(static_cast<int>(raw.size()), raw.data());
-  std::fflush(stderr);
-  ::dup2(before, STDERR_FILENO);
-  ::close(before);
-  CHECK(exit_code == 1);
-  std::string text(1000, '\0');
-  std::rewind(said);
-  text.resize(std::fread(text.data(), 1, text.size(), said));
-  std::fclose(said);
-  return text;
+// Creates a network from a namespace that simulates the machine's. Returns whether the bridge
+// appears there.
+bool leaves_a_bridge(const std::string& option) {
+  const std::string line = R"(create {"network": "n1", "name": "mine"})";
+  const std::string script = "echo '" + line + "' | " SKEP_TEST_PROGRAM " plugin run " + option +
+                             " " SKEP_TEST_NETWORK_PLUGIN " || exit 3\n" +
+                             "test -n \"$(ip -o link show type bridge)\"";
+  REQUIRE(setenv("SCRIPT", script.c_str(), 1) == 0);
+  const int status = std::system("unshare -n sh -c \"$SCRIPT\" >/dev/null");
+  REQUIRE(WIFEXITED(status));
+  REQUIRE(WEXITSTATUS(status) <= 1);
+  return WEXITSTATUS(status) == 0;
 }
 
 }  // namespace
 
+TEST_CASE("a network driver that is run by hand changes the machine's network only when told to") {
+  skep::testing::need_root();
+  CHECK_FALSE(leaves_a_bridge(""));
+  CHECK(leaves_a_bridge("--this-network"));
+}
+
 TEST_CASE("an invalid log level is rejected before contacting the daemon") {
-  CHECK(stderr_without_daemon({"plugin", "log-level", "my-disk", "loud"}) ==
-        "a log level is debug, info, warning or error, not 'loud'\n");
-  CHECK(stderr_without_daemon({"plugin", "log-level", "my-disk", ""}) ==
-        "a log level is debug, info, warning or error, not ''\n");
-  CHECK(
-      stderr_without_daemon({"plugin", "log-level", "my-disk", "debug"}).find("Is skepd running") !=
-      std::string::npos);
+  const skep::cli::test::FakeDaemon unused;
+  const std::string command = "-H unix:///no/daemon/here.sock plugin log-level my-disk ";
+  for (const std::string level : {"'loud'", "''"}) {
+    CHECK(run_skep(unused, command + level) ==
+          "a log level is debug, info, warning or error, not " + level + "\nexit 1\n");
+  }
+  CHECK(run_skep(unused, command + "debug").ends_with("Is skepd running?\nexit 1\n"));
 }
