@@ -5,7 +5,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include <cstring>
+#include <catch2/catch.hpp>
 
 #include "sdk/os/process.hpp"
 
@@ -100,6 +100,7 @@ std::string run_skep(const FakeDaemon& daemon, const std::string& arguments,
                               daemon.host() + " " + arguments + " 2>&1";
   const os::Exit ended =
       os::must(os::run({.arguments = {"sh", "-c", command}, .output = os::kCaptured}));
+  REQUIRE(ended.status < 128);  // a higher status means that a signal ended skep
   return ended.output + (ended.status == 0 ? "" : "exit " + std::to_string(ended.status) + "\n");
 }
 
