@@ -30,7 +30,7 @@ skep_library(skep_cli_text
   SOURCES json.cpp values.cpp client/framed_stream.cpp output/listing.cpp output/progress.cpp
     output/format.cpp
   LINK skep_model skep_compose PRIVATE_LINK nlohmann_json::nlohmann_json)
-skep_library(skep_cli_grammar SOURCES grammar/grammar.cpp grammar/help_text.cpp
+skep_library(skep_cli_grammar SOURCES grammar/grammar.cpp
   LINK skep_model PRIVATE_LINK skep_cli_text CLI11::CLI11)
 
 # The templates are embedded in the binary, so `skep plugin new` works without a source tree.

@@ -11,14 +11,171 @@
 #include <CLI/CLI.hpp>
 #include <algorithm>
 #include <cstdio>
+#include <map>
+#include <memory>
+#include <string>
+#include <vector>
 
-#include "cli/grammar/command_record.hpp"
 #include "cli/values.hpp"
 #include "core/model/units.hpp"
 #include "core/model/words.hpp"
 
 namespace skep::cli {
+
+struct OptionRecord {
+  std::string short_name;  // "-f" or empty
+  std::string long_name;   // "--filter"
+  std::string kind;        // empty for a flag
+  std::string about;
+  std::string unbuilt;  // the feature that this option needs and skep doesn't have yet
+  bool hidden = false;
+};
+
+// How many positional arguments a command takes, and how its usage line names them.
+struct Positionals {
+  std::string usage;  // "SERVICE [SERVICE...]"
+  size_t min = 0;
+  size_t max = 0;
+  bool options_end_at_first = false;
+};
+
+// A Grammar's record of each command, shared by the parser and the help printer.
+struct CommandRecord {
+  CLI::App* app = nullptr;  // owned by its parent; the root's by `owned_app`
+  std::shared_ptr<CLI::App> owned_app;
+  CommandRecord* parent = nullptr;
+  std::string name;
+  std::string path;  // "skep service ls"
+  std::string about;
+  Words aliases;
+  bool is_group = false;
+  bool hidden = false;
+  Words left_to_docker;  // subcommands that only the docker client has
+  Positionals takes;
+  Words given;  // positional arguments as parsed
+  Action action;
+  std::vector<OptionRecord> options;
+  std::vector<std::unique_ptr<CommandRecord>> children;
+  std::map<std::string, std::string>
+      library_groups;  // the visible groups that use CLI11 directly: name and description
+  std::vector<std::shared_ptr<void>> kept;
+};
+
 namespace {
+
+// --- help
+//
+// The --help output: usage, description, and columns of subcommands and options.
+//
+// Explanations are wrapped at 80 columns under their own column, as docker's are, so that the
+// option names stay readable as a list.
+
+constexpr size_t kPageColumns = 80;
+constexpr size_t kAboutColumnsMin = 30;
+
+// Wraps `text` at spaces into lines of at most `columns`. A longer word gets its own line.
+Words wrapped(std::string_view text, size_t columns) {
+  Words lines;
+  std::string line;
+  while (!text.empty()) {
+    const size_t space = text.find(' ');
+    const std::string_view word = text.substr(0, space);
+    if (!line.empty() && line.size() + 1 + word.size() > columns) {
+      lines.push_back(std::move(line));
+      line.clear();
+    }
+    if (!line.empty()) line += ' ';
+    line += word;
+    text = space == std::string_view::npos ? std::string_view() : text.substr(space + 1);
+  }
+  lines.push_back(std::move(line));
+  return lines;
+}
+
+struct Row {
+  std::string name;
+  std::string about;
+};
+
+std::string columns_of(const std::vector<Row>& rows) {
+  size_t name_columns = 0;
+  for (const Row& row : rows) name_columns = std::max(name_columns, row.name.size());
+  const size_t indent = name_columns + 5;
+  const size_t about_columns =
+      indent + kAboutColumnsMin < kPageColumns ? kPageColumns - indent : kAboutColumnsMin;
+  std::string out;
+  for (const Row& row : rows) {
+    std::string left = "  " + row.name;
+    left.resize(indent, ' ');
+    for (const std::string& line : wrapped(row.about, about_columns)) {
+      out += left + line + "\n";
+      left.assign(indent, ' ');
+    }
+  }
+  return out;
+}
+
+std::string option_rows(const CommandRecord& command) {
+  std::vector<OptionRecord> sorted = command.options;
+  std::erase_if(sorted, [](const OptionRecord& option) { return option.hidden; });
+  std::ranges::sort(sorted, {}, &OptionRecord::long_name);
+  std::vector<Row> rows;
+  for (const OptionRecord& option : sorted) {
+    std::string name = option.short_name.empty() ? "    " : option.short_name + ", ";
+    name += option.long_name;
+    if (!option.kind.empty()) name += " " + option.kind;
+    rows.push_back({std::move(name), option.about});
+  }
+  return columns_of(rows);
+}
+
+std::string child_rows(const CommandRecord& command, bool groups) {
+  std::vector<Row> rows;
+  for (const auto& child : command.children) {
+    if (child->is_group == groups && !child->hidden) rows.push_back({child->name, child->about});
+  }
+  if (groups) {
+    for (const auto& [name, about] : command.library_groups) rows.push_back({name, about});
+  }
+  std::ranges::sort(rows, {}, &Row::name);
+  return columns_of(rows);
+}
+
+std::string alias_line(const CommandRecord& command) {
+  std::string line = "  " + command.path;
+  for (const std::string& alias : command.aliases) {
+    line += ", " + (command.parent == nullptr ? "" : command.parent->path + " ") + alias;
+  }
+  return line + "\n";
+}
+
+// A line such as "Usage:  skep service ls [OPTIONS]".
+std::string usage_line(const CommandRecord& command) {
+  std::string line = "Usage:  " + command.path;
+  if (command.is_group) return line + (command.parent == nullptr ? " [OPTIONS]" : "") + " COMMAND";
+  if (!command.options.empty()) line += " [OPTIONS]";
+  if (!command.takes.usage.empty()) line += " " + command.takes.usage;
+  return line;
+}
+
+// The full --help output.
+std::string help_text(const CommandRecord& command) {
+  std::string out = usage_line(command) + "\n\n" + command.about + "\n";
+  if (!command.aliases.empty()) out += "\nAliases:\n" + alias_line(command);
+  const std::string groups = child_rows(command, true);
+  if (!groups.empty()) out += "\nManagement Commands:\n" + groups;
+  const std::string commands = child_rows(command, false);
+  if (!commands.empty()) out += "\nCommands:\n" + commands;
+  if (const std::string options = option_rows(command); !options.empty()) {
+    out += (command.parent == nullptr ? "\nGlobal Options:\n" : "\nOptions:\n") + options;
+  }
+  if (command.is_group) {
+    out += "\nRun '" + command.path + " COMMAND --help' for more information on a command.\n";
+  }
+  return out;
+}
+
+// --- parsing
 
 constexpr int kExitUsage = 125;  // docker's code for an unknown or malformed option
 constexpr int kExitFailure = 1;
