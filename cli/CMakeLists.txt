@@ -67,7 +67,7 @@ skep_library(skep_cli_commands
 target_compile_definitions(skep_cli_commands PUBLIC SKEP_VERSION="${SKEP_VERSION}")
 
 skep_library(skep_cli_stack
-  SOURCES stack/commands.cpp stack/deploy.cpp stack/project_files.cpp stack/rollout.cpp
+  SOURCES stack/commands.cpp stack/project_files.cpp stack/rollout.cpp
   LINK skep_cli_commands skep_compose PRIVATE_LINK nlohmann_json::nlohmann_json)
 
 skep_library(skep_cli_import

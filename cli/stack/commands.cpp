@@ -1,21 +1,400 @@
-// `skep stack`: the commands that only read. In a folder with a compose.yaml, the stack's name is
-// optional.
+// `skep stack` and its subcommands. In a folder with a compose.yaml, the stack's name is optional.
 // SPDX-License-Identifier: Apache-2.0
+#include <unistd.h>
+
+#include <algorithm>
 #include <cstdio>
 #include <nlohmann/json.hpp>
 
+#include "cli/client/registry_login.hpp"
+#include "cli/client/volume_data.hpp"
 #include "cli/clock.hpp"
+#include "cli/commands/commands.hpp"
+#include "cli/commands/held_images.hpp"
 #include "cli/commands/task_rows.hpp"
-#include "cli/stack/deploy.hpp"
+#include "cli/output/converge.hpp"
+#include "cli/output/terminal.hpp"
 #include "cli/stack/project_files.hpp"
+#include "cli/stack/rollout.hpp"
 #include "cli/values.hpp"
 #include "compose/export.hpp"
+#include "compose/translate.hpp"
 #include "compose/yaml.hpp"
 #include "core/model/stack.hpp"
 #include "core/model/time_text.hpp"
+#include "sdk/os/json.hpp"
+#include "sdk/os/process.hpp"
 
 namespace skep::cli {
 namespace {
+
+// Returns the filter "label=...", which selects a stack's objects.
+std::string stack_filter(const std::string& stack) {
+  return std::string("label=") + model::kStackLabel + "=" + stack;
+}
+
+// The stack's "services", "tasks", "networks", "configs" or "secrets" that pass the filters.
+Result<Json> stack_objects(const Daemon& daemon, const std::string& stack, const std::string& kind,
+                           Words filters) {
+  if (stack.empty()) return fail(ErrorKind::invalid, "a stack's name can't be empty");
+  filters.push_back(stack_filter(stack));
+  SKEP_TRY_ASSIGN(const std::string value, filters_value(filters));
+  return daemon.get("/" + kind + "?filters=" + value + (kind == "services" ? "&status=true" : ""));
+}
+
+// --- deploy, rollback and rm
+//
+// A deploy loads and translates the Compose file, builds images, sends the request, and watches the
+// tasks. If it fails, the failed tasks' logs are read before the deploy is undone.
+
+constexpr model::Nanoseconds kStackTimeoutDefault = std::chrono::minutes(10);
+constexpr int kInterruptedCode = 130;  // as a shell reports Ctrl-C
+
+struct WaitOptions {
+  bool detach = false, quiet = false, dry_run = false;
+  std::optional<int64_t> timeout_ns;
+
+  void declare(const Command& command) {
+    command.flag("-d,--detach", detach, "Don't wait for the tasks");
+    command.flag("-q,--quiet", quiet, "Don't show the progress");
+    command.duration("--timeout", timeout_ns, "How long to wait; 0 for no limit (default 10m)");
+  }
+  model::WallTime deadline() const {
+    constexpr model::Nanoseconds kNever = std::chrono::hours(24 * 365);
+    const model::Nanoseconds limit(timeout_ns.value_or(kStackTimeoutDefault.count()));
+    return now() + (limit.count() <= 0 ? kNever : std::min(limit, kNever));
+  }
+};
+
+struct DeployOptions {
+  ProjectOptions project;
+  WaitOptions wait;
+  bool prune = false, with_login = false, build = false, no_rollback = false;
+  std::optional<std::string> resolve_image, builder;
+};
+
+// Prints a changed field's old and new value. For a list, prints only the entries that differ.
+void print_field(const Json& field) {
+  const std::string path = model::replace_all(
+      model::replace_all(text_at(field, "/Path"), "TaskTemplate.", ""), "ContainerSpec.", "");
+  const Json &before = value_at(field, "/Before"), &after = value_at(field, "/After");
+  const auto shown = [&](const Json& value) {
+    const bool is_time = model::is_among(
+        model::split(path, '.').back(),
+        "Interval Timeout StartPeriod StartInterval Delay Monitor Window StopGracePeriod");
+    if (value.contains("File"))
+      return text_at(value, "/ConfigName") + text_at(value, "/SecretName") + " at " +
+             text_at(value, "/File/Name");
+    if (is_time && value.is_number()) return format_duration(value.get<int64_t>());
+    return value.is_null()     ? "(none)"
+           : value.is_string() ? value.get<std::string>()
+                               : compact(value);
+  };
+  if ((!before.is_array() && !after.is_array()) ||
+      model::is_among(path, "Args Command Healthcheck.Test") ||
+      std::is_permutation(before.begin(), before.end(), after.begin(), after.end()))
+    return say("    " + path + ": " + shown(before) + " -> " + shown(after));
+  for (const Json& entry : before) {
+    if (std::count(after.begin(), after.end(), entry) == 0)
+      say("    " + path + ": - " + shown(entry));
+  }
+  for (const Json& entry : after) {
+    if (std::count(before.begin(), before.end(), entry) == 0)
+      say("    " + path + ": + " + shown(entry));
+  }
+}
+
+// Sends one command's requests for a stack, and watches their effect.
+class StackClient {
+ public:
+  StackClient(const Daemon& daemon, std::string name, const WaitOptions& options)
+      : daemon_(daemon), name_(std::move(name)), options_(options) {}
+
+  // Sends the request, and prints its changes. `request` is "deploy?" or "rollback?" with its
+  // query. Values are shown only in a dry run, because a deploy's output often goes to a CI log.
+  Status send(const std::string& request, const Json& body) {
+    if (name_.empty()) return fail(ErrorKind::invalid, "a stack's name can't be empty");
+    SKEP_TRY_ASSIGN(tasks_before_, folded_tasks());
+    const std::string path = "/skep/v1/stacks/" + url_escape(name_) + "/" + request +
+                             (options_.dry_run ? "&dry-run=1" : "");
+    SKEP_TRY_ASSIGN(answer_, daemon_.exchange(Method::post, path, compact(body),
+                                              {.timeout = std::chrono::minutes(3)}));
+    print_warnings_of(answer_);
+    bool any = false;
+    for (const Json& change : array_at(answer_, "/Changes")) {
+      if (text_at(change, "/Action") == "keep") continue;
+      any = true;
+      say(text_at(change, "/Action") + " " + text_at(change, "/Kind") + " " +
+          text_at(change, "/Name") + (flag_at(change, "/Restarts") ? ", with new tasks" : ""));
+      if (options_.dry_run) std::ranges::for_each(array_at(change, "/Fields"), &print_field);
+    }
+    if (!any || options_.dry_run)
+      say(any ? "This was a dry run: nothing was changed." : "Nothing to change.");
+    return {};
+  }
+
+  // Watches what send() began. Returns the exit code. Errors: conflict if a service has failed.
+  Result<int> watch(Rollout::Kind kind) {
+    if (options_.detach || options_.dry_run) return 0;
+    const model::WallTime deadline = options_.deadline();
+    Rollout rollout(kind, answer_["Changes"], tasks_before_, deadline);
+    const auto poll = [&]() -> Result<ProgressStep> {
+      const Result<Json> tasks = folded_tasks({"_up-to-date=true"});
+      const Result<Json> services = tasks ? stack_objects(daemon_, name_, "services") : tasks;
+      if (services) return rollout.step(*services, *tasks, now());
+      if (services.error().kind == ErrorKind::denied || now() > deadline)
+        return fail(services.error());
+      // An election, perhaps.
+      return ProgressStep{{{"trying again", services.error().message, {}}}};
+    };
+    const Result<ProgressEnd> end = show_progress(poll, {options_.quiet});
+    if (!rollout.culprit().empty()) {
+      if (const auto tasks = folded_tasks({"service=" + rollout.culprit()}))
+        print_last_failures(daemon_, *tasks, {});
+    }
+    if (!end) return fail(end.error());
+    if (*end == ProgressEnd::waiting) {
+      say("It goes on in the background, and won't be rolled back. See `skep stack ps " + name_ +
+          "`.");
+      return kInterruptedCode;
+    }
+    SKEP_TRY(check_still_newest());
+    const Words& down = rollout.passed_over();
+    say("Stack " + name_ + (kind == Rollout::Kind::deploy ? " is up, at" : " is rolled back, as") +
+        " revision " + compact(answer_["Revision"]) +
+        (down.empty() ? "."
+                      : ", except for what wasn't up before: " + model::join(down, ", ") + "."));
+    return 0;
+  }
+
+  // Undoes what send() did. Returns a sentence that describes the outcome.
+  Result<std::string> undo() {
+    const std::string before = compact(answer_["Before"]), revision = compact(answer_["Revision"]);
+    if (before == revision) return "there is nothing to roll back";
+    if (before != "0") {
+      say("Rolling back.");
+      SKEP_TRY(send("rollback?to=" + before + "&from=" + revision, Json::object()));
+      SKEP_TRY(watch(Rollout::Kind::rollback));
+      return "the stack was rolled back to revision " + before;
+    }
+    SKEP_TRY(check_still_newest());
+    const Json& changes = answer_["Changes"];
+    for (auto change = changes.rbegin(); change != changes.rend(); ++change)
+      SKEP_TRY(daemon_.del("/" + text_at(*change, "/Kind") + "s/" +
+                           url_escape(text_at(*change, "/Name"))));
+    SKEP_TRY(wait_until_gone());
+    return "the new stack was removed, except for its volumes; --no-rollback keeps it";
+  }
+
+  // Removes the stack's objects, and continues after a failure. Returns the exit code.
+  Result<int> remove() {
+    std::optional<int> code;
+    for (const std::string kind : {"service", "secret", "config", "network"}) {
+      SKEP_TRY_ASSIGN(const Json objects, stack_objects(daemon_, name_, kind + "s"));
+      for (const Json& object : objects) {
+        const std::string name = text_at(object, kind == "network" ? "/Name" : "/Spec/Name");
+        const Result<Json> removed = daemon_.del("/" + kind + "s/" + url_escape(name));
+        say(removed ? "remove " + kind + " " + name : removed.error().message,
+            removed ? stdout : stderr);
+        code = removed ? code.value_or(0) : 1;
+      }
+    }
+    if (!code) say("Nothing found in stack: " + name_, stderr);
+    if (!options_.detach) SKEP_TRY(wait_until_gone());
+    return code.value_or(0);
+  }
+
+ private:
+  // Lists the stack's tasks. One slot represents all slots that are alike
+  // (docs/api.md#waiting-for-tasks).
+  Result<Json> folded_tasks(Words filters = {}) const {
+    filters.push_back(stack_filter(name_));
+    SKEP_TRY_ASSIGN(const std::string value, filters_value(filters));
+    return daemon_.get("/tasks?fold=1&filters=" + value);
+  }
+
+  Status check_still_newest() {
+    SKEP_TRY_ASSIGN(const Json history,
+                    daemon_.get("/skep/v1/stacks/" + url_escape(name_) + "/history"));
+    if (!history.empty() && history.back()["Revision"] == answer_["Revision"]) return {};
+    return fail(ErrorKind::cancelled, "stack " + name_ + " was deployed again in the meantime");
+  }
+
+  // Waits until the stack has no tasks. Otherwise the next deploy could start a database while its
+  // old task is still stopping.
+  Status wait_until_gone() {
+    const model::WallTime deadline = options_.deadline();
+    const auto poll = [&]() -> Result<ProgressStep> {
+      SKEP_TRY_ASSIGN(const Json tasks, folded_tasks());
+      if (now() > deadline)
+        return fail(ErrorKind::deadline, "tasks of " + name_ + " are still stopping");
+      if (tasks.empty()) return ProgressStep{.end = ProgressEnd::succeeded};
+      return ProgressStep{{{name_, "waiting for its tasks to stop", {}}}};
+    };
+    SKEP_TRY(show_progress(poll, {options_.quiet}));
+    return {};
+  }
+
+  const Daemon& daemon_;
+  const std::string name_;
+  const WaitOptions& options_;
+  Json tasks_before_, answer_;
+};
+
+Result<std::string> login_for(const DeployOptions& options, const std::string& image) {
+  if (!options.with_login) return std::string();
+  return stored_login(image);
+}
+
+// As in Compose, an image is built if it can't be found, or with --build.
+Status build_image(const Daemon& daemon, const DeployOptions& options,
+                   const compose::Build& build) {
+  SKEP_TRY_ASSIGN(const std::string login, login_for(options, build.image));
+  if (!options.build && !build.always &&
+      daemon.exchange(Method::get, "/distribution/" + url_escape(build.image) + "/json", {},
+                      {{{"X-Registry-Auth", login}}})) {
+    say("note: the image " + build.image + " exists; --build builds it again", stderr);
+    return {};
+  }
+  say("build image " + build.image);
+  if (options.wait.dry_run) return {};
+  // DOCKER_HOST isn't used: it may point at skepd, which can't build images.
+  const std::string builder = options.builder.value_or(std::string("unix://") + kLocalDockerSocket);
+  Words arguments = {"docker", "--host", builder, "build"};
+  arguments.insert(arguments.end(), build.arguments.begin(), build.arguments.end());
+  std::fflush(stdout);
+  // There is no deadline: Ctrl-C ends both programs.
+  const auto exit =
+      os::run({.arguments = arguments, .output = STDERR_FILENO, .inherits_files = true},
+              {.input = build.input});
+  if (exit && exit->status == 0) return push_image(daemon, builder, build.image);
+  return fail(ErrorKind::precondition,
+              "can't build " + build.image + " with the Docker at " + builder +
+                  (exit ? "" : " (" + exit.error().message() + ")") +
+                  "; `skep image push` takes an image that was built elsewhere");
+}
+
+// Finds the services' local volumes that already exist on a node, and tells the managers, so that
+// the first task starts there. The managers know a volume only once a task has used it, so they
+// miss a volume that was restored or filled beforehand. They also miss the volume of a renamed
+// service until the old service is removed.
+Status find_filled_volumes(const Daemon& daemon, const Json& services) {
+  SKEP_TRY_ASSIGN(const Json volume_nodes, daemon.get("/skep/v1/volume-homes"));
+  std::map<std::string, std::set<std::string>> users;  // the services that have had each volume
+  for (const Json& record : volume_nodes)
+    users[text_at(record, "/Volume")].insert(text_at(record, "/Service"));
+  for (const Json& spec : services) {
+    const std::string policy = text_at(spec, "/Labels/skep.volumes");
+    const bool is_single = !(value_at(spec, "/Mode/Replicated/Replicas") > 1);
+    if (policy != "share" && (policy != "pin" || !is_single)) continue;
+    for (const Json& mount : array_at(spec, "/TaskTemplate/ContainerSpec/Mounts")) {
+      const std::string name = text_at(mount, "/Source");
+      const bool is_remote =
+          !value_at(mount, "/VolumeOptions/DriverConfig/Options/device").is_null();
+      if (mount["Type"] != "volume" || is_remote || name.find("{{") != name.npos || name.empty() ||
+          (policy == "share" && users.contains(name)) ||
+          !users[name].insert(text_at(spec, "/Name")).second)
+        continue;
+      const Result<VolumeSite> site =
+          find_volume(daemon, {}, name, VolumeAccess::read,
+                      "choose a node with a placement constraint, if it has data");
+      if (!site) say("WARNING: " + site.error().message, stderr);
+      if (!site || site->kind != VolumeSite::Kind::local) continue;
+      const std::string found = "volume " + name + " is on " + site->hostname;
+      const Result<Json> recorded = daemon.post(
+          "/skep/v1/volume-homes",
+          {{"Service", spec["Name"]}, {"Slot", 1}, {"Volume", name}, {"Hostname", site->hostname}});
+      if (!recorded)
+        return fail(
+            recorded.error().within(found + ", which an administrator's deploy must record"));
+      say("note: " + found + ", so its services run there", stderr);
+    }
+  }
+  return {};
+}
+
+Result<int> deploy_project(const DeployOptions& options, const Words& arguments,
+                           const Daemon& daemon) {
+  SKEP_TRY_ASSIGN(const compose::Project project, options.project.load(arguments));
+  SKEP_TRY_ASSIGN(const compose::Translation translation, compose::translate(project, LocalDisk()));
+  for (const std::string& note : translation.notes) say("note: " + note, stderr);
+  Json body = parse_json<Json>(translation.deploy), logins;
+  for (const Json& spec : body["Services"]) {
+    SKEP_TRY_ASSIGN(logins[text_at(spec, "/Name")],
+                    login_for(options, text_at(spec, "/TaskTemplate/ContainerSpec/Image")));
+  }
+  body["RegistryAuth"] = logins;
+  body["Prune"] = options.prune;
+  body["ResolveImage"] = "never";
+  if (!translation.builds.empty())  // a mistake should show before a long build
+    SKEP_TRY(
+        daemon.post("/skep/v1/stacks/" + url_escape(project.name) + "/deploy?dry-run=1", body));
+  for (const compose::Build& build : translation.builds)
+    SKEP_TRY(build_image(daemon, options, build));
+  body["ResolveImage"] = options.resolve_image.value_or("always");
+
+  if (!options.wait.dry_run) SKEP_TRY(find_filled_volumes(daemon, body["Services"]));
+  StackClient stack(daemon, project.name, options.wait);
+  SKEP_TRY(stack.send("deploy?", body));
+  const Result<int> code = stack.watch(Rollout::Kind::deploy);
+  if (code || code.error().kind != ErrorKind::conflict || options.no_rollback) return code;
+  const Result<std::string> undone = stack.undo();
+  return fail(ErrorKind::conflict,
+              code.error().message + "; " +
+                  (undone ? *undone : "the rollback failed too: " + undone.error().message));
+}
+
+void add_deploy(const Command& group, const Daemon& daemon) {
+  const Command command =
+      group.command("deploy", "Deploy a Compose file, or roll it back if it fails", "[STACK]");
+  command.alias("up");
+  DeployOptions& options = command.own<DeployOptions>();
+  options.project.declare(command);
+  options.wait.declare(command);
+  command.flag("--dry-run", options.wait.dry_run, "Only show what would change");
+  command.flag("--prune", options.prune, "Remove the services that aren't in the file");
+  command.flag("--no-rollback", options.no_rollback, "Leave a failed deploy as it is");
+  command.flag("--with-registry-auth", options.with_login,
+               "Send your registry logins to the nodes");
+  command.text("--resolve-image", options.resolve_image, "string",
+               "When to look tags up: always (default), changed or never");
+  command.flag("--build", options.build, "Build images even if they exist");
+  command.text("--builder", options.builder, "string",
+               "The Docker that builds (default unix:///var/run/docker.sock)");
+  command.run([&](const Words& arguments) { return deploy_project(options, arguments, daemon); });
+}
+
+void add_stack_changes(const Command& group, const Daemon& daemon) {
+  add_deploy(group, daemon);
+  const Command rollback =
+      group.command("rollback", "Return a stack to an earlier revision", "[STACK]");
+  WaitOptions& options = rollback.own<WaitOptions>();
+  auto& to = rollback.own<std::optional<uint64_t>>();
+  options.declare(rollback);
+  rollback.flag("--dry-run", options.dry_run, "Only show what would change");
+  rollback.number("--to", to, "A revision of `stack history` (default: the state before this one)");
+  rollback.run([&](const Words& arguments) -> Result<int> {
+    SKEP_TRY_ASSIGN(const std::string name, named_stack(arguments));
+    StackClient stack(daemon, name, options);
+    SKEP_TRY(stack.send("rollback?" + (to ? "to=" + std::to_string(*to) : ""), Json::object()));
+    return stack.watch(Rollout::Kind::rollback);
+  });
+
+  const Command remove =
+      group.command("rm", "Remove stacks, but not their volumes", "STACK [STACK...]");
+  remove.alias("remove").alias("down");
+  options.declare(remove);
+  remove.run([&](const Words& names) -> Result<int> {
+    int worst = 0;
+    for (const std::string& name : names) {
+      SKEP_TRY_ASSIGN(const int code, StackClient(daemon, name, options).remove());
+      worst = std::max(worst, code);
+    }
+    return worst;
+  });
+}
+
+// --- the commands that only read
 
 struct FoundStack {
   const Daemon& daemon;

@@ -1,4 +1,4 @@
-// Decides from polls of a stack whether its deploy has worked. Pure: deploy.cpp polls and draws.
+// Decides from polls of a stack whether its deploy has worked. Pure: commands.cpp polls and draws.
 //
 // A service is *up* when each slot has a task of its current spec that runs or has completed. A
 // changed service must stay up for its monitor period. A service has failed when its update or its
