@@ -65,7 +65,7 @@ Result<int> list_nodes(const LsOptions& options, const Daemon& daemon) {
                     {"EngineVersion", text_at(node, "/Description/Engine/EngineVersion")},
                     {"Self", is_self},
                     {"TLSStatus", tls_status(node, info)}});
-    if (!error.empty()) rows.back()["Trouble"] = error;
+    if (!error.empty()) rows.back()["Error"] = error;
   }
   sort_rows(rows, "/Hostname");
   std::vector<Column> columns = {{"ID", "ID"},
@@ -74,7 +74,7 @@ Result<int> list_nodes(const LsOptions& options, const Daemon& daemon) {
                                  {"AVAILABILITY", "Availability"},
                                  {"MANAGER STATUS", "ManagerStatus"},
                                  {"ENGINE VERSION", "EngineVersion"}};
-  if (any_error) columns.push_back({"TROUBLE", "Trouble"});
+  if (any_error) columns.push_back({"ERROR", "Error"});
   SKEP_TRY(print_listing(columns, rows, options.listing));
   return 0;
 }

@@ -30,7 +30,7 @@ def cant_reach(source, target):
 
 
 def wait_for_calm():
-    eventually(lambda: "TROUBLE" not in node1.skep("node ls"))
+    eventually(lambda: "ERROR" not in node1.skep("node ls"))
 
 
 def start_web():
