@@ -11,7 +11,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "compose/schema.hpp"
 
-#include <algorithm>
 #include <cmath>
 #include <utility>
 

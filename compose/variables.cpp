@@ -4,7 +4,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "compose/variables.hpp"
 
-#include <algorithm>
 #include <nlohmann/json.hpp>
 
 #include "core/model/mounts.hpp"

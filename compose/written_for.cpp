@@ -7,7 +7,6 @@
 //
 // The rules: docs/compose.md#one-machine-or-a-swarm
 // SPDX-License-Identifier: Apache-2.0
-#include <algorithm>
 #include <nlohmann/json.hpp>
 
 #include "compose/translator.hpp"

@@ -4,7 +4,6 @@
 
 #include <algorithm>
 #include <cstdio>
-#include <functional>
 #include <future>
 #include <nlohmann/json.hpp>
 

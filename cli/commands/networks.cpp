@@ -3,7 +3,6 @@
 // As in docker, the default driver is bridge. Unsupported settings are sent
 // anyway; the daemon's error names them.
 // SPDX-License-Identifier: Apache-2.0
-#include <algorithm>
 #include <cstdio>
 #include <nlohmann/json.hpp>
 

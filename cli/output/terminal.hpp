@@ -7,14 +7,12 @@
 #pragma once
 
 #include <cstdint>
+#include <cstdio>
 #include <optional>
 #include <string>
-
-#include <cstdio>
 #include <vector>
-#include "core/model/result.hpp"
 
-struct termios;
+#include "core/model/result.hpp"
 
 namespace skep::cli {
 

@@ -4,8 +4,6 @@
 
 #include <fmt/core.h>
 
-#include <initializer_list>
-
 #include "cli/playground/process.hpp"
 
 namespace skep::cli::playground {

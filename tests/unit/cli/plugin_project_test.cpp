@@ -1,16 +1,14 @@
 // Tests that a new plugin's folder is either complete and correctly named, or absent.
 // SPDX-License-Identifier: Apache-2.0
-#include "cli/plugin/project.hpp"
-#include "tests/unit/temporary_folder.hpp"
-
 #include <sys/stat.h>
 
 #include <catch2/catch.hpp>
 #include <filesystem>
-#include <fstream>
 #include <iterator>
 
+#include "cli/plugin/project.hpp"
 #include "sdk/os/files.hpp"
+#include "tests/unit/temporary_folder.hpp"
 
 using skep::ErrorKind;
 using skep::Status;
