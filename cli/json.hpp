@@ -17,7 +17,8 @@ namespace skep::cli {
 using compose::Json;
 using compose::value_at;
 
-// The value at `path` as a string, integer or boolean; empty, 0 or false if missing or of another type.
+// The value at `path` as a string, integer or boolean; empty, 0 or false if missing or of another
+// type.
 std::string text_at(const Json& in, std::string_view path);
 int64_t integer_at(const Json& in, std::string_view path);
 bool flag_at(const Json& in, std::string_view path);

@@ -1,6 +1,7 @@
 // Docker's JSON, as translations and the command line read it.
 //
-// Keys keep their order. Reading is lenient, because an absent key and null mean the same to Docker.
+// Keys keep their order. Reading is lenient, because an absent key and null mean the same to
+// Docker.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -1,5 +1,5 @@
-// Finds a project's files, merges them with the files that they extend and include, and completes the
-// project with its defaults.
+// Finds a project's files, merges them with the files that they extend and include, and completes
+// the project with its defaults.
 // SPDX-License-Identifier: Apache-2.0
 #include "compose/load.hpp"
 

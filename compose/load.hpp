@@ -1,8 +1,8 @@
 // Reads Compose files into one *project*, as `docker compose config` does.
 //
-// The steps for each document: parse, replace variables, decode, `extends`, `include`. Then the documents
-// are merged, and the project is completed: profiles, defaults, env files, references. Nothing here
-// knows of clusters; translate.hpp does.
+// The steps for each document: parse, replace variables, decode, `extends`, `include`. Then the
+// documents are merged, and the project is completed: profiles, defaults, env files, references.
+// Nothing here knows of clusters; translate.hpp does.
 //
 // Pure: files come through Disk, and variables in the options. Any thread.
 //

@@ -1,8 +1,8 @@
 // The Compose Specification as a table of types, and the decoder that follows it.
 //
-// Decoding checks each key and value, and leaves one form of each: a port is a map, a command is a list,
-// a path is absolute. Later steps rely on that. It adds no defaults, because files have yet to be
-// merged. Pure; any thread.
+// Decoding checks each key and value, and leaves one form of each: a port is a map, a command is a
+// list, a path is absolute. Later steps rely on that. It adds no defaults, because files have yet
+// to be merged. Pure; any thread.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -1,4 +1,5 @@
-// Turns the short forms of the specification, such as "8080:80" and "./data:/data:ro", into long ones.
+// Turns the short forms of the specification, such as "8080:80" and "./data:/data:ro", into long
+// ones.
 //
 // The result is what a user could have written, and is decoded like that. Pure; any thread.
 // SPDX-License-Identifier: Apache-2.0

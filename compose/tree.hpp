@@ -40,7 +40,8 @@ struct Node {
   std::string key{};             // the node's key, if its parent is a map
   std::vector<Node> children{};  // in the file's order
   Tag tag = Tag::none;
-  // The decoded value in the API's unit: nanoseconds, bytes, billionths of a CPU, or a plain number.
+  // The decoded value in the API's unit: nanoseconds, bytes, billionths of a CPU, or a plain
+  // number.
   std::optional<int64_t> amount{};
   bool was_relative = false;   // a path that has been made absolute
   bool was_scale = false;      // a `deploy.replicas` that the file gave as `scale`

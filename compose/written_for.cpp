@@ -2,8 +2,8 @@
 //
 // The same keys mean different things in the two: three replicas with a named volume share one
 // folder under Compose, and have a folder on each node under `docker stack`. No key says which was
-// meant, so we look for keys that only a swarm reads. The decision is printed, and stored in a label
-// that the file may set itself. Later steps read that label only.
+// meant, so we look for keys that only a swarm reads. The decision is printed, and stored in a
+// label that the file may set itself. Later steps read that label only.
 //
 // The rules: docs/compose.md#one-machine-or-a-swarm
 // SPDX-License-Identifier: Apache-2.0

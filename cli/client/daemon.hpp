@@ -64,7 +64,8 @@ struct Daemon {
   Result<EngineClient> client() const;
 };
 
-// Sends a POST that asks for an upgrade, and returns its connection once the daemon has accepted it.
+// Sends a POST that asks for an upgrade, and returns its connection once the daemon has accepted
+// it.
 Result<HijackedConnection> hijack(const Daemon& daemon, const std::string& path,
                                   const std::string& body);
 

@@ -1,4 +1,5 @@
-// A connection to the daemon that carries a program's input and output, after an HTTP upgrade (exec).
+// A connection to the daemon that carries a program's input and output, after an HTTP upgrade
+// (exec).
 //
 // EngineClient::connect() creates it. run() copies bytes both ways until the daemon closes. End of
 // input is signalled by closing only the write half. Input waits for the daemon to accept it, but

@@ -1,7 +1,7 @@
 // What `volume backup`, `restore` and `move` share: finding a volume, leasing it, and reading it.
 //
-// daemon/api/skep/volume_copies.cpp and volume_holds.cpp describe the requests. All calls block, and
-// print their warnings to standard error.
+// daemon/api/skep/volume_copies.cpp and volume_holds.cpp describe the requests. All calls block,
+// and print their warnings to standard error.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -88,8 +88,8 @@ class VolumeHold {
 struct VolumeRead {
   uint64_t bytes = 0;  // the space that the files take on their disk
   uint64_t files = 0;
-  // The archive's last bytes. Without them every reader finds it truncated, so the caller writes them
-  // only when nothing can fail any more.
+  // The archive's last bytes. Without them every reader finds it truncated, so the caller writes
+  // them only when nothing can fail any more.
   std::string tail;
 };
 

@@ -1,5 +1,5 @@
-// Pushes and lists the images that the managers store. An archive is streamed from its source to the
-// manager, and never stored here.
+// Pushes and lists the images that the managers store. An archive is streamed from its source to
+// the manager, and never stored here.
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/commands/held_images.hpp"
 

@@ -2,8 +2,8 @@
 //
 //   {"--hostname", Takes::text, "/Hostname", "Container hostname"},
 //
-// An option that is not given leaves its place unchanged. So a command first fills the JSON with its
-// defaults, or with the object that it updates.
+// An option that is not given leaves its place unchanged. So a command first fills the JSON with
+// its defaults, or with the object that it updates.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

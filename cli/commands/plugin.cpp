@@ -1,6 +1,7 @@
 // `skep plugin`: manages a daemon's drivers, and has tools for driver authors.
 //
-// `ls`, `reload` and `log-level` always address the node's own daemon, because plugins are per machine.
+// `ls`, `reload` and `log-level` always address the node's own daemon, because plugins are per
+// machine.
 // SPDX-License-Identifier: Apache-2.0
 #include <unistd.h>
 

@@ -27,9 +27,9 @@ namespace {
 
 // --- shared
 //
-// What `skep exec` and `skep run` share: the options of a process, and the copying between it and our
-// own input and output.
-// Signals arrive through a descriptor, so that one poll waits for them and for the streams.
+// What `skep exec` and `skep run` share: the options of a process, and the copying between it and
+// our own input and output. Signals arrive through a descriptor, so that one poll waits for them
+// and for the streams.
 
 struct ProcessOptions {
   void declare(const Command& command);
@@ -103,9 +103,9 @@ Status ProcessOptions::check_terminal() const {
   return fail(ErrorKind::invalid, "the input device is not a TTY");
 }
 
-// Copies until the daemon closes the connection, and returns whether the user has pressed the detach
-// keys. `object` is "/exec/ID" or "/containers/ID": it gets our terminal's size, and a container
-// without a terminal gets our signals. Our terminal is restored on return.
+// Copies until the daemon closes the connection, and returns whether the user has pressed the
+// detach keys. `object` is "/exec/ID" or "/containers/ID": it gets our terminal's size, and a
+// container without a terminal gets our signals. Our terminal is restored on return.
 Result<bool> copy_streams(const Daemon& daemon, const ProcessOptions& options,
                           const std::string& object, HijackedConnection& connection) {
   std::optional<RawMode> raw;

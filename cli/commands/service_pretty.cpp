@@ -1,5 +1,5 @@
-// Prints `service inspect --pretty`. The output matches the docker CLI line for line, including order,
-// tabs and spaces, because users extract columns from it.
+// Prints `service inspect --pretty`. The output matches the docker CLI line for line, including
+// order, tabs and spaces, because users extract columns from it.
 //
 // Only fields that are set are printed. The daemon was asked to fill in the defaults.
 // SPDX-License-Identifier: Apache-2.0

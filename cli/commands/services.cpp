@@ -1,4 +1,5 @@
-// `skep service`: create, ls, ps, inspect, scale, update, rollback, promote, abort, rebalance and rm.
+// `skep service`: create, ls, ps, inspect, scale, update, rollback, promote, abort, rebalance and
+// rm.
 // SPDX-License-Identifier: Apache-2.0
 #include <fmt/core.h>
 
@@ -73,7 +74,8 @@ Status pin_image(const Daemon& daemon, const std::vector<Header>& login, Json& s
   return {};
 }
 
-// Prints the service's name or id. Then waits until the service has converged, unless `detach` is set.
+// Prints the service's name or id. Then waits until the service has converged, unless `detach` is
+// set.
 Result<int> report_service(const Daemon& daemon, const std::string& service, bool detach,
                            const ConvergeOptions& options) {
   std::printf("%s\n", service.c_str());

@@ -1,7 +1,7 @@
 // `skep status`: shows the cluster's health, with one line for the cluster and one for each check.
 //
-// The first line and the exit code follow the convention of Nagios' plugins, which most monitors read:
-// 0 is ok, 1 a warning, 2 critical, and 3 means that the status is unknown.
+// The first line and the exit code follow the convention of Nagios' plugins, which most monitors
+// read: 0 is ok, 1 a warning, 2 critical, and 3 means that the status is unknown.
 // SPDX-License-Identifier: Apache-2.0
 #include <cstdio>
 #include <nlohmann/json.hpp>

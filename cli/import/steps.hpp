@@ -1,4 +1,5 @@
-// The two steps of an import that reach beyond the clusters' objects: secrets, and a machine's volumes.
+// The two steps of an import that reach beyond the clusters' objects: secrets, and a machine's
+// volumes.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -1,7 +1,7 @@
 // A file that appears only when it is complete and on the disk. Only its owner can read it.
 //
-// Until then it has no name, so even a killed program leaves nothing. On a file system that can't do
-// that, such as NFS, its name is PATH.new. Calls block; errors name the file.
+// Until then it has no name, so even a killed program leaves nothing. On a file system that can't
+// do that, such as NFS, its name is PATH.new. Calls block; errors name the file.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

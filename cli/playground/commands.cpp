@@ -199,7 +199,8 @@ void add_forward(CLI::App& family, const Shared& options) {
   relay->add_option("NODE", options->node);
 }
 
-// Runs `skep ui` for the node, relays the port of its link, and prints the link with the relay's port.
+// Runs `skep ui` for the node, relays the port of its link, and prints the link with the relay's
+// port.
 Status print_page_link(const Layout& layout, const Node& node, std::vector<std::string> arguments) {
   constexpr std::string_view kBeforePort = "http://127.0.0.1:";
   arguments.insert(arguments.begin(), {layout.bin_dir() / "skep", "-H", node.api_socket(), "ui"});

@@ -185,8 +185,9 @@ Status install(const fs::path& source, const fs::path& target) {
               "installing " + source.string() + " as " + target.string() + ": " + error.message());
 }
 
-// Copies skep, skepd and the plugins (../lib/skep/plugins, or ../plugins in a build folder), all relative
-// to the running program, into the playground's folder. A missing skepd is an error if `with_skepd` is set.
+// Copies skep, skepd and the plugins (../lib/skep/plugins, or ../plugins in a build folder), all
+// relative to the running program, into the playground's folder. A missing skepd is an error if
+// `with_skepd` is set.
 //
 // Plugins run as root, so skepd requires them to be where only root can write. Also, rebuilding the
 // tree must not affect a running cluster.

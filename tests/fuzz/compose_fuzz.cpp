@@ -1,7 +1,7 @@
 // Fuzzes the loader of Compose files and the translation, which skepd runs on pasted text.
 //
-// Zero bytes divide the input into compose.yaml, .env and other.yaml. Nothing may crash or throw, an
-// error is one line, and a deploy's body is JSON.
+// Zero bytes divide the input into compose.yaml, .env and other.yaml. Nothing may crash or throw,
+// an error is one line, and a deploy's body is JSON.
 // SPDX-License-Identifier: Apache-2.0
 #include <nlohmann/json.hpp>
 

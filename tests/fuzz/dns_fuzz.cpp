@@ -1,8 +1,8 @@
 // Fuzzes a container's DNS queries. Every reply must be valid for ldns and within the size limit.
 //
 // The input is tried as it is, and laid over valid queries with XOR, so that a few changed bytes
-// of an empty seed already reach the code behind the parser. Both `./dev fuzz dns` and the short run of
-// `./dev test --all` have the leak checker of AddressSanitizer.
+// of an empty seed already reach the code behind the parser. Both `./dev fuzz dns` and the short
+// run of `./dev test --all` have the leak checker of AddressSanitizer.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/model/result.hpp"
 #include "daemon/dns/answer.hpp"

@@ -1,6 +1,7 @@
 // Fuzzes a driver's replies and stream items, through the daemon's typed clients.
 //
-// The first byte selects the call, and the rest is the reply. This file takes the place of plugin.cpp.
+// The first byte selects the call, and the rest is the reply. This file takes the place of
+// plugin.cpp.
 // SPDX-License-Identifier: Apache-2.0
 #include <boost/asio/co_spawn.hpp>
 #include <boost/asio/io_context.hpp>

@@ -1,4 +1,5 @@
-// Fuzzes a node's answers to a manager, through the real API from the client's socket to the tunnel.
+// Fuzzes a node's answers to a manager, through the real API from the client's socket to the
+// tunnel.
 //
 // The first byte selects the client's request: 'a' is the first. The rest is what the node answers.
 // SPDX-License-Identifier: Apache-2.0

@@ -80,7 +80,8 @@ struct LargeCluster {
     return change;
   }
 
-  // Prints the cost of one of `count` steps. A step ends when the process has been idle for `quiet`.
+  // Prints the cost of one of `count` steps. A step ends when the process has been idle for
+  // `quiet`.
   void measure(const std::string& what, size_t count, std::chrono::milliseconds quiet,
                const std::function<void(size_t)>& step) {
     const auto cpu_ms = [] { return ms_of(CLOCK_PROCESS_CPUTIME_ID); };

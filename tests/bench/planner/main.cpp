@@ -3,9 +3,10 @@
 //
 // Usage: bench_planner [TASKS NODES [SERVICES [KIND]]]
 //
-// Without arguments it runs the sizes of docs/scale.md, each in a process of its own. KIND is plain,
-// constrained, spread, overlay, or blocked: as many tasks again wait for a node that doesn't exist.
-// All times are the thread's CPU time. An event's figure is a median, each time in another place.
+// Without arguments it runs the sizes of docs/scale.md, each in a process of its own. KIND is
+// plain, constrained, spread, overlay, or blocked: as many tasks again wait for a node that doesn't
+// exist. All times are the thread's CPU time. An event's figure is a median, each time in another
+// place.
 // SPDX-License-Identifier: Apache-2.0
 #include <sys/resource.h>
 #include <sys/wait.h>

@@ -1,4 +1,5 @@
-// light_agents FIRST_ADDRESS MANAGER...: many light agents on one event loop, driven through a pipe.
+// light_agents FIRST_ADDRESS MANAGER...: many light agents on one event loop, driven through a
+// pipe.
 //
 // Each line of input is a command. Each is answered at once with one line of JSON, which has the
 // counts of `Fleet`. The process ends with its input. fleet.py is the other end.

@@ -16,7 +16,8 @@ struct WatchedStack {
     return model::WallTime{1} + std::chrono::seconds(second);
   }
 
-  // Each argument has the states of a slot's tasks, oldest first. Returns "up", "waiting" or the failure.
+  // Each argument has the states of a slot's tasks, oldest first. Returns "up", "waiting" or the
+  // failure.
   std::string poll(int second, const std::string& app, const std::string& db = "running") {
     Json services, tasks;
     for (const std::string name : {"app", "db"}) {

@@ -1,6 +1,6 @@
-// Tests the specs that the options of `service create` and `update` make. For an update, the expected
-// values are what docker CLI 28.2 sent for the same arguments and service. Lists whose order doesn't
-// matter use our order.
+// Tests the specs that the options of `service create` and `update` make. For an update, the
+// expected values are what docker CLI 28.2 sent for the same arguments and service. Lists whose
+// order doesn't matter use our order.
 // SPDX-License-Identifier: Apache-2.0
 #include <catch2/catch.hpp>
 #include <nlohmann/json.hpp>
@@ -28,7 +28,8 @@ Json full_spec() {
     "Mode":{"Replicated":{"Replicas":3}}})");
 }
 
-// The spec after `service update WORDS`, or `service create WORDS` if `spec` is null. Null if refused.
+// The spec after `service update WORDS`, or `service create WORDS` if `spec` is null. Null if
+// refused.
 Json spec_after(const std::string& words, Json spec) {
   Grammar grammar("skep", "", "");
   const Command command = grammar.root().command("set", "", "NAME...");
