@@ -418,24 +418,24 @@ run_dir = "/run/skep"
 # The name under which the node appears; empty: the machine's host name.
 hostname = ""
 
-# What services can reserve on this node with --generic-resource: a number of a kind, as "licence=3",
-# or its units by name, as "gpu=GPU-7af7", "gpu=GPU-e934".
+# What services can reserve on this node with --generic-resource: a number of a kind, as
+# "licence=3", or its units by name, as "gpu=GPU-7af7", "gpu=GPU-e934".
 generic_resources = []
 
-# What services may have on this node: any of "devices", "privileged" and "host-pid". They ask for it
-# with the labels skep.device, skep.privileged and skep.pid.
+# What services may have on this node: any of "devices", "privileged" and "host-pid". They ask for
+# it with the labels skep.device, skep.privileged and skep.pid.
 services_may_use = []
 
 # Bridge networks get their subnets from these ranges, and the role deploy can choose no others.
 # Leave out all addresses that this node must reach.
 bridge_pools = ["172.20.0.0/14", "172.24.0.0/14", "172.28.0.0/15", "192.168.128.0/17"]
 
-# The first of these that works on this kernel serves published ports and virtual IPs. These two need
-# no section below. `skep plugin reload` takes up a change.
+# The first of these that works on this kernel serves published ports and virtual IPs. These two
+# need no section below. `skep plugin reload` takes up a change.
 balancers = ["ebpf", "ipvs"]
 
-# Where Docker volume plugins such as REX-Ray put NAME.sock, NAME.spec or NAME.json. Each one that is
-# found becomes the volume driver NAME.
+# Where Docker volume plugins such as REX-Ray put NAME.sock, NAME.spec or NAME.json. Each one that
+# is found becomes the volume driver NAME.
 volume_driver_dirs = ["/run/docker/plugins", "/etc/docker/plugins", "/usr/lib/docker/plugins"]
 
 [api]
@@ -443,13 +443,16 @@ volume_driver_dirs = ["/run/docker/plugins", "/etc/docker/plugins", "/usr/lib/do
 socket = ""
 # The group that may use it, besides root. Being in this group is being root on this machine.
 group = "skep"
-# Where a manager serves the users of `skep user add`, with TLS, such as "0.0.0.0:2376"; empty: nowhere.
+# Where a manager serves the users of `skep user add`, with TLS, such as "0.0.0.0:2376"; empty:
+# nowhere.
 listen = ""
-# Host names or addresses under which they reach it, besides its advertised address. New users get the first.
+# Host names or addresses under which users reach the manager, besides its advertised address. New
+# users get the first name.
 names = []
 
 [metrics]
-# Where this node serves /metrics and /metrics/cadvisor to anybody, such as "0.0.0.0:9323"; empty: nowhere.
+# Where this node serves /metrics and /metrics/cadvisor to anybody, such as "0.0.0.0:9323"; empty:
+# nowhere.
 listen = ""
 
 [log]
@@ -459,7 +462,8 @@ level = "info"
 [ui]
 # Where a manager serves the web page, from `skep ui` until `skep ui --off`.
 listen = "127.0.0.1:7537"
-# Any address but loopback needs TLS: two PEM files, and the hosts that browsers ask for. Links get the first.
+# Any address but loopback needs TLS: two PEM files, and the hosts that browsers ask for. Links use
+# the first name.
 certificate = ""
 key = ""
 names = []
@@ -468,7 +472,8 @@ names = []
 # When the disk that holds the images is this full, unused ones are removed until it is that full.
 remove_above_percent = 85
 remove_until_percent = 80
-# With less free space than this, the node takes no new tasks until twice as much is free; or "none".
+# With less free space than this, the node takes no new tasks until twice as much is free; or
+# "none".
 full_below = "512m"
 
 # Labels of this engine, for placement constraints such as engine.labels.disk==ssd.
@@ -476,15 +481,16 @@ full_below = "512m"
 
 # [volume_drivers.NAME] has optional settings for a Docker volume plugin: default options such as
 # options = { remote = "store:{volume}" }, allowed_options = ["size"], timeout_ms = 30000.
-# single_node = true: a volume is a disk for one node; preempt = true: a mount takes it from the last.
+# single_node = true: a volume is a disk for one node; preempt = true: a mount takes it from its
+# last node.
 [volume_drivers]
 
-# Drivers. A relative path is looked up in the folder of the shipped plugins. `sha256` pins the file;
-# [plugins.NAME.config] goes to the driver, which says what it understands. A driver runs in a process
-# of its own (isolation = "process"), but for the shipped runtime, network and balancer drivers, which
-# are as trusted as skepd itself (isolation = "in-process"). [plugins.NAME.limits] bounds that process:
-# address_space = "512m" (or "none"), open_files = 1024. debug = true maps the file from its path, so
-# that a debugger finds symbols.
+# Drivers. A relative path is looked up in the folder of the shipped plugins. `sha256` pins the
+# file; [plugins.NAME.config] goes to the driver, which says what it understands. A driver runs in a
+# process of its own (isolation = "process"), but for the shipped runtime, network and balancer
+# drivers, which are as trusted as skepd itself (isolation = "in-process"). [plugins.NAME.limits]
+# bounds that process: address_space = "512m" (or "none"), open_files = 1024. debug = true maps the
+# file from its path, so that a debugger finds symbols.
 [plugins.runtime-containerd]
 path = "runtime-containerd.so"
 [plugins.runtime-containerd.config]
