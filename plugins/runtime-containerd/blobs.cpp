@@ -20,20 +20,16 @@ sdk::json Blob::descriptor() const {
 std::optional<int64_t> blob_size(Rpc& rpc, const std::string& digest) {
   content::InfoRequest request;
   request.set_digest(digest);
-  auto asked =
-      rpc.begin<content::InfoResponse>("/containerd.services.content.v1.Content/Info", request);
-  const RpcStatus status = asked.status();
-  if (status.code == RpcCode::not_found) return std::nullopt;
-  throw_if_failed(status);
-  return asked.reply().info().size();
+  const auto found = rpc.call_if_exists<content::InfoResponse>("Content/Info", request);
+  if (!found) return std::nullopt;
+  return found->info().size();
 }
 
 Pieces read_blob(Rpc& rpc, const std::string& digest, int64_t offset, Unwanted unwanted) {
   content::ReadContentRequest request;
   request.set_digest(digest);
   request.set_offset(offset);
-  const auto call = std::make_shared<Rpc::Dialogue>(
-      rpc, "/containerd.services.content.v1.Content/Read", "", std::move(unwanted));
+  const auto call = std::make_shared<Rpc::Dialogue>(rpc, "Content/Read", "", std::move(unwanted));
   call->send_last(request);
   return [call] {
     content::ReadContentResponse part;
@@ -46,7 +42,7 @@ Pieces read_blob(Rpc& rpc, const std::string& digest, int64_t offset, Unwanted u
 
 Blob write_blob(Rpc& rpc, const std::string& lease, const Pieces& pieces,
                 const std::string& expected, const Unwanted& unwanted) {
-  Rpc::Dialogue call(rpc, "/containerd.services.content.v1.Content/Write", lease, unwanted);
+  Rpc::Dialogue call(rpc, "Content/Write", lease, unwanted);
   content::WriteContentRequest request;
   content::WriteContentResponse reply;
   request.set_ref(random_name("skep-write"));

@@ -55,11 +55,9 @@ void Containers::copy(HeldPtr held, const char* action) {
   job["pid"] = live_pid(id);
   if (job.at("pid") == 0) {
     if (!job.contains("mounts")) throw Failure(SKEP_E_BUSY, "the container has just stopped");
-    snapshots::MountsRequest ask;
-    ask.set_snapshotter(known.snapshotter());
-    ask.set_key(known.snapshot_key());
-    const auto found = rpc_.call<snapshots::MountsResponse>(
-        "/containerd.services.snapshots.v1.Snapshots/Mounts", ask);
+    const auto ask =
+        for_snapshot<snapshots::MountsRequest>(known.snapshotter(), known.snapshot_key());
+    const auto found = rpc_.call<snapshots::MountsResponse>("Snapshots/Mounts", ask);
     if (found.mounts_size() != 1) {
       throw Failure(SKEP_E_UNIMPLEMENTED, "the root of a stopped container must be one mount");
     }

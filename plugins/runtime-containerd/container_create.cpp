@@ -169,17 +169,14 @@ std::optional<json> Containers::existing(const json& request) {
   const std::string id = id_of(request);
   containers::GetContainerRequest ask;
   ask.set_id(id);
-  auto found = rpc_.begin<containers::GetContainerResponse>(
-      "/containerd.services.containers.v1.Containers/Get", ask);
-  const RpcStatus exists = found.status();
-  if (exists.code == RpcCode::not_found) {
+  const auto found = rpc_.call_if_exists<containers::GetContainerResponse>("Containers/Get", ask);
+  if (!found) {
     if (!delete_own_snapshot(id)) {  // left by a crash between snapshot and record
       throw Failure(SKEP_E_EXISTS, "the snapshot " + id + " belongs to another client");
     }
     return std::nullopt;
   }
-  throw_if_failed(exists);
-  const ContainerRecord& old = found.reply().container();
+  const ContainerRecord& old = found->container();
   if (!is_ours(old, config_.node)) {
     throw Failure(SKEP_E_EXISTS, "the id " + id + " is in use by another client");
   }
@@ -246,13 +243,9 @@ std::optional<json> Containers::try_create_container(const json& request) {
 std::optional<json> Containers::create_again(const json& request) {
   if (!request.value("keep_files", false)) return std::nullopt;
   Draft draft(request);
-  ContainerRecord old;
-  try {
-    old = record(draft.id);
-  } catch (const Failure& failure) {
-    if (failure.code() != SKEP_E_NOTFOUND) throw;
-    return std::nullopt;
-  }
+  const std::optional<ContainerRecord> found = find_record(draft.id);
+  if (!found) return std::nullopt;
+  const ContainerRecord& old = *found;
   const TaskState state = task_state(draft.id);
   const bool runs = state == TaskState::running || state == TaskState::paused;
   if (runs || !old.extensions().contains(kImageExtension)) return std::nullopt;
@@ -261,11 +254,8 @@ std::optional<json> Containers::create_again(const json& request) {
   const json config = {{"config", json::parse(old.extensions().at(kImageExtension).value())}};
   draft.image = std::make_shared<const ImageFacts>(
       ImageFacts{.id = old.labels().at(kImageIdLabel), .config = config});
-  snapshots::MountsRequest ask;
-  ask.set_snapshotter(config_.snapshotter);
-  ask.set_key(draft.id);
-  const auto root = rpc_.call<snapshots::MountsResponse>(
-      "/containerd.services.snapshots.v1.Snapshots/Mounts", ask);
+  const auto ask = for_snapshot<snapshots::MountsRequest>(config_.snapshotter, draft.id);
+  const auto root = rpc_.call<snapshots::MountsResponse>("Snapshots/Mounts", ask);
   *draft.snapshot.mutable_mounts() = root.mounts();
   // After an error the pins stay until the next create, or until the container is removed.
   unpin_subpaths(pins_folder(draft.id));
@@ -277,22 +267,18 @@ std::optional<json> Containers::create_again(const json& request) {
 }
 
 void Containers::prepare_snapshot(Draft& draft) {
-  snapshots::PrepareSnapshotRequest request;
-  request.set_snapshotter(config_.snapshotter);
-  request.set_key(draft.id);
+  auto request = for_snapshot<snapshots::PrepareSnapshotRequest>(config_.snapshotter, draft.id);
   request.set_parent(draft.image->chain_id);
   (*request.mutable_labels())[kNodeLabel] = config_.node;
-  auto started = rpc_.begin<snapshots::PrepareSnapshotResponse>(
-      "/containerd.services.snapshots.v1.Snapshots/Prepare", request, draft.under_lease);
-  const RpcStatus status = started.status();
-  if (status.code == RpcCode::not_found) {
+  const auto snapshot = rpc_.call_if_exists<snapshots::PrepareSnapshotResponse>(
+      "Snapshots/Prepare", request, draft.under_lease);
+  if (!snapshot) {
     throw Failure(SKEP_E_PRECONDITION, "the image " + draft.request.at("image").get<std::string>() +
                                            " is not unpacked for the snapshotter " +
                                            config_.snapshotter + "; pull it again");
   }
-  throw_if_failed(status);
   draft.has_snapshot = true;
-  draft.snapshot = started.reply();
+  draft.snapshot = *snapshot;
   write_dockerenv(draft.snapshot);
 }
 
@@ -350,20 +336,17 @@ void Containers::write_record(Draft& draft) {
   if (draft.has_record) {
     containers::UpdateContainerRequest change;
     *change.mutable_container() = std::move(record);
-    rpc_.call<containers::UpdateContainerResponse>(
-        "/containerd.services.containers.v1.Containers/Update", change);
+    rpc_.call<containers::UpdateContainerResponse>("Containers/Update", change);
     return;
   }
-  rpc_.call<containers::CreateContainerResponse>(
-      "/containerd.services.containers.v1.Containers/Create", request, draft.under_lease);
+  rpc_.call<containers::CreateContainerResponse>("Containers/Create", request, draft.under_lease);
   draft.has_record = true;
 }
 
 void Containers::create_task(Draft& draft) {
   if (draft.request.value("dormant", false)) return;
   monitor_.own(draft.id);
-  tasks::CreateTaskRequest request;
-  request.set_container_id(draft.id);
+  auto request = for_task<tasks::CreateTaskRequest>(draft.id);
   *request.mutable_rootfs() = draft.snapshot.mounts();
   // runc labels only the mounts that it makes itself.
   if (const std::string label = draft.spec.at("linux").value("mountLabel", std::string());
@@ -375,12 +358,9 @@ void Containers::create_task(Draft& draft) {
   request.set_stdin(streams.in);
   request.set_stdout(streams.out);
   request.set_stderr(streams.err);
-  CallOptions options = draft.under_lease;
-  options.timeout_ms = kTaskTimeoutMs;
+  const CallOptions options = {.timeout_ms = kTaskTimeoutMs, .lease = draft.under_lease.lease};
   const auto attempt = [&] {
-    auto started = rpc_.begin<tasks::CreateTaskResponse>(
-        "/containerd.services.tasks.v1.Tasks/Create", request, options);
-    return started.status();
+    return rpc_.begin<tasks::CreateTaskResponse>("Tasks/Create", request, options).status();
   };
   RpcStatus status = attempt();
   const auto patient_until = std::chrono::steady_clock::now() + kRemainsPatience;
@@ -418,7 +398,7 @@ void Containers::undo(const Draft& draft) {
     request.set_id(draft.id);
     attempt([&] {
       end_process(draft.id, draft.request);  // first: only the record leads to all of it
-      rpc_.call<Empty>("/containerd.services.containers.v1.Containers/Delete", request);
+      rpc_.call<Empty>("Containers/Delete", request);
     });
     monitor_.disown(draft.id);
   }

@@ -108,24 +108,20 @@ json Containers::attach(const json& request) {
 }
 
 json Containers::resize(const json& request) {
-  tasks::ResizePtyRequest message;
-  message.set_container_id(id_of(request));
+  auto message = for_task<tasks::ResizePtyRequest>(id_of(request));
   message.set_width(request.at("cols").get<uint32_t>());
   message.set_height(request.at("rows").get<uint32_t>());
   record(message.container_id());
   if (live_pid(message.container_id()) == 0) throw not_running(message.container_id());
-  rpc_.call<Empty>("/containerd.services.tasks.v1.Tasks/ResizePty", message);
+  rpc_.call<Empty>("Tasks/ResizePty", message);
   return json::object();
 }
 
 json Containers::close_stdin(const json& request) {
-  tasks::CloseIORequest message;
-  message.set_container_id(id_of(request));
+  auto message = for_task<tasks::CloseIORequest>(id_of(request));
   message.set_stdin(true);
   record(message.container_id());
-  auto closed = rpc_.begin<Empty>("/containerd.services.tasks.v1.Tasks/CloseIO", message);
-  const RpcStatus status = closed.status();
-  if (status.code != RpcCode::not_found) throw_if_failed(status);  // it has already exited
+  rpc_.call_if_exists<Empty>("Tasks/CloseIO", message);  // the process may have exited
   return json::object();
 }
 

@@ -67,6 +67,14 @@ Failure still_running(const std::string& id) {
                  "container " + id + " is running: stop it first, or use force");
 }
 
+// SIGKILL goes to all of the container's processes.
+tasks::KillRequest kill_all(const std::string& id) {
+  auto request = for_task<tasks::KillRequest>(id);
+  request.set_signal(SIGKILL);
+  request.set_all(true);
+  return request;
+}
+
 json ended(const std::string& cgroup, uint32_t exit_code, const google::protobuf::Timestamp& at) {
   return {{"exit_code", exit_code},
           {"finished_at", is_set(at) ? rfc3339(at) : now_rfc3339()},
@@ -104,17 +112,17 @@ Containers::Containers(Rpc& rpc, const Config& config, Leases& leases, ImageStor
                        Monitor& monitor)
     : rpc_(rpc), config_(config), leases_(leases), images_(images), monitor_(monitor) {}
 
-ContainerRecord Containers::record(const std::string& id) {
+std::optional<ContainerRecord> Containers::find_record(const std::string& id) {
   containers::GetContainerRequest request;
   request.set_id(id);
-  auto started = rpc_.begin<containers::GetContainerResponse>(
-      "/containerd.services.containers.v1.Containers/Get", request);
-  const RpcStatus status = started.status();
-  if (status.code == RpcCode::not_found) throw no_such_container(id);
-  throw_if_failed(status);
-  ContainerRecord record = std::move(*started.reply().mutable_container());
-  if (!is_ours(record, config_.node)) throw no_such_container(id);
-  return record;
+  auto found = rpc_.call_if_exists<containers::GetContainerResponse>("Containers/Get", request);
+  if (!found || !is_ours(found->container(), config_.node)) return std::nullopt;
+  return std::move(*found->mutable_container());
+}
+
+ContainerRecord Containers::record(const std::string& id) {
+  if (std::optional<ContainerRecord> found = find_record(id)) return std::move(*found);
+  throw no_such_container(id);
 }
 
 fs::path Containers::start_file(const std::string& id) const {
@@ -181,12 +189,8 @@ json Containers::start(const json& request) {
   std::error_code ignored;  // without the file started_at is absent later on, which is allowed
   fs::create_directories(config_.data_dir / "started", ignored);
   (void)os::write_file(start_file(id), now + " " + machine_boot_id() + "\n");
-  tasks::StartRequest start;
-  start.set_container_id(id);
-  CallOptions options;
-  options.timeout_ms = kTaskTimeoutMs;
-  auto started =
-      rpc_.begin<tasks::StartResponse>("/containerd.services.tasks.v1.Tasks/Start", start, options);
+  auto started = rpc_.begin<tasks::StartResponse>("Tasks/Start", for_task<tasks::StartRequest>(id),
+                                                  {.timeout_ms = kTaskTimeoutMs});
   const RpcStatus status = started.status();
   const bool unknown =
       status.code == RpcCode::unavailable || status.code == RpcCode::deadline_exceeded;
@@ -202,12 +206,8 @@ json Containers::start(const json& request) {
 // Completes `held` when the task exits. On timeout, calls `on_timeout` instead.
 void Containers::await_end(HeldPtr held, const std::string& id, int timeout_ms,
                            std::function<void()> on_timeout) {
-  tasks::WaitRequest request;
-  request.set_container_id(id);
-  CallOptions options;
-  options.timeout_ms = timeout_ms;
   const CallHandlePtr handle = rpc_.async<tasks::WaitResponse>(
-      "/containerd.services.tasks.v1.Tasks/Wait", request, options,
+      "Tasks/Wait", for_task<tasks::WaitRequest>(id), {.timeout_ms = timeout_ms},
       [held, on_timeout = std::move(on_timeout)](RpcStatus status, tasks::WaitResponse&) {
         if (ran_out_of_time(status) && on_timeout) return on_timeout();
         if (status.ok() || status.code == RpcCode::not_found) return held->reply(json::object());
@@ -219,12 +219,8 @@ void Containers::await_end(HeldPtr held, const std::string& id, int timeout_ms,
 void Containers::wait(HeldPtr held) {
   const std::string id = id_of(held->request());
   const std::string cgroup = cgroup_path(request_of(record(id)));
-  tasks::WaitRequest request;
-  request.set_container_id(id);
-  CallOptions options;
-  options.timeout_ms = 0;
   const CallHandlePtr handle = rpc_.async<tasks::WaitResponse>(
-      "/containerd.services.tasks.v1.Tasks/Wait", request, options,
+      "Tasks/Wait", for_task<tasks::WaitRequest>(id), {.timeout_ms = 0},
       [this, held, id, cgroup](RpcStatus status, tasks::WaitResponse& reply) {
         if (const json saved = saved_exit(id); !saved.is_null())
           return held->reply(saved.at("exit"));
@@ -234,7 +230,7 @@ void Containers::wait(HeldPtr held) {
         containers::GetContainerRequest get;
         get.set_id(id);
         rpc_.async<containers::GetContainerResponse>(
-            "/containerd.services.containers.v1.Containers/Get", get, {},
+            "Containers/Get", get, {},
             [this, held, id, cgroup](RpcStatus found, containers::GetContainerResponse&) {
               if (found.code == RpcCode::not_found) {
                 return held->fail(SKEP_E_NOTFOUND, no_such_container(id).what());
@@ -249,16 +245,10 @@ void Containers::wait(HeldPtr held) {
 }
 
 void Containers::kill_then_await(HeldPtr held, const std::string& id) {
-  tasks::KillRequest request;
-  request.set_container_id(id);
-  request.set_signal(SIGKILL);
-  request.set_all(true);
-  rpc_.async<Empty>("/containerd.services.tasks.v1.Tasks/Kill", request, {},
-                    [this, held, id](RpcStatus, Empty&) {
-                      await_end(held, id, kKillTimeoutMs, [held] {
-                        held->fail(SKEP_E_DEADLINE, "the container did not end after SIGKILL");
-                      });
-                    });
+  rpc_.async<Empty>("Tasks/Kill", kill_all(id), {}, [this, held, id](RpcStatus, Empty&) {
+    await_end(held, id, kKillTimeoutMs,
+              [held] { held->fail(SKEP_E_DEADLINE, "the container did not end after SIGKILL"); });
+  });
 }
 
 void Containers::stop(HeldPtr held) {
@@ -266,16 +256,11 @@ void Containers::stop(HeldPtr held) {
   const std::string id = id_of(request);
   const int grace_ms = static_cast<int>(std::clamp<int64_t>(
       request.value("grace_ms", int64_t{10'000}), 0, std::numeric_limits<int>::max()));
-  ContainerRecord known;
-  try {
-    known = record(id);
-  } catch (const Failure& failure) {
-    if (failure.code() != SKEP_E_NOTFOUND) throw;
-    return held->reply(json::object());
-  }
+  const std::optional<ContainerRecord> known = find_record(id);
+  if (!known) return held->reply(json::object());
   std::string signal_text = request.value("signal", std::string());
-  const auto recorded = known.labels().find(kStopSignalLabel);
-  if (signal_text.empty() && recorded != known.labels().end()) signal_text = recorded->second;
+  const auto recorded = known->labels().find(kStopSignalLabel);
+  if (signal_text.empty() && recorded != known->labels().end()) signal_text = recorded->second;
   const uint32_t signal_number = parse_signal(signal_text.empty() ? "SIGTERM" : signal_text);
   const TaskState state = task_state(id);
   if (state == TaskState::none || state == TaskState::stopped) return held->reply(json::object());
@@ -287,15 +272,12 @@ void Containers::stop(HeldPtr held) {
   }
   // A container that hasn't started has no program to handle a signal.
   if (state == TaskState::created || grace_ms == 0) return kill_then_await(held, id);
-  tasks::KillRequest kill;
-  kill.set_container_id(id);
+  auto kill = for_task<tasks::KillRequest>(id);
   kill.set_signal(signal_number);
-  rpc_.async<Empty>("/containerd.services.tasks.v1.Tasks/Kill", kill, {},
-                    [this, held, id, grace_ms](RpcStatus sent, Empty&) {
-                      if (sent.code == RpcCode::unavailable) return held->fail(sent);
-                      await_end(held, id, grace_ms,
-                                [this, held, id] { kill_then_await(held, id); });
-                    });
+  rpc_.async<Empty>("Tasks/Kill", kill, {}, [this, held, id, grace_ms](RpcStatus sent, Empty&) {
+    if (sent.code == RpcCode::unavailable) return held->fail(sent);
+    await_end(held, id, grace_ms, [this, held, id] { kill_then_await(held, id); });
+  });
 }
 
 json Containers::signal(const json& request) {
@@ -304,11 +286,9 @@ json Containers::signal(const json& request) {
   // containerd also signals containers that were only created, which would then exit without having
   // started.
   live_state(id);
-  tasks::KillRequest kill;
-  kill.set_container_id(id);
+  auto kill = for_task<tasks::KillRequest>(id);
   kill.set_signal(number);
-  auto sent = rpc_.begin<Empty>("/containerd.services.tasks.v1.Tasks/Kill", kill);
-  const RpcStatus status = sent.status();
+  const RpcStatus status = rpc_.begin<Empty>("Tasks/Kill", kill).status();
   if (status.code == RpcCode::not_found || status.code == RpcCode::failed_precondition) {
     throw not_running(id);
   }
@@ -318,14 +298,11 @@ json Containers::signal(const json& request) {
 
 std::optional<ProcessRecord> Containers::process_of(const std::string& id,
                                                     const std::string& exec_id) {
-  tasks::GetRequest get;
-  get.set_container_id(id);
+  auto get = for_task<tasks::GetRequest>(id);
   get.set_exec_id(exec_id);
-  auto task = rpc_.begin<tasks::GetResponse>("/containerd.services.tasks.v1.Tasks/Get", get);
-  const RpcStatus status = task.status();
-  if (status.code == RpcCode::not_found) return std::nullopt;
-  throw_if_failed(status);
-  return task.reply().process();
+  const auto task = rpc_.call_if_exists<tasks::GetResponse>("Tasks/Get", get);
+  if (!task) return std::nullopt;
+  return task->process();
 }
 
 uint32_t Containers::live_pid(const std::string& id) {
@@ -350,11 +327,8 @@ Containers::TaskState Containers::live_state(const std::string& id) {
 }
 
 void Containers::set_paused(const std::string& id, bool paused) {
-  tasks::PauseTaskRequest request;  // the same message as ResumeTaskRequest
-  request.set_container_id(id);
-  rpc_.call<Empty>(paused ? "/containerd.services.tasks.v1.Tasks/Pause"
-                          : "/containerd.services.tasks.v1.Tasks/Resume",
-                   request);
+  // PauseTaskRequest has the same fields as ResumeTaskRequest.
+  rpc_.call<Empty>(paused ? "Tasks/Pause" : "Tasks/Resume", for_task<tasks::PauseTaskRequest>(id));
 }
 
 json Containers::pause(const json& request) {
@@ -372,13 +346,11 @@ json Containers::update(const json& request) {
   json limits = cgroup_limits(request.at("resources"));
   if (!limits.contains("pids")) limits["pids"] = {{"limit", -1}};
   live_state(id);
-  tasks::UpdateTaskRequest change;
-  change.set_container_id(id);
+  auto change = for_task<tasks::UpdateTaskRequest>(id);
   change.mutable_resources()->set_type_url(
       "types.containerd.io/opencontainers/runtime-spec/1/LinuxResources");
   change.mutable_resources()->set_value(limits.dump());
-  const RpcStatus status =
-      rpc_.begin<Empty>("/containerd.services.tasks.v1.Tasks/Update", change).status();
+  const RpcStatus status = rpc_.begin<Empty>("Tasks/Update", change).status();
   if (says_bad_setting(status.message)) throw Failure(SKEP_E_INVALID, useful_part(status.message));
   throw_if_failed(status);
   return json::object();
@@ -425,46 +397,27 @@ void Containers::end_process(const std::string& id, const json& request) {
 void Containers::delete_task(const std::string& id) {
   const TaskState state = task_state(id);
   if (state == TaskState::paused) set_paused(id, false);
-  CallOptions options;
   // A process that is waiting to start must be killed too. Each kill costs a run of runc.
   if (state != TaskState::stopped && state != TaskState::none) {
-    tasks::KillRequest kill;
-    kill.set_container_id(id);
-    kill.set_signal(SIGKILL);
-    kill.set_all(true);
-    auto killed = rpc_.begin<Empty>("/containerd.services.tasks.v1.Tasks/Kill", kill);
-    const RpcStatus sent = killed.status();
+    const RpcStatus sent = rpc_.begin<Empty>("Tasks/Kill", kill_all(id)).status();
     if (sent.code == RpcCode::unavailable) throw_if_failed(sent);
-    tasks::WaitRequest wait;
-    wait.set_container_id(id);
-    options.timeout_ms = kKillTimeoutMs;
-    auto waited =
-        rpc_.begin<tasks::WaitResponse>("/containerd.services.tasks.v1.Tasks/Wait", wait, options);
+    auto waited = rpc_.begin<tasks::WaitResponse>("Tasks/Wait", for_task<tasks::WaitRequest>(id),
+                                                  {.timeout_ms = kKillTimeoutMs});
     if (ran_out_of_time(waited.status())) {
       throw Failure(SKEP_E_DEADLINE, "container " + id + " did not end after SIGKILL");
     }
   }
-  tasks::DeleteTaskRequest request;
-  request.set_container_id(id);
-  options.timeout_ms = kTaskTimeoutMs;
-  auto done = rpc_.begin<tasks::DeleteResponse>("/containerd.services.tasks.v1.Tasks/Delete",
-                                                request, options);
-  const RpcStatus status = done.status();
-  if (status.code != RpcCode::not_found) throw_if_failed(status);
+  rpc_.call_if_exists<tasks::DeleteResponse>("Tasks/Delete", for_task<tasks::DeleteTaskRequest>(id),
+                                             {.timeout_ms = kTaskTimeoutMs});
 }
 
 // Returns true if no snapshot of that name remains. A snapshot that isn't ours is left alone.
 bool Containers::delete_own_snapshot(const std::string& id) {
-  snapshots::StatSnapshotRequest stat;
-  stat.set_snapshotter(config_.snapshotter);
-  stat.set_key(id);
-  auto found = rpc_.begin<snapshots::StatSnapshotResponse>(
-      "/containerd.services.snapshots.v1.Snapshots/Stat", stat);
-  const RpcStatus status = found.status();
-  if (status.code == RpcCode::not_found) return true;
-  throw_if_failed(status);
-  const auto label = found.reply().info().labels().find(kNodeLabel);
-  if (label == found.reply().info().labels().end() || label->second != config_.node) return false;
+  const auto found = rpc_.call_if_exists<snapshots::StatSnapshotResponse>(
+      "Snapshots/Stat", for_snapshot<snapshots::StatSnapshotRequest>(config_.snapshotter, id));
+  if (!found) return true;
+  const auto label = found->info().labels().find(kNodeLabel);
+  if (label == found->info().labels().end() || label->second != config_.node) return false;
   delete_snapshot(id);
   return true;
 }
@@ -472,22 +425,15 @@ bool Containers::delete_own_snapshot(const std::string& id) {
 void Containers::delete_snapshot(const std::string& id) {
   unpin_subpaths(pins_folder(id));  // first: after a crash, only the snapshot leads to them
   fs::remove_all(streams_folder(id));
-  snapshots::RemoveSnapshotRequest request;
-  request.set_snapshotter(config_.snapshotter);
-  request.set_key(id);
-  auto removed = rpc_.begin<Empty>("/containerd.services.snapshots.v1.Snapshots/Remove", request);
-  const RpcStatus status = removed.status();
-  if (status.code != RpcCode::not_found) throw_if_failed(status);
+  rpc_.call_if_exists<Empty>(
+      "Snapshots/Remove", for_snapshot<snapshots::RemoveSnapshotRequest>(config_.snapshotter, id));
 }
 
 json Containers::remove(const json& request) {
   const std::string id = id_of(request);
   const bool force = request.value("force", false);
-  ContainerRecord known;
-  try {
-    known = record(id);
-  } catch (const Failure& failure) {
-    if (failure.code() != SKEP_E_NOTFOUND) throw;
+  const std::optional<ContainerRecord> known = find_record(id);
+  if (!known) {
     // A crash before the record was written leaves a lease, and perhaps a snapshot.
     if (leases_.end_for_container(id)) delete_own_snapshot(id);
     return json::object();
@@ -496,14 +442,12 @@ json Containers::remove(const json& request) {
     const TaskState state = task_state(id);
     if (state == TaskState::running || state == TaskState::paused) throw still_running(id);
   }
-  end_process(id, request_of(known));
+  end_process(id, request_of(*known));
   delete_snapshot(id);
   // Delete the record last: after a crash, a retry needs it to find the rest.
   containers::DeleteContainerRequest over;
   over.set_id(id);
-  auto deleted = rpc_.begin<Empty>("/containerd.services.containers.v1.Containers/Delete", over);
-  const RpcStatus status = deleted.status();
-  if (status.code != RpcCode::not_found) throw_if_failed(status);
+  rpc_.call_if_exists<Empty>("Containers/Delete", over);
   monitor_.disown(id);
   return json::object();
 }
@@ -549,50 +493,35 @@ json Containers::describe(const ContainerRecord& record, const ProcessRecord* pr
 
 json Containers::inspect(const json& request) {
   const std::string id = id_of(request);
-  tasks::GetRequest get;
-  get.set_container_id(id);
-  auto task = rpc_.begin<tasks::GetResponse>("/containerd.services.tasks.v1.Tasks/Get", get);
+  auto asked = rpc_.begin<tasks::GetResponse>("Tasks/Get", for_task<tasks::GetRequest>(id));
   const ContainerRecord known = record(id);
-  const RpcStatus status = task.status();
-  if (status.code != RpcCode::not_found) throw_if_failed(status);
-  json reply = describe(known, status.ok() ? &task.reply().process() : nullptr);
+  const auto task = asked.unless(RpcCode::not_found);
+  json reply = describe(known, task ? &task->process() : nullptr);
   if (!request.value("size", false)) return reply;
-  snapshots::UsageRequest usage;
-  usage.set_snapshotter(known.snapshotter());
-  usage.set_key(known.snapshot_key());
-  const auto used = rpc_.call<snapshots::UsageResponse>(
-      "/containerd.services.snapshots.v1.Snapshots/Usage", usage);
-  reply["size_bytes"] = used.size();
+  const auto usage =
+      for_snapshot<snapshots::UsageRequest>(known.snapshotter(), known.snapshot_key());
+  reply["size_bytes"] = rpc_.call<snapshots::UsageResponse>("Snapshots/Usage", usage).size();
   return reply;
 }
 
 json Containers::list() {
-  struct State {
-    std::vector<ContainerRecord> records;
-    std::promise<RpcStatus> promise;
-  };
-  auto state = std::make_shared<State>();
-  std::future<RpcStatus> done = state->promise.get_future();
+  std::vector<ContainerRecord> records;
   containers::ListContainersRequest request;
   request.add_filters("labels.\"io.skep.node\"==" + filter_quoted(config_.node));
   // List records before tasks. A task created in between is then merely omitted. In the opposite
   // order, a container created in between would appear to have lost its task.
-  rpc_.stream(
-      "/containerd.services.containers.v1.Containers/ListStream", request, {},
-      [state](std::string_view bytes) {
-        containers::ListContainerMessage message;
-        if (message.ParseFromArray(bytes.data(), static_cast<int>(bytes.size()))) {
-          state->records.push_back(std::move(*message.mutable_container()));
-        }
-      },
-      [state](RpcStatus status) { state->promise.set_value(std::move(status)); });
-  throw_if_failed(done.get());
-  const auto tasks_now = rpc_.call<tasks::ListTasksResponse>(
-      "/containerd.services.tasks.v1.Tasks/List", tasks::ListTasksRequest());
+  rpc_.read_stream("Containers/ListStream", request, [&records](std::string_view bytes) {
+    containers::ListContainerMessage message;
+    if (message.ParseFromArray(bytes.data(), static_cast<int>(bytes.size()))) {
+      records.push_back(std::move(*message.mutable_container()));
+    }
+  });
+  const auto tasks_now =
+      rpc_.call<tasks::ListTasksResponse>("Tasks/List", tasks::ListTasksRequest());
   std::map<std::string, const types::Process*> by_id;
   for (const types::Process& process : tasks_now.tasks()) by_id[process.id()] = &process;
   json all = json::array();
-  for (const ContainerRecord& record : state->records) {
+  for (const ContainerRecord& record : records) {
     const auto process = by_id.find(record.id());
     {
       const std::lock_guard lock(mutex_);
@@ -608,16 +537,13 @@ json Containers::stats(const json& request) {
   if (!ids.is_array()) throw Failure(SKEP_E_INVALID, "ids: not a list");
   json all = json::array();
   for (const json& id : ids) {
-    try {
-      const json wanted = request_of(record(id.get<std::string>()));
-      if (const auto usage = read_usage(cgroup_path(wanted))) {
-        all.push_back({{"id", id},
-                       {"memory_bytes", usage->memory_bytes},
-                       {"cpu_ns", usage->cpu_ns},
-                       {"pids", usage->pids}});
-      }
-    } catch (const Failure& failure) {
-      if (failure.code() != SKEP_E_NOTFOUND) throw;
+    const std::optional<ContainerRecord> known = find_record(id.get<std::string>());
+    if (!known) continue;
+    if (const auto usage = read_usage(cgroup_path(request_of(*known)))) {
+      all.push_back({{"id", id},
+                     {"memory_bytes", usage->memory_bytes},
+                     {"cpu_ns", usage->cpu_ns},
+                     {"pids", usage->pids}});
     }
   }
   return {{"stats", all}};
@@ -629,25 +555,16 @@ void Containers::restore(const std::string& id) {
 }
 
 std::vector<std::string> Containers::own_snapshots() {
-  struct State {
-    std::vector<std::string> keys;
-    std::promise<RpcStatus> promise;
-  };
-  auto state = std::make_shared<State>();
-  std::future<RpcStatus> done = state->promise.get_future();
+  std::vector<std::string> keys;
   snapshots::ListSnapshotsRequest request;
   request.set_snapshotter(config_.snapshotter);
   request.add_filters("labels.\"io.skep.node\"==" + filter_quoted(config_.node));
-  rpc_.stream(
-      "/containerd.services.snapshots.v1.Snapshots/List", request, {},
-      [state](std::string_view bytes) {
-        snapshots::ListSnapshotsResponse part;
-        if (!part.ParseFromArray(bytes.data(), static_cast<int>(bytes.size()))) return;
-        for (const auto& info : part.info()) state->keys.push_back(info.name());
-      },
-      [state](RpcStatus status) { state->promise.set_value(std::move(status)); });
-  throw_if_failed(done.get());
-  return std::move(state->keys);
+  rpc_.read_stream("Snapshots/List", request, [&keys](std::string_view bytes) {
+    snapshots::ListSnapshotsResponse part;
+    if (!part.ParseFromArray(bytes.data(), static_cast<int>(bytes.size()))) return;
+    for (const auto& info : part.info()) keys.push_back(info.name());
+  });
+  return keys;
 }
 
 std::shared_ptr<const std::set<std::string>> Containers::claim(

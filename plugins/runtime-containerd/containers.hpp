@@ -89,6 +89,8 @@ class Containers {
     Descriptor root_lock;
   };
 
+  // Like record(), but returns nullopt if this node has no such container.
+  std::optional<ContainerRecord> find_record(const std::string& id);
   std::optional<sdk::json> existing(const sdk::json& request);
   // Makes one attempt. Returns nullopt if it found and removed an earlier attempt's leftovers.
   std::optional<sdk::json> try_create_container(const sdk::json& request);

@@ -35,8 +35,7 @@ constexpr size_t kKnownMax = 4096;  // processes whose host never waited for the
 
 template <class Request>
 Request for_process(const json& request) {
-  Request message;
-  message.set_container_id(id_of(request));
+  auto message = for_task<Request>(id_of(request));
   message.set_exec_id(id_of(request, "exec_id"));
   return message;
 }
@@ -91,9 +90,7 @@ json Execs::create(const json& request) {
     if (asks_the_same_process(before->request, request)) return json::object();
     throw Failure(SKEP_E_EXISTS, "process " + exec_id + " exists with other arguments");
   }
-  tasks::GetRequest get;
-  get.set_container_id(id);
-  auto task = rpc_.begin<tasks::GetResponse>("/containerd.services.tasks.v1.Tasks/Get", get);
+  auto task = rpc_.begin<tasks::GetResponse>("Tasks/Get", for_task<tasks::GetRequest>(id));
   const ContainerRecord record = containers_.record(id);
   throw_unless_running(task.status(), id);
   const types::Process& main = task.reply().process();
@@ -121,10 +118,7 @@ json Execs::create(const json& request) {
   exec.set_terminal(tty);
   exec.mutable_spec()->set_type_url(kProcessTypeUrl);
   exec.mutable_spec()->set_value(exec_process(request, spec, user).dump());
-  const auto make = [&] {
-    auto made = rpc_.begin<Empty>("/containerd.services.tasks.v1.Tasks/Exec", exec);
-    return made.status();
-  };
+  const auto make = [&] { return rpc_.begin<Empty>("Tasks/Exec", exec).status(); };
   RpcStatus status = make();
   bool started = false;
   if (status.code == RpcCode::already_exists) {
@@ -133,11 +127,8 @@ json Execs::create(const json& request) {
     const std::optional<ProcessRecord> earlier = at_containerd(request);
     started = earlier && earlier->status() != types::CREATED;
     if (!started) {
-      auto deleted =
-          rpc_.begin<tasks::DeleteResponse>("/containerd.services.tasks.v1.Tasks/DeleteProcess",
-                                            for_process<tasks::DeleteProcessRequest>(request));
-      const RpcStatus gone = deleted.status();
-      if (gone.code != RpcCode::not_found) throw_if_failed(gone);
+      rpc_.call_if_exists<tasks::DeleteResponse>("Tasks/DeleteProcess",
+                                                 for_process<tasks::DeleteProcessRequest>(request));
       status = make();
     }
   }
@@ -155,13 +146,12 @@ json Execs::start(const json& request) {
     if (there && there->status() != types::CREATED) return {{"pid", there->pid()}};
   }
   std::shared_lock no_pause(containers_.pause_lock(start.container_id()));
-  auto started =
-      rpc_.begin<tasks::StartResponse>("/containerd.services.tasks.v1.Tasks/Start", start);
+  auto started = rpc_.begin<tasks::StartResponse>("Tasks/Start", start);
   const RpcStatus status = started.status();
   no_pause.unlock();
   if (!status.ok()) {
     forget(start.exec_id());
-    rpc_.async<tasks::DeleteResponse>("/containerd.services.tasks.v1.Tasks/DeleteProcess",
+    rpc_.async<tasks::DeleteResponse>("Tasks/DeleteProcess",
                                       for_process<tasks::DeleteProcessRequest>(request), {},
                                       [](RpcStatus, tasks::DeleteResponse&) {});
     const std::string text = useful_part(status.message);
@@ -201,16 +191,14 @@ json Execs::resize(const json& request) {
       return json::object();
     }
   }
-  rpc_.call<Empty>("/containerd.services.tasks.v1.Tasks/ResizePty", message);
+  rpc_.call<Empty>("Tasks/ResizePty", message);
   return json::object();
 }
 
 void Execs::wait(HeldPtr held) {
   const auto wait = for_process<tasks::WaitRequest>(held->request());
-  CallOptions options;
-  options.timeout_ms = 0;
   const CallHandlePtr handle = rpc_.async<tasks::WaitResponse>(
-      "/containerd.services.tasks.v1.Tasks/Wait", wait, options,
+      "Tasks/Wait", wait, {.timeout_ms = 0},
       [this, held](RpcStatus status, tasks::WaitResponse& reply) {
         // It went with an earlier run of its container, and the next may have an exec of this id.
         if (status.code == RpcCode::not_found) forget(id_of(held->request(), "exec_id"));
@@ -220,7 +208,7 @@ void Execs::wait(HeldPtr held) {
         const auto over = for_process<tasks::DeleteProcessRequest>(held->request());
         forget(over.exec_id());
         rpc_.async<tasks::DeleteResponse>(
-            "/containerd.services.tasks.v1.Tasks/DeleteProcess", over, {},
+            "Tasks/DeleteProcess", over, {},
             [held, answer](RpcStatus, tasks::DeleteResponse&) { held->reply(answer); });
       });
   held->on_abandon([handle] { handle->cancel(); });
@@ -229,9 +217,7 @@ void Execs::wait(HeldPtr held) {
 json Execs::close_stdin(const json& request) {
   auto message = for_process<tasks::CloseIORequest>(request);
   message.set_stdin(true);
-  auto closed = rpc_.begin<Empty>("/containerd.services.tasks.v1.Tasks/CloseIO", message);
-  const RpcStatus status = closed.status();
-  if (status.code != RpcCode::not_found) throw_if_failed(status);  // it has already exited
+  rpc_.call_if_exists<Empty>("Tasks/CloseIO", message);  // the process may have exited
   return json::object();
 }
 
@@ -248,7 +234,7 @@ json Execs::signal(const json& request) {
       return json::object();
     }
   }
-  auto sent = rpc_.begin<Empty>("/containerd.services.tasks.v1.Tasks/Kill", message);
+  auto sent = rpc_.begin<Empty>("Tasks/Kill", message);
   throw_unless_running(sent.status(), message.container_id());
   return json::object();
 }

@@ -59,29 +59,20 @@ const sdk::json& ImageFacts::run_config() const {
 }
 
 std::string ImageStore::read_content(const std::string& digest) {
-  struct State {
-    std::string bytes;
-    std::promise<RpcStatus> promise;
-  };
-  auto state = std::make_shared<State>();
-  std::future<RpcStatus> done = state->promise.get_future();
+  std::string document;
   content::ReadContentRequest request;
   request.set_digest(digest);
-  rpc_.stream(
-      "/containerd.services.content.v1.Content/Read", request, {},
-      [state](std::string_view bytes) {
-        content::ReadContentResponse part;
-        if (part.ParseFromArray(bytes.data(), static_cast<int>(bytes.size())) &&
-            state->bytes.size() <= kDocumentBytesMax) {
-          state->bytes += part.data();
-        }
-      },
-      [state](RpcStatus status) { state->promise.set_value(std::move(status)); });
-  throw_if_failed(done.get());
-  if (sha256_digest(state->bytes) != digest) {
+  rpc_.read_stream("Content/Read", request, [&document](std::string_view bytes) {
+    content::ReadContentResponse part;
+    if (part.ParseFromArray(bytes.data(), static_cast<int>(bytes.size())) &&
+        document.size() <= kDocumentBytesMax) {
+      document += part.data();
+    }
+  });
+  if (sha256_digest(document) != digest) {
     throw sdk::Failure(SKEP_E_INVALID, "content " + digest + " is damaged or too long");
   }
-  return std::move(state->bytes);
+  return document;
 }
 
 // containerd pulls only the variant that it chose.
@@ -157,19 +148,15 @@ std::optional<Blob> ImageStore::target_of(const std::string& reference) {
   };
   images::GetImageRequest request;
   request.set_name(normalise_reference(reference));
-  auto started =
-      rpc_.begin<images::GetImageResponse>("/containerd.services.images.v1.Images/Get", request);
-  const RpcStatus status = started.status();
+  const auto found = rpc_.call_if_exists<images::GetImageResponse>("Images/Get", request);
   // CRI's record under an image id points to the same manifest or index as the tag's.
-  if (status.ok()) return target(started.reply().image());
-  if (status.code != RpcCode::not_found) throw_if_failed(status);
+  if (found) return target(found->image());
   // An image that was imported, or pulled under another name, has no record for this one.
   const size_t at = reference.find('@');
   if (at == std::string::npos) return std::nullopt;
   images::ListImagesRequest list;
   list.add_filters("target.digest==" + filter_quoted(reference.substr(at + 1)));
-  const auto same =
-      rpc_.call<images::ListImagesResponse>("/containerd.services.images.v1.Images/List", list);
+  const auto same = rpc_.call<images::ListImagesResponse>("Images/List", list);
   if (same.images_size() == 0) return std::nullopt;
   return target(same.images(0));
 }

@@ -81,7 +81,7 @@ struct Images::Progress {
 
 void Images::poll(std::shared_ptr<Progress> progress) {
   rpc_.async<content::ListStatusesResponse>(
-      "/containerd.services.content.v1.Content/ListStatuses", content::ListStatusesRequest(), {},
+      "Content/ListStatuses", content::ListStatusesRequest(), {},
       [this, progress](RpcStatus status, content::ListStatusesResponse& reply) {
         std::map<std::string, int64_t> open;
         for (const content::Status& write : reply.statuses()) {
@@ -196,8 +196,8 @@ void Images::finish_pulls() {
 }
 
 std::vector<Images::Known> Images::all() {
-  const auto reply = rpc_.call<images::ListImagesResponse>(
-      "/containerd.services.images.v1.Images/List", images::ListImagesRequest());
+  const auto reply =
+      rpc_.call<images::ListImagesResponse>("Images/List", images::ListImagesRequest());
   std::map<std::string, Known> by_id;
   for (const images::Image& image : reply.images()) {
     ImageFactsPtr facts;
@@ -303,7 +303,7 @@ json Images::remove(const json& request) {
   }
   if (!other_tags && !request.value("force", false)) {
     const auto reply = rpc_.call<containers::ListContainersResponse>(
-        "/containerd.services.containers.v1.Containers/List", containers::ListContainersRequest());
+        "Containers/List", containers::ListContainersRequest());
     for (const containers::Container& container : reply.containers()) {
       const auto label = container.labels().find("io.skep.image-id");
       const bool same_id = label != container.labels().end() && label->second == known.facts->id;
@@ -332,9 +332,7 @@ json Images::remove(const json& request) {
     images::DeleteImageRequest over;
     over.set_name(record.name);
     over.set_sync(!other_tags && &record == &doomed.back());  // frees the space before the reply
-    auto deleted = rpc_.begin<Empty>("/containerd.services.images.v1.Images/Delete", over);
-    const RpcStatus status = deleted.status();
-    if (status.code != RpcCode::not_found) throw_if_failed(status);
+    rpc_.call_if_exists<Empty>("Images/Delete", over);
     if (!record.name.starts_with("sha256:")) untagged.push_back(record.name);
   }
   json gone = json::array();
@@ -343,12 +341,10 @@ json Images::remove(const json& request) {
 }
 
 bool Images::cri_answers() {
-  CallOptions options;
-  options.timeout_ms = 5'000;
   cri::ImageStatusRequest request;
   request.mutable_image()->set_image("sha256:none");
   auto asked = rpc_.begin<cri::ImageStatusResponse>("/runtime.v1.ImageService/ImageStatus", request,
-                                                    options);
+                                                    {.timeout_ms = 5'000});
   return asked.status().code != RpcCode::unimplemented;
 }
 

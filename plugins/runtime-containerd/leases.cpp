@@ -18,8 +18,8 @@ using google::protobuf::Empty;
 namespace {
 
 constexpr const char* kContainerLabel = "io.skep.container";
-constexpr const char* kCreateMethod = "/containerd.services.leases.v1.Leases/Create";
-constexpr const char* kDeleteMethod = "/containerd.services.leases.v1.Leases/Delete";
+constexpr const char* kCreateMethod = "Leases/Create";
+constexpr const char* kDeleteMethod = "Leases/Delete";
 constexpr int kLifetimeS = 3600;  // longer than any create or pull may take
 constexpr int kTransferLifetimeS = 24 * 3600;
 
@@ -71,10 +71,7 @@ std::future<bool> Leases::take_for_container(const std::string& id) {
 }
 
 bool Leases::end_for_container(const std::string& id) {
-  auto deleted = rpc_.begin<Empty>(kDeleteMethod, deletion(name_for_container(id)));
-  const RpcStatus status = deleted.status();
-  if (status.code != RpcCode::not_found) throw_if_failed(status);
-  return status.ok();
+  return rpc_.call_if_exists<Empty>(kDeleteMethod, deletion(name_for_container(id))).has_value();
 }
 
 void Leases::take_for_pull(std::function<void(RpcStatus, std::string name)> done) {
@@ -93,9 +90,8 @@ void Leases::take_for_pull(std::function<void(RpcStatus, std::string name)> done
 
 void Leases::take_for_blob(const std::string& digest) {
   const std::string name = lease_for_blob(digest);
-  const RpcStatus status =
-      rpc_.begin<leases::CreateResponse>(kCreateMethod, new_lease(name, config_.node)).status();
-  if (status.code != RpcCode::already_exists) throw_if_failed(status);
+  rpc_.begin<leases::CreateResponse>(kCreateMethod, new_lease(name, config_.node))
+      .unless(RpcCode::already_exists);
   hold(name, "content", digest);
 }
 
@@ -108,7 +104,7 @@ void Leases::hold(const std::string& name, const std::string& type, const std::s
   request.set_id(name);
   request.mutable_resource()->set_type(type);
   request.mutable_resource()->set_id(id);
-  rpc_.call<Empty>("/containerd.services.leases.v1.Leases/AddResource", request);
+  rpc_.call<Empty>("Leases/AddResource", request);
 }
 
 Leases::Scoped::Scoped(Leases& owner) : owner_(owner), name_(random_name("skep-transfer")) {
@@ -150,8 +146,7 @@ void Leases::leave(const std::string& name) {
 Leases::Remains Leases::remains() {
   leases::ListRequest request;
   request.add_filters("labels.\"io.skep.node\"==" + filter_quoted(config_.node));
-  const auto reply =
-      rpc_.call<leases::ListResponse>("/containerd.services.leases.v1.Leases/List", request);
+  const auto reply = rpc_.call<leases::ListResponse>("Leases/List", request);
   Remains remains;
   const std::lock_guard lock(mutex_);
   for (const leases::Lease& lease : reply.leases()) {
@@ -173,10 +168,7 @@ void Leases::end_all(const std::vector<std::string>& names) {
         started.push_back(rpc_.begin<Empty>(kDeleteMethod, deletion(name)));
     }
   }
-  for (Started<Empty>& one : started) {
-    const RpcStatus status = one.status();
-    if (status.code != RpcCode::not_found) throw_if_failed(status);
-  }
+  for (Started<Empty>& one : started) one.unless(RpcCode::not_found);
   if (!started.empty()) collect_garbage();
 }
 

@@ -63,10 +63,8 @@ void Monitor::connect() {
   ++generation_;
   subscribed_ = false;
   const uint64_t generation = generation_;
-  CallOptions options;
-  options.timeout_ms = 5'000;
   rpc_.async<version::VersionResponse>(
-      "/containerd.services.version.v1.Version/Version", google::protobuf::Empty(), options,
+      "Version/Version", google::protobuf::Empty(), {.timeout_ms = 5'000},
       [this, generation](RpcStatus status, version::VersionResponse& reply) {
         if (rpc_.closing() || generation != generation_) return;
         if (!status.ok()) return on_broken(status.message);
@@ -85,10 +83,8 @@ void Monitor::subscribe() {
   const std::string space = "namespace==" + filter_quoted(config_.space);
   request.add_filters(space + ",topic~=\"^/tasks/\"");
   request.add_filters(space + ",topic==" + filter_quoted(proof_topic_));
-  CallOptions options;
-  options.timeout_ms = 0;
   subscription_ = rpc_.stream(
-      "/containerd.services.events.v1.Events/Subscribe", request, options,
+      "Events/Subscribe", request, {.timeout_ms = 0},
       [this](std::string_view bytes) { on_envelope(bytes); },
       [this, generation](RpcStatus status) {
         if (rpc_.closing() || generation != generation_) return;
@@ -107,7 +103,7 @@ void Monitor::publish_proof(int attempt) {
   request.set_topic(proof_topic_);
   request.mutable_event()->set_type_url("io.skep/subscribed");
   rpc_.async<google::protobuf::Empty>(
-      "/containerd.services.events.v1.Events/Publish", request, {},
+      "Events/Publish", request, {},
       [this, generation, attempt](RpcStatus, google::protobuf::Empty&) {
         rpc_.after(kProofIntervalMs, [this, generation, attempt] {
           if (generation == generation_ && !subscribed_) publish_proof(attempt + 1);
@@ -131,7 +127,7 @@ void Monitor::on_standing() {
   request.add_filters("labels.\"io.skep.node\"==" + filter_quoted(config_.node));
   auto found = std::make_shared<std::set<std::string>>();
   rpc_.stream(
-      "/containerd.services.containers.v1.Containers/ListStream", request, {},
+      "Containers/ListStream", request, {},
       [found](std::string_view bytes) {
         containers::ListContainerMessage message;
         if (message.ParseFromArray(bytes.data(), static_cast<int>(bytes.size()))) {
@@ -156,10 +152,8 @@ void Monitor::on_standing() {
 
 // A containerd that hangs keeps its connection open.
 void Monitor::ping(uint64_t generation) {
-  CallOptions options;
-  options.timeout_ms = kPingTimeoutMs;
   rpc_.async<version::VersionResponse>(
-      "/containerd.services.version.v1.Version/Version", google::protobuf::Empty(), options,
+      "Version/Version", google::protobuf::Empty(), {.timeout_ms = kPingTimeoutMs},
       [this, generation](RpcStatus status, version::VersionResponse&) {
         if (rpc_.closing() || generation != generation_) return;
         if (status.ok()) return rpc_.after(kPingPauseMs, [this, generation] { ping(generation); });

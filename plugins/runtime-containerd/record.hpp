@@ -23,6 +23,22 @@ inline constexpr const char* kRequestExtension = "io.skep/spec";
 // With keep_files: the image's run configuration, because the image may be removed between runs.
 inline constexpr const char* kImageExtension = "io.skep/image";
 
+// A request to containerd about the task of this container.
+template <class Request>
+Request for_task(const std::string& container) {
+  Request request;
+  request.set_container_id(container);
+  return request;
+}
+// A request to containerd about the snapshot `key`.
+template <class Request>
+Request for_snapshot(const std::string& snapshotter, const std::string& key) {
+  Request request;
+  request.set_snapshotter(snapshotter);
+  request.set_key(key);
+  return request;
+}
+
 // A required string member. Throws Failure(SKEP_E_INVALID), naming it.
 std::string text_of(const sdk::json& request, const char* member);
 // Like text_of, for an object id: 1 to 128 bytes.

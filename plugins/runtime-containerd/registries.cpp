@@ -160,10 +160,8 @@ std::vector<RegistryHost> Registries::hosts_of(const std::string& registry) {
   }
   ::runtime::v1::StatusRequest request;
   request.set_verbose(true);
-  CallOptions options;
-  options.timeout_ms = kStatusTimeoutMs;
-  const auto status = rpc_.call<::runtime::v1::StatusResponse>("/runtime.v1.RuntimeService/Status",
-                                                               request, options);
+  const auto status = rpc_.call<::runtime::v1::StatusResponse>(
+      "/runtime.v1.RuntimeService/Status", request, {.timeout_ms = kStatusTimeoutMs});
   json config;
   for (const auto& entry : status.info()) {
     if (entry.key() == "config") config = parse_json(entry.value());

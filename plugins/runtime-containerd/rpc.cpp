@@ -12,6 +12,7 @@
 #include <grpcpp/create_channel.h>
 #include <grpcpp/generic/generic_stub.h>
 
+#include <cctype>
 #include <chrono>
 #include <condition_variable>
 #include <mutex>
@@ -28,6 +29,25 @@ namespace {
 constexpr int kReconnectMinMs = 50;
 constexpr int kReconnectMaxMs = 2'000;
 constexpr std::chrono::milliseconds kUnwantedPeriod{200};  // between two looks of a Dialogue
+
+std::string method_path(const std::string& method) {
+  if (method.starts_with('/')) return method;
+  std::string package = method.substr(0, method.find('/'));
+  package[0] = static_cast<char>(std::tolower(package[0]));
+  return "/containerd.services." + package + ".v1." + method;
+}
+
+// The contract's code for each gRPC error. Any other error is SKEP_E_INTERNAL.
+constexpr std::pair<RpcCode, skep_status> kStatusCodes[] = {
+    {RpcCode::cancelled, SKEP_E_CANCELLED},
+    {RpcCode::invalid_argument, SKEP_E_INVALID},
+    {RpcCode::deadline_exceeded, SKEP_E_DEADLINE},
+    {RpcCode::not_found, SKEP_E_NOTFOUND},
+    {RpcCode::already_exists, SKEP_E_EXISTS},
+    {RpcCode::permission_denied, SKEP_E_DENIED},
+    {RpcCode::unauthenticated, SKEP_E_DENIED},
+    {RpcCode::failed_precondition, SKEP_E_PRECONDITION},
+    {RpcCode::unimplemented, SKEP_E_UNIMPLEMENTED}};
 
 grpc::ByteBuffer to_buffer(const Message& message) {
   const std::string bytes = message.SerializeAsString();
@@ -112,7 +132,7 @@ class Unary final : public RpcOperation {
       : RpcOperation(std::move(handle)), reply_(reply), done_(std::move(done)), log_(log) {}
   void begin(grpc::GenericStub& stub, const char* method, const grpc::ByteBuffer& request,
              grpc::CompletionQueue* queue) {
-    reader_ = stub.PrepareUnaryCall(&context, method, request, queue);
+    reader_ = stub.PrepareUnaryCall(&context, method_path(method), request, queue);
     reader_->StartCall();
     reader_->Finish(&buffer_, &status_, static_cast<Operation*>(this));
   }
@@ -149,7 +169,7 @@ class Stream final : public RpcOperation {
         done_(std::move(done)),
         log_(log) {}
   void begin(grpc::GenericStub& stub, const char* method, grpc::CompletionQueue* queue) {
-    stream_ = stub.PrepareCall(&context, method, queue);
+    stream_ = stub.PrepareCall(&context, method_path(method), queue);
     stream_->StartCall(tag());
   }
   bool proceed(bool ok) override {
@@ -349,6 +369,14 @@ CallHandlePtr Rpc::stream(const char* method, const Message& request, const Call
   return handle;
 }
 
+void Rpc::read_stream(const char* method, const Message& request, OnMessage on_message) {
+  const auto promise = std::make_shared<std::promise<RpcStatus>>();
+  std::future<RpcStatus> end = promise->get_future();
+  stream(method, request, {}, std::move(on_message),
+         [promise](RpcStatus status) { promise->set_value(std::move(status)); });
+  throw_if_failed(end.get());
+}
+
 void Rpc::after(int delay_ms, std::function<void()> action) {
   const std::lock_guard lock(impl_->mutex);
   if (impl_->closing) return;
@@ -395,7 +423,8 @@ Rpc::Dialogue::Dialogue(Rpc& rpc, const char* method, std::string lease, Unwante
     : state_(std::make_unique<State>()) {
   state_->unwanted = std::move(unwanted);
   rpc.impl_->prepare(state_->context, {0, std::move(lease)});
-  state_->stream = rpc.impl_->stub->PrepareCall(&state_->context, method, &state_->queue);
+  state_->stream =
+      rpc.impl_->stub->PrepareCall(&state_->context, method_path(method), &state_->queue);
   state_->stream->StartCall(state_.get());
   state_->open = state_->succeeds();
 }
@@ -432,35 +461,6 @@ bool Rpc::Dialogue::receive(Message& message) {
   throw sdk::Failure(SKEP_E_INTERNAL, "containerd's reply can't be read");
 }
 
-int to_skep_code(RpcCode code) {
-  switch (code) {
-    case RpcCode::ok:
-      return SKEP_OK;
-    case RpcCode::cancelled:
-      return SKEP_E_CANCELLED;
-    case RpcCode::invalid_argument:
-      return SKEP_E_INVALID;
-    case RpcCode::deadline_exceeded:
-      return SKEP_E_DEADLINE;
-    case RpcCode::not_found:
-      return SKEP_E_NOTFOUND;
-    case RpcCode::already_exists:
-      return SKEP_E_EXISTS;
-    case RpcCode::permission_denied:
-    case RpcCode::unauthenticated:
-      return SKEP_E_DENIED;
-    case RpcCode::failed_precondition:
-      return SKEP_E_PRECONDITION;
-    case RpcCode::unimplemented:
-      return SKEP_E_UNIMPLEMENTED;
-    case RpcCode::unavailable:
-      return SKEP_E_UNAVAILABLE;
-    case RpcCode::unknown:
-      break;
-  }
-  return SKEP_E_INTERNAL;
-}
-
 void throw_if_failed(const RpcStatus& status) {
   if (status.ok()) return;
   if (status.code == RpcCode::unavailable) {
@@ -469,7 +469,10 @@ void throw_if_failed(const RpcStatus& status) {
   if (status.message.find("no space left on device") != std::string::npos) {
     throw sdk::Failure(SKEP_E_EXHAUSTED, "the disk is full: " + status.message);
   }
-  throw sdk::Failure(to_skep_code(status.code), status.message);
+  for (const auto& [theirs, ours] : kStatusCodes) {
+    if (status.code == theirs) throw sdk::Failure(ours, status.message);
+  }
+  throw sdk::Failure(SKEP_E_INTERNAL, status.message);
 }
 
 }  // namespace skep::containerd

@@ -14,6 +14,7 @@
 #include <functional>
 #include <future>
 #include <memory>
+#include <optional>
 #include <string>
 #include <string_view>
 
@@ -45,8 +46,6 @@ struct RpcStatus {
 
 // Throws skep::sdk::Failure with the matching code, unless the status is ok.
 void throw_if_failed(const RpcStatus& status);
-// The SKEP_E_* code for a status.
-int to_skep_code(RpcCode code);
 
 // True once the work should stop. [any-thread]
 using Unwanted = std::function<bool()>;
@@ -83,11 +82,21 @@ class Started {
     return std::move(state_->reply);
   }
 
+  // Like get(), but returns nullopt if the call fails with the code `harmless`.
+  std::optional<Reply> unless(RpcCode harmless) {
+    const RpcStatus result = status();
+    if (result.code == harmless) return std::nullopt;
+    throw_if_failed(result);
+    return std::move(state_->reply);
+  }
+
  private:
   std::shared_ptr<State> state_;
   std::future<RpcStatus> future_;
 };
 
+// A `method` is a gRPC path, or a short name for a method of containerd's own services: "Tasks/Get"
+// stands for "/containerd.services.tasks.v1.Tasks/Get".
 class Rpc {
  public:
   using Done = std::function<void(RpcStatus)>;
@@ -111,6 +120,8 @@ class Rpc {
   // Starts a call whose answer is a stream of messages. [any-thread]
   CallHandlePtr stream(const char* method, const Message& request, const CallOptions& options,
                        OnMessage on_message, Done done);
+  // Like stream(), but blocks until the stream has ended. Throws Failure.
+  void read_stream(const char* method, const Message& request, OnMessage on_message);
   // Runs `action` on the callback thread after a delay, unless the Rpc stops first. [any-thread]
   void after(int delay_ms, std::function<void()> action);
 
@@ -127,6 +138,12 @@ class Rpc {
   template <class Reply>
   Reply call(const char* method, const Message& request, const CallOptions& options = {}) {
     return begin<Reply>(method, request, options).get();
+  }
+  // Like call(), but returns nullopt if the object that the request names doesn't exist.
+  template <class Reply>
+  std::optional<Reply> call_if_exists(const char* method, const Message& request,
+                                      const CallOptions& options = {}) {
+    return begin<Reply>(method, request, options).unless(RpcCode::not_found);
   }
   // Starts a call with a callback that gets the reply.
   template <class Reply>

@@ -143,14 +143,11 @@ void Transfers::put_name(const std::string& name, const Blob& target, Naming nam
   // Without this label, CRI would adopt the record and overwrite its labels.
   (*image.mutable_labels())["io.cri-containerd.image"] = "managed";
   if (naming == Naming::replace_and_keep) (*image.mutable_labels())[kKeepLabel] = "true";
-  const RpcStatus status = rpc_.begin<images::CreateImageResponse>(
-                                   "/containerd.services.images.v1.Images/Create", create)
-                               .status();
-  if (status.code != RpcCode::already_exists) return throw_if_failed(status);
-  if (naming == Naming::if_absent) return;
+  auto created = rpc_.begin<images::CreateImageResponse>("Images/Create", create);
+  if (created.unless(RpcCode::already_exists) || naming == Naming::if_absent) return;
   images::UpdateImageRequest update;
   *update.mutable_image() = image;
-  rpc_.call<images::UpdateImageResponse>("/containerd.services.images.v1.Images/Update", update);
+  rpc_.call<images::UpdateImageResponse>("Images/Update", update);
 }
 
 json Transfers::tag(const Held& held) {

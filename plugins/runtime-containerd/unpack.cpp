@@ -10,6 +10,7 @@
 #include "github.com/containerd/containerd/api/services/diff/v1/diff.pb.h"
 #include "github.com/containerd/containerd/api/services/snapshots/v1/snapshots.pb.h"
 #include "runtime-containerd/image_documents.hpp"
+#include "runtime-containerd/record.hpp"
 #include "runtime-containerd/text.hpp"
 
 namespace skep::containerd {
@@ -30,18 +31,12 @@ void add_references(Rpc& rpc, const std::string& digest,
     (*request.mutable_info()->mutable_labels())[label] = target;
     request.mutable_update_mask()->add_paths("labels." + label);
   }
-  rpc.call<content::UpdateResponse>("/containerd.services.content.v1.Content/Update", request);
+  rpc.call<content::UpdateResponse>("Content/Update", request);
 }
 
 bool has_snapshot(Rpc& rpc, const std::string& snapshotter, const std::string& name) {
-  snapshots::StatSnapshotRequest request;
-  request.set_snapshotter(snapshotter);
-  request.set_key(name);
-  const RpcStatus status = rpc.begin<snapshots::StatSnapshotResponse>(
-                                  "/containerd.services.snapshots.v1.Snapshots/Stat", request)
-                               .status();
-  if (status.code != RpcCode::not_found) throw_if_failed(status);
-  return status.ok();
+  const auto request = for_snapshot<snapshots::StatSnapshotRequest>(snapshotter, name);
+  return rpc.call_if_exists<snapshots::StatSnapshotResponse>("Snapshots/Stat", request).has_value();
 }
 
 // Returns the digest of the layer's content.
@@ -53,7 +48,7 @@ std::string apply_layer(Rpc& rpc, const Blob& layer,
   request.mutable_diff()->set_size(layer.size);
   request.mutable_diff()->set_media_type(layer.media_type);
   *request.mutable_mounts() = snapshot.mounts();
-  Rpc::Dialogue call(rpc, "/containerd.services.diff.v1.Diff/Apply", "", unwanted);
+  Rpc::Dialogue call(rpc, "Diff/Apply", "", unwanted);
   call.send_last(request);
   diff::ApplyResponse reply;
   try {
@@ -91,8 +86,7 @@ void unpack_image(Rpc& rpc, const std::string& snapshotter, const ImageFacts& im
   add_references(rpc, image.manifest.digest, references);
   check_complete(rpc, image);
 
-  CallOptions under_lease;
-  under_lease.lease = lease.name();
+  const CallOptions under_lease = {.lease = lease.name()};
   std::string parent;
   for (size_t at = 0; at < image.diff_ids.size(); ++at) {
     const Blob& layer = image.blobs[at + 1];
@@ -102,22 +96,16 @@ void unpack_image(Rpc& rpc, const std::string& snapshotter, const ImageFacts& im
     const std::string chain = chain_id(parent, diff_id);
     lease.hold("snapshots/" + snapshotter, chain);
     if (!has_snapshot(rpc, snapshotter, chain)) {
-      snapshots::PrepareSnapshotRequest prepare;
-      prepare.set_snapshotter(snapshotter);
-      prepare.set_key(random_name("extract"));
+      auto prepare =
+          for_snapshot<snapshots::PrepareSnapshotRequest>(snapshotter, random_name("extract"));
       prepare.set_parent(parent);
-      const auto snapshot = rpc.call<snapshots::PrepareSnapshotResponse>(
-          "/containerd.services.snapshots.v1.Snapshots/Prepare", prepare, under_lease);
+      const auto snapshot =
+          rpc.call<snapshots::PrepareSnapshotResponse>("Snapshots/Prepare", prepare, under_lease);
       check_layer(layer, apply_layer(rpc, layer, snapshot, unwanted), diff_id);
-      snapshots::CommitSnapshotRequest commit;
-      commit.set_snapshotter(snapshotter);
-      commit.set_key(prepare.key());
+      auto commit = for_snapshot<snapshots::CommitSnapshotRequest>(snapshotter, prepare.key());
       commit.set_name(chain);
-      const RpcStatus status =
-          rpc.begin<google::protobuf::Empty>("/containerd.services.snapshots.v1.Snapshots/Commit",
-                                             commit, under_lease)
-              .status();
-      if (status.code != RpcCode::already_exists) throw_if_failed(status);
+      rpc.begin<google::protobuf::Empty>("Snapshots/Commit", commit, under_lease)
+          .unless(RpcCode::already_exists);
     }
     parent = chain;
   }
