@@ -32,11 +32,7 @@ void follow_copy(Rpc& rpc, const HeldPtr& held, const std::shared_ptr<ArchiveJob
       return follow_copy(rpc, held, job, std::min(delay_ms + 1, kCopyPollMaxMs),
                          held->finished() ? unwanted_ms + delay_ms : 0);
     }
-    try {
-      held->reply(job->reply());
-    } catch (const Failure& failure) {
-      held->fail(failure.code(), failure.what());
-    }
+    held->fail_if_throws([&] { held->reply(job->reply()); });
   });
 }
 

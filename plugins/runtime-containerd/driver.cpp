@@ -85,7 +85,10 @@ struct Session {
 class ContainerdDriver final : public sdk::Driver {
  public:
   explicit ContainerdDriver(const skep_host* host) : Driver(host) {}
-  ~ContainerdDriver() override { end_session("the driver is ending"); }
+  ~ContainerdDriver() override {
+    if (session_) session_->held.abandon_all("the driver is ending");
+    session_.reset();
+  }
   const void* interface(std::string_view id) noexcept override;
 
   json capabilities(const json&) {
@@ -111,24 +114,16 @@ class ContainerdDriver final : public sdk::Driver {
     return json::object();
   }
 
-  void fingerprint(Call call) {
-    hold(std::move(call), [this](HeldPtr held) { session_->monitor.add_fingerprint(held); });
-  }
+  void fingerprint(Call call) { hold(call, &Session::monitor, &Monitor::add_fingerprint); }
   json create(const json& request) { return accepting().containers.create(request); }
   json start(const json& request) { return accepting().containers.start(request); }
-  void wait(Call call) {
-    hold(std::move(call), [this](HeldPtr held) { session_->containers.wait(held); });
-  }
-  void stop(Call call) {
-    hold(std::move(call), [this](HeldPtr held) { session_->containers.stop(held); });
-  }
+  void wait(Call call) { hold(call, &Session::containers, &Containers::wait); }
+  void stop(Call call) { hold(call, &Session::containers, &Containers::stop); }
   json signal(const json& request) { return session().containers.signal(request); }
   json remove(const json& request) { return session().containers.remove(request); }
   json inspect(const json& request) { return session().containers.inspect(request); }
   json list(const json&) { return session().containers.list(); }
-  void events(Call call) {
-    hold(std::move(call), [this](HeldPtr held) { session_->monitor.add_events(held); });
-  }
+  void events(Call call) { hold(call, &Session::monitor, &Monitor::add_events); }
   json stats(const json& request) { return session().containers.stats(request); }
   json release(const json& request) { return session().containers.release(request); }
   json pause(const json& request) { return session().containers.pause(request); }
@@ -137,9 +132,7 @@ class ContainerdDriver final : public sdk::Driver {
   json exec_create(const json& request) { return accepting().execs.create(request); }
   json exec_start(const json& request) { return accepting().execs.start(request); }
   json exec_resize(const json& request) { return session().execs.resize(request); }
-  void exec_wait(Call call) {
-    hold(std::move(call), [this](HeldPtr held) { session_->execs.wait(held); });
-  }
+  void exec_wait(Call call) { hold(call, &Session::execs, &Execs::wait); }
   json exec_close_stdin(const json& request) { return session().execs.close_stdin(request); }
   json exec_signal(const json& request) { return session().execs.signal(request); }
 
@@ -147,33 +140,25 @@ class ContainerdDriver final : public sdk::Driver {
   json attach_resize(const json& request) { return session().containers.resize(request); }
   json attach_close_stdin(const json& request) { return session().containers.close_stdin(request); }
 
-  void files_stat(Call call) { copy(std::move(call), "stat"); }
-  void files_read(Call call) { copy(std::move(call), "read"); }
-  void files_write(Call call) { copy(std::move(call), "write"); }
+  void files_stat(Call call) { copy(call, "stat"); }
+  void files_read(Call call) { copy(call, "read"); }
+  void files_write(Call call) { copy(call, "write"); }
 
-  void image_pull(Call call) {
-    hold(std::move(call), [this](HeldPtr held) { session_->images.pull(held); });
-  }
+  void image_pull(Call call) { hold(call, &Session::images, &Images::pull); }
   json image_inspect(const json& request) { return session().images.inspect(request); }
   json image_list(const json&) { return session().images.list(); }
   json image_remove(const json& request) { return accepting().images.remove(request); }
-  void image_resolve(Call call) {
-    hold(std::move(call), [this](HeldPtr held) { session_->registries.resolve(held); });
-  }
-  void image_login(Call call) {
-    hold(std::move(call), [this](HeldPtr held) { session_->registries.login(held); });
-  }
+  void image_resolve(Call call) { hold(call, &Session::registries, &Registries::resolve); }
+  void image_login(Call call) { hold(call, &Session::registries, &Registries::login); }
 
   json content_stat(const json& request) { return session().transfers.stat(request); }
   json content_manifest(const json& request) { return session().transfers.manifest(request); }
   json content_space(const json&) { return session().transfers.space(); }
   template <json (Transfers::*Transfer)(const Held&)>
   void transfer(Call call) {
-    hold(std::move(call), [this](HeldPtr held) { accepting().transfers.start(held, Transfer); });
+    hold(call, [this](HeldPtr held) { accepting().transfers.start(held, Transfer); });
   }
-  void content_push(Call call) {
-    hold(std::move(call), [this](HeldPtr held) { session_->registries.push(held); });
-  }
+  void content_push(Call call) { hold(call, &Session::registries, &Registries::push); }
 
  private:
   Session& session() {
@@ -184,35 +169,24 @@ class ContainerdDriver final : public sdk::Driver {
     if (shutting_down_) throw Failure(SKEP_E_UNAVAILABLE, "the driver takes no new operations");
     return session();
   }
-  template <class Begin>
-  void hold(Call call, Begin begin);
-  void copy(Call call, const char* action);
-  void end_session(std::string_view reason);
+  // Takes over `call` as a pending operation. `begin` starts the work that will complete it. If
+  // `begin` throws, the call fails with the same code and message.
+  void hold(Call& call, const std::function<void(HeldPtr)>& begin) {
+    if (!session_) return call.fail(SKEP_E_PRECONDITION, "the driver is not configured");
+    const HeldPtr held = session_->held.add(std::move(call));
+    held->fail_if_throws([&] { begin(held); });
+  }
+  template <class Part>
+  void hold(Call& call, Part Session::*part, void (Part::*begin)(HeldPtr)) {
+    hold(call, [&](HeldPtr held) { ((session().*part).*begin)(held); });
+  }
+  void copy(Call& call, const char* action) {
+    hold(call, [&](HeldPtr held) { session().containers.copy(held, action); });
+  }
 
   std::unique_ptr<Session> session_;
   std::atomic<bool> shutting_down_ = false;
 };
-
-// Holds the call open and starts the work that will complete it. If that is rejected, fails the
-// call here with the same code and message.
-template <class Begin>
-void ContainerdDriver::hold(Call call, Begin begin) {
-  if (!session_) return call.fail(SKEP_E_PRECONDITION, "the driver is not configured");
-  const HeldPtr held = session_->held.add(std::move(call));
-  try {
-    begin(held);
-  } catch (const Failure& failure) {
-    held->fail(failure.code(), failure.what());
-  } catch (const json::exception& bad) {
-    held->fail(SKEP_E_INVALID, bad.what());
-  } catch (const std::exception& other) {
-    held->fail(SKEP_E_INTERNAL, other.what());
-  }
-}
-
-void ContainerdDriver::copy(Call call, const char* action) {
-  hold(std::move(call), [this, action](HeldPtr held) { session_->containers.copy(held, action); });
-}
 
 json ContainerdDriver::configure(const json& request) {
   Config config = Config::parse(request);
@@ -228,11 +202,6 @@ json ContainerdDriver::configure(const json& request) {
   session_->monitor.begin([&sweep = session_->sweep] { sweep.repeat(); });
   session_->check_held();
   return json::object();
-}
-
-void ContainerdDriver::end_session(std::string_view reason) {
-  if (session_) session_->held.abandon_all(reason);
-  session_.reset();
 }
 
 json ContainerdDriver::probe(const json&) {

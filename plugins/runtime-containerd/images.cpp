@@ -148,51 +148,12 @@ void Images::pull_under(const std::string& lease, HeldPtr held, const std::strin
         }
         progress->open.clear();
         if (!status.ok()) return fail_pull(*held, reference, status);
-        finish_pull(held, reference);
+        threads_.run(held, [this, reference] { return describe(find(reference)); });
       });
   held->on_abandon([handle] { handle->cancel(); });
   rpc_.after(0, [this, progress] {
     if (!progress->over) poll(progress);
   });
-}
-
-Images::Images(Rpc& rpc, Leases& leases, ImageStore& store)
-    : rpc_(rpc), leases_(leases), store_(store), finisher_([this] { finish_pulls(); }) {}
-
-Images::~Images() {
-  {
-    const std::lock_guard lock(mutex_);
-    ending_ = true;
-  }
-  pulled_something_.notify_one();
-  finisher_.join();
-}
-
-void Images::finish_pull(HeldPtr held, const std::string& reference) {
-  {
-    const std::lock_guard lock(mutex_);
-    pulled_.emplace_back(std::move(held), reference);
-  }
-  pulled_something_.notify_one();
-}
-
-void Images::finish_pulls() {
-  std::unique_lock lock(mutex_);
-  for (;;) {
-    pulled_something_.wait(lock, [this] { return ending_ || !pulled_.empty(); });
-    if (pulled_.empty()) return;
-    const auto [held, reference] = std::move(pulled_.front());
-    pulled_.pop_front();
-    lock.unlock();
-    try {
-      held->reply(describe(find(reference)));
-    } catch (const Failure& failure) {
-      held->fail(failure.code(), failure.what());
-    } catch (const std::exception& error) {
-      held->fail(SKEP_E_INTERNAL, error.what());
-    }
-    lock.lock();
-  }
 }
 
 std::vector<Images::Known> Images::all() {

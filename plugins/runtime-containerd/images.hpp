@@ -5,13 +5,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
-#include <condition_variable>
-#include <deque>
 #include <memory>
-#include <mutex>
 #include <string>
-#include <thread>
-#include <utility>
 #include <vector>
 
 #include "runtime-containerd/image_store.hpp"
@@ -29,10 +24,7 @@ namespace skep::containerd {
 // threads.
 class Images {
  public:
-  Images(Rpc& rpc, Leases& leases, ImageStore& store);
-  ~Images();
-  Images(const Images&) = delete;
-  Images& operator=(const Images&) = delete;
+  Images(Rpc& rpc, Leases& leases, ImageStore& store) : rpc_(rpc), leases_(leases), store_(store) {}
 
   void pull(HeldPtr held);
   sdk::json inspect(const sdk::json& request);
@@ -59,18 +51,14 @@ class Images {
   void poll(std::shared_ptr<Progress> progress);
   void pull_under(const std::string& lease, HeldPtr held, const std::string& reference,
                   const ::runtime::v1::PullImageRequest& request);
-  void finish_pull(HeldPtr held, const std::string& reference);
 
-  void finish_pulls();
+  static constexpr size_t kThreadsMax = 1024;  // each lives for a few calls to containerd
 
   Rpc& rpc_;
   Leases& leases_;
   ImageStore& store_;
-  std::mutex mutex_;
-  std::condition_variable pulled_something_;
-  std::deque<std::pair<HeldPtr, std::string>> pulled_;  // guarded by mutex_
-  bool ending_ = false;                                 // guarded by mutex_
-  std::thread finisher_;                                // last: it uses all of the above
+  // Declared last, because its threads use the members above.
+  HeldThreads threads_{kThreadsMax, "too many pulls are ending at once"};
 };
 
 }  // namespace skep::containerd

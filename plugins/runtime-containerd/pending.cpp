@@ -28,11 +28,19 @@ void Held::fail(int code, std::string_view message) {
 }
 
 void Held::fail(const RpcStatus& status) {
+  fail_if_throws([&] { throw_if_failed(status); });
+  if (status.ok()) fail(SKEP_E_INTERNAL, "an operation failed without a reason");
+}
+
+void Held::fail_if_throws(const std::function<void()>& work) {
   try {
-    throw_if_failed(status);
-    fail(SKEP_E_INTERNAL, "an operation failed without a reason");
+    work();
   } catch (const sdk::Failure& failure) {
     fail(failure.code(), failure.what());
+  } catch (const sdk::json::exception& bad) {
+    fail(SKEP_E_INVALID, bad.what());
+  } catch (const std::exception& error) {
+    fail(SKEP_E_INTERNAL, error.what());
   }
 }
 
@@ -112,15 +120,7 @@ void HeldThreads::run(HeldPtr held, std::function<sdk::json()> work) {
   });
   if (threads_.size() >= most_) throw sdk::Failure(SKEP_E_BUSY, refusal_);
   threads_.push_back(std::async(std::launch::async, [held, work = std::move(work)] {
-    try {
-      held->reply(work());
-    } catch (const sdk::Failure& failure) {
-      held->fail(failure.code(), failure.what());
-    } catch (const sdk::json::exception& bad) {
-      held->fail(SKEP_E_INVALID, bad.what());
-    } catch (const std::exception& error) {
-      held->fail(SKEP_E_INTERNAL, error.what());
-    }
+    held->fail_if_throws([&] { held->reply(work()); });
   }));
 }
 

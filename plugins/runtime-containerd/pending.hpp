@@ -24,6 +24,8 @@ class Held {
   void reply(const sdk::json& document);
   void fail(int code, std::string_view message);
   void fail(const RpcStatus& status);
+  // Runs `work`, and fails the operation with any exception that it throws.
+  void fail_if_throws(const std::function<void()>& work);
   // Emits one stream item. Ignored after completion.
   void emit(const sdk::json& item);
   bool finished() const;
