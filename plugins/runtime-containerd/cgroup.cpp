@@ -96,22 +96,19 @@ bool can_limit_swap() {
 }
 
 std::optional<CgroupUsage> read_usage(const std::string& path) {
-  CgroupUsage usage;
   if (is_unified()) {
     const fs::path folder = below(kMountPoint, path);
     const auto memory = read_number(folder / "memory.current");
     const auto pids = read_number(folder / "pids.current");
     const auto cpu = read_keyed(folder / "cpu.stat", "usage_usec");
     if (!memory && !pids && !cpu) return std::nullopt;
-    usage = {memory.value_or(0), cpu.value_or(0) * 1000, pids.value_or(0)};
-    return usage;
+    return CgroupUsage{memory.value_or(0), cpu.value_or(0) * 1000, pids.value_or(0)};
   }
   const auto memory = read_number(below(kMountPoint / "memory", path) / "memory.usage_in_bytes");
   const auto pids = read_number(below(kMountPoint / "pids", path) / "pids.current");
   const auto cpu = read_number(below(kMountPoint / "cpuacct", path) / "cpuacct.usage");
   if (!memory && !pids && !cpu) return std::nullopt;
-  usage = {memory.value_or(0), cpu.value_or(0), pids.value_or(0)};
-  return usage;
+  return CgroupUsage{memory.value_or(0), cpu.value_or(0), pids.value_or(0)};
 }
 
 bool was_oom_killed(const std::string& path) {

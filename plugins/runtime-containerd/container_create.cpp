@@ -98,10 +98,8 @@ void keep_tmpfs_modes(const json& request, const fs::path& folders, json& spec) 
     const fs::path folder = folders / std::to_string(mode);
     fs::create_directories(folder);
     fs::permissions(folder, static_cast<fs::perms>(mode));
-    all.insert(tmpfs, json{{"destination", wanted.at("target")},
-                           {"type", "bind"},
-                           {"source", folder.string()},
-                           {"options", {"bind", "ro"}}});
+    all.insert(tmpfs,
+               oci_mount(text_of(wanted, "target"), "bind", folder.string(), {"bind", "ro"}));
   }
 }
 
@@ -114,27 +112,18 @@ void write_log_settings(const std::string& path, const json& settings) {
     throw Failure(SKEP_E_INTERNAL, "can't write " + path);
 }
 
-// Mounts the node's `program` into the container, and puts `words` in front of the command. The
-// first word is the mount's target.
-void run_first(const std::string& program, const std::vector<std::string>& words, json& spec) {
-  spec.at("mounts").push_back(json{{"destination", words.front()},
-                                   {"type", "bind"},
-                                   {"source", program},
-                                   {"options", {"bind", "ro"}}});
-  std::vector<std::string> command = words;
-  for (std::string& word : text_list(spec.at("process"), "args"))
-    command.push_back(std::move(word));
-  spec["process"]["args"] = command;
-}
-
+// With "init", mounts the node's init program into the container and puts it before the command.
 void add_init(const json& request, const Config& config, json& spec) {
-  if (request.value("init", false)) {
-    if (access(config.init_program.c_str(), X_OK) != 0) {
-      throw Failure(SKEP_E_PRECONDITION, "init needs " + config.init_program +
-                                             " on this node: install the package tini");
-    }
-    run_first(config.init_program, {"/sbin/docker-init", "--"}, spec);  // scripts know this name
+  constexpr const char* kTarget = "/sbin/docker-init";  // scripts know this name
+  if (!request.value("init", false)) return;
+  if (access(config.init_program.c_str(), X_OK) != 0) {
+    throw Failure(SKEP_E_PRECONDITION,
+                  "init needs " + config.init_program + " on this node: install the package tini");
   }
+  spec.at("mounts").push_back(oci_mount(kTarget, "bind", config.init_program, {"bind", "ro"}));
+  std::vector<std::string> command = text_list(spec.at("process"), "args");
+  command.insert(command.begin(), {kTarget, "--"});
+  spec["process"]["args"] = command;
 }
 
 json create_reply(const json& request, const std::string& image_id) {

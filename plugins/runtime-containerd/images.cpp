@@ -35,12 +35,8 @@ constexpr size_t kListBytesMax = 16 << 20;  // these two are a quarter of what t
 constexpr size_t kListValuesMax = 500'000;
 constexpr size_t kWordBytesMax = 64;
 
-bool mentions(std::string_view text, std::string_view part) {
-  return text.find(part) != std::string_view::npos;
-}
-
 bool contains_any(std::string_view text, std::initializer_list<std::string_view> parts) {
-  return std::any_of(parts.begin(), parts.end(), [&](auto part) { return mentions(text, part); });
+  return std::any_of(parts.begin(), parts.end(), [&](auto part) { return contains(text, part); });
 }
 
 void fail_pull(Held& held, const std::string& reference, const RpcStatus& status) {
@@ -61,7 +57,7 @@ void fail_pull(Held& held, const std::string& reference, const RpcStatus& status
                  "failed to fetch oauth token", "failed to fetch anonymous token"})) {
     return held.fail(SKEP_E_DENIED, "pull access denied for " + reference + ": " + text);
   }
-  if (status.code == RpcCode::not_found || mentions(text, ": not found")) {
+  if (status.code == RpcCode::not_found || contains(text, ": not found")) {
     return held.fail(SKEP_E_NOTFOUND, "No such image: " + reference);
   }
   if (status.code == RpcCode::deadline_exceeded) {
@@ -77,6 +73,10 @@ struct Images::Progress {
   HeldPtr held;
   bool over = false;                    // callback thread only
   std::map<std::string, int64_t> open;  // layer -> its size; callback thread only
+
+  void report(const std::string& layer, const char* status, int64_t current, int64_t total) const {
+    held->emit({{"layer", layer}, {"status", status}, {"current", current}, {"total", total}});
+  }
 };
 
 void Images::poll(std::shared_ptr<Progress> progress) {
@@ -88,18 +88,12 @@ void Images::poll(std::shared_ptr<Progress> progress) {
           const std::string& ref = write.ref();
           if (!ref.starts_with("layer-")) continue;
           open[ref.substr(6)] = write.total();
-          progress->held->emit({{"layer", ref.substr(6)},
-                                {"status", "Downloading"},
-                                {"current", write.offset()},
-                                {"total", write.total()}});
+          progress->report(ref.substr(6), "Downloading", write.offset(), write.total());
         }
         if (!status.ok()) open = progress->open;
         for (const auto& [layer, total] : progress->open) {
           if (open.contains(layer) && !progress->over) continue;
-          progress->held->emit({{"layer", layer},
-                                {"status", "Download complete"},
-                                {"current", total},
-                                {"total", total}});
+          progress->report(layer, "Download complete", total, total);
         }
         progress->open = std::move(open);
         if (progress->over || progress->held->finished()) return;
@@ -141,10 +135,7 @@ void Images::pull_under(const std::string& lease, HeldPtr held, const std::strin
         leases_.end(lease);  // the image now holds the content
         progress->over = true;
         for (const auto& [layer, total] : progress->open) {
-          held->emit({{"layer", layer},
-                      {"status", "Download complete"},
-                      {"current", total},
-                      {"total", total}});
+          progress->report(layer, "Download complete", total, total);
         }
         progress->open.clear();
         if (!status.ok()) return fail_pull(*held, reference, status);
@@ -198,7 +189,7 @@ json Images::describe(const Known& known) {
   json digests = json::array();
   for (const Record& record : known.records) {
     if (record.name.starts_with("sha256:")) continue;
-    (mentions(record.name, "@") ? digests : tags).push_back(record.name);
+    (contains(record.name, "@") ? digests : tags).push_back(record.name);
   }
   const json& config = known.facts->config;
   const json& shortened = known.facts->short_config;
@@ -251,7 +242,7 @@ json Images::remove(const json& request) {
   const bool by_id = known.facts->id == name;
   std::vector<std::string> tags;
   for (const Record& record : known.records) {
-    if (!record.name.starts_with("sha256:") && !mentions(record.name, "@"))
+    if (!record.name.starts_with("sha256:") && !contains(record.name, "@"))
       tags.push_back(record.name);
   }
   const bool other_tags =
@@ -266,7 +257,7 @@ json Images::remove(const json& request) {
     const auto reply = rpc_.call<containers::ListContainersResponse>(
         "Containers/List", containers::ListContainersRequest());
     for (const containers::Container& container : reply.containers()) {
-      const auto label = container.labels().find("io.skep.image-id");
+      const auto label = container.labels().find(kImageIdLabel);
       const bool same_id = label != container.labels().end() && label->second == known.facts->id;
       const bool same_name =
           std::any_of(known.records.begin(), known.records.end(),

@@ -50,10 +50,7 @@ std::string Leases::name_for_container(const std::string& id) {
 
 std::future<bool> Leases::take_for_container(const std::string& id) {
   const std::string name = name_for_container(id);
-  {
-    const std::lock_guard lock(mutex_);
-    held_.insert(name);
-  }
+  mark_in_use(name);
   leases::CreateRequest lease = new_lease(name, config_.node);
   (*lease.mutable_labels())[kContainerLabel] = id;
   auto promise = std::make_shared<std::promise<bool>>();
@@ -76,10 +73,7 @@ bool Leases::end_for_container(const std::string& id) {
 
 void Leases::take_for_pull(std::function<void(RpcStatus, std::string name)> done) {
   const std::string name = random_name("skep-pull");
-  {
-    const std::lock_guard lock(mutex_);
-    held_.insert(name);
-  }
+  mark_in_use(name);
   rpc_.async<leases::CreateResponse>(
       kCreateMethod, new_lease(name, config_.node), {},
       [this, name, done = std::move(done)](RpcStatus status, leases::CreateResponse&) {
@@ -108,10 +102,7 @@ void Leases::hold(const std::string& name, const std::string& type, const std::s
 }
 
 Leases::Scoped::Scoped(Leases& owner) : owner_(owner), name_(random_name("skep-transfer")) {
-  {
-    const std::lock_guard lock(owner_.mutex_);
-    owner_.held_.insert(name_);
-  }
+  owner_.mark_in_use(name_);
   const leases::CreateRequest lease = new_lease(name_, owner_.config_.node, kTransferLifetimeS);
   const RpcStatus status = owner_.rpc_.begin<leases::CreateResponse>(kCreateMethod, lease).status();
   if (!status.ok()) owner_.leave(name_);
@@ -136,6 +127,11 @@ void Leases::end_and_wait(const std::string& name) {
   const RpcStatus status = deleted.status();
   leave(name);
   if (status.code != RpcCode::not_found) throw_if_failed(status);
+}
+
+void Leases::mark_in_use(const std::string& name) {
+  const std::lock_guard lock(mutex_);
+  held_.insert(name);
 }
 
 void Leases::leave(const std::string& name) {

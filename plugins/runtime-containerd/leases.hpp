@@ -73,6 +73,8 @@ class Leases {
   void end_all(const std::vector<std::string>& names);
 
  private:
+  // Records that an operation of this process uses the lease, until leave().
+  void mark_in_use(const std::string& name);
   void collect_garbage();
   void hold(const std::string& name, const std::string& type, const std::string& id);
 

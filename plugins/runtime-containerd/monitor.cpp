@@ -252,16 +252,17 @@ bool Monitor::advance(const std::string& id, Stage stage, const std::string& tim
 
 void Monitor::on_task_event(const std::string& topic, const std::string& bytes,
                             const std::string& time) {
+  const auto is_ours = [this](const std::string& id) {
+    const std::lock_guard lock(mutex_);
+    return own_.contains(id);
+  };
+  const auto report = [&](const char* type, Stage stage, const std::string& id) {
+    if (advance(id, stage, time)) broadcast({{"type", type}, {"id", id}, {"time", time}});
+  };
   if (topic == "/tasks/create") {
-    const auto event = parse<task_events::TaskCreate>(bytes);
-    if (advance(event.container_id(), Stage::created, time)) {
-      broadcast({{"type", "create"}, {"id", event.container_id()}, {"time", time}});
-    }
+    report("create", Stage::created, parse<task_events::TaskCreate>(bytes).container_id());
   } else if (topic == "/tasks/start") {
-    const auto event = parse<task_events::TaskStart>(bytes);
-    if (advance(event.container_id(), Stage::started, time)) {
-      broadcast({{"type", "start"}, {"id", event.container_id()}, {"time", time}});
-    }
+    report("start", Stage::started, parse<task_events::TaskStart>(bytes).container_id());
   } else if (topic == "/tasks/exit") {
     const auto event = parse<task_events::TaskExit>(bytes);
     const bool main_process = event.id().empty() || event.id() == event.container_id();
@@ -274,26 +275,14 @@ void Monitor::on_task_event(const std::string& topic, const std::string& bytes,
       return;
     }
     item["exec_id"] = event.id();
-    bool ours = false;
-    {
-      const std::lock_guard lock(mutex_);
-      ours = own_.contains(event.container_id());
-    }
-    if (ours) broadcast(std::move(item));
+    if (is_ours(event.container_id())) broadcast(std::move(item));
   } else if (topic == "/tasks/oom") {
-    const auto event = parse<task_events::TaskOOM>(bytes);
-    bool ours = false;
-    {
-      const std::lock_guard lock(mutex_);
-      ours = own_.contains(event.container_id());
-    }
-    if (ours) broadcast({{"type", "oom"}, {"id", event.container_id()}, {"time", time}});
+    const std::string id = parse<task_events::TaskOOM>(bytes).container_id();
+    if (is_ours(id)) broadcast({{"type", "oom"}, {"id", id}, {"time", time}});
   } else if (topic == "/tasks/delete") {
     const auto event = parse<task_events::TaskDelete>(bytes);
     const bool main_process = event.id().empty() || event.id() == event.container_id();
-    if (main_process && advance(event.container_id(), Stage::deleted, time)) {
-      broadcast({{"type", "delete"}, {"id", event.container_id()}, {"time", time}});
-    }
+    if (main_process) report("delete", Stage::deleted, event.container_id());
   }
 }
 

@@ -21,6 +21,7 @@
 
 #include "runtime-containerd/cgroup.hpp"
 #include "runtime-containerd/seccomp.hpp"
+#include "runtime-containerd/text.hpp"
 #include "sdk/os/text.hpp"
 
 namespace skep::containerd {
@@ -83,16 +84,22 @@ constexpr const char* kDefaultCapabilities[] = {
     "SETFCAP", "SETPCAP",      "NET_BIND_SERVICE", "SYS_CHROOT",
     "KILL",    "AUDIT_WRITE"};
 
-std::string capability_name(std::string text) {
-  std::transform(text.begin(), text.end(), text.begin(),
-                 [](unsigned char c) { return static_cast<char>(std::toupper(c)); });
+std::string capability_name(std::string_view given) {
+  const std::string text = upper_case(given);
   return text.starts_with("CAP_") || text == "ALL" ? text : "CAP_" + text;
 }
 
-std::set<std::string> known_capabilities() {
-  std::set<std::string> known;
-  for (const char* name : kAllCapabilities) known.insert(capability_name(name));
-  return known;
+// The capabilities in the request's list `field`, by their full names.
+std::set<std::string> listed_capabilities(const json& request, const char* field) {
+  std::set<std::string> names;
+  for (const std::string& text : text_list(request, field)) {
+    const std::string name = capability_name(text);
+    const auto matches = [&](const char* known) { return capability_name(known) == name; };
+    if (name != "ALL" && std::ranges::none_of(kAllCapabilities, matches))
+      throw Failure(SKEP_E_INVALID, "unknown capability: " + name);
+    names.insert(name);
+  }
+  return names;
 }
 
 // What "all" means: runc can't give what the node itself lacks, as when that is a container too.
@@ -106,29 +113,15 @@ std::set<std::string> available_capabilities() {
 }
 
 std::set<std::string> capabilities(const json& request) {
-  const std::set<std::string> known = known_capabilities();
   if (request.value("privileged", false)) return available_capabilities();
   std::set<std::string> chosen;
   for (const char* name : kDefaultCapabilities) chosen.insert(capability_name(name));
-  const auto check = [&](const std::string& name) {
-    if (name == "ALL" || known.contains(name)) return name;
-    throw Failure(SKEP_E_INVALID, "unknown capability: " + name);
-  };
-  std::vector<std::string> added;
-  std::vector<std::string> dropped;
-  for (const std::string& text : text_list(request, "cap_add")) {
-    added.push_back(check(capability_name(text)));
-  }
-  for (const std::string& text : text_list(request, "cap_drop")) {
-    dropped.push_back(check(capability_name(text)));
-  }
+  std::set<std::string> added = listed_capabilities(request, "cap_add");
+  const std::set<std::string> dropped = listed_capabilities(request, "cap_drop");
   // ALL first, on both sides, so that "drop ALL, add X" leaves X and "add ALL, drop X" all but X.
-  if (std::find(added.begin(), added.end(), "ALL") != added.end())
-    chosen = available_capabilities();
-  if (std::find(dropped.begin(), dropped.end(), "ALL") != dropped.end()) chosen.clear();
-  for (const std::string& name : added) {
-    if (name != "ALL") chosen.insert(name);
-  }
+  if (added.erase("ALL") != 0) chosen = available_capabilities();
+  if (dropped.contains("ALL")) chosen.clear();
+  chosen.merge(added);
   for (const std::string& name : dropped) chosen.erase(name);
   return chosen;
 }
@@ -194,9 +187,7 @@ json limits(const json& request) {
   json list = json::array();
   std::set<std::string> seen;
   for (const json& limit : request.value("ulimits", json::array())) {
-    std::string name = limit.at("name").get<std::string>();
-    std::transform(name.begin(), name.end(), name.begin(),
-                   [](unsigned char c) { return static_cast<char>(std::toupper(c)); });
+    std::string name = upper_case(limit.at("name").get<std::string>());
     if (!name.starts_with("RLIMIT_")) name.insert(0, "RLIMIT_");
     // -1 is "unlimited" for Docker, and the largest number for runc.
     const auto value = [&](const char* member) {
@@ -262,49 +253,38 @@ json user_mount(const json& mount) {
     throw Failure(SKEP_E_INVALID, "the mount target '" + target + "' is not absolute");
   }
   if (type == "bind") {
-    json options = {mount.value("non_recursive", false) ? "bind" : "rbind",
-                    mount.value("propagation", std::string("rprivate")), mode};
+    std::vector<std::string> options = {mount.value("non_recursive", false) ? "bind" : "rbind",
+                                        mount.value("propagation", std::string("rprivate")), mode};
     if (mode == "ro" && !mount.value("writable_below", false))
       options.push_back(recursive_read_only());
-    return {{"destination", target},
-            {"type", "bind"},
-            {"source", mount.at("source")},
-            {"options", std::move(options)}};
+    return oci_mount(target, "bind", mount.at("source").get<std::string>(), options);
   }
   if (type == "tmpfs") {
-    json options = {mount.value("exec", false) ? "exec" : "noexec", "nosuid", "nodev", mode};
+    std::vector<std::string> options = {mount.value("exec", false) ? "exec" : "noexec", "nosuid",
+                                        "nodev", mode};
     if (const int64_t bytes = mount.value("size_bytes", int64_t{0}); bytes > 0) {
       options.push_back("size=" + std::to_string(bytes));
     }
     if (const int64_t bits = mount.value("mode", int64_t{0}); bits > 0) {
       options.push_back(octal_mode(bits));
     }
-    return {{"destination", target},
-            {"type", "tmpfs"},
-            {"source", "tmpfs"},
-            {"options", std::move(options)}};
+    return oci_mount(target, "tmpfs", "tmpfs", options);
   }
   throw Failure(SKEP_E_UNIMPLEMENTED, "mounts of type '" + type + "' are not supported");
 }
 
 json mounts(const json& request) {
   const char* const mode = request.value("privileged", false) ? "rw" : "ro";
-  const auto mount = [](const char* target, const char* type, const char* source,
-                        std::vector<std::string> options) {
-    return json{{"destination", target},
-                {"type", type},
-                {"source", source},
-                {"options", std::move(options)}};
-  };
   json list = {
-      mount("/proc", "proc", "proc", {"nosuid", "noexec", "nodev"}),
-      mount("/dev", "tmpfs", "tmpfs", {"nosuid", "strictatime", "mode=755", "size=65536k"}),
-      mount("/dev/pts", "devpts", "devpts",
-            {"nosuid", "noexec", "newinstance", "ptmxmode=0666", "mode=0620", "gid=5"}),
-      mount("/sys", "sysfs", "sysfs", {"nosuid", "noexec", "nodev", mode}),
-      mount("/sys/fs/cgroup", "cgroup", "cgroup", {"nosuid", "noexec", "nodev", mode}),
-      mount("/dev/mqueue", "mqueue", "mqueue", {"nosuid", "noexec", "nodev"}),
-      mount("/dev/shm", "tmpfs", "shm", {"nosuid", "noexec", "nodev", "mode=1777", "size=65536k"}),
+      oci_mount("/proc", "proc", "proc", {"nosuid", "noexec", "nodev"}),
+      oci_mount("/dev", "tmpfs", "tmpfs", {"nosuid", "strictatime", "mode=755", "size=65536k"}),
+      oci_mount("/dev/pts", "devpts", "devpts",
+                {"nosuid", "noexec", "newinstance", "ptmxmode=0666", "mode=0620", "gid=5"}),
+      oci_mount("/sys", "sysfs", "sysfs", {"nosuid", "noexec", "nodev", mode}),
+      oci_mount("/sys/fs/cgroup", "cgroup", "cgroup", {"nosuid", "noexec", "nodev", mode}),
+      oci_mount("/dev/mqueue", "mqueue", "mqueue", {"nosuid", "noexec", "nodev"}),
+      oci_mount("/dev/shm", "tmpfs", "shm",
+                {"nosuid", "noexec", "nodev", "mode=1777", "size=65536k"}),
   };
   for (const json& extra : request.value("mounts", json::array())) {
     json wanted = user_mount(extra);
@@ -462,6 +442,11 @@ void add_selinux_labels(const json& parts, json& spec) {
 }
 
 }  // namespace
+
+json oci_mount(const std::string& target, const char* type, const std::string& source,
+               const std::vector<std::string>& options) {
+  return {{"destination", target}, {"type", type}, {"source", source}, {"options", options}};
+}
 
 std::vector<std::string> text_list(const json& object, const char* member) {
   const auto found = object.find(member);

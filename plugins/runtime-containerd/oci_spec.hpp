@@ -16,6 +16,10 @@ namespace skep::containerd {
 // Failure(SKEP_E_INVALID or SKEP_E_UNIMPLEMENTED).
 sdk::json container_spec(const sdk::json& request, const sdk::json& image, const User& user);
 
+// One entry of the specification's "mounts".
+sdk::json oci_mount(const std::string& target, const char* type, const std::string& source,
+                    const std::vector<std::string>& options);
+
 // The "resources" of a request as runc takes them.
 sdk::json cgroup_limits(const sdk::json& wanted);
 

@@ -50,11 +50,17 @@ bool parse_realtime(std::string_view name, uint32_t& number) {
   return true;
 }
 
+}  // namespace
+
 bool contains(std::string_view text, std::string_view part) {
   return text.find(part) != std::string_view::npos;
 }
 
-}  // namespace
+std::string upper_case(std::string_view text) {
+  std::string upper;
+  for (const char c : text) upper += static_cast<char>(std::toupper(static_cast<unsigned char>(c)));
+  return upper;
+}
 
 std::string rfc3339(int64_t seconds, int32_t nanos) {
   const time_t when = static_cast<time_t>(seconds);
@@ -84,8 +90,7 @@ bool is_set(const google::protobuf::Timestamp& time) {
 uint32_t parse_signal(std::string_view text) {
   uint32_t number = os::parse_number<uint32_t>(text).value_or(0);
   if (number >= 1 && number <= kSignalMax) return number;
-  std::string upper;
-  for (const char c : text) upper += static_cast<char>(std::toupper(static_cast<unsigned char>(c)));
+  const std::string upper = upper_case(text);
   std::string_view name = upper;
   if (name.starts_with("SIG")) name.remove_prefix(3);
   for (const auto& [known, value] : kSignalNames) {
@@ -141,9 +146,7 @@ std::string useful_part(std::string_view text) {
       text.remove_prefix(at + prefix.size());
     }
   }
-  if (const size_t tail = text.rfind(": unknown"); tail != std::string_view::npos) {
-    if (tail + std::string_view(": unknown").size() == text.size()) text = text.substr(0, tail);
-  }
+  if (text.ends_with(": unknown")) text = text.substr(0, text.rfind(':'));
   return std::string(text);
 }
 

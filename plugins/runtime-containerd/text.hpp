@@ -20,6 +20,9 @@ std::string now_rfc3339();
 // False for a time that containerd left unset (zero, or Go's year 1).
 bool is_set(const google::protobuf::Timestamp& time);
 
+bool contains(std::string_view text, std::string_view part);
+std::string upper_case(std::string_view text);
+
 // "SIGTERM", "term" or "15" -> 15. Throws Failure(SKEP_E_INVALID).
 uint32_t parse_signal(std::string_view text);
 

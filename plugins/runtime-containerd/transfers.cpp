@@ -17,6 +17,7 @@
 #include "runtime-containerd/record.hpp"
 #include "runtime-containerd/text.hpp"
 #include "runtime-containerd/unpack.hpp"
+#include "sdk/os/descriptor.hpp"
 #include "sdk/os/free_space.hpp"
 
 namespace skep::containerd {
@@ -43,19 +44,16 @@ class HostFifo {
     if (::stat(path.c_str(), &about) != 0 || !S_ISFIFO(about.st_mode)) {
       throw Failure(SKEP_E_INVALID, "fifo: " + path + " is no FIFO");
     }
-    fd_ = ::open(path.c_str(), mode | O_NONBLOCK | O_CLOEXEC);
-    if (fd_ < 0) throw Failure(SKEP_E_INVALID, "fifo: " + path + ": " + std::strerror(errno));
+    fd_ = Descriptor(::open(path.c_str(), mode | O_NONBLOCK | O_CLOEXEC));
+    if (!fd_) throw Failure(SKEP_E_INVALID, "fifo: " + path + ": " + std::strerror(errno));
   }
-  ~HostFifo() { ::close(fd_); }
-  HostFifo(const HostFifo&) = delete;
-  HostFifo& operator=(const HostFifo&) = delete;
 
   // A full piece, except at the end.
   std::string read() const {
     std::string piece(kFifoPieceBytes, '\0');
     size_t size = 0;
     while (size < piece.size()) {
-      const ssize_t count = ::read(fd_, piece.data() + size, piece.size() - size);
+      const ssize_t count = ::read(fd_.get(), piece.data() + size, piece.size() - size);
       if (count == 0) break;
       size += moved(count, POLLIN);
     }
@@ -64,7 +62,7 @@ class HostFifo {
   }
   void write(std::string_view bytes) const {
     while (!bytes.empty()) {
-      bytes.remove_prefix(moved(::write(fd_, bytes.data(), bytes.size()), POLLOUT));
+      bytes.remove_prefix(moved(::write(fd_.get(), bytes.data(), bytes.size()), POLLOUT));
     }
   }
 
@@ -75,13 +73,13 @@ class HostFifo {
     if (held_.finished()) throw Failure(SKEP_E_CANCELLED, "cancelled by the host");
     if (count >= 0) return static_cast<size_t>(count);
     if (error != EAGAIN && error != EINTR) throw Failure(SKEP_E_INTERNAL, std::strerror(error));
-    pollfd wanted{fd_, awaited, 0};
+    pollfd wanted{fd_.get(), awaited, 0};
     ::poll(&wanted, 1, kFifoPollMs);
     return 0;
   }
 
   const Held& held_;
-  int fd_ = -1;
+  Descriptor fd_;
 };
 
 }  // namespace

@@ -77,20 +77,20 @@ std::string read_etc(const RootLayers& layers, const char* name) {
   return {};
 }
 
+// The parts of `text` between the separators, empty ones too.
+std::vector<std::string_view> split_at(std::string_view text, char separator) {
+  std::vector<std::string_view> parts;
+  for (size_t end; (end = text.find(separator)) != text.npos; text.remove_prefix(end + 1))
+    parts.push_back(text.substr(0, end));
+  parts.push_back(text);
+  return parts;
+}
+
 // Calls `use` with the fields of each line that has at least `fields_min`, until it returns true.
 template <class Use>
 void for_each_entry(std::string_view text, size_t fields_min, Use use) {
-  while (!text.empty()) {
-    const size_t end = std::min(text.find('\n'), text.size());
-    std::string_view line = text.substr(0, end);
-    text.remove_prefix(std::min(end + 1, text.size()));
-    std::vector<std::string_view> fields;
-    for (;;) {
-      const size_t colon = line.find(':');
-      fields.push_back(line.substr(0, colon));
-      if (colon == std::string_view::npos) break;
-      line.remove_prefix(colon + 1);
-    }
+  for (const std::string_view line : split_at(text, '\n')) {
+    const std::vector<std::string_view> fields = split_at(line, ':');
     if (fields.size() >= fields_min && use(fields)) return;
   }
 }
@@ -135,15 +135,10 @@ uint32_t find_group(const GroupIds& ids, const std::string& wanted) {
 std::vector<uint32_t> groups_of(std::string_view group_file, const std::string& name) {
   std::vector<uint32_t> found;
   for_each_entry(group_file, 4, [&](const std::vector<std::string_view>& fields) {
-    std::string_view members = fields[3];
-    while (!members.empty()) {
-      const size_t comma = std::min(members.find(','), members.size());
-      if (members.substr(0, comma) == name) {
-        if (const auto gid = os::parse_number<uint32_t>(fields[2])) found.push_back(*gid);
-        break;
-      }
-      members.remove_prefix(std::min(comma + 1, members.size()));
-    }
+    const auto gid = os::parse_number<uint32_t>(fields[2]);
+    const std::vector<std::string_view> users = split_at(fields[3], ',');
+    if (gid && !name.empty() && std::count(users.begin(), users.end(), name) > 0)
+      found.push_back(*gid);
     return false;
   });
   return found;

@@ -13,6 +13,7 @@
 #include <cerrno>
 #include <cstring>
 
+#include "sdk/os/descriptor.hpp"
 #include "skep/cpp/driver.hpp"
 
 namespace skep::volume_local {
@@ -28,16 +29,13 @@ class Folder {
  public:
   explicit Folder(const std::string& path)
       : path_(path), descriptor_(open(path.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC)) {
-    if (descriptor_ < 0) fail("open");
+    if (!descriptor_) fail("open");
   }
-  ~Folder() { close(descriptor_); }
-  Folder(const Folder&) = delete;
-  Folder& operator=(const Folder&) = delete;
 
-  int descriptor() const { return descriptor_; }
+  int descriptor() const { return descriptor_.get(); }
   int quotactl(unsigned command, uint32_t id, void* address) const {
     return static_cast<int>(
-        syscall(SYS_quotactl_fd, descriptor_, QCMD(command, PRJQUOTA), id, address));
+        syscall(SYS_quotactl_fd, descriptor(), QCMD(command, PRJQUOTA), id, address));
   }
   [[noreturn]] void fail(const char* what) const {
     throw Failure(sdk::detail::code_of_errno(errno),
@@ -46,7 +44,7 @@ class Folder {
 
  private:
   std::string path_;
-  int descriptor_;
+  Descriptor descriptor_;
 };
 
 bool is_free(const Folder& root, uint32_t project) {
@@ -77,8 +75,7 @@ std::string ProjectQuota::why_not() const {
   }
   return "the file system of " + root_ +
          " has no project quota in force (ext4 or XFS, mounted with prjquota), so the size of a "
-         "folder "
-         "can't be limited";
+         "folder can't be limited";
 }
 
 uint32_t ProjectQuota::limit(const std::string& folder, int64_t bytes) {
