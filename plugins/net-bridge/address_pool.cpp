@@ -2,31 +2,22 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "address_pool.hpp"
 
-#include <arpa/inet.h>
-
 #include <array>
 #include <cstdio>
 
 #include "sdk/os/text.hpp"
+#include "skep/cpp/network.hpp"
 
 namespace skep::net_bridge {
 
-std::optional<uint32_t> parse_address(std::string_view text) {
-  in_addr address{};
-  if (inet_pton(AF_INET, std::string(text).c_str(), &address) != 1) return std::nullopt;
-  return ntohl(address.s_addr);
-}
-
 std::string to_text(uint32_t address) {
-  const in_addr network_order{htonl(address)};
-  std::array<char, INET_ADDRSTRLEN> buffer{};
-  return inet_ntop(AF_INET, &network_order, buffer.data(), buffer.size());
+  return sdk::Ipv4Subnet::text_of(address);
 }
 
 std::optional<Subnet> parse_subnet(std::string_view text) {
   const size_t slash = text.find('/');
   if (slash == std::string_view::npos) return std::nullopt;
-  const std::optional<uint32_t> address = parse_address(text.substr(0, slash));
+  const auto address = sdk::Ipv4Subnet::number_of(std::string(text.substr(0, slash)));
   const uint32_t prefix = os::parse_number<uint32_t>(text.substr(slash + 1)).value_or(0);
   if (!address || prefix < 8 || prefix > 30) return std::nullopt;
   return Subnet{*address & ~(UINT32_MAX >> prefix), prefix};

@@ -28,8 +28,6 @@ struct Subnet {
   bool operator==(const Subnet&) const = default;
 };
 
-// Parses "10.1.2.3"; nullopt if it isn't an IPv4 address.
-std::optional<uint32_t> parse_address(std::string_view text);
 std::string to_text(uint32_t address);
 
 // "10.1.0.0/16"; host bits are cleared. Prefixes from 8 to 30.

@@ -14,15 +14,14 @@
 // no saved state, and restore_done() can find orphans. The mark and the firewall table are derived
 // from the name of the plugin's directory, because a node may have several plugins of this driver.
 //
+// The driver doesn't derive from sdk::NetworkDriver. That class destroys a copy of each handle before
+// it replies, and destroying a JSON object allocates: if memory runs out, the process would end.
+//
 // Locking: `shape_` serialises creating and removing networks. Endpoints need only the registry's
 // lock.
 // SPDX-License-Identifier: Apache-2.0
 #include <linux/if_link.h>
 
-#include <array>
-#include <cerrno>
-#include <cstdio>
-#include <cstring>
 #include <filesystem>
 #include <memory>
 #include <set>
@@ -34,9 +33,7 @@
 #include "rollback.hpp"
 #include "sdk/net/sysctl.hpp"
 #include "sdk/net/veth_pairs.hpp"
-#include "skep/abi.h"
-#include "skep/cpp/driver.hpp"
-#include "skep/network.h"
+#include "skep/cpp/network.hpp"
 
 namespace skep::net_bridge {
 namespace {
@@ -46,6 +43,7 @@ using net::LinkInfo;
 using net::Netlink;
 using sdk::Failure;
 using sdk::json;
+using sdk::Members;
 
 constexpr int kHandleVersion = 1;
 constexpr uint32_t kMtuMin = 576;  // every IPv4 host accepts it
@@ -74,19 +72,8 @@ struct Config {
   bool operator==(const Config&) const = default;
 };
 
-// A short name for an id: prefix and 48 bits of FNV-1a. 300 endpoints collide with a chance of
-// 1e-10.
-std::string short_name(const char* prefix, const std::string& id) {
-  uint64_t hash = 0xcbf29ce484222325u;
-  for (const char c : id) hash = (hash ^ static_cast<unsigned char>(c)) * 0x100000001b3u;
-  std::array<char, kInterfaceNameMax + 1> name{};
-  std::snprintf(name.data(), name.size(), "%s%012llx", prefix,
-                static_cast<unsigned long long>(hash >> 16));
-  return name.data();
-}
-
 std::string port_name(const std::string& endpoint) {
-  return short_name("skv", endpoint);
+  return sdk::interface_name("skv", endpoint);
 }
 
 // Of the plugin's nftables table, and of its chain in iptables.
@@ -99,9 +86,14 @@ std::string alias_of(const std::string& network) {
   return "skep:" + network;
 }
 
+// "10.1.2.3/24"
+std::string with_prefix(const NetworkEntry& network, uint32_t address) {
+  return to_text(address) + "/" + std::to_string(network.subnet.prefix);
+}
+
 net::LinkSpec bridge_spec(const NetworkEntry& network) {
   net::LinkSpec spec{network.device, network.mtu, mac_of(network.gateway),
-                     to_text(network.gateway) + "/" + std::to_string(network.subnet.prefix)};
+                     with_prefix(network, network.gateway)};
   // The port of a router passes any source, and the node must not believe it.
   if (network.internal) spec.ingress = net::filter_from_subnet(spec.address);
   return spec;
@@ -112,33 +104,6 @@ net::VethPair pair_of(const NetworkEntry& network, const std::string& endpoint) 
   return {network.id,
           endpoint,
           {.name = port_name(endpoint), .mtu = network.mtu, .bridge = network.device}};
-}
-
-// A member that names an object.
-std::string id_of(const json& request, const char* member) {
-  const auto found = request.find(member);
-  if (found == request.end()) throw Failure(SKEP_E_INVALID, std::string(member) + ": missing");
-  if (!found->is_string()) throw Failure(SKEP_E_INVALID, std::string(member) + ": not a string");
-  std::string id = found->get<std::string>();
-  if (id.empty() || id.size() > SKEP_ID_MAX) {
-    throw Failure(SKEP_E_INVALID, std::string(member) + " must have 1 to 128 bytes");
-  }
-  return id;
-}
-
-// An optional member; empty if absent.
-std::string text_of(const json& object, const char* member) {
-  const auto found = object.find(member);
-  if (found == object.end()) return {};
-  if (!found->is_string()) throw Failure(SKEP_E_INVALID, std::string(member) + ": not a string");
-  return found->get<std::string>();
-}
-
-bool flag_of(const json& object, const char* member, bool fallback) {
-  const auto found = object.find(member);
-  if (found == object.end()) return fallback;
-  if (!found->is_boolean()) throw Failure(SKEP_E_INVALID, std::string(member) + ": not a boolean");
-  return found->get<bool>();
 }
 
 void check_interface_name(const std::string& name, const char* member) {
@@ -166,7 +131,7 @@ Subnet checked_subnet(const std::string& text) {
 }
 
 uint32_t checked_address(const std::string& text, const char* member) {
-  const std::optional<uint32_t> address = parse_address(text.substr(0, text.find('/')));
+  const auto address = sdk::Ipv4Subnet::number_of(text.substr(0, text.find('/')));
   if (!address) {
     throw Failure(SKEP_E_INVALID,
                   std::string(member) + ": \"" + text + "\" is not an IPv4 address");
@@ -175,9 +140,9 @@ uint32_t checked_address(const std::string& text, const char* member) {
 }
 
 // Adds the filters and entries that a join asks for. Requires: the pair has the task's end.
-void restrict_pair(const NetworkEntry& network, const json& join, net::VethPair& pair) {
-  const bool isolated = flag_of(join, "isolated", /*fallback=*/false);
-  const bool confined = flag_of(join, "confined", /*fallback=*/false);
+void restrict_pair(const NetworkEntry& network, const Members& join, net::VethPair& pair) {
+  const bool isolated = join.boolean("isolated", /*fallback=*/false);
+  const bool confined = join.boolean("confined", /*fallback=*/false);
   if (confined && !pair.interface.mac.starts_with(kConfinedMacPrefix)) {
     throw Failure(SKEP_E_INVALID, "confined: the endpoint's MAC must begin with 02:43");
   }
@@ -185,11 +150,11 @@ void restrict_pair(const NetworkEntry& network, const json& join, net::VethPair&
       .mac = pair.interface.mac,
       .address = pair.interface.address,
       // Any other bridge leads to tunnels, published ports and the outside.
-      .router = flag_of(join, "router", /*fallback=*/false) && network.internal,
+      .router = join.boolean("router", /*fallback=*/false) && network.internal,
       .gateway = to_text(network.gateway),
       .gateway_mac = mac_of(network.gateway),
-      .apart = flag_of(join, "sealed", /*fallback=*/false) || isolated || confined,
-      .peers_only = flag_of(join, "peers_only", /*fallback=*/false),
+      .apart = join.boolean("sealed", /*fallback=*/false) || isolated || confined,
+      .peers_only = join.boolean("peers_only", /*fallback=*/false),
       .forwarded = !network.internal};
   pair.port.ingress = net::filter_from_task(rules);
   pair.port.egress = net::filter_to_task(rules);
@@ -241,7 +206,7 @@ class BridgeDriver : public sdk::Driver {
   };
 
   Node& node();
-  NetworkEntry network_entry(const json& request);
+  NetworkEntry network_entry(const Members& in);
   void raise(const NetworkEntry& network);  // under shape_
   static json network_reply(const NetworkEntry& entry);
   void apply_firewall();                       // under shape_
@@ -265,6 +230,7 @@ BridgeDriver::Node& BridgeDriver::node() {
 }
 
 json BridgeDriver::configure(const json& request) {
+  const Members in(request);
   const json settings = request.value("config", json());
   if (!settings.is_object()) throw Failure(SKEP_E_INVALID, "config: missing or not an object");
   for (const auto& [name, value] : settings.items()) {
@@ -276,13 +242,12 @@ json BridgeDriver::configure(const json& request) {
     }
   }
   Config config;
-  config.subnet =
-      checked_subnet(settings.contains("subnet") ? text_of(settings, "subnet") : "172.30.0.0/16");
-  config.bridge = settings.contains("bridge") ? text_of(settings, "bridge") : "skep0";
+  config.subnet = checked_subnet(Members(settings).text("subnet", "172.30.0.0/16"));
+  config.bridge = Members(settings).text("bridge", "skep0");
   check_interface_name(config.bridge, "bridge");
   config.mtu = checked_mtu(settings.value("mtu", int64_t{1500}));
-  config.plugin = std::filesystem::path(text_of(request, "data_dir")).filename();
-  config.run_dir = text_of(request, "run_dir");
+  config.plugin = std::filesystem::path(in.text("data_dir", "")).filename();
+  config.run_dir = in.text("run_dir", "");
   if (!config.run_dir.starts_with('/')) throw Failure(SKEP_E_INVALID, "run_dir: not absolute");
   if (node_) {
     if (node_->config == config) return json::object();
@@ -301,24 +266,25 @@ json BridgeDriver::probe(const json&) {
   return {{"state", "ready"}, {"reason", ""}};
 }
 
-NetworkEntry BridgeDriver::network_entry(const json& request) {
+NetworkEntry BridgeDriver::network_entry(const Members& in) {
   NetworkEntry entry;
-  entry.id = id_of(request, "network");
+  entry.id = in.id("network");
   const Config& config = node().config;
-  const std::string subnet = text_of(request, "subnet");
+  const std::string subnet = in.text("subnet", "");
   entry.subnet = subnet.empty() ? config.subnet : checked_subnet(subnet);
   // The configured subnet uses the configured bridge. Any other network gets its own.
-  entry.device = entry.subnet == config.subnet ? config.bridge : short_name("skb", entry.id);
-  entry.internal = flag_of(request, "internal", /*fallback=*/false);
-  if (entry.internal) entry.device = short_name(kInternalBridgePrefix, entry.id);
-  const std::string gateway = text_of(request, "gateway");
+  entry.device =
+      entry.subnet == config.subnet ? config.bridge : sdk::interface_name("skb", entry.id);
+  entry.internal = in.boolean("internal", /*fallback=*/false);
+  if (entry.internal) entry.device = sdk::interface_name(kInternalBridgePrefix, entry.id);
+  const std::string gateway = in.text("gateway", "");
   entry.gateway = gateway.empty() ? entry.subnet.first + 1 : checked_address(gateway, "gateway");
   if (!entry.subnet.contains(entry.gateway) || entry.gateway == entry.subnet.first ||
       entry.gateway == entry.subnet.last()) {
     throw Failure(SKEP_E_INVALID, "gateway: " + to_text(entry.gateway) +
                                       " is not a host address of subnet " + to_text(entry.subnet));
   }
-  const int64_t mtu = request.value("mtu", int64_t{0});
+  const int64_t mtu = in.integer("mtu", 0);
   entry.mtu = mtu == 0 ? config.mtu : checked_mtu(mtu);
   return entry;
 }
@@ -352,7 +318,7 @@ void BridgeDriver::change_host_firewalls(HostFirewalls::Goal goal) {
 }
 
 json BridgeDriver::create(const json& request) {
-  const NetworkEntry entry = network_entry(request);
+  const NetworkEntry entry = network_entry(Members(request));
   const std::lock_guard lock(shape_);
   // A rollback must not remove anything that already existed.
   const bool known = node().netlink.link(entry.device).has_value();
@@ -422,7 +388,7 @@ void BridgeDriver::remove_bridge(const LinkInfo& bridge) {
 
 json BridgeDriver::remove(const json& request) {
   const std::lock_guard lock(shape_);
-  const std::string id = id_of(request, "network");
+  const std::string id = Members(request).id("network");
   const std::optional<NetworkEntry> gone = networks_.remove(id);
   Rollback rollback(
       [&] {
@@ -444,8 +410,7 @@ json BridgeDriver::remove(const json& request) {
 
 json BridgeDriver::endpoint_reply(const EndpointEntry& endpoint) {
   const NetworkEntry network = networks_.require_network(endpoint.network);
-  const std::string address =
-      to_text(endpoint.address) + "/" + std::to_string(network.subnet.prefix);
+  const std::string address = with_prefix(network, endpoint.address);
   json handle = json::object();
   handle["version"] = kHandleVersion;
   handle["network"] = endpoint.network;
@@ -461,14 +426,15 @@ json BridgeDriver::endpoint_reply(const EndpointEntry& endpoint) {
 }
 
 json BridgeDriver::endpoint_create(const json& request) {
-  const std::string id = id_of(request, "endpoint");
+  const Members in(request);
+  const std::string id = in.id("endpoint");
   std::optional<uint32_t> wanted;
-  if (const std::string address = text_of(request, "address"); !address.empty()) {
+  if (const std::string address = in.text("address", ""); !address.empty()) {
     wanted = checked_address(address, "address");
   }
-  const std::string network = id_of(request, "network");
+  const std::string network = in.id("network");
   const bool known = networks_.endpoint(network, id).has_value();
-  const EndpointEntry made = networks_.add_endpoint(network, id, wanted, text_of(request, "mac"));
+  const EndpointEntry made = networks_.add_endpoint(network, id, wanted, in.text("mac", ""));
   Rollback rollback(
       [&] {
         if (!known) networks_.remove_endpoint(network, id);
@@ -480,27 +446,26 @@ json BridgeDriver::endpoint_create(const json& request) {
 }
 
 json BridgeDriver::endpoint_remove(const json& request) {
+  const Members in(request);
   // If leave was never called, the port would keep the address alive on the bridge.
   leave(request);
-  networks_.remove_endpoint(id_of(request, "network"), id_of(request, "endpoint"));
+  networks_.remove_endpoint(in.id("network"), in.id("endpoint"));
   return json::object();
 }
 
 json BridgeDriver::join(const json& request) {
-  const std::string network_id = id_of(request, "network");
-  const std::string interface = request.value("interface", "eth0");
+  const Members in(request);
+  const std::string network_id = in.id("network");
+  const std::string interface = in.text("interface", "eth0");
   check_interface_name(interface, "interface");
-  const bool default_route = flag_of(request, "default_route", /*fallback=*/true);
-  const EndpointEntry endpoint = networks_.require_endpoint(network_id, id_of(request, "endpoint"));
+  const bool default_route = in.boolean("default_route", /*fallback=*/true);
+  const EndpointEntry endpoint = networks_.require_endpoint(network_id, in.id("endpoint"));
   const NetworkEntry network = networks_.require_network(network_id);
-  const std::string path = text_of(request, "netns");
-  if (path.empty()) throw Failure(SKEP_E_INVALID, "netns: missing");
   net::VethPair pair = pair_of(network, endpoint.id);
-  pair.netns = path;
-  pair.interface = {interface, network.mtu, endpoint.mac,
-                    to_text(endpoint.address) + "/" + std::to_string(network.subnet.prefix)};
+  pair.netns = in.at("netns").text(1);
+  pair.interface = {interface, network.mtu, endpoint.mac, with_prefix(network, endpoint.address)};
   if (default_route) pair.interface.gateway = to_text(network.gateway);
-  restrict_pair(network, request, pair);
+  restrict_pair(network, in, pair);
   net::connect_pair(node().netlink, pair);
   net::add_entry(node().netlink, neighbour_of(endpoint));
   joined_.remember(pair);
@@ -512,10 +477,11 @@ json BridgeDriver::join(const json& request) {
 }
 
 json BridgeDriver::leave(const json& request) {
-  const std::string endpoint = id_of(request, "endpoint");
+  const Members in(request);
+  const std::string endpoint = in.id("endpoint");
   joined_.forget(endpoint);
   node().netlink.remove_link(port_name(endpoint));
-  if (const auto known = networks_.endpoint(text_of(request, "network"), endpoint)) {
+  if (const auto known = networks_.endpoint(in.text("network", ""), endpoint)) {
     const net::StaticEntry neighbour = neighbour_of(*known);
     if (neighbour.link != 0) net::remove_entry(node().netlink, neighbour);
   }
@@ -523,8 +489,9 @@ json BridgeDriver::leave(const json& request) {
 }
 
 json BridgeDriver::check(const json& request) {
-  const std::string network_id = id_of(request, "network");
-  const std::string endpoint = request.contains("endpoint") ? id_of(request, "endpoint") : "";
+  const Members in(request);
+  const std::string network_id = in.id("network");
+  const std::string endpoint = request.contains("endpoint") ? in.id("endpoint") : "";
   if (!endpoint.empty()) networks_.require_endpoint(network_id, endpoint);
   const std::lock_guard lock(shape_);
   const NetworkEntry network = networks_.require_network(network_id);
@@ -587,7 +554,7 @@ void BridgeDriver::plug_in(const EndpointEntry& endpoint) {
 
 json BridgeDriver::restore(const json& request) {
   const json handle = request.value("handle", json());
-  const std::string id = id_of(request, "id");
+  const std::string id = Members(request).id("id");
   // The reply never reached the host. Any leftovers are cleaned up when the id is created again or
   // removed.
   if (handle.is_null()) throw Failure(SKEP_E_NOTFOUND, "nothing is known of " + id);

@@ -7,6 +7,7 @@
 
 #include "github.com/containerd/containerd/api/services/containers/v1/containers.pb.h"
 #include "schema_members.hpp"
+#include "skep/cpp/members.hpp"
 
 namespace skep::containerd {
 
@@ -14,18 +15,11 @@ using sdk::Failure;
 using sdk::json;
 
 std::string text_of(const json& request, const char* member) {
-  const auto found = request.find(member);
-  if (found == request.end()) throw Failure(SKEP_E_INVALID, std::string(member) + ": missing");
-  if (!found->is_string()) throw Failure(SKEP_E_INVALID, std::string(member) + ": not a string");
-  return found->get<std::string>();
+  return sdk::Members(request).text(member);
 }
 
 std::string id_of(const json& request, const char* member) {
-  std::string id = text_of(request, member);
-  if (id.empty() || id.size() > SKEP_ID_MAX) {
-    throw Failure(SKEP_E_INVALID, std::string(member) + ": empty or longer than 128 bytes");
-  }
-  return id;
+  return sdk::Members(request).id(member);
 }
 
 bool is_same_request(const json& one, const json& other) {
@@ -40,6 +34,7 @@ json request_of(const ContainerRecord& record) {
   json request = json::parse(found->second.value(), nullptr, false);
   return request.is_object() ? request : json::object();
 }
+
 bool is_ours(const ContainerRecord& record, const std::string& node) {
   const auto label = record.labels().find(kNodeLabel);
   return label != record.labels().end() && label->second == node;
