@@ -2,7 +2,7 @@
 add_executable(runtime_plugin_test main.cpp world.cpp plugin_host.cpp container_test.cpp exec_test.cpp
   image_test.cpp latency_test.cpp recovery_test.cpp)
 target_include_directories(runtime_plugin_test PRIVATE ${CMAKE_SOURCE_DIR})
-target_link_libraries(runtime_plugin_test PRIVATE skep_json_schema skep_plugin_host_lib
+target_link_libraries(runtime_plugin_test PRIVATE skep_os skep_json_schema skep_plugin_host_lib
   skep_test_main Threads::Threads ${CMAKE_DL_LIBS})
 target_compile_definitions(runtime_plugin_test PRIVATE
   SKEP_TEST_PLUGIN="$<TARGET_FILE:runtime-containerd>"

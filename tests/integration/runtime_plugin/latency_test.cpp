@@ -9,10 +9,7 @@
 
 namespace skep::test {
 
-TEST_CASE("create and start against ctr run -d", "[.latency]") {
-  World& world = World::get();
-  const auto plugin = world.plugin();
-  const std::string ctr = "ctr -a " + world.folder() + "/c.sock -n k8s.io ";
+TEST_CASE_METHOD(WithDriver, "create and start against ctr run -d", "[.latency]") {
   std::vector<double> created;
   std::vector<double> both;
   std::vector<double> reference;
@@ -22,16 +19,16 @@ TEST_CASE("create and start against ctr run -d", "[.latency]") {
     const std::string id = world.new_id();
     const json request = world.request(id, "sleep 60");
     const auto begin = now();
-    REQUIRE(plugin->call(plugin->runtime->create, request).ok());
+    ok(runtime.create, request);
     const auto middle = now();
-    REQUIRE(plugin->call(plugin->runtime->start, {{"id", id}}).ok());
+    ok(runtime.start, {{"id", id}});
     created.push_back(ms(middle - begin));
     both.push_back(ms(now() - begin));
     const std::string name = "reference" + std::to_string(i);
     const auto other = now();
     world.shell(ctr + "run -d " + kImageName + " " + name + " /bin/sleep 60 </dev/null >/dev/null");
     reference.push_back(ms(now() - other));
-    remove(*plugin, id);
+    remove(id);
     world.shell(ctr + "tasks rm -f " + name + " && " + ctr + "containers rm " + name);
   }
   const auto median = [](std::vector<double>& values) {

@@ -53,11 +53,6 @@ void Operation::validate_against_schema(schema::Part part, const std::string& do
   if (!fits) misfit_ = fits.error().message + " (" + document.substr(0, 400) + ")";
 }
 
-bool Operation::finished() {
-  const std::lock_guard lock(mutex_);
-  return over_;
-}
-
 void Operation::cancel() {
   const std::lock_guard lock(mutex_);
   cancelled_ = true;

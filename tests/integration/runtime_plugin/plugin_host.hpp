@@ -45,7 +45,6 @@ class Operation {
   ~Operation();
   // Waits for completion. Fails the test on timeout.
   Outcome finish(std::chrono::milliseconds limit = 60s);
-  bool finished();
   void cancel();
   // Returns the first item at or after `from` that matches `wanted`, and the next position. Fails
   // the test on timeout.

@@ -4,17 +4,16 @@
 #include "tests/integration/runtime_plugin/world.hpp"
 
 #include <fcntl.h>
-#include <signal.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
 #include <array>
 #include <cstdio>
 #include <filesystem>
 #include <fstream>
-#include <sstream>
 #include <stdexcept>
 #include <thread>
+
+#include "sdk/os/files.hpp"
 
 namespace skep::test {
 
@@ -37,14 +36,10 @@ void World::end() {
 }
 
 std::string World::shell(const std::string& command) const {
-  FILE* pipe = popen(("{ " + command + "; } 2>&1").c_str(), "r");
-  if (pipe == nullptr) throw std::runtime_error("popen failed");
-  std::string output;
-  std::array<char, 4096> chunk{};
-  while (const size_t got = fread(chunk.data(), 1, chunk.size(), pipe))
-    output.append(chunk.data(), got);
-  if (pclose(pipe) != 0) throw std::runtime_error(command + ": " + output);
-  return output;
+  const os::Exit result = os::must(os::run(
+      {.arguments = {"sh", "-c", command}, .output = os::kCaptured, .errors = os::kCaptured}));
+  if (result.status != 0) throw std::runtime_error(command + ": " + result.output);
+  return result.output;
 }
 
 World::World() {
@@ -80,12 +75,12 @@ World::~World() {
 void World::clean_up() {
   const std::string ctr = "ctr -a " + folder_ + "/c.sock -n k8s.io ";
   try {
-    if (containerd_ > 0)
+    if (containerd_)
       shell("for t in $(" + ctr + "tasks ls -q); do " + ctr +
             "tasks rm -f $t; done; "
             "for c in $(" +
             ctr + "containers ls -q); do " + ctr + "containers rm $c; done; true");
-    if (containerd_ > 0) kill_containerd();
+    if (containerd_) kill_containerd();
     shell("ip netns del " + netns_);
     shell("for m in $(awk '$2 ~ \"^" + folder_ +
           "/\" {print $2}' /proc/mounts); do umount -l $m; done; "
@@ -99,15 +94,11 @@ void World::clean_up() {
 
 void World::start_containerd() {
   const std::string log = folder_ + "/containerd.log";
-  const std::string config = folder_ + "/config.toml";
-  containerd_ = fork();
-  if (containerd_ == 0) {
-    const int out = open(log.c_str(), O_WRONLY | O_CREAT | O_APPEND, 0644);
-    dup2(out, 1);
-    dup2(out, 2);
-    execlp("containerd", "containerd", "--config", config.c_str(), nullptr);
-    _exit(127);
-  }
+  const Descriptor out(open(log.c_str(), O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0644));
+  containerd_.emplace(
+      os::must(os::spawn({.arguments = {"containerd", "--config", folder_ + "/config.toml"},
+                          .output = out.get(),
+                          .errors = out.get()})));
   const auto until = std::chrono::steady_clock::now() + 30s;
   for (;;) {
     try {
@@ -121,16 +112,13 @@ void World::start_containerd() {
 }
 
 void World::kill_containerd() {
-  kill(containerd_, SIGKILL);
-  waitpid(containerd_, nullptr, 0);
-}
-
-json World::config() const {
-  return {{"address", folder_ + "/c.sock"}};
+  containerd_->kill();
+  containerd_->wait();
 }
 
 std::unique_ptr<Plugin> World::plugin() {
-  auto made = std::make_unique<Plugin>(config(), "node-1", folder_ + "/data");
+  const json config = {{"address", folder_ + "/c.sock"}};
+  auto made = std::make_unique<Plugin>(config, "node-1", folder_ + "/data");
   if (!made->configured.ok()) throw std::runtime_error(made->configured.error);
   const OperationPtr health = made->begin(made->runtime->fingerprint, json::object());
   health->item(0, [](const json& item) { return item.at("healthy").get<bool>(); });
@@ -155,21 +143,15 @@ json World::request(const std::string& id, const std::string& script) const {
 }
 
 std::string World::log_of(const std::string& id) const {
-  std::ifstream in(folder_ + "/logs-" + id + "/" + ("logs-" + id).substr(0, 64) + "-json.log");
-  std::stringstream text;
-  text << in.rdbuf();
-  return text.str();
+  const std::string name = "logs-" + id;
+  return os::read_or_empty(folder_ + "/" + name + "/" + name.substr(0, 64) + "-json.log");
 }
 
 SlowRegistry::SlowRegistry() {
   std::array<int, 2> pipe{};
   if (pipe2(pipe.data(), O_CLOEXEC) != 0) throw std::runtime_error("pipe2 failed");
-  process_ = fork();
-  if (process_ == 0) {
-    dup2(pipe[1], 1);
-    execlp("python3", "python3", SKEP_TEST_REGISTRY, "4000000", nullptr);
-    _exit(127);
-  }
+  process_.emplace(os::must(
+      os::spawn({.arguments = {"python3", SKEP_TEST_REGISTRY, "4000000"}, .output = pipe[1]})));
   close(pipe[1]);
   char letter = 0;
   ssize_t got = 0;
@@ -178,27 +160,31 @@ SlowRegistry::SlowRegistry() {
   if (got != 1) throw std::runtime_error("the registry did not start");
 }
 
-SlowRegistry::~SlowRegistry() {
-  kill(process_, SIGKILL);
-  waitpid(process_, nullptr, 0);
-}
-
 std::string SlowRegistry::image(const std::string& name) const {
   return "127.0.0.1:" + port_ + "/" + name + ":1";
 }
 
-std::string run(World& world, Plugin& plugin, const std::string& script) {
-  const std::string id = world.new_id();
-  Outcome outcome = plugin.call(plugin.runtime->create, world.request(id, script));
-  if (!outcome.ok()) throw std::runtime_error("create: " + outcome.error);
-  outcome = plugin.call(plugin.runtime->start, {{"id", id}});
-  if (!outcome.ok()) throw std::runtime_error("start: " + outcome.error);
+json WithDriver::ok(skep_call function, const json& request) {
+  const Outcome outcome = call(function, request);
+  if (!outcome.ok()) throw std::runtime_error(request.dump() + ": " + outcome.error);
+  return outcome.reply;
+}
+
+void WithDriver::start(const json& request) {
+  ok(runtime.create, request);
+  ok(runtime.start, {{"id", request.at("id")}});
+}
+
+std::string WithDriver::run(const std::string& script) {
+  std::string id = world.new_id();
+  start(world.request(id, script));
   return id;
 }
 
-void remove(Plugin& plugin, const std::string& id) {
-  const Outcome outcome = plugin.call(plugin.runtime->remove, {{"id", id}, {"force", true}});
-  if (!outcome.ok()) throw std::runtime_error("remove: " + outcome.error);
+std::string WithDriver::run_trapping(const std::string& traps) {
+  std::string id = run(traps + "; echo up; while :; do sleep 0.05; done");
+  while (world.log_of(id).find("up") == std::string::npos) std::this_thread::sleep_for(10ms);
+  return id;
 }
 
 }  // namespace skep::test

@@ -4,10 +4,10 @@
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
-#include <sys/types.h>
-
+#include <optional>
 #include <string>
 
+#include "sdk/os/process.hpp"
 #include "tests/integration/runtime_plugin/plugin_host.hpp"
 
 namespace skep::test {
@@ -29,7 +29,6 @@ class World {
   void kill_containerd();  // SIGKILL, and reaped
   // A connected driver instance with an active subscription.
   std::unique_ptr<Plugin> plugin();
-  json config() const;
   const std::string& folder() const { return folder_; }
   std::string netns_path() const { return "/run/netns/" + netns_; }
   // A fresh container id.
@@ -45,7 +44,7 @@ class World {
 
   std::string folder_;
   std::string netns_;
-  pid_t containerd_ = -1;
+  std::optional<os::Child> containerd_;
   int next_ = 0;
 };
 
@@ -53,19 +52,35 @@ class World {
 class SlowRegistry {
  public:
   SlowRegistry();
-  ~SlowRegistry();
-  SlowRegistry(const SlowRegistry&) = delete;
-  SlowRegistry& operator=(const SlowRegistry&) = delete;
   // The reference of an image that the registry generates from `name`.
   std::string image(const std::string& name) const;
 
  private:
-  pid_t process_ = -1;
+  std::optional<os::Child> process_;
   std::string port_;
 };
 
-// Creates and starts `sh -c SCRIPT`. Returns the id.
-std::string run(World& world, Plugin& plugin, const std::string& script);
-void remove(Plugin& plugin, const std::string& id);
+// The fixture of most tests: a driver that is connected to the private containerd.
+struct WithDriver {
+  Outcome call(skep_call function, const json& request) { return plugin->call(function, request); }
+  // Returns the reply. A failed call throws, which fails the test.
+  json ok(skep_call function, const json& request);
+  // Creates and starts a container.
+  void start(const json& request);
+  // Creates and starts `sh -c SCRIPT`. Returns the id.
+  std::string run(const std::string& script);
+  // Runs a container that waits for signals. Returns its id once `traps` are set.
+  std::string run_trapping(const std::string& traps);
+  json inspect(const std::string& id) { return ok(runtime.inspect, {{"id", id}}); }
+  void remove(const std::string& id) { ok(runtime.remove, {{"id", id}, {"force", true}}); }
+
+  World& world = World::get();
+  std::unique_ptr<Plugin> plugin = world.plugin();
+  const skep_base_1 base = *plugin->base;
+  const skep_runtime_1 runtime = *plugin->runtime;
+  const skep_runtime_exec_1 exec = *plugin->exec;
+  const skep_runtime_images_1 images = *plugin->images;
+  const std::string ctr = "ctr -a " + world.folder() + "/c.sock -n k8s.io ";
+};
 
 }  // namespace skep::test
