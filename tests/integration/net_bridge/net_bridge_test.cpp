@@ -34,6 +34,7 @@
 #include "tests/unit/drivers/open_plugin.hpp"
 #include "tests/unit/runner.hpp"
 #include "tests/unit/skip.hpp"
+#include "tests/unit/temporary_folder.hpp"
 
 namespace {
 
@@ -51,9 +52,6 @@ using skep::test::NamedNamespace;
 class Host {
  public:
   explicit Host(const std::string& config, const std::string& name = "net-bridge") {
-    char folder[] = "/tmp/net-bridge-test-XXXXXX";
-    REQUIRE(mkdtemp(folder) != nullptr);
-    folder_ = folder;
     skep::drivers::PluginConfig plugin;
     plugin.name = name;
     plugin.path = SKEP_TEST_NET_BRIDGE;
@@ -61,18 +59,13 @@ class Host {
     plugin.isolation = skep::drivers::Isolation::in_process;
     plugin.shipped = true;
     skep::drivers::PluginEnvironment place;
-    place.run_dir = folder_ + "/run";
-    place.data_dir = folder_ + "/data";
+    place.run_dir = std::string(folder_.path()) + "/run";
+    place.data_dir = std::string(folder_.path()) + "/data";
     place.node = "node";
     auto opened = run(skep::test::open_plugin(plugin, place));
     if (!opened) FAIL(opened.error().message);
     plugin_ = std::move(*opened);
     driver_ = std::make_unique<NetworkDriver>(*plugin_);
-  }
-  ~Host() {
-    driver_.reset();
-    plugin_.reset();
-    if (std::system(("rm -r " + folder_).c_str()) != 0) std::cerr << folder_ << " stays\n";
   }
 
   template <class T>
@@ -136,7 +129,7 @@ class Host {
   }
 
  private:
-  std::string folder_;
+  skep::testing::TemporaryFolder folder_;
   asio::io_context loop_;
   std::unique_ptr<Plugin> plugin_;
   std::unique_ptr<NetworkDriver> driver_;
@@ -147,6 +140,18 @@ class Host {
 
 constexpr const char* kUsualConfig =
     R"({"subnet": "172.31.5.0/24", "bridge": "skep0", "mtu": 1400})";
+
+// The test's thread is in the node's namespace. `one` and `two` stand for containers.
+struct OnNode {
+  NamedNamespace node{"node"}, one{"one"}, two{"two"};
+  const Inside inside{node};
+};
+
+// The same, with a driver that has created the network "net1".
+struct WithNetwork : OnNode {
+  WithNetwork() { host.create(); }
+  Host host{kUsualConfig};
+};
 
 bool reaches(const NamedNamespace& from, const std::string& address) {
   return from.run("busybox ping -c 1 -W 3 " + address);
@@ -187,11 +192,7 @@ std::string datagram_source(const NamedNamespace& from, const NamedNamespace& to
 
 }  // namespace
 
-TEST_CASE("containers reach each other and the gateway") {
-  NamedNamespace node("node"), one("one"), two("two");
-  const Inside inside(node);
-  Host host(kUsualConfig);
-  host.create();
+TEST_CASE_METHOD(WithNetwork, "containers reach each other and the gateway") {
   const std::string first = host.attach("e1", one);
   const std::string second = host.attach("e2", two);
   CHECK(first == "172.31.5.2");
@@ -210,16 +211,14 @@ TEST_CASE("containers reach each other and the gateway") {
   CHECK(host.run(host.driver().check("net1", "e1")).value().size() == 1);
 }
 
-TEST_CASE("every document from the driver matches the schemas") {
-  NamedNamespace node("node"), container("one");
-  const Inside inside(node);
+TEST_CASE_METHOD(OnNode, "every document from the driver matches the schemas") {
   Host host(kUsualConfig);
   const json made = host.ask(NETWORK(create), R"({"network":"net1","name":"bridge"})");
   CHECK(made.at("subnet") == "172.31.5.0/24");
   const std::string endpoint = R"({"network":"net1","endpoint":"e1"})";
   host.ask(NETWORK(endpoint_create), endpoint);
   host.ask(NETWORK(join), R"({"network":"net1","endpoint":"e1","interface":"eth0","netns":")" +
-                              container.path() + "\"}");
+                              one.path() + "\"}");
   CHECK(host.ask(NETWORK(check), endpoint).at("drift").empty());
   CHECK(host.ask(NETWORK(list), "{}").at("endpoints").size() == 1);
   host.ask(BASE(capabilities), "{}");
@@ -231,11 +230,8 @@ TEST_CASE("every document from the driver matches the schemas") {
   host.ask(BASE(shutdown), "{}");
 }
 
-TEST_CASE("joining again changes nothing, and joining elsewhere moves the interface") {
-  NamedNamespace node("node"), one("one"), two("two");
-  const Inside inside(node);
-  Host host(kUsualConfig);
-  host.create();
+TEST_CASE_METHOD(WithNetwork,
+                 "joining again changes nothing, and joining elsewhere moves the interface") {
   host.create();
   CHECK(host.attach("e1", one) == "172.31.5.2");
   CHECK(host.attach("e1", one) == "172.31.5.2");
@@ -253,12 +249,11 @@ TEST_CASE("joining again changes nothing, and joining elsewhere moves the interf
   CHECK(std::count(ports.begin(), ports.end(), '\n') == 1);
 }
 
-TEST_CASE("a packet that leaves the node carries the node's address") {
-  NamedNamespace node("node"), one("one"), world("world");
+TEST_CASE_METHOD(OnNode, "a packet that leaves the node carries the node's address") {
+  NamedNamespace world("world");
   CHECK(node.run("ip link set lo up; ip link add up0 type veth peer name eth9 netns " +
                  world.name() + "; ip addr add 10.9.0.1/24 dev up0; ip link set up0 up"));
   CHECK(world.run("ip addr add 10.9.0.2/24 dev eth9; ip link set eth9 up"));
-  const Inside inside(node);
   Host host(kUsualConfig);
   host.create();
   host.attach("e1", one);
@@ -268,18 +263,11 @@ TEST_CASE("a packet that leaves the node carries the node's address") {
   CHECK(datagram_source(one, world, "10.9.0.2") == "10.9.0.1");
 }
 
-TEST_CASE("leave is idempotent and works after the namespace is removed") {
-  NamedNamespace node("node");
-  const Inside inside(node);
-  Host host(kUsualConfig);
-  host.create();
-  {
-    NamedNamespace one("one");
-    host.attach("e1", one);
-    one.remove();
-    CHECK(host.run(host.driver().leave("net1", "e1", "/run/netns/gone")).has_value());
-    CHECK(host.run(host.driver().leave("net1", "e1", "")).has_value());
-  }
+TEST_CASE_METHOD(WithNetwork, "leave is idempotent and works after the namespace is removed") {
+  host.attach("e1", one);
+  one.remove();
+  CHECK(host.run(host.driver().leave("net1", "e1", "/run/netns/gone")).has_value());
+  CHECK(host.run(host.driver().leave("net1", "e1", "")).has_value());
   CHECK(host.run(host.driver().endpoint_remove("net1", "e1")).has_value());
   CHECK(host.run(host.driver().endpoint_remove("net1", "e1")).has_value());
   CHECK_FALSE(node.run("ip -o link show master skep0 | grep -q skv"));
@@ -288,9 +276,7 @@ TEST_CASE("leave is idempotent and works after the namespace is removed") {
   CHECK(joined.error().kind == ErrorKind::not_found);
 }
 
-TEST_CASE("a restarted driver keeps addresses and traffic, and removes orphans") {
-  NamedNamespace node("node"), one("one"), two("two");
-  const Inside inside(node);
+TEST_CASE_METHOD(OnNode, "a restarted driver keeps addresses and traffic, and removes orphans") {
   std::string network_handle, endpoint_handle;
   {
     Host host(kUsualConfig);
@@ -312,9 +298,8 @@ TEST_CASE("a restarted driver keeps addresses and traffic, and removes orphans")
   CHECK(host.run(host.driver().list())->endpoints.size() == 2);
 }
 
-TEST_CASE("two plugins of the driver on one node leave each other's networks alone") {
-  NamedNamespace node("node"), one("one");
-  const Inside inside(node);
+TEST_CASE_METHOD(OnNode,
+                 "two plugins of the driver on one node leave each other's networks alone") {
   Host first(kUsualConfig, "first");
   first.create();
   first.attach("e1", one);
@@ -347,9 +332,7 @@ TEST_CASE("two plugins of the driver on one node leave each other's networks alo
   CHECK(reaches(one, "172.31.5.1"));
 }
 
-TEST_CASE("a deleted bridge is recreated with its ports") {
-  NamedNamespace node("node"), one("one");
-  const Inside inside(node);
+TEST_CASE_METHOD(OnNode, "a deleted bridge is recreated with its ports") {
   std::string network_handle, endpoint_handle;
   {
     Host host(kUsualConfig);
@@ -364,9 +347,8 @@ TEST_CASE("a deleted bridge is recreated with its ports") {
   CHECK(host.run(host.driver().check("net1", "e1")).value().empty());
 }
 
-TEST_CASE("a /29 has five addresses, a freed one is reused last, and a sixth is refused") {
-  NamedNamespace node("node");
-  const Inside inside(node);
+TEST_CASE_METHOD(OnNode,
+                 "a /29 has five addresses, a freed one is reused last, and a sixth is refused") {
   Host host(R"({"subnet": "10.77.0.0/29"})");
   host.create();
   const auto take = [&](const std::string& id) {
@@ -385,11 +367,7 @@ TEST_CASE("a /29 has five addresses, a freed one is reused last, and a sixth is 
   CHECK(refused.error().message.find("10.77.0.0/29") != std::string::npos);
 }
 
-TEST_CASE("removing the network leaves nothing") {
-  NamedNamespace node("node"), one("one");
-  const Inside inside(node);
-  Host host(kUsualConfig);
-  host.create();
+TEST_CASE_METHOD(WithNetwork, "removing the network leaves nothing") {
   host.attach("e1", one);
   std::string table;
   CHECK(node.run("nft list tables", &table));
@@ -424,18 +402,14 @@ TEST_CASE("the opening in iptables goes away with the last network") {
   CHECK(after == before);
 }
 
-TEST_CASE("twenty concurrent joins succeed") {
-  NamedNamespace node("node");
-  const Inside inside(node);
-  Host host(kUsualConfig);
-  host.create();
+TEST_CASE_METHOD(WithNetwork, "twenty concurrent joins succeed") {
   std::vector<std::unique_ptr<NamedNamespace>> containers;
   for (int i = 0; i < 20; ++i) {
     containers.push_back(std::make_unique<NamedNamespace>("c" + std::to_string(i)));
   }
   std::vector<double> milliseconds;
   std::set<std::string> addresses;
-  const auto one = [&](int i) -> asio::awaitable<void> {
+  const auto join = [&](int i) -> asio::awaitable<void> {
     const std::string endpoint = "e" + std::to_string(i);
     const skep::drivers::EndpointRequest wanted{"net1", endpoint, "", ""};
     const auto made = co_await host.driver().endpoint_create(wanted);
@@ -451,7 +425,7 @@ TEST_CASE("twenty concurrent joins succeed") {
   };
   const auto start = std::chrono::steady_clock::now();
   for (int i = 0; i < 20; ++i) {
-    asio::co_spawn(host.loop(), one(i), [](std::exception_ptr error) {
+    asio::co_spawn(host.loop(), join(i), [](std::exception_ptr error) {
       if (error) std::rethrow_exception(error);
     });
   }
@@ -482,9 +456,7 @@ TEST_CASE("twenty concurrent joins succeed") {
 }
 
 // Regression: libnftables kept half a megabyte for each table of the node.
-TEST_CASE("the driver's memory doesn't grow with the node's nftables tables") {
-  NamedNamespace node("node");
-  const Inside inside(node);
+TEST_CASE_METHOD(OnNode, "the driver's memory doesn't grow with the node's nftables tables") {
   for (char name = 'a'; name <= 't'; ++name)
     REQUIRE(node.run(std::string("nft add table inet other_") + name));
   Host host(kUsualConfig);
@@ -496,9 +468,7 @@ TEST_CASE("the driver's memory doesn't grow with the node's nftables tables") {
 }
 
 // Regression: two drivers that used libnftables at once crashed skepd.
-TEST_CASE("several threads can list rules that name an interface") {
-  NamedNamespace node("node");
-  const Inside inside(node);
+TEST_CASE_METHOD(OnNode, "several threads can list rules that name an interface") {
   skep::net::Nftables().run("table ip other { chain loopback { iif lo accept; }; }");
   std::vector<std::future<bool>> readers;
   for (int reader = 0; reader < 4; ++reader) {
@@ -514,9 +484,7 @@ TEST_CASE("several threads can list rules that name an interface") {
 }
 
 // Regression: libnftables aborted a skepd that had many published ports or many workers.
-TEST_CASE("the driver works in a process with more than 1024 open files") {
-  NamedNamespace node("node");
-  const Inside inside(node);
+TEST_CASE_METHOD(OnNode, "the driver works in a process with more than 1024 open files") {
   rlimit limit{};
   REQUIRE(getrlimit(RLIMIT_NOFILE, &limit) == 0);
   limit.rlim_cur = limit.rlim_max;
