@@ -33,6 +33,7 @@
 #include "runtime-containerd/populate_record.hpp"
 #include "sdk/archive/sandbox.hpp"
 #include "tests/unit/skip.hpp"
+#include "tests/unit/temporary_folder.hpp"
 
 namespace {
 std::atomic<bool> readdir_fails = false;
@@ -56,9 +57,6 @@ class Image {
  public:
   Image() {
     skep::testing::need_root();  // to mount
-    std::string pattern = (fs::temp_directory_path() / "skep-populate-XXXXXX").string();
-    REQUIRE(mkdtemp(pattern.data()) != nullptr);
-    folder = pattern;
     for (const char* name : {"upper", "lower", "volume", "outside"}) fs::create_directory(at(name));
     fs::create_directories(at("lower/srv/site/deep"));
     fs::create_directories(at("upper/srv/site"));
@@ -74,11 +72,8 @@ class Image {
       REQUIRE(chmod(at(std::string(layer) + "/srv/site").c_str(), 0750) == 0);
     }
   }
-  ~Image() { fs::remove_all(folder); }
-  Image(const Image&) = delete;
-  Image& operator=(const Image&) = delete;
 
-  fs::path at(const std::string& name) const { return folder / name; }
+  fs::path at(const std::string& name) const { return fs::path(folder_.path()) / name; }
   void write(const std::string& name, const std::string& text) const {
     std::ofstream(at(name)) << text;
   }
@@ -133,7 +128,8 @@ class Image {
     check_nothing_owed();  // and the program's mounts were never seen here
   }
 
-  fs::path folder;
+ private:
+  skep::testing::TemporaryFolder folder_;
 };
 
 sdk::Failure failure_of(const Filling& filling) {
@@ -293,34 +289,24 @@ TEST_CASE("a copy interrupted at any stage is restarted or finished") {
   SECTION("half copied") {
     image.leave_half("gathering");
     image.write("volume/.skep-1234/page", "ha");
-    image.fill();
-    image.check_whole();
   }
   SECTION("not even begun") {
     image.leave_half("gathering");
     fs::remove(image.at("volume/.skep-1234"));
-    image.fill();
-    image.check_whole();
   }
   SECTION("half moved") {
     image.fill();
     image.leave_half("moving");
     fs::rename(image.at("volume/deep"), image.at("volume/.skep-1234/deep"));
-    image.fill();
-    image.check_whole();
   }
   SECTION("moved, with the record left over") {
     image.fill();
     image.leave_half("moving");
     fs::remove(image.at("volume/.skep-1234"));
-    image.fill();
-    image.check_whole();
   }
   SECTION("moved, with the record left over, then recreated") {
     image.leave_half("moving");
     fs::remove(image.at("volume/.skep-1234"));
-    image.fill();
-    image.check_whole();
   }
   SECTION("killed while copying") {
     Gate gate(image);
@@ -335,9 +321,9 @@ TEST_CASE("a copy interrupted at any stage is restarted or finished") {
     FillingRecords(image.at("state")).lock(volume.get(), [] {});
     alarm(0);
     gate.open();
-    image.fill();
-    image.check_whole();
   }
+  image.fill();
+  image.check_whole();
 }
 
 TEST_CASE("data written to the volume meanwhile is never touched") {
