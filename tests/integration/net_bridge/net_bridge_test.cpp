@@ -59,8 +59,8 @@ class Host {
     plugin.isolation = skep::drivers::Isolation::in_process;
     plugin.shipped = true;
     skep::drivers::PluginEnvironment place;
-    place.run_dir = std::string(folder_.path()) + "/run";
-    place.data_dir = std::string(folder_.path()) + "/data";
+    place.run_dir = folder_.file("run");
+    place.data_dir = folder_.file("data");
     place.node = "node";
     auto opened = run(skep::test::open_plugin(plugin, place));
     if (!opened) FAIL(opened.error().message);

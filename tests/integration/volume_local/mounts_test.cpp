@@ -116,6 +116,12 @@ TextMap bind(const Ground& ground, const std::string& flags = "bind") {
   return {{"type", "none"}, {"device", ground.device()}, {"o", flags}};
 }
 
+// A started driver. `host.emplace(ground)` restarts it.
+struct WithVolumes {
+  const Ground ground;
+  std::optional<Volumes> host{std::in_place, ground};
+};
+
 }  // namespace
 
 TEST_CASE("the root of the volumes is closed to other users, also if it existed before") {
@@ -139,33 +145,31 @@ TEST_CASE("a root that holds other files or belongs to another user is refused")
   CHECK(fs::status(ground.device()).permissions() == fs::perms(0755));
 }
 
-TEST_CASE("a tmpfs is mounted for the first holder, once, and unmounted after the last") {
-  const Ground ground;
-  Volumes host(ground);
-  REQUIRE(host.create(tmpfs).status == SKEP_OK);
-  CHECK(mounted(host.path()) == 0);
-  CHECK(host.publish("a").reply.at("path") == host.path());
-  CHECK(host.publish("b", {"a"}).status == SKEP_OK);
-  CHECK(host.publish("b", {"a"}).status == SKEP_OK);
-  CHECK(mounted(host.path()) == 1);
-  CHECK(host.told() == Names{host.path()});
+TEST_CASE_METHOD(WithVolumes,
+                 "a tmpfs is mounted for the first holder, once, and unmounted after the last") {
+  REQUIRE(host->create(tmpfs).status == SKEP_OK);
+  CHECK(mounted(host->path()) == 0);
+  CHECK(host->publish("a").reply.at("path") == host->path());
+  CHECK(host->publish("b", {"a"}).status == SKEP_OK);
+  CHECK(host->publish("b", {"a"}).status == SKEP_OK);
+  CHECK(mounted(host->path()) == 1);
+  CHECK(host->told() == Names{host->path()});
   // The size option is enforced.
-  std::ofstream file(host.path() + "/file");
+  std::ofstream file(host->path() + "/file");
   file << std::string(1 << 20, 'x') << std::flush;
   CHECK_FALSE(file);
   file.close();
-  CHECK(host.unpublish("a", {"b"}).status == SKEP_OK);
-  CHECK(mounted(host.path()) == 1);
-  CHECK(host.unpublish("b").status == SKEP_OK);
-  CHECK(mounted(host.path()) == 0);
-  CHECK(host.told().empty());
-  CHECK(host.volume(&skep_volume_1::usage, {{"volume", "v"}}).reply.at("used_bytes") == 0);
-  CHECK(host.remove().status == SKEP_OK);
+  CHECK(host->unpublish("a", {"b"}).status == SKEP_OK);
+  CHECK(mounted(host->path()) == 1);
+  CHECK(host->unpublish("b").status == SKEP_OK);
+  CHECK(mounted(host->path()) == 0);
+  CHECK(host->told().empty());
+  CHECK(host->volume(&skep_volume_1::usage, {{"volume", "v"}}).reply.at("used_bytes") == 0);
+  CHECK(host->remove().status == SKEP_OK);
 }
 
-TEST_CASE("a bound folder outlives its volume, even one that was still mounted") {
-  const Ground ground;
-  std::optional<Volumes> host(ground);
+TEST_CASE_METHOD(WithVolumes,
+                 "a bound folder outlives its volume, even one that was still mounted") {
   REQUIRE(host->create(bind(ground, "bind,ro")).status == SKEP_OK);
   CHECK(host->volume(&skep_volume_1::usage, {{"volume", "v"}}).status == SKEP_E_UNAVAILABLE);
   REQUIRE(host->publish("a").status == SKEP_OK);
@@ -182,9 +186,7 @@ TEST_CASE("a bound folder outlives its volume, even one that was still mounted")
   CHECK_FALSE(fs::exists(ground.data() + "/volumes/v"));
 }
 
-TEST_CASE("a busy mount without holders does not block the rest of a restart") {
-  const Ground ground;
-  std::optional<Volumes> host(ground);
+TEST_CASE_METHOD(WithVolumes, "a busy mount without holders does not block the rest of a restart") {
   REQUIRE(host->create(tmpfs).status == SKEP_OK);
   REQUIRE(host->publish("a").status == SKEP_OK);
   const std::string left = ground.data() + "/volumes/.new-w";
@@ -202,9 +204,7 @@ TEST_CASE("a busy mount without holders does not block the rest of a restart") {
   CHECK(mounted(host->path()) == 0);
 }
 
-TEST_CASE("deletion never crosses a mount and does not delay startup") {
-  const Ground ground;
-  std::optional<Volumes> host(ground);
+TEST_CASE_METHOD(WithVolumes, "deletion never crosses a mount and does not delay startup") {
   REQUIRE(host->create({}).status == SKEP_OK);
   const std::string old = ground.data() + "/volumes/.old-1-w";
   fs::create_directories(old + "/_data/deep");
@@ -227,24 +227,23 @@ TEST_CASE("deletion never crosses a mount and does not delay startup") {
   CHECK(fs::exists(ground.device() + "/precious"));
 }
 
-TEST_CASE("a bind that a killed driver left without its flags gets them with the next publish") {
-  const Ground ground;
-  Volumes host(ground);
-  REQUIRE(host.create(bind(ground, "bind,ro")).status == SKEP_OK);
-  REQUIRE(mount(ground.device().c_str(), host.path().c_str(), nullptr, MS_BIND, nullptr) == 0);
-  REQUIRE(host.publish("a").status == SKEP_OK);
-  CHECK(mounted(host.path()) == 1);
-  CHECK(open((host.path() + "/new").c_str(), O_CREAT | O_WRONLY | O_CLOEXEC, 0600) == -1);
+TEST_CASE_METHOD(
+    WithVolumes,
+    "a bind that a killed driver left without its flags gets them with the next publish") {
+  REQUIRE(host->create(bind(ground, "bind,ro")).status == SKEP_OK);
+  REQUIRE(mount(ground.device().c_str(), host->path().c_str(), nullptr, MS_BIND, nullptr) == 0);
+  REQUIRE(host->publish("a").status == SKEP_OK);
+  CHECK(mounted(host->path()) == 1);
+  CHECK(open((host->path() + "/new").c_str(), O_CREAT | O_WRONLY | O_CLOEXEC, 0600) == -1);
   CHECK(errno == EROFS);
-  CHECK(host.publish("b", {"a"}).status == SKEP_OK);
-  CHECK(host.unpublish("b", {"a"}).status == SKEP_OK);
-  CHECK(host.unpublish("a").status == SKEP_OK);
-  CHECK(mounted(host.path()) == 0);
+  CHECK(host->publish("b", {"a"}).status == SKEP_OK);
+  CHECK(host->unpublish("b", {"a"}).status == SKEP_OK);
+  CHECK(host->unpublish("a").status == SKEP_OK);
+  CHECK(mounted(host->path()) == 0);
 }
 
-TEST_CASE("after a restart a mount is found, kept while held, and not mounted twice") {
-  const Ground ground;
-  std::optional<Volumes> host(ground);
+TEST_CASE_METHOD(WithVolumes,
+                 "after a restart a mount is found, kept while held, and not mounted twice") {
   REQUIRE(host->create(tmpfs).status == SKEP_OK);
   REQUIRE(host->publish("a").status == SKEP_OK);
   std::ofstream(host->path() + "/file") << "kept";
@@ -262,28 +261,25 @@ TEST_CASE("after a restart a mount is found, kept while held, and not mounted tw
   CHECK(mounted(host->path()) == 0);
 }
 
-TEST_CASE("the last unpublish reports busy while a file is open, and can be retried") {
-  const Ground ground;
-  Volumes host(ground);
-  REQUIRE(host.create(tmpfs).status == SKEP_OK);
-  REQUIRE(host.publish("a").status == SKEP_OK);
-  const int file = open((host.path() + "/f").c_str(), O_CREAT | O_WRONLY | O_CLOEXEC, 0600);
+TEST_CASE_METHOD(WithVolumes,
+                 "the last unpublish reports busy while a file is open, and can be retried") {
+  REQUIRE(host->create(tmpfs).status == SKEP_OK);
+  REQUIRE(host->publish("a").status == SKEP_OK);
+  const int file = open((host->path() + "/f").c_str(), O_CREAT | O_WRONLY | O_CLOEXEC, 0600);
   REQUIRE(file >= 0);
-  CHECK(host.unpublish("a").status == SKEP_E_BUSY);
-  CHECK(host.remove().status == SKEP_E_BUSY);
+  CHECK(host->unpublish("a").status == SKEP_E_BUSY);
+  CHECK(host->remove().status == SKEP_E_BUSY);
   close(file);
-  CHECK(host.unpublish("a").status == SKEP_OK);
-  CHECK(host.remove().status == SKEP_OK);
+  CHECK(host->unpublish("a").status == SKEP_OK);
+  CHECK(host->remove().status == SKEP_OK);
 }
 
-TEST_CASE("a failed mount reports the reason and leaves nothing mounted") {
-  const Ground ground;
-  Volumes host(ground);
+TEST_CASE_METHOD(WithVolumes, "a failed mount reports the reason and leaves nothing mounted") {
   const auto refusal = [&](const TextMap& options) {
-    REQUIRE(host.create(options).status == SKEP_OK);
-    const Outcome outcome = host.publish("a");
-    CHECK(mounted(host.path()) == 0);
-    CHECK(host.remove().status == SKEP_OK);
+    REQUIRE(host->create(options).status == SKEP_OK);
+    const Outcome outcome = host->publish("a");
+    CHECK(mounted(host->path()) == 0);
+    CHECK(host->remove().status == SKEP_OK);
     return outcome;
   };
   CHECK(refusal({{"type", "nosuchfs"}, {"device", "x"}}).error ==

@@ -73,7 +73,7 @@ class Image {
     }
   }
 
-  fs::path at(const std::string& name) const { return fs::path(folder_.path()) / name; }
+  fs::path at(const std::string& name) const { return folder_.file(name); }
   void write(const std::string& name, const std::string& text) const {
     std::ofstream(at(name)) << text;
   }

@@ -9,21 +9,17 @@
 #include <filesystem>
 #include <fstream>
 
+#include "tests/unit/temporary_folder.hpp"
+
 namespace skep::volume_local {
 namespace {
 
 namespace fs = std::filesystem;
 
-struct Root {
-  Root() {
-    std::string pattern = fs::temp_directory_path() / "skep-volumes-XXXXXX";
-    REQUIRE(mkdtemp(pattern.data()) != nullptr);
-    path = fs::canonical(pattern);
-  }
-  ~Root() { fs::remove_all(path); }
-  Root(const Root&) = delete;
-  Root& operator=(const Root&) = delete;
-  std::string path;
+struct EmptyRoot {
+  testing::TemporaryFolder temporary;
+  const std::string root = fs::canonical(temporary.path()).string();
+  const Folders folders{root};
 };
 
 void plain(const std::string&, Record&) {}
@@ -34,9 +30,7 @@ size_t entries(const std::string& folder) {
 
 }  // namespace
 
-TEST_CASE("a volume has its record and data, whatever the umask") {
-  const Root root;
-  const Folders folders(root.path);
+TEST_CASE_METHOD(EmptyRoot, "a volume has its record and data, whatever the umask") {
   const mode_t mask = umask(077);
   folders.make("v", {{{"type", "tmpfs"}}, 4096}, [](const std::string& data, Record& record) {
     CHECK(fs::is_directory(data));
@@ -54,27 +48,24 @@ TEST_CASE("a volume has its record and data, whatever the umask") {
   CHECK_FALSE(folders.read("w"));
 }
 
-TEST_CASE("a failed create leaves nothing, not even a name") {
-  const Root root;
-  const Folders folders(root.path);
+TEST_CASE_METHOD(EmptyRoot, "a failed create leaves nothing, not even a name") {
   CHECK_THROWS_AS(folders.make("v", {},
                                [](const std::string&, Record&) {
                                  throw sdk::Failure(SKEP_E_EXHAUSTED, "full");
                                }),
                   sdk::Failure);
-  CHECK(entries(root.path) == 0);
+  CHECK(entries(root) == 0);
   folders.make("v", {}, plain);
   std::ofstream(folders.data("v") + "/file") << "kept";
   CHECK_THROWS_AS(folders.make("v", {}, plain), std::system_error);
   CHECK(fs::exists(folders.data("v") + "/file"));
-  CHECK(entries(root.path) == 1);
+  CHECK(entries(root) == 1);
 }
 
-TEST_CASE("a crash's leftovers are not volumes, block nothing, and are listed for sweeping") {
-  const Root root;
-  const Folders folders(root.path);
-  fs::create_directories(root.path + "/.new-v/_data");
-  fs::create_directories(root.path + "/.old-w/_data/deep");
+TEST_CASE_METHOD(
+    EmptyRoot, "a crash's leftovers are not volumes, block nothing, and are listed for sweeping") {
+  fs::create_directories(root + "/.new-v/_data");
+  fs::create_directories(root + "/.old-w/_data/deep");
   CHECK(folders.names().empty());
   const std::vector<std::string> unfinished = folders.unfinished();
   CHECK(unfinished.size() == 2);
@@ -92,9 +83,7 @@ TEST_CASE("a crash's leftovers are not volumes, block nothing, and are listed fo
   CHECK(folders.unfinished().size() == 3);
 }
 
-TEST_CASE("a volume is removed atomically, however often its name is reused") {
-  const Root root;
-  const Folders folders(root.path);
+TEST_CASE_METHOD(EmptyRoot, "a volume is removed atomically, however often its name is reused") {
   CHECK_FALSE(folders.take_away("v"));
   for (size_t times = 1; times < 4; ++times) {
     folders.make("v", {}, plain);
@@ -103,13 +92,12 @@ TEST_CASE("a volume is removed atomically, however often its name is reused") {
     REQUIRE(old);
     CHECK(fs::exists(*old + "/_data/file"));
     CHECK_FALSE(folders.has("v"));
-    CHECK(entries(root.path) == times);
+    CHECK(entries(root) == times);
   }
 }
 
-TEST_CASE("a record that can't be read is an error that names the file, not an empty record") {
-  const Root root;
-  const Folders folders(root.path);
+TEST_CASE_METHOD(
+    EmptyRoot, "a record that can't be read is an error that names the file, not an empty record") {
   folders.make("v", {}, plain);
   for (const char* text : {"", "{", "[]", R"({"options":{}})", R"({"version":2,"options":{}})"}) {
     std::ofstream(folders.folder("v") + "/volume.json") << text;

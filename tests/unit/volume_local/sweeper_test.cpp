@@ -50,6 +50,12 @@ struct Log {
   }
 };
 
+struct WithSweeper {
+  TemporaryFolder folder;
+  Log log;
+  Sweeper sweeper{log.heard()};
+};
+
 // An immutable file, if the file system supports that.
 class Immutable {
  public:
@@ -71,9 +77,7 @@ class Immutable {
 
 }  // namespace
 
-TEST_CASE("an old and a new driver can delete the same tree concurrently") {
-  const TemporaryFolder folder;
-  Log log;
+TEST_CASE_METHOD(WithSweeper, "an old and a new driver can delete the same tree concurrently") {
   for (int round = 0; round < 20; ++round) {
     const std::string tree = folder.file("tree" + std::to_string(round));
     for (int count = 0; count < 40; ++count) {
@@ -88,8 +92,7 @@ TEST_CASE("an old and a new driver can delete the same tree concurrently") {
   CHECK(log.empty());
 }
 
-TEST_CASE("a tree is deleted completely without following links") {
-  const TemporaryFolder folder;
+TEST_CASE_METHOD(WithSweeper, "a tree is deleted completely without following links") {
   fs::create_directories(folder.file("kept"));
   std::ofstream(folder.file("kept/file")) << "kept";
   for (const char* name :
@@ -102,16 +105,13 @@ TEST_CASE("a tree is deleted completely without following links") {
   fs::create_directory_symlink(folder.file("kept"), folder.file("tree/link"));
   REQUIRE(mkfifo(folder.file("tree/_data/pipe").c_str(), 0600) == 0);
   fs::permissions(folder.file("tree/_data/a"), fs::perms::none);
-  Log log;
-  Sweeper sweeper(log.heard());
   sweeper.sweep(folder.file("tree"));
   CHECK(within_a_minute([&] { return !fs::exists(folder.file("tree")); }));
   CHECK(fs::exists(folder.file("kept/file")));
   CHECK(log.empty());
 }
 
-TEST_CASE("a tree may be deeper than the descriptor and path length limits") {
-  const TemporaryFolder folder;
+TEST_CASE_METHOD(WithSweeper, "a tree may be deeper than the descriptor and path length limits") {
   fs::create_directory(folder.file("tree"));
   int in = open(folder.file("tree").c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
   const std::string name(200, 'd');
@@ -128,8 +128,6 @@ TEST_CASE("a tree may be deeper than the descriptor and path length limits") {
       static_cast<rlim_t>(std::distance(fs::directory_iterator("/proc/self/fd"), {}));
   const rlimit few = {open_now + 10, usual.rlim_max};
   REQUIRE(setrlimit(RLIMIT_NOFILE, &few) == 0);
-  Log log;
-  Sweeper sweeper(log.heard());
   sweeper.sweep(folder.file("tree"));
   const bool gone = within_a_minute([&] { return access(folder.file("tree").c_str(), F_OK) != 0; });
   REQUIRE(setrlimit(RLIMIT_NOFILE, &usual) == 0);
@@ -137,8 +135,7 @@ TEST_CASE("a tree may be deeper than the descriptor and path length limits") {
   CHECK(log.empty());
 }
 
-TEST_CASE("shutdown waits for no tree, and the next sweeper resumes the work") {
-  const TemporaryFolder folder;
+TEST_CASE_METHOD(WithSweeper, "shutdown waits for no tree, and the next sweeper resumes the work") {
   constexpr int kFiles = 1'000;
   const auto left = [&] {
     std::error_code gone;
@@ -151,31 +148,25 @@ TEST_CASE("shutdown waits for no tree, and the next sweeper resumes the work") {
       const std::string name = folder.file("tree/" + std::to_string(file));
       REQUIRE((mknod(name.c_str(), S_IFREG | 0600, 0) == 0 || errno == EEXIST));
     }
-    Log log;
     {
-      Sweeper sweeper(log.heard());
-      sweeper.sweep(folder.file("tree"));
+      Sweeper earlier(log.heard());
+      earlier.sweep(folder.file("tree"));
       REQUIRE(within_a_minute([&] { return left() < kFiles; }));
     }
     cut_off = left() > 0;
   }
   CHECK(cut_off);
-  Log log;
-  Sweeper sweeper(log.heard());
   sweeper.sweep(folder.file("tree"));
   CHECK(within_a_minute([&] { return !fs::exists(folder.file("tree")); }));
   CHECK(log.empty());
 }
 
-TEST_CASE("an undeletable file is reported, and the rest is deleted") {
-  const TemporaryFolder folder;
+TEST_CASE_METHOD(WithSweeper, "an undeletable file is reported, and the rest is deleted") {
   for (const char* tree : {"stays", "goes"}) fs::create_directories(folder.file(tree));
   const Immutable file(folder.file("stays/file"));
   if (!file.works()) {
     skep::testing::skip("no file here can be made immutable");
   }
-  Log log;
-  Sweeper sweeper(log.heard());
   sweeper.sweep(folder.file("stays"));
   sweeper.sweep(folder.file("goes"));
   CHECK(within_a_minute([&] { return !fs::exists(folder.file("goes")); }));
