@@ -1,10 +1,11 @@
-# The eBPF balancer: needs the SDK, libbpf and libnl-route. The kernel programs in bpf/ are compiled here and
-# embedded, so a node needs neither a compiler nor kernel headers.
+# The eBPF balancer: needs the SDK, libbpf and libnl-route. The kernel programs in bpf/ are compiled
+# here and embedded, so a node needs neither a compiler nor kernel headers.
 pkg_check_modules(SKEP_BPF REQUIRED IMPORTED_TARGET libbpf>=1.1)
 pkg_check_modules(SKEP_NL REQUIRED IMPORTED_TARGET libnl-3.0 libnl-route-3.0)
 find_program(SKEP_BPF_COMPILER NAMES clang-16 clang-19 REQUIRED)
 
-# skep_bpf_object(name source [FLAGS...]): name.o, for embedded.c. libbpf reads the maps from what -g adds.
+# skep_bpf_object(name source [FLAGS...]): name.o, for embedded.c. libbpf reads the maps from what
+# -g adds.
 function(skep_bpf_object name source)
   set(object ${CMAKE_CURRENT_BINARY_DIR}/${name}.o)
   add_custom_command(OUTPUT ${object}

@@ -123,7 +123,7 @@ class EbpfBalancer final : public sdk::BalancerDriver {
     }
     try {
       attach(scope, endpoint);
-    } catch (const Failure&) {  // No detach follows.
+    } catch (const Failure&) {  // The host won't detach an endpoint that failed to attach.
       if (scope.overlay && known == scope.endpoints.end()) scope.overlay->forget(endpoint.endpoint);
       throw;
     }
@@ -140,7 +140,7 @@ class EbpfBalancer final : public sdk::BalancerDriver {
       scope.mesh.reset();
       Mesh::detach(options_.run_dir);
     }
-    lock.unlock();  // The kernel waits for packets in flight.
+    lock.unlock();  // Detaching is slow: the kernel waits for packets in flight.
     if (is_task(removed.mapped())) Overlay::detach(removed.mapped());
   }
 
@@ -258,7 +258,7 @@ class EbpfBalancer final : public sdk::BalancerDriver {
     }
   }
 
-  // Does nothing while the scope lacks its state or its fabric; attach_all() follows those.
+  // Does nothing while the scope lacks its state or its fabric; attach_all() runs when they arrive.
   void attach(Scope& scope, const sdk::LbEndpoint& endpoint) {
     if (!scope.services) return;
     if (is_task(endpoint)) {

@@ -1,5 +1,6 @@
-// libbpf sets the filters. libnl lists what is there and adds the qdisc, because libbpf prints a
-// warning for each expected "exists" or "not found".
+// Attaches programs to tc hooks, and lists devices and routes. libbpf sets the filters. libnl lists
+// what is there and adds the qdisc, because libbpf prints a warning for each expected "exists" or
+// "not found".
 // SPDX-License-Identifier: Apache-2.0
 #include "hooks.hpp"
 
@@ -73,8 +74,9 @@ int add_destination(nl_msg* message, void* ranges) {
   return NL_OK;
 }
 
-// The kernel filters, since a router's other routes may be many. It does so only on a strict socket,
-// which would refuse libnl's own requests. `device` 0 is any.
+// The destinations of matching routes. The kernel filters them, since a router may have many
+// others. It filters only on a strict socket, which would refuse libnl's own requests. `device` 0
+// is any.
 Ranges route_destinations(uint8_t table, uint8_t type, uint32_t device) {
   const std::unique_ptr<nl_sock, void (*)(nl_sock*)> strict(nl_socket_alloc(), nl_socket_free);
   if (!strict) throw std::bad_alloc();

@@ -31,7 +31,8 @@ struct Device {
   bool drivers_bridge = false;  // a bridge that one of skep's network drivers has made
 };
 
-// The addresses that are local in the thread's namespace, also those that are so by a route only.
+// The addresses that are local in the thread's namespace, including those that only a route makes
+// local.
 Ranges local_ranges();
 // The destinations of the main table's routes through a device.
 Ranges ranges_behind(uint32_t device);

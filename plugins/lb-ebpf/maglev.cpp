@@ -1,4 +1,5 @@
-// Filling a table of M slots takes about M ln M steps, whatever the number of backends.
+// Builds Maglev tables. Filling a table of M slots takes about M ln M steps, whatever the number of
+// backends.
 // SPDX-License-Identifier: Apache-2.0
 #include "maglev.hpp"
 

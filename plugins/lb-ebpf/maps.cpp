@@ -25,7 +25,8 @@ constexpr uint32_t kBackendsMax = 262'144;
 constexpr uint32_t kTargetsMax = 65'536;
 // Fragmented datagrams in transit at one time.
 constexpr uint32_t kFragmentsMax = 4'096;
-// Clients whose growth is counted. One that is forgotten gets a new share.
+// The number of clients whose new connections are counted. A client that is evicted starts again at
+// zero.
 constexpr uint32_t kClientsMax = 4'096;
 
 // The files of the overlays' tables have no prefix.
@@ -65,7 +66,7 @@ range_key key_of_range(uint64_t owner, const Range& range) {
   return {uint32_t{owner_bits} + range.prefix, owner, range.address};
 }
 
-// As now_s() of the programs.
+// The same clock as now_s() in bpf/flows.h.
 uint32_t kernel_seconds() {
   const std::chrono::nanoseconds now = std::chrono::steady_clock::now().time_since_epoch();
   return static_cast<uint32_t>(now.count() >> seconds_shift);
@@ -110,8 +111,9 @@ FlowTables::FlowTables(const std::string& prefix, uint32_t flows_max)
   const flow_counts so_far = total();
   const auto held = static_cast<int64_t>(so_far.added[phase_open] - so_far.deleted[phase_open] +
                                          so_far.added[phase_excess] - so_far.deleted[phase_excess]);
-  // With a quarter an entry outlasts several periods of any flood, and TCP's keepalive comes in time.
-  // A table evicts before it is full, because each processor keeps some free entries for itself.
+  // The table may grow by a quarter in each period. So an entry outlasts several periods of any
+  // flood, and TCP's keepalive comes in time. A table evicts before it is full, because each
+  // processor keeps some free entries for itself.
   const auto room = static_cast<int32_t>(std::max<int64_t>(capacity / 2 - held, -1));
   total_growth.put(0, {.entries_max = capacity / 4, .room = room, .crowded = room < 0});
 }

@@ -2,8 +2,8 @@
 //
 // Nothing is pinned. A map lives as long as this driver or an attached program uses it, so the
 // programs keep serving when the driver dies, and nothing remains once they are detached. A new
-// driver finds the maps with flow state by their ids, which it keeps in run_dir. It builds all other
-// maps again beside the old ones.
+// driver finds the maps with flow state by their ids, which it keeps in run_dir. It builds all
+// other maps again beside the old ones.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -96,7 +96,7 @@ class Map {
   Descriptor map_;
 };
 
-// A trie of address ranges. Each owner has its own.
+// A trie of address ranges. Each owner has its own set of ranges.
 class RangeTrie {
  public:
   explicit RangeTrie(const std::string& name) : map_(name, BPF_MAP_TYPE_LPM_TRIE, kRangesMax) {}
@@ -124,7 +124,8 @@ class FlowTables {
   Map<flow_key, flow_state>& table(flow_phase phase) {
     return phase == phase_open ? open : phase == phase_excess ? excess : brief;
   }
-  // Reads all entries. Evictions may be too low while flows come and go, but not too high.
+  // Reads all entries. The count of evictions may be too low while flows come and go, but not too
+  // high.
   std::vector<sdk::LbTableStats> stats(const std::string& owner) const;
 
   Map<flow_key, flow_state> open;
@@ -144,14 +145,14 @@ class FlowTables {
   std::vector<flow_counts> own_counts_;
 };
 
-// See bpf/choice.h and bpf/mesh.c for what they mean.
+// The maps that all scopes share. bpf/choice.h and bpf/mesh.c say what they mean.
 class SharedMaps {
  public:
   SharedMaps(std::filesystem::path run_dir, uint32_t flows_max);
   // Removes the ids from run_dir: the next driver starts with empty flow tables.
   static void forget(const std::filesystem::path& run_dir);
 
-  // Each is created, or adopted, at its first use.
+  // Each set of tables is created, or adopted, at its first use.
   FlowTables& port_flows();
   FlowTables& overlay_flows();
 

@@ -1,5 +1,6 @@
-// An address event is only a signal: all devices are read again, so a lost event does no harm.
-// Files in run_dir record what has to be undone. Each is written before the change that it records.
+// Attaches the programs for published ports, and follows the node's addresses. An address event is
+// only a signal: all devices are read again, so a lost event does no harm. Files in run_dir record
+// what has to be undone. Each is written before the change that it records.
 // SPDX-License-Identifier: Apache-2.0
 #include "mesh.hpp"
 
@@ -51,7 +52,8 @@ Descriptor subscribe_to_addresses() {
   return events;
 }
 
-// Reads all events. Those of routes matter only for the local table.
+// Reads all pending events, and returns whether the local addresses may have changed. Route events
+// matter only for the local table.
 bool addresses_may_differ(int events) {
   struct {
     nlmsghdr header;
@@ -148,7 +150,7 @@ void Mesh::detach(const std::filesystem::path& run_dir) {
   std::filesystem::remove(run_dir / kAttachedFile);
 }
 
-// The reply path comes first.
+// The program for each device. The programs of the reply path come first.
 std::vector<Mesh::Placement> Mesh::placements(const std::vector<Device>& devices) const {
   std::vector<Placement> all = {{node_->bridge_index, Direction::ingress, "skep_bridge"},
                                 {node_->tunnel_index, Direction::ingress, "skep_tunnel"},

@@ -1,10 +1,10 @@
-// The programs of bpf/mesh.c on the devices of the node: loopback, the bridge, the fabric, and
-// every other device that has an IPv4 address. A thread then tracks changes to the node's addresses
-// and local routes.
+// The programs of bpf/mesh.c on the devices of the node: loopback, the bridge, the ingress tunnel,
+// and every other device that has an IPv4 address. A thread then tracks changes to the node's
+// addresses and local routes.
 //
-// Replies to the node's own processes arrive on loopback with a local source, and datagrams that need
-// fragmenting with any source. That needs route_localnet, accept_local and a loose rp_filter, which
-// are set for loopback only, until detach().
+// Replies to the node's own processes arrive on loopback with a local source, and datagrams that
+// need fragmenting with any source. That needs route_localnet, accept_local and a loose rp_filter,
+// which are set for loopback only, until detach().
 //
 // Destroying this object leaves everything attached.
 // SPDX-License-Identifier: Apache-2.0

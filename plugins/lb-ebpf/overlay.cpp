@@ -1,4 +1,5 @@
-// Each function enters one namespace once.
+// Attaches the programs for virtual IPs to tasks and to the overlay's VXLAN. Each function enters
+// one namespace once.
 // SPDX-License-Identifier: Apache-2.0
 #include "overlay.hpp"
 
@@ -40,7 +41,7 @@ std::map<uint64_t, uint32_t> Overlay::wanted_ports() const {
 void Overlay::note_neighbours(const sdk::LbEndpoint& endpoint, uint32_t device) {
   if (endpoint.task.empty()) return;
   Ranges ranges = ranges_behind(device);
-  while (ranges.size() > kTaskRoutesMax) ranges.erase(ranges.begin());  // the task's own doing
+  while (ranges.size() > kTaskRoutesMax) ranges.erase(ranges.begin());  // the task has added routes
   Neighbours& known = neighbours_[endpoint.endpoint];
   known.owner = task_owner(endpoint.task);
   trie_.replace(known.owner, known.ranges, ranges);
@@ -61,7 +62,7 @@ void Overlay::attach(const sdk::LbEndpoint& endpoint) {
       if (one.index != device || one.mac != mac_number(endpoint.mac)) continue;
       ports_[endpoint.endpoint] = {one.mac, one.peer};
       task_ports_.assign(wanted_ports());
-      remote_macs_.put(remote_slot(&one.mac), 0);  // It may have been on another node.
+      remote_macs_.put(remote_slot(&one.mac), 0);  // The MAC may have been on another node.
     }
   });
 }

@@ -44,7 +44,8 @@ class Overlay {
     uint64_t mac;  // the task's
     uint32_t index;
   };
-  // What a task reaches through its interface. Clients from there get an alias (bpf/mesh.c).
+  // The address ranges that a task reaches through its interface. Clients from there get an alias
+  // (bpf/mesh.c).
   struct Neighbours {
     uint64_t owner = 0;
     Ranges ranges = {};

@@ -1,4 +1,5 @@
-// Resets are sent through a raw socket, from the address that the client connected to.
+// Removes a backend's flows from the tables, and resets their clients. Resets are sent through a
+// raw socket, from the address that the client connected to.
 // SPDX-License-Identifier: Apache-2.0
 #include "resets.hpp"
 
@@ -60,7 +61,7 @@ EndedFlows end_flows(FlowTables& flows, const std::vector<backend_key>& backends
   for (const flow_phase table : {phase_open, phase_excess}) {
     flows.table(table).for_each([&](const flow_key& key, const flow_state& state) {
       if (!affected(key, state)) return;
-      const flow_state closed = {};  // and without a backend
+      const flow_state closed = {};  // a closed flow without a backend
       if (!flows.add(phase_brief, key, closed)) flows.brief.put(key, closed);
       flows.erase(table, key);
       ++ended.count;
@@ -78,7 +79,7 @@ void send_resets(const std::vector<Connection>& connections) {
   for (const Connection& connection : connections) {
     const Reset reset = reset_for(connection);
     const sockaddr_in client = {.sin_family = AF_INET, .sin_addr = {reset.ip.daddr}};
-    // A client that misses this one gets a reset for its next packet.
+    // A client that misses this reset gets a reset for its next packet.
     sendto(raw.get(), &reset, sizeof reset, MSG_DONTWAIT,
            reinterpret_cast<const sockaddr*>(&client), sizeof client);
   }

@@ -1,4 +1,4 @@
-// Ending the flows of a backend.
+// Ends the flows of a backend.
 //
 // The programs refuse the next packet of such a flow. But a client that waits for a response sends
 // none, and would hang if the backend's node has died. So the driver sends each client a TCP reset,
@@ -22,8 +22,8 @@ struct EndedFlows {
   std::vector<Connection> established;
 };
 
-// Detaches these backends from their flows. Reads the tables, unless `backends` is empty. A half-open
-// flow is left to expire.
+// Detaches these backends from their flows. Reads the tables, unless `backends` is empty. A
+// half-open flow is left to expire.
 EndedFlows end_flows(FlowTables& flows, const std::vector<backend_key>& backends);
 
 // Sends one reset per connection from the calling thread's namespace, without blocking.

@@ -1,4 +1,5 @@
-// All ids are hashes of names, so a restarted driver computes the same ids that the flow tables hold.
+// Translates services into map entries, and writes them. All ids are hashes of names, so a
+// restarted driver computes the same ids that the flow tables hold.
 // SPDX-License-Identifier: Apache-2.0
 #include "services.hpp"
 
@@ -18,7 +19,8 @@ namespace {
 
 static_assert(kSmallTableSlots == page_slots, "a small table changes in one atomic step");
 
-// A cut follows its removal at once. This bounds the memory for a host that never cuts.
+// The most removed backends that wait for `cut`. The host normally cuts at once; this bounds the
+// memory if it never does.
 constexpr size_t kAwaitingCutMax = 4'096;
 // The count of a backend that may have connections from before a restart. It never gets to zero.
 constexpr int64_t kConnectionsUnknown = int64_t{1} << 40;

@@ -25,12 +25,12 @@ constexpr const char* kIngressScope = "ingress";
 // The number that identifies a scope in map keys.
 uint32_t scope_number(const std::string& scope);
 
-// The owner of a task's ranges in the trie.
+// The id under which the trie stores a task's address ranges.
 uint64_t task_owner(const std::string& task);
 
 class Services {
  public:
-  // What the node means for a scope's entries.
+  // The facts about this node that a scope's entries depend on.
   struct Node {
     int64_t port_max = UINT16_MAX;  // the highest port that it can publish
     std::string address = {};       // the `node_address` of its own backends
@@ -50,10 +50,11 @@ class Services {
   int64_t generation() const { return generation_; }
   // The services whose kernel entries match what was applied.
   std::vector<sdk::LbService> in_force() const;
-  // One message for each other service, and for each stray frontend. A full apply repairs both.
+  // One message for each service whose entries differ, and for each orphaned frontend. A full apply
+  // repairs both.
   std::vector<std::string> drift() const;
-  // Each service's open connections. It reads all of them, because the backends' own counts don't
-  // survive a restart or an eviction.
+  // Each service's open connections. They are counted in the flow tables, because the backends' own
+  // counts don't survive a restart or an eviction.
   std::vector<sdk::LbServiceStats> stats(const FlowTables& flows) const;
 
  private:
@@ -77,7 +78,7 @@ class Services {
   // Adds the tables and own targets that the service's ports need. The keys lack scope and address.
   static std::vector<std::pair<frontend_key, frontend>> add_ports(
       Entries& entries, const std::vector<uint32_t>& active, const frontend& shared);
-  // The ports of this node's backends to which other nodes may send.
+  // Adds the ports of this node's backends to which other nodes may send.
   static void add_targets(Entries& entries, const Node& node);
   // Services may share a target, so that map is written as a whole.
   std::map<uint64_t, uint64_t> all_targets() const;
@@ -85,9 +86,10 @@ class Services {
   void write(const Entries& entries, const Entries& before);
   void erase(const Entries& stale, const Entries& kept);
   void remove(const std::string& service);
-  // The name of a map that doesn't hold these entries.
+  // The name of a map in which some of these entries are missing or wrong, if any.
   std::optional<std::string> damaged_map(const Entries& entries) const;
-  // This scope's frontends that belong to no service. Stray pages and backends are never looked up.
+  // This scope's frontends that belong to no service. Orphaned pages and backends are never looked
+  // up.
   std::vector<frontend_key> stray_frontends() const;
 
   const std::string scope_;

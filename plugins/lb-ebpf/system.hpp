@@ -34,13 +34,14 @@ struct Range {
 };
 using Ranges = std::set<Range>;
 
-// The range around "ADDRESS/PREFIX". Requires: the SDK has checked the text. SKEP_E_INVALID for IPv6.
+// The range around "ADDRESS/PREFIX". Requires: the SDK has checked the text. SKEP_E_INVALID for
+// IPv6.
 Range ipv4_range(const std::string& cidr);
 
 // The index of a device in the thread's namespace, or SKEP_E_NOTFOUND.
 uint32_t device_index(const std::string& name);
 
-// Its name, or nothing if it is gone.
+// The name of the device with this index, or nullopt if it is gone.
 std::optional<std::string> device_name(uint32_t index);
 
 // Runs `work` on a new thread in that namespace and waits for it, so the host's threads never

@@ -1,4 +1,5 @@
-// The limits are constants: Linux 6.1 can't change the size of a set that exists.
+// The nftables rules that limit new flows, and their statistics. The limits are constants: Linux
+// 6.1 can't change the size of a set that exists.
 // SPDX-License-Identifier: Apache-2.0
 #include "admission.hpp"
 
@@ -11,8 +12,8 @@
 namespace skep::lb_ipvs {
 namespace {
 
-// A place is free again one gc-interval after the handshake. At 100 ms for a handshake, that
-// allows for 23 000 new connections a second.
+// A place in the set `half_open` is free again one gc-interval after the handshake. At 100 ms for a
+// handshake, that allows for 23 000 new connections a second.
 constexpr int64_t kHalfOpenMax = 8192;
 
 constexpr const char* kAdmissionRules = R"(
@@ -39,8 +40,8 @@ constexpr const char* kAdmissionRules = R"(
   }
 )";
 
-// The file has a line of names, and a line of hexadecimal numbers for each processor. Not every
-// kernel has it.
+// How many entries conntrack has dropped or evicted. The file has a line of names, and a line of
+// hexadecimal numbers for each processor. Not every kernel has it.
 std::optional<int64_t> conntrack_losses() {
   std::ifstream file("/proc/thread-self/net/stat/nf_conntrack");
   std::string head;

@@ -16,12 +16,12 @@
 
 namespace skep::lb_ipvs {
 
-// For a table of the family ip. Send every request of a balanced flow to `admit`, which gives a
-// final verdict.
+// The rules, for a table of the family ip. Send every request of a balanced flow to `admit`, which
+// gives a final verdict.
 std::string admission_rules();
 
-// The use of the set, of IPVS and of conntrack in the calling thread's namespace, where `rules`
-// are installed. Each name begins with `owner`. Throws sdk::Failure.
+// The usage of the set `half_open`, of IPVS and of conntrack in the calling thread's namespace,
+// where `rules` are installed. Each name begins with `owner`. Throws sdk::Failure.
 std::vector<sdk::LbTableStats> admission_stats(Rules& rules, int64_t ipvs_flows,
                                                const std::string& owner);
 

@@ -1,4 +1,5 @@
-// Everything is built from the backends towards the clients, and removed in the other direction.
+// Builds, changes and removes a scope in the kernel. Everything is built from the backends towards
+// the clients, and removed in the other direction.
 // SPDX-License-Identifier: Apache-2.0
 #include "director.hpp"
 

@@ -30,7 +30,7 @@ class Director {
   // Creates or corrects everything, whatever the kernel's state. Flows of unchanged entries
   // survive.
   Director(Place place, const Entries& all);
-  // Succeeds if it is already gone.
+  // Removes a scope from the kernel. Succeeds if it is already gone.
   static void remove(const std::filesystem::path& file);
 
   // Replaces a part of the entries.

@@ -1,8 +1,8 @@
 // lb-ipvs: published ports and virtual IPs, balanced by the kernel's IP Virtual Server.
 //
-// ingress.hpp and overlay.hpp describe the packet paths, and entries.hpp a service's kernel entries. This
-// file manages the scopes. All state that packets need is in the kernel, so a driver restart drops
-// no connections. One mutex serializes all operations except probe.
+// ingress.hpp and overlay.hpp describe the packet paths, and entries.hpp a service's kernel
+// entries. This file manages the scopes. All state that packets need is in the kernel, so a driver
+// restart drops no connections. One mutex serializes all operations except probe.
 // SPDX-License-Identifier: Apache-2.0
 #include <mutex>
 
@@ -132,7 +132,8 @@ class IpvsBalancer final : public sdk::BalancerDriver {
     return scopes_.try_emplace(id, file_of(id), scheduler_).first->second;
   }
 
-  // The scope "ingress" serves nothing before its own endpoint is attached, so it misses no call.
+  // Tells the scope "ingress" which networks each task has. Attaching that scope's own endpoint
+  // calls this too, and it serves nothing before then.
   void share_networks() {
     if (!scopes_.contains(kIngressScope)) return;
     TaskNetworks networks;

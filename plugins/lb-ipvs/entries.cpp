@@ -1,4 +1,5 @@
-// The names of the sets are those of ingress_rules.cpp and overlay.cpp.
+// Computes a service's IPVS entries and nftables elements. The sets are defined in
+// ingress_rules.cpp and overlay.cpp.
 // SPDX-License-Identifier: Apache-2.0
 #include "entries.hpp"
 

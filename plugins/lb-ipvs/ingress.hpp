@@ -14,8 +14,8 @@
 //
 // Flows 2 and 3 must return by the device they came from, wherever the client is. So while such a
 // packet is routed, a placeholder behind that device stands in for the client's address. Policy
-// routing can't do that: the client may be this very node (decisions/0020).
-// The same leads flow 1 back to an outside client that has an address of a bridge's range.
+// routing can't do that: the client may be this very node (decisions/0020). A placeholder also
+// leads flow 1 back to an outside client that has an address of a bridge's range.
 //
 // Throws sdk::Failure. Works in the namespace of the calling thread.
 // SPDX-License-Identifier: Apache-2.0
@@ -31,7 +31,8 @@ inline constexpr const char* kAliasSubnet = "240.0.0.0/8";
 inline constexpr const char* kVethName = "skep-ipvs";
 inline constexpr const char* kVethAddress = "240.0.0.1";
 inline constexpr const char* kDirectorAddress = "240.0.0.2";
-// The placeholders. The last one follows the node's default route.
+// The placeholder addresses that stand in for a client during routing. The last one follows the
+// node's default route.
 inline constexpr const char* kBehindVeth = "240.0.0.4";
 inline constexpr const char* kBehindTunnel = "240.0.0.5";
 inline constexpr const char* kBehindUplink = "243.0.0.1";

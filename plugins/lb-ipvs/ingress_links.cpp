@@ -1,7 +1,8 @@
 // The netlink side of ingress.hpp: a veth, three routes and a neighbour.
 //
-// The veth and the tunnel's route take packets of any size. An ICMP error from between the flows
-// would mean nothing to the client, so the tunnel's outer packet is fragmented instead.
+// The veth and the tunnel's route take packets of any size. An ICMP error about an already
+// translated packet would mean nothing to the client, so the tunnel's outer packet is fragmented
+// instead.
 // SPDX-License-Identifier: Apache-2.0
 #include <linux/lwtunnel.h>
 #include <net/if.h>

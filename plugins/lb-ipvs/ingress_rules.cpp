@@ -1,5 +1,5 @@
-// The nftables side of ingress.hpp. Flows 2 and 3 are identified by their conntrack zones, which also
-// keep flow 3 apart from the client's own entry when the client is on this node.
+// The nftables side of ingress.hpp. Flows 2 and 3 are identified by their conntrack zones, which
+// also keep flow 3 apart from the client's own entry when the client is on this node.
 //
 // Bit offsets in a tunnelled packet, from the UDP header on (@th):
 //   96 tunnel id, whose low 16 bits at 104 are the port   192 version   368 inner destination
@@ -136,7 +136,8 @@ constexpr const char* kTranslationRules = R"(
   }
 )";
 
-// Who may begin flow 1. `iif 0` is a packet that the node has made.
+// The rules that decide which clients may begin flow 1 (ingress.hpp). `iif 0` is a packet that the
+// node has made.
 constexpr const char* kClientRules = R"(
   set restricted { type inet_proto . inet_service; }
   set allowed { type inet_proto . inet_service . ipv4_addr . ipv4_addr; }
@@ -232,8 +233,8 @@ constexpr const char* kRoutingRules = R"(
 )";
 
 // The destination MAC of a tunnelled frame names the backend, not this device. A datagram to a
-// backend loses its "don't fragment": no client could act on an ICMP error from between the flows.
-// Recent kernels let only this hook change that bit.
+// backend loses its "don't fragment": no client could act on an ICMP error about the translated
+// packet. Recent kernels let only this hook change that bit.
 constexpr const char* kDeviceRules = R"(
   chain arrivals {
     type filter hook ingress device "$tunnel" priority 0
@@ -290,7 +291,8 @@ Tables ingress_tables(const sdk::Fabric& fabric, const sdk::LbEndpoint& bridge) 
       {"tunnel_port", std::to_string(udp_port_of(fabric.device))},
       {"segment_bytes", std::to_string(fabric.mtu - kTcpIpHeaderBytes)},
       {"bridge", bridge.interface},
-      // With the user-defined ones of net-bridge. A route's link can be known by its name only.
+      // The default bridge and net-bridge's user-defined bridges. nftables knows a route's link
+      // only by its name.
       {"bridges", "{ \"" + bridge.interface + "\", \"skb*\", \"ski*\" }"},
       {"bridge_subnet", subnet.text()},
       {"bridge_first", std::to_string(subnet.first)},

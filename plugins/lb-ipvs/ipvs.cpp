@@ -1,4 +1,5 @@
-// The messages of <linux/ip_vs.h>. Addresses travel in a field that also fits IPv6.
+// Reads and changes the IPVS table by the messages of <linux/ip_vs.h>. Addresses travel in a field
+// that also fits IPv6.
 // SPDX-License-Identifier: Apache-2.0
 #include "ipvs.hpp"
 
@@ -38,7 +39,7 @@ Value get(nlattr* entry, int attribute) {
   return value;
 }
 
-// Without `settings` it only names the service.
+// Adds a service to the message. Without `settings`, only the fields that identify it are added.
 void put_service(nl_msg* message, const Frontend& frontend,
                  const VirtualService* settings = nullptr) {
   nlattr* const nest = net::checked(nla_nest_start(message, IPVS_CMD_ATTR_SERVICE));
@@ -200,7 +201,7 @@ void Ipvs::set_idle_limits(IdleLimits limits) {
   });
 }
 
-// Netlink doesn't list flows.
+// Reads /proc, because netlink doesn't list flows.
 int64_t count_flows(const std::set<RealServer>& servers) {
   std::ifstream flows("/proc/thread-self/net/ip_vs_conn");
   if (!flows) throw sdk::Failure(SKEP_E_INTERNAL, "IPVS: can't list the flows");

@@ -21,7 +21,7 @@ struct nlattr;
 
 namespace skep::lb_ipvs {
 
-// Either a mark, or the three other members.
+// What a virtual service matches: either a mark, or a protocol, an address and a port.
 struct Frontend {
   uint32_t mark = 0;
   uint16_t protocol = 0;

@@ -1,4 +1,4 @@
-// Only a request to a virtual IP has a mark.
+// The nftables rules for the virtual IPs of an overlay. Only a request to a virtual IP has a mark.
 // SPDX-License-Identifier: Apache-2.0
 #include "overlay.hpp"
 
@@ -14,7 +14,7 @@
 namespace skep::lb_ipvs {
 namespace {
 
-// An overlay has at most 32 subnets. More routes are the task's own doing.
+// An overlay has at most 32 subnets. Any further routes were added by the task.
 constexpr size_t kTaskRoutesMax = 64;
 
 constexpr const char* kOverlayIpRules = R"(

@@ -1,9 +1,9 @@
 // Virtual IPs: the rules in an overlay's own namespace, whose bridge has these addresses.
 //
-// A request to a virtual IP arrives at the bridge, where IPVS gives it a backend's address. It keeps
-// the client's address, so the reply is an ordinary frame to the client. A bridge rule hands such
-// frames to the IP stack, where IPVS restores the virtual IP. That needs neither an overlay address
-// for the node nor br_netfilter, which would change every bridge of the machine.
+// A request to a virtual IP arrives at the bridge, where IPVS gives it a backend's address. It
+// keeps the client's address, so the reply is an ordinary frame to the client. A bridge rule hands
+// such frames to the IP stack, where IPVS restores the virtual IP. That needs neither an overlay
+// address for the node nor br_netfilter, which would change every bridge of the machine.
 //
 // The client's port is moved below the ephemeral range. That distinguishes replies from most other
 // frames, and a balanced flow from a direct one with the same port. A frame mistaken for a reply is

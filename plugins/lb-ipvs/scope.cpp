@@ -1,4 +1,5 @@
-// The services of one change are merged, so a port may pass from one to another without a gap.
+// Applies the host's calls to one scope. The services of one change are merged, so a port may pass
+// from one to another without a gap.
 // SPDX-License-Identifier: Apache-2.0
 #include "scope.hpp"
 
@@ -132,7 +133,7 @@ void Scope::set_networks(TaskNetworks networks) {
   if (!changed.empty()) replace({}, std::move(changed));
 }
 
-// The kernel has ended the flows of a backend that is no longer listed.
+// A backend that is no longer listed needs no work: the kernel has ended its flows.
 int64_t Scope::cut(const std::string& task) {
   int64_t count = 0;
   for (const auto& [id, service] : services_) {

@@ -1,4 +1,4 @@
-// Parsing, formatting, and the search for the next free address.
+// Parses and formats IPv4 subnets, and searches a subnet for the next free address.
 // SPDX-License-Identifier: Apache-2.0
 #include "address_pool.hpp"
 

@@ -30,11 +30,11 @@ struct Subnet {
 
 std::string to_text(uint32_t address);
 
-// "10.1.0.0/16"; host bits are cleared. Prefixes from 8 to 30.
+// Parses "10.1.0.0/16" and clears the host bits. nullopt unless the prefix is 8 to 30.
 std::optional<Subnet> parse_subnet(std::string_view text);
 std::string to_text(const Subnet& subnet);
 
-// 02:42 and the four bytes of the address, as Docker does: unique where the address is.
+// The MAC for an address, as in Docker: 02:42 and the address's four bytes.
 std::string mac_of(uint32_t address);
 
 class AddressPool {

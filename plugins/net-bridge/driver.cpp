@@ -5,8 +5,9 @@
 // traffic that leaves the node is masqueraded (firewall.hpp). Links, rules and forwarding all
 // belong to the network namespace of the process that loaded the driver.
 //
-// Each port has filters that keep its endpoint to its own MAC and address (sdk/net/port_filter.hpp),
-// and static entries. So nothing that a container sends changes where another's packets go.
+// Each port has filters that keep its endpoint to its own MAC and address
+// (sdk/net/port_filter.hpp), and static entries. So nothing that a container sends changes where
+// another container's packets go.
 //
 // State is in the registry (networks.hpp), which restore() rebuilds from handles, and in the
 // kernel, which outlives us. The near end's name is derived from the endpoint's id, and the links
@@ -14,8 +15,9 @@
 // no saved state, and restore_done() can find orphans. The mark and the firewall table are derived
 // from the name of the plugin's directory, because a node may have several plugins of this driver.
 //
-// The driver doesn't derive from sdk::NetworkDriver. That class destroys a copy of each handle before
-// it replies, and destroying a JSON object allocates: if memory runs out, the process would end.
+// The driver doesn't derive from sdk::NetworkDriver. That class destroys a copy of each handle
+// before it replies, and destroying a JSON object allocates: if memory runs out, the process would
+// end.
 //
 // Locking: `shape_` serialises creating and removing networks. Endpoints need only the registry's
 // lock.
@@ -76,7 +78,7 @@ std::string port_name(const std::string& endpoint) {
   return sdk::interface_name("skv", endpoint);
 }
 
-// Of the plugin's nftables table, and of its chain in iptables.
+// The name of the plugin's nftables table, and of its chain in iptables.
 std::string table_name(const std::string& plugin) {
   return "skep_bridge_" + std::to_string(link_group(plugin).number);
 }
@@ -94,12 +96,13 @@ std::string with_prefix(const NetworkEntry& network, uint32_t address) {
 net::LinkSpec bridge_spec(const NetworkEntry& network) {
   net::LinkSpec spec{network.device, network.mtu, mac_of(network.gateway),
                      with_prefix(network, network.gateway)};
-  // The port of a router passes any source, and the node must not believe it.
+  // A container that is a router may send from any address. The node itself accepts only sources in
+  // the bridge's subnet.
   if (network.internal) spec.ingress = net::filter_from_subnet(spec.address);
   return spec;
 }
 
-// Without the task's end, which only join knows.
+// An endpoint's veth pair. The task's end is left empty, because only join knows it.
 net::VethPair pair_of(const NetworkEntry& network, const std::string& endpoint) {
   return {network.id,
           endpoint,
@@ -149,7 +152,8 @@ void restrict_pair(const NetworkEntry& network, const Members& join, net::VethPa
   const net::PortRules rules = {
       .mac = pair.interface.mac,
       .address = pair.interface.address,
-      // Any other bridge leads to tunnels, published ports and the outside.
+      // Only an internal bridge allows routers: the others lead to tunnels, published ports and the
+      // outside.
       .router = join.boolean("router", /*fallback=*/false) && network.internal,
       .gateway = to_text(network.gateway),
       .gateway_mac = mac_of(network.gateway),
@@ -214,7 +218,7 @@ class BridgeDriver : public sdk::Driver {
   void change_host_firewalls(HostFirewalls::Goal goal);
   json endpoint_reply(const EndpointEntry& endpoint);
   void plug_in(const EndpointEntry& endpoint);
-  // The node's permanent entry for the endpoint.
+  // The node's permanent neighbour (ARP) entry for the endpoint.
   net::StaticEntry neighbour_of(const EndpointEntry& endpoint);
   void remove_stray_neighbours();  // under shape_
 
@@ -289,7 +293,7 @@ NetworkEntry BridgeDriver::network_entry(const Members& in) {
   return entry;
 }
 
-// Follows the global switch, but can be turned off alone.
+// The bridge's own forwarding sysctl. It follows ip_forward, but can be turned off alone.
 net::Sysctls bridge_forwarding(const NetworkEntry& network) {
   return {{"ipv4/conf/" + network.device + "/forwarding", network.internal ? 0 : 1}};
 }
@@ -356,7 +360,7 @@ json BridgeDriver::network_reply(const NetworkEntry& entry) {
   return reply;
 }
 
-// Its link is 0 while the bridge is missing.
+// The entry's link index is 0 while the bridge is missing.
 net::StaticEntry BridgeDriver::neighbour_of(const EndpointEntry& endpoint) {
   const std::optional<LinkInfo> bridge =
       node().netlink.link(networks_.require_network(endpoint.network).device);
@@ -366,7 +370,8 @@ net::StaticEntry BridgeDriver::neighbour_of(const EndpointEntry& endpoint) {
 void BridgeDriver::remove_stray_neighbours() {
   std::set<int> bridges;
   for (const LinkInfo& bridge : node().netlink.own_bridges()) bridges.insert(bridge.index);
-  // Read first, so that the entry of an endpoint that joins meanwhile isn't a stray.
+  // Read the entries before the endpoints, so that the entry of an endpoint that joins meanwhile
+  // isn't taken for an orphan.
   const std::set<net::StaticEntry> entries = net::static_entries(node().netlink);
   std::set<std::string> addresses;
   for (const EndpointEntry& endpoint : networks_.endpoints())
@@ -377,7 +382,7 @@ void BridgeDriver::remove_stray_neighbours() {
   }
 }
 
-// Also removes the ports that forgotten endpoints left on it.
+// Removes the bridge, and the ports that forgotten endpoints left on it.
 void BridgeDriver::remove_bridge(const LinkInfo& bridge) {
   Netlink& netlink = node().netlink;
   for (const LinkInfo& port : netlink.ports(bridge.index)) {
@@ -469,7 +474,8 @@ json BridgeDriver::join(const json& request) {
   net::connect_pair(node().netlink, pair);
   net::add_entry(node().netlink, neighbour_of(endpoint));
   joined_.remember(pair);
-  // A node without tasks doesn't check, and may have missed a firewall's start or reload.
+  // A node without tasks runs no periodic check, so it may have missed a firewall's start or
+  // reload.
   if (node().host_firewalls.unwatched()) change_host_firewalls(HostFirewalls::Goal::open);
   json reply = json::object();
   reply["interface"] = interface;
@@ -514,7 +520,8 @@ json BridgeDriver::check(const json& request) {
   }
   if (!node().firewall.intact())
     drift.push_back("nftables " + node().firewall.table() + " is missing or was changed");
-  // The openings serve all networks, so they are checked only once in each round.
+  // Our rules in other programs' firewalls serve all networks, so only the default network's check
+  // looks at them.
   if (network.device == node().config.bridge && endpoint.empty()) {
     node().firewall.settle_disputes();
     for (std::string& sentence : node().host_firewalls.visit(HostFirewalls::Goal::check))

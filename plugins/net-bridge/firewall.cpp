@@ -1,4 +1,4 @@
-// Uses libnftables' text format.
+// Builds the rules of net-bridge's nftables table, in libnftables' text format.
 // SPDX-License-Identifier: Apache-2.0
 #include "firewall.hpp"
 
@@ -27,11 +27,13 @@ std::string masquerade_chains(const std::vector<Firewall::Rule>& rules) {
   return source_port_rules("{" + subnets + "}") + chain + "}\n";
 }
 
-// With bridge-nf-call-iptables, conntrack sees what a router sends to its peers. A flow with a forged
-// address would open the node's rules for its replies, and masquerading would lead them to that
-// address, even to a tunnel's port. The second rule keeps the other direction from counting as invalid.
-// The chain comes after the tunnels' guard, so that their packets are untracked and cost no lookup.
-// It stops forgers before conntrack, which keeps the flow of a broadcast frame without any later hook.
+// Keeps forged packets out of conntrack. With bridge-nf-call-iptables, conntrack sees what a router
+// container sends to its peers. A flow with a forged address would open the node's rules for its
+// replies, and masquerading would lead them to that address, even to a tunnel's port. So the first
+// rule leaves such packets untracked, and the second keeps the other direction from counting as
+// invalid. The chain runs after net-vxlan's tunnel guard, so tunnel packets are already untracked
+// and cost no lookup. It drops forged packets before conntrack, which would keep the flow of a
+// broadcast frame without running any later hook.
 std::string routers_chain() {
   const std::string from = std::string("iifname \"") + kInternalBridgePrefix + "*\" ";
   return "chain routers {\n type filter hook prerouting priority raw + 10\n" + from +
@@ -41,7 +43,7 @@ std::string routers_chain() {
          "meta l4proto udp ct state != untracked goto note_servers\n}\n";
 }
 
-// The source MAC is at bit 48 of the frame.
+// Rules that let confined endpoints only reply. The source MAC is at bit 48 of the frame.
 std::string confined_senders(const std::vector<Firewall::Rule>& rules) {
   std::string lines;
   for (const Firewall::Rule& rule : rules) {
@@ -51,8 +53,10 @@ std::string confined_senders(const std::vector<Firewall::Rule>& rules) {
   return lines;
 }
 
-// A stranger who begins a flow in a container's name could send its replies to any port of it. The
-// balancers' links carry clients from any range, and a router may forge on its own bridge.
+// Drops packets that have a container's source address but don't come from its bridge. An attacker
+// who begins a flow that way could send "replies" to any port of the container. There are two
+// exceptions: the balancers' links carry clients from any range, and a router container may use any
+// source on its own bridge.
 std::string forgers_chain(const std::vector<Firewall::Rule>& rules) {
   std::string chain = "chain forgers {\n iif lo return\n" + from_drivers() +
                       " meta iifkind != \"bridge\" return\n" + from_drivers() +
@@ -62,8 +66,9 @@ std::string forgers_chain(const std::vector<Firewall::Rule>& rules) {
   return chain + "}\n";
 }
 
-// Not in prerouting: with bridge-nf-call-iptables, that hook also sees the replies of lb-ebpf, whose
-// requests connection tracking never saw.
+// Filters packets for the node itself. That can't be done in prerouting: with
+// bridge-nf-call-iptables, that hook also sees the replies of lb-ebpf, whose requests connection
+// tracking never saw.
 std::string input_chains(const std::vector<Firewall::Rule>& rules) {
   return "chain replies_only {\n ct direction reply return\n drop\n}\n"
          "chain input {\n type filter hook input priority 0\n ip saddr $subnets jump forgers\n" +
@@ -77,13 +82,13 @@ std::string input_chains(const std::vector<Firewall::Rule>& rules) {
 std::string forward_chain(const std::vector<Firewall::Rule>& rules, const std::string& policy) {
   std::string chain = "chain forward {\n type filter hook forward priority 0; policy " + policy;
   chain += ";\n" + confined_senders(rules);
-  // With bridge-nf-call-iptables, this hook also sees frames that stay on one bridge. Routing between
-  // two internal bridges is off in their own settings.
+  // With bridge-nf-call-iptables, this hook also sees frames that stay on one bridge. Routing
+  // between two internal bridges is off in their own settings.
   const std::string internal = std::string("\"") + kInternalBridgePrefix + "*\"";
   chain += "iifname " + internal + " oifname != " + internal + " drop\n";
   chain += "oifname " + internal + " iifname != " + internal + " drop\n";
   chain += "ct status & (snat | dnat) == snat jump check_masquerade\n";
-  // Nearly all packets end at this rule, and masquerading has had them tracked anyway.
+  // Nearly all packets end at this rule, and masquerading needs conntrack for them anyway.
   chain += "ct state established,related accept\n";
   chain += "jump forgers\n";
   // A port that lb-ipvs or the administrator has published.
@@ -114,7 +119,8 @@ Firewall::Firewall(std::string table, Forwarding forwarding)
     : table_("table ip " + std::move(table)), forwarding_(std::move(forwarding)) {}
 
 void Firewall::apply(const std::vector<Rule>& rules) {
-  // An earlier process's table also shows ownership, in case the run folder was emptied since.
+  // The policy "drop" in an earlier process's table shows that the driver turned forwarding on,
+  // even if the marker file in the run folder is gone.
   if (applied_.empty() && dump().find("policy drop") != std::string::npos) forwarding_.adopt();
   // Adding before deleting makes the deletion succeed whether or not the table was there.
   const std::string removal = "add " + table_ + "\ndelete " + table_ + "\n";

@@ -1,12 +1,13 @@
-// Outbound, packets from our subnets are masqueraded to the node's address unless they leave by their own bridge.
-// Inbound, the bridges are closed except for replies and published ports. If forwarding was off before the driver
-// started, it forwards nothing else but Docker's (forwarding.hpp). A confined endpoint may only reply,
-// both to the node and through it. It is known by its MAC's prefix, which its port's filter enforces.
+// The nftables table of net-bridge. Outbound, packets from our subnets are masqueraded to the
+// node's address unless they leave by their own bridge. Inbound, the bridges are closed except for
+// replies and published ports. If forwarding was off before the driver started, it forwards nothing
+// else but Docker's (forwarding.hpp). A confined endpoint may only reply, both to the node and
+// through it. It is known by its MAC's prefix, which its port's filter enforces.
 //
-// Each plugin of this driver has one table. It is replaced as a whole in one transaction whenever the set
-// of networks changes; other tables are left to host_firewalls.hpp. Existing flows are unaffected,
-// because the kernel's connection table remembers their translation. Throws sdk::Failure.
-// Only dump() and settle_disputes() may run concurrently with other calls.
+// Each plugin of this driver has one table. It is replaced as a whole in one transaction whenever
+// the set of networks changes; other tables are left to host_firewalls.hpp. Existing flows are
+// unaffected, because the kernel's connection table remembers their translation. Throws
+// sdk::Failure. Only dump() and settle_disputes() may run concurrently with other calls.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -18,8 +19,8 @@
 
 namespace skep::net_bridge {
 
-// The names of internal networks' bridges begin with this. Their rules name only the prefix, so they
-// also hold while a restarted driver hasn't restored those networks yet.
+// The names of internal networks' bridges begin with this. Their rules name only the prefix, so
+// they also apply while a restarted driver hasn't restored those networks yet.
 inline constexpr const char* kInternalBridgePrefix = "ski";
 
 // The first two bytes of a confined endpoint's MAC (skep/network.h), as text and as a number.
@@ -37,14 +38,16 @@ class Firewall {
   // identifier.
   Firewall(std::string table, Forwarding forwarding);
 
-  // Makes the table hold exactly these, or removes it if there are none.
-  // Also switches forwarding: on after the rules are in place, off before they are removed.
+  // Writes the table for exactly these networks, or removes it if there are none. Also switches
+  // forwarding: on after the rules are in place, off before they are removed.
   void apply(const std::vector<Rule>& rules);
-  // The kernel's listing of the table, without the elements of its sets. Empty if there is no table.
+  // The kernel's listing of the table, without the elements of its sets. Empty if there is no
+  // table.
   std::string dump();
   // Whether the kernel's table is as apply() left it.
   bool intact() { return dump() == applied_; }
-  // Ends the flows that hold a port which the node needs (source_ports.hpp). Call it every few seconds.
+  // Ends the flows of containers that occupy a port which the node needs (source_ports.hpp). Call
+  // it every few seconds.
   void settle_disputes();
   // "table ip NAME".
   const std::string& table() const { return table_; }

@@ -1,4 +1,4 @@
-// Uses sd-bus. A check that finds nothing wrong is one call.
+// The calls to firewalld, through sd-bus. A check that finds nothing wrong takes one call.
 // SPDX-License-Identifier: Apache-2.0
 #include "firewalld.hpp"
 

@@ -1,10 +1,11 @@
 // Asks firewalld, over D-Bus, to put skep's links into its zone `trusted`.
 //
-// From version 2.2 on nobody else can write to firewalld's nftables table. A zone of skep's own would
-// be narrower, but needs a reload, which discards whatever the operator hasn't saved. The change is
-// never saved either: a reload forgets it, and the repair makes it again.
+// From version 2.2 on no other program can write to firewalld's nftables table. A zone of skep's
+// own would be narrower, but needs a reload, which discards whatever the operator hasn't saved. The
+// change is never saved either: a reload forgets it, and the repair makes it again.
 //
-// Every call blocks, for 2 s at most for each answer, and throws sdk::Failure. One thread at a time.
+// Every call blocks, for 2 s at most for each answer, and throws sdk::Failure. One thread at a
+// time.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -22,10 +23,11 @@ class Firewalld {
   // Connects to the system's bus. No call ever starts firewalld.
   Firewalld();
 
-  // Those that are in the default zone. One that the operator has put into another zone stays there.
+  // Returns the links that are in the default zone. A link that the operator has put into another
+  // zone is left out, so it stays there.
   std::vector<std::string> untrusted(const std::vector<std::string>& links);
   void trust(const std::vector<std::string>& links);
-  // Skips those that aren't trusted.
+  // Takes the links out of the zone `trusted`. Skips links that aren't in it.
   void distrust(const std::vector<std::string>& links);
 
  private:

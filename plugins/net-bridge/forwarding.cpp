@@ -1,5 +1,5 @@
-// The marker is written before the switch is turned on and removed after it is turned off, so a
-// crash in between never loses ownership.
+// The marker file of Forwarding is written before the switch is turned on and removed after it is
+// turned off, so a crash in between never loses ownership.
 // SPDX-License-Identifier: Apache-2.0
 #include "forwarding.hpp"
 

@@ -19,7 +19,7 @@ class Forwarding {
  public:
   explicit Forwarding(const std::string& run_dir) : marker_(run_dir + "/owns-forwarding") {}
 
-  // In the namespace of the calling thread.
+  // Whether forwarding is on in the calling thread's namespace.
   static bool enabled();
   // Takes ownership if forwarding is off. Returns whether the driver owns the switch.
   bool claim();

@@ -1,5 +1,6 @@
-// A firewall is found by its tables in this namespace. Asking it instead would load the legacy tables,
-// or reach the firewalld of another namespace.
+// Finds the node's other firewalls and opens them. A firewall is found by its tables in this
+// namespace. Asking its program instead would load the legacy tables, or reach the firewalld of
+// another namespace.
 // SPDX-License-Identifier: Apache-2.0
 #include "host_firewalls.hpp"
 
@@ -48,7 +49,8 @@ bool has_legacy_filter(const std::string& family) {
   return false;
 }
 
-// Also none if the program is missing or can't read the table. Somebody has then written it with nft.
+// The output of `iptables-nft -S`, or nullopt if there is no filter table. Also nullopt if the
+// program is missing or can't read the table, which then was written with nft.
 std::optional<std::string> iptables_nft_listing(const std::string& family,
                                                 const std::string& chains) {
   if (chains.find("table " + family + " filter {") == std::string::npos) return std::nullopt;
@@ -92,7 +94,8 @@ bool HostFirewalls::visit_firewalld(Goal goal) {
   return true;
 }
 
-// Any rule about one of the links counts as the author's decision.
+// If the chain has any rule about one of our links, its author has decided, and nothing is
+// reported.
 std::string HostFirewalls::complaint_about(const std::string& chain) {
   const std::string rules = nftables_.list("chain " + chain);
   const std::string bridge = '"' + links_.front() + '"';

@@ -1,12 +1,13 @@
-// The firewalls that other software keeps on the node, and the openings that containers need in them.
+// The firewalls that other software keeps on the node, and the rules that open them for containers.
 //
-// A packet must pass every table, so the driver's own (firewall.hpp) can't overrule another's drop.
-// iptables and firewalld are therefore opened for what skep's links forward (decision 0063). The
-// openings name prefixes of links, so they don't change with the networks. Any other nftables chain
-// that drops forwarded packets is its author's: it is reported, and never edited.
+// A packet must pass every table, so the driver's own table (firewall.hpp) can't overrule a drop in
+// another. iptables and firewalld are therefore opened for what skep's links forward (decision
+// 0063). These rules name prefixes of links, so they don't change with the networks. Any other
+// nftables chain that drops forwarded packets belongs to the operator: it is reported, and never
+// edited.
 //
-// No call fails because of such a firewall. It returns one sentence for each that isn't as it should
-// be. Calls block, and work in the namespace of the calling thread. Thread-safe.
+// No call fails because of such a firewall. visit() returns a message for each firewall that isn't
+// as it should be. Calls block, and work in the namespace of the calling thread. Thread-safe.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -30,6 +31,7 @@ class HostFirewalls {
   // configured one, which may have any name.
   HostFirewalls(std::string chain, const std::string& bridge);
 
+  // Checks, opens or closes every firewall, and returns a message for each problem. The goal
   // `check` changes nothing.
   std::vector<std::string> visit(Goal goal);
   // Whether the last visit is so long ago that the host's periodic check can't be running.
@@ -39,7 +41,8 @@ class HostFirewalls {
   // These return whether the firewall is now as `goal` needs it, and throw sdk::Failure.
   bool visit_iptables(const std::string& program, const std::string& listing, Goal goal);
   bool visit_firewalld(Goal goal);
-  // These return a sentence, or nothing if all is well. `work` calls one of the two above.
+  // These return an error message, or "" if all is well. `work` calls one of the two functions
+  // above.
   std::string attempt(const std::string& firewall, const char* advice,
                       const std::function<bool()>& work);
   std::string complaint_about(const std::string& chain);  // "FAMILY TABLE NAME"
@@ -48,7 +51,7 @@ class HostFirewalls {
   const std::vector<std::string> links_;  // the configured bridge, then the prefixes
   net::Nftables nftables_;
   std::mutex mutex_;
-  std::map<std::string, std::string> failures_;  // of the last try to open, by firewall
+  std::map<std::string, std::string> failures_;  // why opening last failed, by firewall
   std::chrono::steady_clock::time_point visited_;
 };
 

@@ -1,4 +1,5 @@
-// The rules are written exactly as `iptables -S` prints them, so they are compared as text.
+// Computes and applies the changes to iptables. The rules are written exactly as `iptables -S`
+// prints them, so they are compared as text.
 // SPDX-License-Identifier: Apache-2.0
 #include "iptables.hpp"
 
@@ -17,10 +18,11 @@ namespace {
 // Each chain's rules, without "-A CHAIN ".
 using RulesByChain = std::map<std::string, std::vector<std::string>>;
 
-// Drops what goes to any bridge of Docker. Before version 28 only the policy does that otherwise.
+// Docker's chain that drops what goes to any of its bridges. Before Docker 28 only the policy would
+// drop such packets otherwise, and our rules come before the policy.
 constexpr const char* kDockerIsolation = "DOCKER-ISOLATION-STAGE-2";
-// The tunnel of published ports once WireGuard has decrypted it (decision 0066). An operator who opens
-// its port for the nodes' addresses doesn't know these.
+// Accepts the ingress tunnel's packets once WireGuard has decrypted them (decision 0066). An
+// operator who opens the tunnel's port for the nodes' addresses doesn't know these inner addresses.
 constexpr const char* kDecryptedRule = "-s 241.0.0.0/16 -i skw+ -p udp -j ACCEPT";
 // IPv6 clients reach a published port through a socket that is transparent and has this mark. Both
 // need a capability. A connection in TIME_WAIT shows no mark, and the first rule keeps it from
@@ -43,8 +45,8 @@ RulesByChain parse_listing(const std::string& listing) {
   return chains;
 }
 
-// Whether the rule has no condition, and refuses all that nothing else has decided. The kernel
-// allows no loop among chains.
+// Whether the rule has no condition, and refuses all that nothing else has decided. The recursion
+// ends, because the kernel allows no loop among chains.
 bool is_default_rule(const RulesByChain& chains, std::string rule) {
   if (rule.starts_with("-m comment ") && rule.find(" -m ") == std::string::npos) {
     rule.erase(0, rule.rfind(" -j ") + 1);
@@ -60,7 +62,8 @@ bool is_default_rule(const RulesByChain& chains, std::string rule) {
                              [&](const std::string& one) { return is_default_rule(chains, one); });
 }
 
-// The driver's own table (firewall.hpp) sees the same packets, and its drops are final.
+// The rules that accept the traffic of `links`. They can be wide, because the driver's own table
+// (firewall.hpp) sees the same packets, and its drops are final.
 std::vector<std::string> opening_rules(const std::string& listing,
                                        const std::vector<std::string>& links) {
   const bool docker = listing.find(std::string("-N ") + kDockerIsolation) != std::string::npos;
@@ -89,12 +92,12 @@ std::string changes_at(const std::string& listing, const std::string& hook,
 
   const auto jumps = std::ranges::count(calls, jump);
   const auto own = std::find(calls.begin(), end, jump);
-  // Another plugin of this driver wants the same place.
+  // The jumps of this driver's other plugins want the same place, so they may follow ours.
   const auto of_skep = [](const std::string& rule) { return rule.starts_with("-j skep_"); };
   const bool placed = jumps == 1 && own != end && std::all_of(own, end, of_skep);
   if (placed && !rules.empty() && chains[chain] == rules) return "";
 
-  std::string changes = ":" + chain + " - [0:0]\n";  // creates or empties it
+  std::string changes = ":" + chain + " - [0:0]\n";  // creates or empties the chain
   for (auto left = jumps; left > 0; --left) changes += "-D " + hook + " " + jump + "\n";
   if (rules.empty()) return changes + "-X " + chain + "\n";
   for (const std::string& rule : rules) changes += "-A " + chain + " " + rule + "\n";
@@ -129,7 +132,7 @@ std::string run_iptables(const std::string& program, const char* option, const s
   const os::Result<os::Exit> exit = os::run(command, {.input = input});
   if (!exit) throw sdk::Failure(SKEP_E_UNAVAILABLE, program + ": " + exit.error().reason());
   if (exit->status == 0) return exit->output;
-  // The reason follows what was listed until then.
+  // The error message comes after the rules that the program has already listed.
   std::istringstream lines(exit->output);
   std::string reason;
   while (std::getline(lines, reason) && (reason.starts_with('-') || reason.starts_with('#'))) {

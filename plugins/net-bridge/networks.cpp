@@ -100,7 +100,8 @@ EndpointEntry Networks::add_endpoint(const std::string& network_id, const std::s
   Rollback rollback([&] { network.pool.give_back(entry.address); }, [](std::string_view) {});
   if (entry.mac.empty()) entry.mac = mac_of(entry.address);
   if (entry.mac != mac_of(entry.address)) {
-    // The bridge would send it another's frames. MACs in lower case sort as their addresses do.
+    // Refuse the MAC of another address or endpoint: the bridge would send this endpoint the
+    // other's frames. MACs in lower case sort as their addresses do.
     const Subnet& subnet = network.entry.subnet;
     const auto has_it = [&](const auto& other) { return other.second.mac == mac; };
     if ((mac_of(subnet.first) <= mac && mac <= mac_of(subnet.last())) ||

@@ -1,8 +1,8 @@
 // The driver's registry of networks, endpoints and allocated addresses.
 //
-// It never touches the kernel, so a join can look up what it needs and release the lock before its
-// kernel calls. The host keeps the durable copy (the handles); restore() rebuilds this one. Throws
-// sdk::Failure with the contract's codes. Thread-safe.
+// The registry never touches the kernel, so a join can look up what it needs and release the lock
+// before its kernel calls. The host keeps the durable copy (the handles); restore() rebuilds the
+// registry. Throws sdk::Failure with the contract's codes. Thread-safe.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -41,7 +41,7 @@ class Networks {
   // has its subnet or device.
   void add(const NetworkEntry& entry);
   std::optional<NetworkEntry> network(const std::string& id);
-  // NOTFOUND when there is none.
+  // Throws NOTFOUND if there is no such network.
   NetworkEntry require_network(const std::string& id);
   // Removes and returns the network; nullopt if it is unknown. PRECONDITION while it has endpoints.
   std::optional<NetworkEntry> remove(const std::string& id);

@@ -1,4 +1,5 @@
-// nftables can't remove a flow. So the rules mark it, and one netlink request removes all with that mark.
+// nftables can't remove a flow. So the rules mark it, and one netlink request removes all with that
+// mark.
 // SPDX-License-Identifier: Apache-2.0
 #include "source_ports.hpp"
 

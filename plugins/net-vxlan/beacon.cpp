@@ -1,4 +1,5 @@
-// The VXLAN's routes cover all addresses, so a node needs only its two static entries.
+// Builds and checks the probe namespace. The VXLAN's routes cover all addresses, so a node needs
+// only its two static entries.
 // SPDX-License-Identifier: Apache-2.0
 #include "beacon.hpp"
 
@@ -38,7 +39,8 @@ net::LinkSpec Beacon::link_spec() const {
   return spec;
 }
 
-// Behind NAT this node's own entry has its local address.
+// The entries that lead to `node`; nullopt for this node itself. Behind NAT, this node is listed
+// with its local address.
 std::optional<sdk::Peer> Beacon::peer_of(const sdk::ClusterNode& node) const {
   const bool encrypted = network_.value().encryption.has_value();
   const std::string& address = encrypted ? node.inner_address : node.address;

@@ -1,10 +1,11 @@
-// A beacon: the namespace in which probes through one tunnel begin and end (decision 0064).
+// The probe namespace: probes through one tunnel begin and end here (decision 0064).
 //
-//   kernel's echo, note server (echo.hpp) -- VXLAN with id 0 ~~ (the overlays' UDP socket) ~~ other nodes
+//   kernel's echo, note server (echo.hpp) -- VXLAN with id 0 ~~ overlays' UDP socket ~~ other nodes
 //
-// No overlay has the id 0, and no container is attached. The VXLAN is made as an overlay's is, so
-// its packets take the same way. Inside, a node has the address at which the others know it, and
-// every node has static entries. Throws sdk::Failure. Only probe() and set_note() are thread-safe.
+// No overlay has the id 0, and no container is attached. The VXLAN is made like an overlay's VXLAN,
+// so its packets take the same path. Inside, a node has the address at which the others know it,
+// and every node has static entries. Throws sdk::Failure. Only probe() and set_note() are
+// thread-safe.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -19,23 +20,24 @@ class Beacon {
  public:
   using Nodes = std::map<std::string, sdk::ClusterNode>;
 
-  // The name of its VXLAN and of its namespace's file.
+  // The name of the probe namespace's VXLAN and of its file.
   static std::string name_of(const std::string& id) { return sdk::interface_name("skp", id); }
 
-  // Opens an existing namespace. Destroying the object ends only the notes.
+  // Opens an existing namespace. Destroying the object only stops the note server.
   explicit Beacon(const std::string& path);
 
   void set_note(const std::string& note) { notes_.set_note(note); }
   // Sets what the kernel should have. `network` is an overlay that would use the same tunnel, and
-  // `address` is this node's. Returns whether build() must follow; that costs no look at the nodes.
+  // `address` is this node's. Returns whether build() must follow. It doesn't read the nodes'
+  // entries.
   bool want(const NetworkSettings& network, const std::string& address);
-  // Empty before want().
+  // The settings from the last want(); empty before the first.
   const std::optional<NetworkSettings>& network() const { return network_; }
   // Creates or corrects the VXLAN, with its socket in `underlay`, and the entries of `nodes`.
   // Requires: want(), like the next two.
   void build(net::Netlink& underlay, const Nodes& nodes);
   void compare(const Nodes& nodes, net::Drift& drift);
-  // Of the nodes with these ids, the addresses inside.
+  // Maps each of these node ids to the node's address inside the probe namespace.
   std::map<std::string, std::string> addresses_of(const Nodes& nodes,
                                                   const std::vector<std::string>& ids) const;
   // Adds or corrects the entries of these nodes. Requires: built().
@@ -60,7 +62,7 @@ class Beacon {
   NoteServer notes_;
   std::optional<NetworkSettings> network_;
   std::string address_;
-  bool built_ = false;  // for these two, and without an error
+  bool built_ = false;  // build() has succeeded for network_ and address_
 };
 
 }  // namespace skep::net_vxlan

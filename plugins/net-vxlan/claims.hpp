@@ -1,4 +1,5 @@
-// Tracks the addresses that a numbered set's entries claim, to find those that a change must remove.
+// Tracks the addresses that a numbered set's entries claim, to find those that a change must
+// remove.
 //
 // The host names entries by id and the kernel by address, and an address may pass from one id to
 // another within one change. So an address is removed only when no entry claims it. Not

@@ -1,4 +1,5 @@
-// The vault answers ARP for all other nodes, and forwards.
+// The links, nftables rules and routing rules of the WireGuard veth. The WireGuard namespace
+// answers ARP for all other nodes, and forwards their packets.
 // SPDX-License-Identifier: Apache-2.0
 #include "door.hpp"
 
@@ -28,7 +29,8 @@ net::LinkSpec far_spec(const NetworkSettings& ingress, uint32_t mtu) {
   return {.name = kFarEnd, .mtu = mtu, .address = vault_address(inner), .more_subnets = {inner}};
 }
 
-// Later fragments have no port.
+// The rules in the WireGuard namespace. Fragments after the first have no port, so they are
+// accepted by their addresses.
 constexpr const char* kVaultChains = R"(
     chain input {
       type filter hook input priority filter
@@ -43,9 +45,9 @@ constexpr const char* kVaultChains = R"(
     }
 )";
 
-// lb-ipvs comes before `output` and after `input`, and the change of port (shared_port.hpp) on their
-// other side. The mark is the sender's address, as lb-ipvs sets it for a request. tunnel_guard.hpp
-// explains the test for local users.
+// The rules in the node's namespace. lb-ipvs runs before the chain `output` and after `input`. The
+// change of port (shared_port.hpp) runs after `output` and before `input`. The mark is the sender's
+// address, as lb-ipvs sets it for a request. tunnel_guard.hpp explains the test for local users.
 constexpr const char* kNodeChains = R"(
     chain input {
       type filter hook input priority 450
@@ -72,12 +74,13 @@ constexpr const char* kNodeChains = R"(
     }
 )";
 
-// The priorities of the routing rules for the fabric's port. The first takes a route to an inner
-// address if it is as specific as the door's, and the second refuses all others.
+// The priorities of the routing rules for the ingress tunnel's port. The first takes a route to an
+// inner address if it is as specific as the WireGuard veth's, and the second refuses all others.
 constexpr uint32_t kToDoorPriority = 241;
 constexpr uint32_t kRefusalPriority = 242;
 
-// Requires a port only to add the rule. libnl 3.7 can't write all of these attributes.
+// Adds or deletes one of the two routing rules. Only adding needs `port`. libnl 3.7 can't write all
+// of these attributes.
 int send_routing_rule(net::Netlink& node, int command, uint32_t priority, uint16_t port) {
   std::unique_ptr<nl_msg, net::Freer<nlmsg_free>> owner(net::checked(
       nlmsg_alloc_simple(command, command == RTM_NEWRULE ? NLM_F_CREATE | NLM_F_EXCL : 0)));
@@ -114,7 +117,8 @@ bool has_routing_rules(net::Netlink& node) {
 
 }  // namespace
 
-// The mark is in 241.0.0.0/16. Versions of nft differ in its byte order.
+// Passes packets whose mark is an address in 241.0.0.0/16. Versions of nft write the mark in
+// different byte orders, so both are accepted.
 net::FrameFilter Door::fabric_filter() {
   constexpr auto kMarkAt = static_cast<uint32_t>(SKF_AD_OFF + SKF_AD_MARK);
   return {BPF_STMT(BPF_LD | BPF_W | BPF_ABS, kMarkAt),
@@ -131,7 +135,7 @@ std::string Door::name_of(net::LinkGroup owner) {
   return sdk::interface_name("skw", std::to_string(owner.number));
 }
 
-// The link has a group of its own, because those of the driver's group are networks.
+// The veth has its own link group, because links in the driver's group count as networks.
 Door::Door(net::LinkGroup owner, std::string vault)
     : name_(name_of(owner)),
       table_("table inet skep_door_" + std::to_string(owner.number)),
@@ -151,7 +155,8 @@ std::string Door::write_rules(const char* chains, int64_t port) const {
   return written;
 }
 
-// The prefix covers the vault's address, or a strict rp_filter would drop its ARP requests.
+// The prefix covers the WireGuard namespace's address, or a strict rp_filter would drop its ARP
+// requests.
 net::LinkSpec Door::near_spec(const NetworkSettings& ingress, uint32_t mtu) const {
   return {.name = name_, .mtu = mtu, .address = ingress.encryption->address + "/15"};
 }

@@ -1,13 +1,14 @@
-// The door: the veth by which an encrypted fabric's packets pass between the node and the vault.
+// The WireGuard veth: packets of an encrypted ingress tunnel pass through it between the node and
+// the WireGuard namespace.
 //
-// The fabric's socket stays in the node's namespace, because a balancer may rewrite the outer header
-// there. So rules must do what the namespace does for overlays: the fabric's UDP port takes packets
-// from the door only, and sends to the door only. Nothing else passes the door, and nothing that
-// comes through it reaches an overlay's socket.
+// The ingress tunnel's socket stays in the node's namespace, because a balancer may rewrite the
+// outer header there. So rules must do what the WireGuard namespace does for overlays: the ingress
+// tunnel's UDP port takes packets from this veth only, and sends to it only. Nothing else passes
+// the veth, and nothing that comes through it reaches an overlay's socket.
 //
 // `nft flush ruleset` must not let clear packets pass, so two more things are outside nftables. A
-// filter on the fabric's device drops what the rules haven't marked, and routing rules refuse the
-// fabric's port any route but the door's. Throws sdk::Failure. Not thread-safe.
+// filter on the ingress tunnel's device drops what the rules haven't marked, and routing rules
+// refuse the ingress tunnel's port any route but this veth's. Throws sdk::Failure. Not thread-safe.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -18,19 +19,21 @@ namespace skep::net_vxlan {
 
 class Door {
  public:
-  // The name of the node's end.
+  // The name of the veth's end in the node's namespace.
   static std::string name_of(net::LinkGroup owner);
 
-  // For the ingress of the fabric's device: passes only what came through the door.
+  // A filter for packets that arrive on the ingress tunnel's device. It passes only what came
+  // through the WireGuard veth.
   static net::FrameFilter fabric_filter();
 
-  // `vault` is the path of that namespace, which must exist for build() and compare().
+  // `vault` is the path of the WireGuard namespace, which must exist for build() and compare().
   Door(net::LinkGroup owner, std::string vault);
 
   // Creates or corrects rules and links for this encrypted ingress network. `mtu` is in bytes.
   void build(const NetworkSettings& ingress, uint32_t mtu);
   void compare(const NetworkSettings& ingress, uint32_t mtu, net::Drift& drift);
-  // Succeeds if it is already gone. Call it when the fabric is gone, or clear.
+  // Succeeds if the veth is already gone. Call it when the ingress tunnel is gone or no longer
+  // encrypted.
   void remove();
 
  private:

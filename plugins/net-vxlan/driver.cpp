@@ -1,12 +1,13 @@
-// net-vxlan: overlay networks over VXLAN, and the fabric that carries published ports.
+// net-vxlan: overlay networks over VXLAN, and the ingress tunnel that carries published ports.
 //
-// An overlay is a sandbox (sandbox.hpp), mounted in the driver's run_dir. The ingress network is one
-// VXLAN in the node's namespace, for the balancer. Both are named after the network's id, so create can adopt, and
-// remove can delete, a network that the driver doesn't remember. An encrypted network's packets
-// leave through the vault (vault.hpp). Probes between nodes have namespaces of their own (beacon.hpp).
+// An overlay is a sandbox (sandbox.hpp), mounted in the driver's run_dir. The ingress network is
+// one VXLAN in the node's namespace, for the balancer. Both are named after the network's id, so
+// create can adopt, and remove can delete, a network that the driver doesn't remember. An encrypted
+// network's packets leave through the WireGuard namespace (vault.hpp). Probes between nodes have
+// namespaces of their own (beacon.hpp).
 //
-// Locks: `shape_` serialises creating and removing networks and beacons. `book_` guards the two maps and is
-// never held during a kernel request, so endpoints join concurrently.
+// Locks: `shape_` serialises creating and removing networks and probe namespaces. `book_` guards
+// the two maps and is never held during a kernel request, so endpoints join concurrently.
 // SPDX-License-Identifier: Apache-2.0
 #include <algorithm>
 #include <filesystem>
@@ -43,7 +44,7 @@ class VxlanDriver final : public sdk::NetworkDriver {
       using enum TunnelGuard::Ports;
       guard_->load(names_in_kernel().empty() ? unbound : bound);
     } catch (const Failure& failure) {
-      // Without a driver the guard would never come.
+      // Don't fail: without a running driver, the guard's rules would never be written.
       log(SKEP_LOG_WARNING, std::string("the saved guard isn't in force: ") + failure.what());
     }
   }
@@ -141,7 +142,8 @@ class VxlanDriver final : public sdk::NetworkDriver {
     return request.interface;
   }
 
-  // On a socket of its own: removing a link takes tens of milliseconds, and joins must not wait.
+  // Uses its own netlink socket: removing a link takes tens of milliseconds, and joins must not
+  // wait.
   void leave(const std::string& network, const std::string& endpoint,
              const std::string& /*netns*/) override {
     joined_.forget(endpoint);
@@ -196,7 +198,8 @@ class VxlanDriver final : public sdk::NetworkDriver {
     try {
       if (guard_->nodes().known()) vault_->set_nodes(guard_->nodes().entries());
     } catch (const Failure& failure) {
-      // Clear networks must go on. The check of each encrypted one finds the difference.
+      // Unencrypted networks must keep working. The check of each encrypted network finds the
+      // difference.
       log(SKEP_LOG_WARNING, std::string("WireGuard doesn't know all nodes: ") + failure.what());
     }
     for (const auto& [id, beacon] : beacons_) {
@@ -207,7 +210,7 @@ class VxlanDriver final : public sdk::NetworkDriver {
           build_beacon(*beacon);
         }
       } catch (const Failure& failure) {
-        // The networks must go on. The next probe builds it again, and reports a failure.
+        // The networks must go on. The next probe rebuilds the namespace, and reports a failure.
         log(SKEP_LOG_DEBUG, "beacon " + id + ": " + failure.what());
       }
     }
@@ -309,7 +312,8 @@ class VxlanDriver final : public sdk::NetworkDriver {
     return std::min(wanted, mtu_at(*node_, settings.tunnel.local) - overhead);
   }
 
-  // It comes before anything that may fail, so a network that can't be encrypted falls silent.
+  // Removes the network's unencrypted VXLAN. This runs before anything that may fail, so a network
+  // that can't be encrypted carries no traffic.
   void remove_clear_tunnel(const NetworkSettings& settings) {
     if (!in_kernel(settings)) return;
     std::optional<net::Netlink> sandbox;
@@ -356,7 +360,7 @@ class VxlanDriver final : public sdk::NetworkDriver {
   std::shared_ptr<Beacon> open_beacon(const sdk::Reach& request) {
     const std::string path = folder_ / Beacon::name_of(request.network);
     if (!net::is_namespace(path)) {
-      // One whose file was unmounted lives on, and its VXLAN would block the id.
+      // A namespace whose file was unmounted lives on, and its VXLAN would block the id.
       if (const auto old = beacons_.extract(request.network)) old.mapped()->remove_link();
       if (!request.tunnel) throw Failure(SKEP_E_NOTFOUND, "there is no beacon " + request.network);
       Sandbox::create(path);
@@ -385,7 +389,7 @@ class VxlanDriver final : public sdk::NetworkDriver {
                 [&](net::Netlink& underlay) { beacon.build(underlay, guard_->nodes().entries()); });
   }
 
-  // Returns whether `id` is a beacon's.
+  // Adds the drift of the probe namespace `id`. Returns false if `id` names none.
   bool compare_beacon(const std::string& id, net::Drift& drift) {
     const std::scoped_lock lock(shape_);
     const auto found = beacons_.find(id);
@@ -446,7 +450,8 @@ class VxlanDriver final : public sdk::NetworkDriver {
     trim_vault();
   }
 
-  // Removes what no network needs. One that the driver doesn't remember might need all of it.
+  // Removes the WireGuard namespace, or only its veth, if no network needs it. Removes nothing
+  // while the kernel has a network that the driver doesn't know, which might need both.
   void trim_vault() {
     if (!vault_->exists()) return;
     std::vector<std::string> unknown = names_in_kernel();

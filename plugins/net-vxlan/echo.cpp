@@ -1,5 +1,6 @@
-// Each wait begins after the requests are sent and ends with reading the sockets, so a thread that
-// stalls loses no answer.
+// Sends probes to other nodes, and answers their requests for this node's note. Each wait begins
+// after the requests are sent and ends with reading the sockets, so a thread that stalls loses no
+// answer.
 // SPDX-License-Identifier: Apache-2.0
 #include "echo.hpp"
 
@@ -28,14 +29,16 @@ constexpr uint16_t kNotePort = 7;
 constexpr size_t kIpHeaderBytes = 20;
 constexpr size_t kIcmpHeaderBytes = 8;
 constexpr uint32_t kSmallEchoBytes = 68;
-// After each wait, what is missing is requested again.
+// The waits of one round. After each, the missing answers are requested again.
 constexpr std::array kEchoWaitsMs = {100, 200, 500};
-// By how much the MTUs of common paths fall short of 1500: PPPoE, GRE, clouds, VPNs, IPv6's minimum.
+// By how much the MTUs of common paths fall short of 1500: PPPoE, GRE, clouds, VPNs, IPv6's
+// minimum.
 constexpr std::array<uint32_t, 15> kShortfalls = {8,   20,  24,  40,  50,  60,  80, 100,
                                                   120, 150, 200, 220, 300, 500, 870};
-// A packet for a dead node stays in the sender's buffer while ARP waits. That must block no other.
+// A packet for a dead node stays in the sender's buffer while ARP waits. The buffer is large, so
+// that this blocks no other packet.
 constexpr int kEchoBufferBytes = 8 << 20;
-// For one look at a socket, so that a flood doesn't prolong the call.
+// The most packets read from a socket in one go, so that a flood doesn't prolong the call.
 constexpr int kPacketsReadMax = 8192;
 
 void require_call(bool done, const char* action) {
@@ -50,7 +53,7 @@ Descriptor open_socket(int type, int protocol) {
   const auto set = [&made](int option) {
     return setsockopt(made.get(), SOL_SOCKET, option, &kEchoBufferBytes, sizeof(int)) == 0;
   };
-  // In a user namespace only the second of each is allowed, up to the system's limit.
+  // A user namespace forbids the FORCE options. The plain ones work up to the system's limit.
   require_call((set(SO_SNDBUFFORCE) || set(SO_SNDBUF)) && (set(SO_RCVBUFFORCE) || set(SO_RCVBUF)),
                "setting the buffers for probes");
   return made;
@@ -148,7 +151,7 @@ class ProbeRound {
     }
   }
 
-  // Passes on the packets that have a target's nonce at `offset`.
+  // Calls `take` for the packets that have a target's nonce at `offset`.
   void read_all(const Descriptor& from, size_t offset,
                 void (ProbeRound::*take)(Nonce, Target&, std::string_view)) {
     std::array<char, sizeof(Nonce) + 4096> buffer{};
@@ -217,7 +220,7 @@ void NoteServer::serve() {
     auto* const place = reinterpret_cast<sockaddr*>(&asker);
     socklen_t length = sizeof asker;
     const ssize_t bytes = recvfrom(socket_.get(), &nonce, sizeof nonce, MSG_TRUNC, place, &length);
-    // A request from the port itself would make two servers answer each other for ever.
+    // A request from kNotePort itself would make two servers answer each other for ever.
     if (bytes != ssize_t{sizeof nonce} || asker.sin_port == htons(kNotePort)) continue;
     const std::scoped_lock lock(mutex_);
     if (answer_.empty()) continue;

@@ -1,8 +1,9 @@
-// The packets of a probe, inside a beacon's namespace (docs/drivers/tunnel.md has their format).
+// The packets of a probe, inside the probe namespace (docs/drivers/tunnel.md has their format).
 //
 // ICMP echoes show whether a node is reached, and with what size. Its kernel answers them. A UDP
-// request fetches its note, which only a running driver can send. Every request has random bytes
-// that only its receiver learns, so no third node can forge the answer. Throws sdk::Failure.
+// request fetches its note, a short text from its skepd, which only a running driver can send.
+// Every request has random bytes that only its receiver learns, so no third node can forge the
+// answer. Throws sdk::Failure.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -27,7 +28,7 @@ class NoteServer {
   NoteServer(const NoteServer&) = delete;
   NoteServer& operator=(const NoteServer&) = delete;
 
-  // Nothing is answered before the first call.
+  // Sets the text that other nodes get. Requests are ignored before the first call.
   void set_note(const std::string& note);
 
  private:
@@ -40,8 +41,8 @@ class NoteServer {
   std::thread thread_;
 };
 
-// Probes the nodes, which are addresses by id, with packets of up to `mtu` bytes. Returns when all
-// have answered in full, or after 0.8 s.
+// Probes `nodes` (id to address) with packets of up to `mtu` bytes. Returns when all have answered
+// in full, or after 0.8 s.
 std::vector<sdk::Reached> probe_nodes(int netns, uint32_t mtu,
                                       const std::map<std::string, std::string>& nodes);
 

@@ -1,5 +1,5 @@
-// A peer is three entries: a neighbour (address to MAC), the bridge's forwarding entry (MAC to
-// port), and the VXLAN's own (MAC to node).
+// Netlink requests for VXLAN devices and their peers. A peer is three entries: a neighbour (address
+// to MAC), the bridge's forwarding entry (MAC to port), and the VXLAN's own (MAC to node).
 // SPDX-License-Identifier: Apache-2.0
 #include "links.hpp"
 
@@ -66,7 +66,8 @@ void add_vxlan(nl_sock* socket, const VxlanRequest& request) {
   require(rtnl_link_add(socket, link.get(), NLM_F_CREATE | NLM_F_EXCL), what);
 }
 
-// The kernel walks a table from its start for each buffer that it fills. It fills none above this size.
+// The buffer for dumps. The kernel walks a table from its start for each buffer, and this is the
+// largest size that it fills.
 constexpr size_t kDumpBufferBytes = 32 << 10;
 
 // libnl's cache isn't used: filling it takes quadratic time, 8 s for 60 000 peers.

@@ -23,7 +23,7 @@ struct VxlanRequest {
   net::FrameFilter ingress = {};  // in force before the device comes up
 };
 
-// Removes the link `name` unless it is a VXLAN with this tunnel. Returns whether it is.
+// Removes the link `name` unless it is a VXLAN with this tunnel. Returns whether the link was kept.
 bool keep_only_tunnel(net::Netlink& home, const std::string& name, const sdk::Tunnel& tunnel);
 // Creates the device through `node`, where its UDP socket stays. `home` is the device's namespace.
 // Corrects an existing device with the same tunnel, and replaces any other. Brings it up and

@@ -1,4 +1,5 @@
-// The file has the private key, a line feed, and the name.
+// Reads and creates this node's WireGuard key. Its file has the private key, a line feed, and the
+// key's name.
 // SPDX-License-Identifier: Apache-2.0
 #include "node_key.hpp"
 

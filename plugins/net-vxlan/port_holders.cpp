@@ -1,4 +1,5 @@
-// A holder's name has its kind, port and id. One with a new id is made before the old one goes.
+// The name of a placeholder VXLAN (PortHolders) has its kind, port and id. When the id changes, the
+// new VXLAN is made before the old one is removed.
 // SPDX-License-Identifier: Apache-2.0
 #include "port_holders.hpp"
 

@@ -1,4 +1,5 @@
-// A port's name is derived from its endpoint's id, so finding it needs no saved state.
+// Builds and checks an overlay's namespace. A port's name is derived from its endpoint's id, so
+// finding it needs no saved state.
 // SPDX-License-Identifier: Apache-2.0
 #include "sandbox.hpp"
 
@@ -47,7 +48,7 @@ void compare_table(const std::string& noun,
   }
 }
 
-// A kernel without the feature has no such setting.
+// Sets a sysctl, unless the kernel lacks its feature.
 void set_if_present(const std::string& name, int value) {
   if (net::read_sysctl(name)) net::write_sysctls({{name, value}});
 }
@@ -63,8 +64,8 @@ void Sandbox::create(const std::string& path) {
   });
 }
 
-// The kernel destroys a namespace asynchronously, and its VXLAN id would stay taken until then
-// (moby 28559).
+// The links are removed first. The kernel destroys a namespace asynchronously, and its VXLAN id
+// would stay taken until then (moby 28559).
 void Sandbox::remove(const std::string& path) {
   if (net::is_namespace(path)) Sandbox(path).remove_links();
   net::remove_namespace(path);
@@ -119,7 +120,7 @@ void Sandbox::compare(const NetworkSettings& network, const std::vector<net::Vet
                       net::Drift& drift) {
   const net::LinkSnapshot links(netlink_);
   if (!links.compare(bridge_spec(network), std::string("bridge ") + kBridgeName, drift)) return;
-  // By MAC. An address that is moving to or from this node has two.
+  // The wanted ports, by MAC. A MAC that is moving to or from this node has two.
   std::map<std::string, std::set<int>> ports;
   for (const net::VethPair& pair : pairs) {
     if (net::compare_pair(links, pair, drift) && !pair.netns.empty())

@@ -1,11 +1,13 @@
-// One overlay on this node: a network namespace with a bridge, a VXLAN, and a port for each endpoint.
+// One overlay on this node: a network namespace with a bridge, a VXLAN, and a port for each
+// endpoint.
 //
 //   task eth1 -- veth -- bridge -- VXLAN ~~ (UDP socket in the node's namespace) ~~ other nodes
 //
-// The namespace keeps the node from routing into the overlay, and its firewall out of it. Nothing is
-// learned or flooded: every MAC has a static entry, and the VXLAN answers ARP for remote peers. The
-// bridge has the gateway's address and the virtual IPs, so the kernel answers ping for them.
-// All subnets of a network share the bridge: a task has a direct route to each, and nothing is routed.
+// The namespace keeps the node from routing into the overlay, and its firewall out of it. Nothing
+// is learned or flooded: every MAC has a static entry, and the VXLAN answers ARP for remote peers.
+// The bridge has the gateway's address and the virtual IPs, so the kernel answers ping for them.
+// All subnets of a network share the bridge: a task has a direct route to each, and nothing is
+// routed.
 //
 // Throws sdk::Failure. Thread-safe.
 // SPDX-License-Identifier: Apache-2.0
@@ -43,7 +45,7 @@ class Sandbox {
   void leave(const std::string& endpoint);
   // Removes the ports of all other endpoints.
   void keep_only(const std::vector<std::string>& endpoints);
-  // Adds the differences of devices, peers, virtual IPs and these pairs.
+  // Adds to `drift` how the kernel differs in devices, peers, virtual IPs and these pairs.
   void compare(const NetworkSettings& network, const std::vector<net::VethPair>& pairs,
                net::Drift& drift);
 

@@ -1,4 +1,5 @@
-// A handle is validated like a request.
+// Validates the settings of networks and endpoints, and converts them to and from handles. A handle
+// is validated like a request.
 // SPDX-License-Identifier: Apache-2.0
 #include "settings.hpp"
 

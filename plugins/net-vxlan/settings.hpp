@@ -1,6 +1,6 @@
 // Validated network and endpoint settings, and the handles that restore them.
 //
-// Every function throws an sdk::Failure that names the invalid member.
+// Every function throws an sdk::Failure that names the invalid field.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -32,25 +32,27 @@ struct NetworkSettings {
   // The subnet that contains the host `address`, whose prefix is optional. Errors: INVALID.
   SubnetSettings subnet_with(const std::string& address) const;
   bool is_ingress() const { return tunnel.id == 0; }
-  // The tunnel of its VXLAN. If it is encrypted, that doesn't end at the node's own address.
+  // The tunnel of the network's VXLAN. With encryption it ends at an inner address, not at the
+  // node's own.
   sdk::Tunnel device_tunnel() const;
-  // The name of its VXLAN.
+  // The name of the network's VXLAN.
   std::string device() const { return sdk::interface_name("skx", id); }
 };
 
 NetworkSettings network_settings(const sdk::CreateNetwork& request);
-// With the MAC filled in.
+// Validates an endpoint's request, and fills in the default MAC.
 sdk::ListedEndpoint endpoint_settings(const NetworkSettings& network,
                                       const sdk::CreateEndpoint& request);
 
 sdk::json handle_of(const NetworkSettings& network);
 sdk::json handle_of(const sdk::ListedEndpoint& endpoint);
-// PRECONDITION for a handle of another version.
+// Throws PRECONDITION for a handle of another version.
 bool is_endpoint_handle(const sdk::json& handle);
 NetworkSettings network_of_handle(const sdk::RestoreNetworkObject& object);
 sdk::CreateEndpoint endpoint_of_handle(const sdk::RestoreNetworkObject& object);
 
-// Where the overlays of the node with this inner address end: in 241.1.0.0/16 (vault.hpp).
+// The address in 241.1.0.0/16 at which a node's encrypted overlays end, given its inner address
+// (vault.hpp).
 std::string vault_address(const std::string& inner);
 
 // "02:42:" and the address's four bytes.

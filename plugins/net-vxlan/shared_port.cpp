@@ -1,12 +1,14 @@
-// Bit offsets from the UDP header on (@th): 16 destination port, 96 tunnel id, 120 reserved byte.
+// SharedPort's rules use bit offsets from the UDP header on (@th): 16 destination port, 96 tunnel
+// id, 120 reserved byte.
 // SPDX-License-Identifier: Apache-2.0
 #include "shared_port.hpp"
 
 namespace skep::net_vxlan {
 namespace {
 
-// `udp dport set` would correct the checksum, also one that is zero. nft lists a raw write of both
-// bytes under that name, so it wouldn't survive saving and loading the rules.
+// Rewrites the destination port byte by byte, and sets the reserved byte to `mark`. `udp dport set`
+// would correct the checksum, also one that is zero. nft lists a raw write of both bytes under that
+// name, so it wouldn't survive saving and loading the rules.
 std::string readdress(int64_t port, int mark) {
   return " @th,16,8 set " + std::to_string(port / 256) + " @th,24,8 set " +
          std::to_string(port % 256) + " @th,120,8 set " + std::to_string(mark) + "\n";

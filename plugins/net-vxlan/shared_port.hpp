@@ -1,11 +1,11 @@
-// Carries the fabric's packets on the overlays' UDP port, to nodes that take them there.
+// Carries the ingress tunnel's packets on the overlays' UDP port, to nodes that accept them there.
 //
 // The two kinds of VXLAN can't share a socket. So a packet for port N + 1 leaves for N with a 1 in
 // the last byte of its VXLAN header, and the receiver undoes that just before its sockets. The two
 // changes cancel in the UDP checksum. Filters at the usual priorities see only N (decision 0065).
 //
 // The kernel merges arriving tunnel packets (GRO) only for a port on which a VXLAN listens. The
-// port's holder does that while the node has no overlay. Not thread-safe.
+// port's placeholder (PortHolders) listens while the node has no overlay. Not thread-safe.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -31,7 +31,7 @@ class SharedPort {
 
  private:
   int64_t port_ = 0;                 // 0: no node shares it
-  std::set<std::string> addresses_;  // of the nodes that do
+  std::set<std::string> addresses_;  // of the nodes that share the port
 };
 
 }  // namespace skep::net_vxlan

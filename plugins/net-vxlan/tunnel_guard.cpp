@@ -1,4 +1,5 @@
-// Each change is one transaction, so no packet sees a partial table.
+// Writes and checks the nftables table that guards the tunnels' ports. Each change is one
+// transaction, so no packet sees a partial table.
 // SPDX-License-Identifier: Apache-2.0
 #include "tunnel_guard.hpp"
 
@@ -22,7 +23,8 @@ std::string not_from_bridge() {
          " != " + std::to_string(net::kGroupFamily);
 }
 
-// The priority is after the change of port (shared_port.hpp).
+// The commands that drop all packets for `ports`. The chain runs after the change of port
+// (shared_port.hpp).
 std::string closing_commands(const std::string& table, const std::string& ports) {
   return "table " + table + " {\nchain closed {\ntype filter hook input priority 410\nudp dport " +
          ports + " drop\n}\n}\n";
@@ -160,7 +162,7 @@ void TunnelGuard::write_addresses() {
 TunnelGuard::Contents TunnelGuard::contents() {
   Contents found{"", {{"nodes", {}}, {"sharing", {}}}};
   std::istringstream words(listing());
-  std::string set;  // whose definition has begun last
+  std::string set;  // the name of the set that is being read
   for (std::string word; words >> word;) {
     if (found.rules.ends_with(" set ")) set = word;
     if (word != "elements" || !found.addresses.contains(set)) {
@@ -188,7 +190,8 @@ void TunnelGuard::compare(net::Drift& drift) {
   for (const auto& [port, reason] : unbound_) drift.push_back(reason);
 }
 
-// The rules depend on the ports alone. While those stay, a delta changes only the sets' elements.
+// The rules depend on the ports alone. While the ports stay the same, a delta changes only the
+// sets' elements.
 int64_t TunnelGuard::apply(const sdk::Apply<sdk::ClusterNode>& nodes) {
   const auto none = [] { return std::set<std::string>(); };
   const auto later = [](const auto&) {};
@@ -222,7 +225,7 @@ void TunnelGuard::remove_unless_member() {
   const bool had_ports = !std::exchange(ports_, {}).empty();
   if (nodes_.known() ? !cluster_ports().empty()
                      : listing().find(kMemberMark) != std::string::npos) {
-    if (had_ports && nodes_.known()) write();  // frees those that aren't the cluster's
+    if (had_ports && nodes_.known()) write();  // frees the ports that aren't the cluster's
     return;
   }
   if (exists()) nftables_.run("delete table " + table_);

@@ -1,23 +1,24 @@
 // The nftables table that opens the tunnels' UDP ports to the cluster's nodes only.
 //
 // A packet into a tunnel reaches any container, so it must come from a node's address and not from
-// a container's bridge, where its source could be forged or masqueraded to a node's address. Tunnel packets skip
-// connection tracking. No other packet between nodes may come from a tunnel's port, because its reply
-// would go into the tunnel: masquerading keeps the source port that a container chose. The receiver
-// checks that too, and refuses IP options and very short first fragments, since a packet can change
-// after its sender's rules (sdk/net/port_filter.cpp).
+// a container's bridge, where its source could be forged or masqueraded to a node's address. Tunnel
+// packets skip connection tracking. No other packet between nodes may come from a tunnel's port,
+// because its reply would go into the tunnel: masquerading keeps the source port that a container
+// chose. The receiver checks that too, and refuses IP options and very short first fragments, since
+// a packet can change after its sender's rules (sdk/net/port_filter.cpp).
 //
-// No user of the node but root may send to a tunnel's port. A tunnel's own packet still belongs to the
-// socket that sent the frame inside, so the owner can't tell them apart. But only a packet that has
-// passed a device has a link header (@ll).
+// No user of the node but root may send to a tunnel's port. A tunnel's own packet still belongs to
+// the socket that sent the frame inside, so the socket's owner doesn't tell it from a user's
+// packet. But only a packet that has passed a device has a link header (@ll).
 //
-// Nor may a user receive a tunnel's packets. The guard keeps the ports bound (port_holders.hpp), and
-// drops what arrives for one that it can't bind.
+// Nor may a user receive a tunnel's packets. The guard keeps the ports bound (port_holders.hpp),
+// and drops what arrives for a port that it can't bind.
 //
-// The table exists while this node has a tunnel, or is a member: the nodes name tunnels. After a
-// restart it stays as it is until a full set comes. A member saves it as guard.nft, which is loaded
-// after a reboot: by packaging/skep-guard.service, or else by load(). That copy is stricter, since
-// nothing holds the ports yet and nodes may have joined. Throws sdk::Failure. Not thread-safe.
+// The table exists while this node has a tunnel, or is a member, which means that the set of nodes
+// names tunnel ports. After a restart it stays as it is until a full set comes. A member saves it
+// as guard.nft, which is loaded after a reboot: by packaging/skep-guard.service, or else by load().
+// That copy is stricter, since nothing reserves the ports yet and nodes may have joined. Throws
+// sdk::Failure. Not thread-safe.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -34,16 +35,18 @@ class TunnelGuard {
   // `owner` distinguishes the tables of several plugins of this driver.
   TunnelGuard(const sdk::Place& place, net::LinkGroup owner);
 
-  // Loads the saved table, unless the kernel has one. It lets nothing arrive, except with `Ports::bound`:
-  // tunnels of an earlier process are still there.
+  // Loads the saved table, unless the kernel has one. The saved table drops all arriving tunnel
+  // packets. `Ports::bound` lifts that: it says that the tunnels of an earlier process still have
+  // the ports.
   enum class Ports { unbound, bound };
   void load(Ports ports);
   // Saves the table if there are other nodes, and else removes the file. Call it after apply().
   void save();
 
-  // Call it before a VXLAN of this tunnel is made.
+  // Guards the tunnel's port. Call it before a VXLAN of this tunnel is made.
   void protect(const sdk::Tunnel& tunnel);
-  // Tries again to bind the ports that it couldn't. UNAVAILABLE, with the reason, if one remains.
+  // Tries again to bind the ports that were in use. Throws UNAVAILABLE, with the reason, if a port
+  // is still unbound.
   void require_ports();
   // Returns the generation in force.
   int64_t apply(const sdk::Apply<sdk::ClusterNode>& nodes);
@@ -74,17 +77,18 @@ class TunnelGuard {
                                const Addresses& except = {}) const;
 
   const std::string table_;
-  const std::string door_;  // what comes through that link is from a node with a key
+  const std::string door_;  // the WireGuard veth: its packets come from a node with a key
   const std::string file_;
   PortHolders holders_;
   SharedPort shared_port_;
   net::Nftables nftables_;
   Claims<sdk::ClusterNode> nodes_;
   std::map<int64_t, PortHolders::Kind> ports_;  // of this node's tunnels
-  std::map<int64_t, std::string> unbound_;      // the ports that it can't hold, with the reasons
-  std::string commands_;  // that made the table, without addresses and the rules for `unbound_`
-  std::string saved_;     // what this process last wrote to the file
-  Contents written_;      // empty before this process has written it
+  std::map<int64_t, std::string> unbound_;      // ports that can't be bound, with the reasons
+  // The commands that made the table, without addresses and the rules for `unbound_`.
+  std::string commands_;
+  std::string saved_;  // what this process last wrote to the file
+  Contents written_;   // empty before this process has written the table
 };
 
 }  // namespace skep::net_vxlan

@@ -1,4 +1,5 @@
-// The check and the repair walk the same differences: one reports them, the other corrects them.
+// Builds and checks the WireGuard namespace. The check and the repair walk the same differences:
+// one reports them, the other corrects them.
 // SPDX-License-Identifier: Apache-2.0
 #include "vault.hpp"
 
@@ -12,7 +13,8 @@ namespace {
 
 constexpr const char* kDevicePrefix = "skepwg";
 constexpr uint16_t kKeepaliveS = 25;  // NAT forgets an idle UDP flow after 30 s at the earliest
-constexpr int64_t kHandshakeAgeMaxS = 240;  // a peer that sends keepalives has a younger one
+// A peer that sends keepalives has a more recent handshake.
+constexpr int64_t kHandshakeAgeMaxS = 240;
 
 std::optional<net::LinkInfo> wireguard_link(net::Netlink& netlink) {
   for (const net::LinkInfo& link : netlink.links()) {
@@ -67,8 +69,8 @@ bool Vault::exists() const {
   return built_ || net::is_namespace(path_);
 }
 
-// A question to the kernel runs modprobe. So it isn't repeated, and a module that is sure to load
-// waits for the first encrypted network.
+// Why this node can't encrypt, or "". Asking the kernel for WireGuard runs modprobe. So the answer
+// is cached, and a module that is sure to load isn't loaded before the first encrypted network.
 std::string Vault::obstacle() {
   if (!in_kernel_ && !built_ && loadable_) return "";
   if (!in_kernel_ || (!*in_kernel_ && std::filesystem::exists("/sys/module/wireguard")))
@@ -110,12 +112,13 @@ void Vault::update_device() {
   const std::unique_ptr<WireGuard> device = WireGuard::open(*link, vault.file.descriptor());
   const WireGuardSettings present = device->read();
   compare_own(*device, present, correct_difference);
-  // The kernel greets a new peer only if the device is up, and binds its port then.
+  // The kernel starts a handshake with a new peer only if the device is up, and binds its port
+  // then.
   net::correct_link(vault.netlink, device_spec(link->name));
   compare_peers(*device, present, correct_difference);
 }
 
-// The door's rules come first: they must be in force also while the node can't encrypt.
+// The WireGuard veth's rules come first: they must be in force also while the node can't encrypt.
 void Vault::build(const NetworkSettings& network, uint32_t underlay_mtu) {
   built_ = network.encryption;
   mtu_ = underlay_mtu - kEncryptionOverheadBytes;
@@ -130,7 +133,7 @@ void Vault::build(const NetworkSettings& network, uint32_t underlay_mtu) {
     const std::optional<net::LinkInfo> offered = wireguard_link(node_);
     if (offered) {
       WireGuard::open(*offered, vault.file.descriptor())
-          ->read();  // it dies if moved while it starts
+          ->read();  // wait for wireguard-go, which dies if moved while it starts
       move_link(node_, offered->index, vault.file.descriptor());
     } else {
       add_wireguard_link(node_, vault.file.descriptor());
@@ -146,7 +149,7 @@ void Vault::build(const NetworkSettings& network, uint32_t underlay_mtu) {
   }
 }
 
-// The prefix covers the nodes' inner addresses and their vaults'.
+// The prefix /15 covers the nodes' inner addresses and those of their WireGuard namespaces.
 net::LinkSpec Vault::device_spec(const std::string& name) const {
   return {.name = name, .mtu = mtu_, .address = vault_address(built_->address) + "/15"};
 }
@@ -157,8 +160,9 @@ void Vault::compare_own(WireGuard& device, const WireGuardSettings& present, con
   found("WireGuard has a wrong key or port", [&] { device.set_own(key_->secret, port); });
 }
 
-// The device learns where a peer behind NAT is, so an endpoint is set only when the host changes it.
-// After a restart that isn't known, and one that works is kept.
+// The device learns where a peer behind NAT is, so an endpoint is set only when the host changes
+// it. After a restart the host's last value is unknown, so an endpoint with a recent handshake is
+// kept.
 void Vault::compare_peers(WireGuard& device, const WireGuardSettings& present, const Found& found) {
   if (!nodes_) return;
   const auto number = [](const std::string& text) {
@@ -195,8 +199,8 @@ void Vault::compare_peers(WireGuard& device, const WireGuardSettings& present, c
     if (change.endpoint == 0 && change.addresses.empty() && has.keepalive_s == keepalive_s)
       continue;
     found("WireGuard's peer " + node.address + " is missing or was changed", [&] {
-      // A first keepalive starts a handshake. A peer that has a session from before our reboot would
-      // otherwise use it for 15 s more.
+      // A first keepalive starts a handshake. A peer that has a session from before our reboot
+      // would otherwise use it for 15 s more.
       if (is_new) device.set_peer(shared, {endpoint, kKeepaliveS, change.addresses}, port);
       device.set_peer(shared, is_new ? WireGuardPeer{0, keepalive_s} : change, port);
       told_[shared] = endpoint;
@@ -225,7 +229,8 @@ void Vault::compare(const NetworkSettings& network, net::Drift& drift) {
   compare_peers(*device, present, report);
 }
 
-// The kernel destroys a namespace asynchronously, and the port would stay taken until then.
+// The device is removed first. The kernel destroys a namespace asynchronously, and the port would
+// stay taken until then.
 void Vault::remove() {
   door_.remove();
   if (net::is_namespace(path_)) {

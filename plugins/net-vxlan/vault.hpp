@@ -1,15 +1,16 @@
-// The vault: a network namespace whose only way out is a WireGuard device (decision 0066).
+// The WireGuard namespace, whose only way out is a WireGuard device (decision 0066).
 //
-//   overlay's VXLAN ~~ socket in the vault, 241.1.x.y ------------+
-//                                                                 +-- WireGuard ~~ UDP 7946 of the node
-//   fabric ~~ socket in the node, 241.0.x.y -- door (door.hpp) ---+
+//   overlay's VXLAN ~~ socket in this namespace, 241.1.x.y -------------+
+//                                                                       +-- WireGuard ~~ UDP 7946
+//   ingress tunnel ~~ socket in the node, 241.0.x.y -- veth (door.hpp) -+
 //
-// Whatever is lost in there, the device, a key or a route, traffic stops and never goes out in clear.
-// The peers are all nodes with a key. After a restart they stay as they are until the nodes are
-// known, and only those that differ are ever changed, so no packet is lost.
+// If the device, a key or a route is lost, traffic stops and never leaves unencrypted. The peers
+// are all nodes with a key. After a restart they stay as they are until the nodes are known, and
+// only those that differ are ever changed, so no packet is lost.
 //
 // The device is the kernel's, unless the node has a tun device named skepwg* that wireguard-go
-// serves. That one is borrowed, and given back. Throws sdk::Failure. Not thread-safe.
+// serves. That device is moved into the namespace, and back at the end. Throws sdk::Failure. Not
+// thread-safe.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -21,10 +22,10 @@ namespace skep::net_vxlan {
 
 class Vault {
  public:
-  // `owner` distinguishes the doors of several plugins of this driver.
+  // `owner` distinguishes the WireGuard veths of several plugins of this driver.
   Vault(const sdk::Place& place, net::LinkGroup owner);
 
-  // As in skep/network.h.
+  // Implements the operation `key` of skep/network.h.
   sdk::NodeKey key(const std::string& name);
   // Takes all nodes of the cluster, by id.
   void set_nodes(const std::map<std::string, sdk::ClusterNode>& nodes);
@@ -37,14 +38,14 @@ class Vault {
 
   // The namespace's file.
   const std::string& path() const { return path_; }
-  // Whether the kernel may have any of it.
+  // Whether the kernel may have the namespace or its veth.
   bool exists() const;
-  // Both succeed if it is already gone.
+  // Both succeed if there is nothing to remove.
   void remove_door() { door_.remove(); }
   void remove();
 
  private:
-  // A difference, and the request that corrects it.
+  // Receives the description of a difference, and a function that corrects it.
   using Found = std::function<void(const std::string&, const std::function<void()>&)>;
 
   std::string obstacle();
@@ -58,12 +59,12 @@ class Vault {
   net::Netlink node_;
   Door door_;
   const bool loadable_ = WireGuard::can_be_loaded();
-  std::optional<bool> in_kernel_;  // empty: not asked yet
+  std::optional<bool> in_kernel_;  // whether the kernel has WireGuard; empty: not asked yet
   std::optional<KeyPair> key_;
-  std::optional<sdk::Encryption> built_;  // by this process
+  std::optional<sdk::Encryption> built_;  // the settings of this process's last build()
   uint32_t mtu_ = 0;                      // of the device
   std::optional<std::map<KeyBytes, sdk::ClusterNode>> nodes_;
-  bool behind_nat_ = false;            // this node is
+  bool behind_nat_ = false;            // whether this node is behind NAT
   std::map<KeyBytes, uint32_t> told_;  // each peer's endpoint, as the host last gave it
 };
 

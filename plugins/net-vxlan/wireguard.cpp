@@ -1,4 +1,5 @@
-// The messages of <linux/wireguard.h>, and WireGuard's text protocol for other implementations.
+// Configures WireGuard by the messages of <linux/wireguard.h>, or by the text protocol of
+// wireguard-go.
 // SPDX-License-Identifier: Apache-2.0
 #include "wireguard.hpp"
 
@@ -47,7 +48,7 @@ void put_nested(nl_msg* message, int attribute, const std::function<void()>& fil
   net::require(nla_nest_end(message, nest), kWireGuardRequest);
 }
 
-// Null if `nest` lacks it.
+// Null if `nest` lacks the attribute.
 nlattr* child_of(nlattr* nest, int attribute) {
   return nla_find(static_cast<nlattr*>(nla_data(nest)), nla_len(nest), attribute);
 }
@@ -70,7 +71,7 @@ void take_peer(nlattr* entry, WireGuardSettings& settings) {
   take_value(child_of(entry, WGPEER_A_PUBLIC_KEY), key);
   WireGuardPeer& peer = settings.peers[key];
   take_value(child_of(entry, WGPEER_A_PERSISTENT_KEEPALIVE_INTERVAL), peer.keepalive_s);
-  take_value(child_of(entry, WGPEER_A_LAST_HANDSHAKE_TIME), peer.handshake_s);  // its first half
+  take_value(child_of(entry, WGPEER_A_LAST_HANDSHAKE_TIME), peer.handshake_s);  // only the seconds
   sockaddr_in endpoint = {};
   take_value(child_of(entry, WGPEER_A_ENDPOINT), endpoint);
   if (endpoint.sin_family == AF_INET) peer.endpoint = ntohl(endpoint.sin_addr.s_addr);

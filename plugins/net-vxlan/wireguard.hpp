@@ -18,9 +18,9 @@ namespace skep::net_vxlan {
 struct WireGuardPeer {
   uint32_t endpoint = 0;  // 0: none. The device follows a peer that sends from elsewhere
   uint16_t keepalive_s = 0;
-  // The inner addresses that it may send from and that lead to it. A wider range reads as 0.
+  // The inner addresses that the peer may send from and that lead to it. A wider range reads as 0.
   std::set<uint32_t> addresses = {};
-  int64_t handshake_s = 0;  // the last one, in Unix time. Only read
+  int64_t handshake_s = 0;  // the last handshake, in Unix time; never written
 };
 
 struct WireGuardSettings {
@@ -42,7 +42,8 @@ class WireGuard {
   virtual WireGuardSettings read() = 0;
   // EXISTS if another socket has the port.
   virtual void set_own(const KeyBytes& secret, uint16_t port) = 0;
-  // Adds or changes a peer. Without an endpoint, or without addresses, it keeps those that it has.
+  // Adds or changes a peer. Without an endpoint, or without addresses, the peer keeps its present
+  // ones.
   virtual void set_peer(const KeyBytes& key, const WireGuardPeer& peer, uint16_t port) = 0;
   virtual void remove_peer(const KeyBytes& key) = 0;
 };

@@ -1,10 +1,10 @@
 # The runtime driver for containerd: one .so and the logger that containerd's shims start.
 #
-# Only the messages of the containerd protos are generated, for protobuf's lite runtime, and the calls
-# go through gRPC's generic stub: the generated service stubs would cost minutes, and lite messages
-# register nothing globally, so that two copies of the driver may live in one process. The protos come
-# from Debian's golang-github-containerd-containerd-dev, which `./dev` unpacks. Options that
-# protoc 3.21 cannot read are stripped on the way, which does not change the wire.
+# Only the messages of the containerd protos are generated, for protobuf's lite runtime, and the
+# calls go through gRPC's generic stub: the generated service stubs would cost minutes, and lite
+# messages register nothing globally, so that two copies of the driver may live in one process. The
+# protos come from Debian's golang-github-containerd-containerd-dev, which `./dev` unpacks. Options
+# that protoc 3.21 cannot read are stripped on the way, which does not change the wire.
 pkg_check_modules(SKEP_GRPC REQUIRED IMPORTED_TARGET grpc++)
 pkg_check_modules(SKEP_CRYPTO REQUIRED IMPORTED_TARGET libcrypto)
 find_package(CURL 7.85 REQUIRED)  # thread-safe initialisation, curl_easy_header, CURLOPT_PROTOCOLS_STR
@@ -49,8 +49,8 @@ target_link_libraries(skep_containerd_messages PUBLIC protobuf)
 set_target_properties(skep_containerd_messages PROPERTIES CXX_VISIBILITY_PRESET hidden UNITY_BUILD ON
   UNITY_BUILD_BATCH_SIZE 0)
 
-# schema_members.hpp lists the members of each create request, as the SDK's schemas have them. A repeated request is
-# compared by these: the contract says to ignore any other.
+# schema_members.hpp lists the fields of each create request, as the SDK's schemas have them. A
+# repeated request is compared by these: the contract says to ignore any other.
 set(members "#pragma once\n#include <array>\n")
 function(list_members constant schema)
   file(READ ${SKEP_GENERATED}/schema/${schema} text)
@@ -90,7 +90,8 @@ find_library(SKEP_STATIC_ZLIB libz.a REQUIRED)
 target_link_libraries(skep-log PRIVATE ${SKEP_STATIC_ZLIB})
 set_target_properties(skep-log PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${SKEP_PLUGIN_OUTPUT_DIRECTORY})
 
-# It runs only for containers that log to a server. It is linked dynamically, for name lookups and TLS.
+# It runs only for containers that log to a server. It is linked dynamically, for name lookups and
+# TLS.
 find_package(OpenSSL REQUIRED)
 set(SKEP_HEADERS json)
 add_executable(skep-log-forward log_forward/formats.cpp log_forward/link.cpp log_forward/main.cpp log_forward/tail.cpp)

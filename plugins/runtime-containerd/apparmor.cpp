@@ -1,6 +1,7 @@
-// The profile allows everything except a few ways to reach the host's kernel. It matters most for containers
-// with added capabilities, which could otherwise undo the read-only and masked mounts. It includes
-// none of the distribution's rules.
+// The text of the AppArmor profile, and how it is loaded. The profile allows everything except a
+// few ways to reach the host's kernel. It matters most for containers with added capabilities,
+// which could otherwise undo the read-only and masked mounts. It includes none of the
+// distribution's rules.
 // SPDX-License-Identifier: Apache-2.0
 #include "runtime-containerd/apparmor.hpp"
 
@@ -46,7 +47,8 @@ constexpr const char* kProfileBody = R"( flags=(attach_disconnected, mediate_del
 }
 )";
 
-// The list exists only while AppArmor is enabled, and is hidden if skepd itself is in a container.
+// The list of profiles exists only while AppArmor is enabled, and is hidden if skepd itself is in a
+// container.
 bool kernel_has_apparmor() {
   return std::ifstream(kLoadedProfiles).is_open();
 }
@@ -78,7 +80,7 @@ std::string AppArmor::profile_for(const sdk::json& request) {
   if (request.value("no_apparmor", false) || request.value("privileged", false)) return {};
   if (!kernel_has_apparmor() || apparmor_lacks_parser()) return {};
   const std::lock_guard lock(mutex_);
-  // aa-remove-unknown and aa-teardown unload it while the driver runs.
+  // aa-remove-unknown and aa-teardown can unload the profile while the driver runs.
   if (!loaded_ || !kernel_has_profile()) load();
   loaded_ = true;
   return kProfileName;

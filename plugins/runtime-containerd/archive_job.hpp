@@ -1,5 +1,6 @@
-// Runs skep-archive, the program that copies files for the driver. sdk/archive/container.cpp lists its
-// actions. It is a process of its own, because it parses a user's archive and can hang on a volume.
+// Runs skep-archive, the program that copies files for the driver. sdk/archive/container.cpp lists
+// its actions. It is a process of its own, because it parses a user's archive and can hang on a
+// volume.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -26,7 +27,7 @@ class ArchiveJob {
 
  private:
   Descriptor answer_;
-  pid_t pid_ = 0;  // 0 once it is reaped
+  pid_t pid_ = 0;  // 0 once the process is reaped
 };
 
 }  // namespace skep::containerd

@@ -1,4 +1,5 @@
-// Uses openat2 for subpaths, and the kernel's table of mounts for propagation.
+// Prepares the sources of bind mounts. Subpaths are resolved with openat2, and propagation is read
+// from /proc/self/mountinfo.
 // SPDX-License-Identifier: Apache-2.0
 #include "runtime-containerd/bind_sources.hpp"
 
@@ -30,7 +31,8 @@ Failure source_failed(skep_status code, const std::string& what) {
   return Failure(code, what + ": " + std::strerror(errno));
 }
 
-// Without this check the container would run, and never see a new mount.
+// Throws unless the source's mount supports `propagation`. Without this check the container would
+// run, and never see a new mount.
 void check_propagation(const std::string& source, const std::string& propagation) {
   const bool shared = propagation.ends_with("shared");
   if (!shared && !propagation.ends_with("slave")) return;
@@ -110,8 +112,8 @@ json prepare_bind_sources(json request, const fs::path& pins) {
 void unpin_subpaths(const fs::path& pins) {
   std::error_code missing;
   for (const fs::directory_entry& pin : fs::directory_iterator(pins, missing)) {
-    // Or the mounts below it would be unmounted in the volume too. If a crash left no mount here,
-    // both calls fail. If one stays, the removal fails.
+    // Make the mount private first, or the mounts below it would be unmounted in the volume too. If
+    // a crash left no mount here, both calls fail harmlessly. If a mount stays, remove() fails.
     mount(nullptr, pin.path().c_str(), nullptr, MS_REC | MS_PRIVATE, nullptr);
     umount2(pin.path().c_str(), MNT_DETACH | UMOUNT_NOFOLLOW);
     if (::remove(pin.path().c_str()) != 0)

@@ -64,7 +64,7 @@ Blob write_blob(Rpc& rpc, const std::string& lease, const Pieces& pieces,
   try {
     call.receive(reply);
   } catch (const sdk::Failure& failure) {
-    if (failure.code() != SKEP_E_EXISTS) throw;  // the lease now holds the existing one
+    if (failure.code() != SKEP_E_EXISTS) throw;  // the lease now protects the existing blob
   }
   return blob;
 }

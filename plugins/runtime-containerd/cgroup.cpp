@@ -69,9 +69,9 @@ bool remove_or_kill(const fs::path& folder) {
   for (pid_t pid = 0; processes >> pid;) {
     if (pid > 0) kill(pid, SIGKILL);  // 0 is a process of another PID namespace
   }
-  // runc freezes a container while it sets up its cgroups. If runc is killed then, it leaves a frozen
-  // process. In v1 even SIGKILL has no effect on that process until it is thawed. Only the freezer's
-  // cgroups have this file, and the caller tries again after any failure.
+  // runc freezes a container while it sets up its cgroups. If runc is killed then, it leaves a
+  // frozen process. In v1 even SIGKILL has no effect on that process until it is thawed. Only the
+  // freezer's cgroups have this file, and the caller tries again after any failure.
   (void)os::write_file(folder / "freezer.state", "THAWED", /*flags=*/0);
   return false;
 }

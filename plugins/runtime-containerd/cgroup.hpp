@@ -23,7 +23,7 @@ bool was_oom_killed(const std::string& path);
 // Kills what is left in the container's cgroup and removes it with its children, in every
 // hierarchy. Blocks. Throws Failure(SKEP_E_BUSY) if it still has processes after 5 s.
 void remove_cgroup(const std::string& path);
-// Whether the kernel counts swap for each cgroup. If not, runc refuses a limit on it.
+// Whether the kernel counts swap for each cgroup. If not, runc refuses a limit on swap.
 bool can_limit_swap();
 // True on a machine whose controllers are all in cgroup v2.
 bool is_unified();

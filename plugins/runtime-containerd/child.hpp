@@ -20,8 +20,8 @@ namespace skep::containerd {
 pid_t spawn_program(std::vector<std::string> words, const std::vector<int>& files);
 
 // Creates a container's `folder` if need be, and locks it until the result is closed, also by any
-// program that got it. Whoever mounts the container's root holds this lock: a second mount of an
-// overlay would break the first. Throws Failure(SKEP_E_BUSY) after 20 s.
+// program that got it. Any code that mounts the container's root holds this lock: a second mount of
+// an overlay would break the first. Throws Failure(SKEP_E_BUSY) after 20 s.
 Descriptor lock_root(const std::filesystem::path& folder);
 
 }  // namespace skep::containerd

@@ -1,5 +1,5 @@
 // The settings from configure(): containerd's address, the namespace and snapshotter to use, and
-// this node's name. Unknown members are rejected, so that a typo can't silently select a default.
+// this node's name. Unknown fields are rejected, so that a typo can't silently select a default.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -10,7 +10,7 @@
 
 namespace skep::containerd {
 
-// The JSON Schema of configure's "config" member.
+// The JSON Schema of configure's "config" field.
 extern const char* const kConfigSchema;
 
 struct Config {
@@ -25,7 +25,7 @@ struct Config {
   std::filesystem::path data_dir;
   std::string node;
 
-  // From configure's request. Throws Failure(SKEP_E_INVALID), naming the member.
+  // From configure's request. Throws Failure(SKEP_E_INVALID), naming the field.
   static Config parse(const sdk::json& request);
   bool operator==(const Config&) const = default;
 };

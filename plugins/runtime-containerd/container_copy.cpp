@@ -1,6 +1,6 @@
 // skep.runtime.files/1: finds a container's root, and has skep-archive work in it.
 //
-// No host thread waits for the program: a timer looks whether it has ended.
+// No host thread waits for the program: a timer checks whether it has ended.
 // SPDX-License-Identifier: Apache-2.0
 #include <algorithm>
 
@@ -20,7 +20,8 @@ using sdk::json;
 namespace {
 
 constexpr int kCopyPollMaxMs = 50;
-// After a cancellation its FIFO breaks, and it removes a half-written file before it exits.
+// How long skep-archive may run after a cancellation. Its FIFO breaks then, and it removes a
+// half-written file before it exits.
 constexpr int kCopyGraceMs = 2000;
 
 // Completes `held` when the job ends. `unwanted_ms` have passed since the call was cancelled.

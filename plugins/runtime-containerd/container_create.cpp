@@ -67,8 +67,8 @@ RootLayers layers_of(const snapshots::PrepareSnapshotResponse& snapshot) {
   return layers;
 }
 
-// By /.dockerenv many programs know that they are in a container. It is a file of the writable layer
-// and no mount, because some images remove it.
+// Many programs detect a container by the file /.dockerenv. It is created in the writable layer
+// instead of mounted, because some images remove it.
 void write_dockerenv(const snapshots::PrepareSnapshotResponse& snapshot) {
   constexpr std::string_view kUpper = "upperdir=";
   for (const auto& mount : snapshot.mounts()) {
@@ -86,7 +86,8 @@ void write_dockerenv(const snapshots::PrepareSnapshotResponse& snapshot) {
 }
 
 // runc before 1.1.8 gives a tmpfs the mode of the folder that it hides, whatever its options say.
-// So an empty folder of the wanted mode is mounted there first. Those are kept in `folders`.
+// So an empty folder of the wanted mode is mounted there first. These folders are kept in
+// `folders`.
 void keep_tmpfs_modes(const json& request, const fs::path& folders, json& spec) {
   json& all = spec.at("mounts");
   for (const json& wanted : request.value("mounts", json::array())) {
@@ -103,7 +104,7 @@ void keep_tmpfs_modes(const json& request, const fs::path& folders, json& spec) 
   }
 }
 
-// Replaces the file at once: after a repeated create, a logger may be reading it.
+// Replaces the file atomically: after a repeated create, a logger may be reading it.
 void write_log_settings(const std::string& path, const json& settings) {
   constexpr size_t kBytesMax = (128 << 10) - 1;  // what skep-log reads
   const std::string text = settings.dump();
@@ -202,7 +203,7 @@ json Containers::create(const json& request) {
 
 std::optional<json> Containers::try_create_container(const json& request) {
   Draft draft(request);
-  log_arguments(request);  // checks them, before anything is made
+  log_arguments(request);  // validates the log options before anything is made
   draft.under_lease.lease = Leases::name_for_container(draft.id);
   draft.leased = leases_.take_for_container(draft.id);
   try {
@@ -210,7 +211,7 @@ std::optional<json> Containers::try_create_container(const json& request) {
     // An existing lease is reused. It shows that an earlier create crashed.
     if (draft.leased.get()) await_cleanup({draft.id});
     prepare_snapshot(draft);
-    unpin_subpaths(pins_folder(draft.id));  // of a create that crashed
+    unpin_subpaths(pins_folder(draft.id));  // left by a create that crashed
     draft.prepared = prepare_bind_sources(request, pins_folder(draft.id));
     populate_mounts(draft);
     write_record(draft);
@@ -228,7 +229,7 @@ std::optional<json> Containers::try_create_container(const json& request) {
   return create_reply(request, draft.image->id);
 }
 
-// The record keeps the snapshot from being collected, so this needs no lease.
+// The container's record keeps the snapshot from being collected, so this needs no lease.
 std::optional<json> Containers::create_again(const json& request) {
   if (!request.value("keep_files", false)) return std::nullopt;
   Draft draft(request);
@@ -246,7 +247,8 @@ std::optional<json> Containers::create_again(const json& request) {
   const auto ask = for_snapshot<snapshots::MountsRequest>(config_.snapshotter, draft.id);
   const auto root = rpc_.call<snapshots::MountsResponse>("Snapshots/Mounts", ask);
   *draft.snapshot.mutable_mounts() = root.mounts();
-  // After an error the pins stay until the next create, or until the container is removed.
+  // After an error the subpaths stay mounted until the next create, or until the container is
+  // removed.
   unpin_subpaths(pins_folder(draft.id));
   draft.prepared = prepare_bind_sources(request, pins_folder(draft.id));
   write_record(draft);
@@ -386,7 +388,8 @@ void Containers::undo(const Draft& draft) {
     containers::DeleteContainerRequest request;
     request.set_id(draft.id);
     attempt([&] {
-      end_process(draft.id, draft.request);  // first: only the record leads to all of it
+      // First: only the record leads to the task and its cgroup.
+      end_process(draft.id, draft.request);
       rpc_.call<Empty>("Containers/Delete", request);
     });
     monitor_.disown(draft.id);

@@ -4,8 +4,9 @@
 // the shim copies from, and keeps open. So both outlive the host and the driver.
 //
 // The shim usually starts skep-log itself. But it then gives no input to a process without a
-// terminal. For such a process all three streams are FIFOs, and the driver starts skep-log. That
-// ends with the last writer, so a create that fails or crashes leaves none behind.
+// terminal. For such a process all three streams are FIFOs, and the driver starts skep-log.
+// skep-log then ends with the last writer, so a create that fails or crashes leaves no logger
+// behind.
 // SPDX-License-Identifier: Apache-2.0
 #include <fcntl.h>
 #include <google/protobuf/empty.pb.h>

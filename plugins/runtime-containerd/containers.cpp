@@ -1,8 +1,8 @@
 // Runs, inspects and removes containers. Creation is in container_create.cpp.
 //
 // A record without a task means that the container's shim died, that the machine rebooted, or that
-// the container is dormant or released. It is reported as stopped. Unless release has saved its exit,
-// it is "lost", with exit code 255.
+// the container was created without a process ("dormant") or was released. It is reported as
+// stopped. Unless release has saved its exit, it is "lost", with exit code 255.
 // SPDX-License-Identifier: Apache-2.0
 #include "runtime-containerd/containers.hpp"
 
@@ -81,7 +81,8 @@ json ended(const std::string& cgroup, uint32_t exit_code, const google::protobuf
           {"oom_killed", was_oom_killed(cgroup)}};
 }
 
-// A forwarder that outlives its container's run holds a lock (log_forward/main.cpp).
+// Kills a log forwarder that has outlived its container's run. It is found by the lock that it
+// holds (log_forward/main.cpp).
 void kill_forwarder(const json& request) {
   const json log = request.value("log", json::object());
   if (!log.contains("forward")) return;
@@ -423,7 +424,7 @@ bool Containers::delete_own_snapshot(const std::string& id) {
 }
 
 void Containers::delete_snapshot(const std::string& id) {
-  unpin_subpaths(pins_folder(id));  // first: after a crash, only the snapshot leads to them
+  unpin_subpaths(pins_folder(id));  // first: after a crash, only the snapshot leads to these mounts
   fs::remove_all(streams_folder(id));
   rpc_.call_if_exists<Empty>(
       "Snapshots/Remove", for_snapshot<snapshots::RemoveSnapshotRequest>(config_.snapshotter, id));
@@ -458,7 +459,7 @@ json Containers::describe(const ContainerRecord& record, const ProcessRecord* pr
   const json main = spec.is_object() ? spec.value("process", json::object()) : json::object();
   const json user = main.value("user", json::object());
   const auto image_id = record.labels().find(kImageIdLabel);
-  // Without the words of the init program (container_create.cpp), as in Docker.
+  // Leave out the init program's two arguments (container_create.cpp), as Docker does.
   json argv = main.value("args", json::array());
   if (argv.size() > 2 && argv.front() == "/sbin/docker-init")
     argv.erase(argv.begin(), argv.begin() + 2);

@@ -2,7 +2,8 @@
 // handles. containerd holds the state: the request is an extension of the container record, and the
 // shim has the process's status. The start time, which containerd doesn't keep, is stored in a
 // small file in the driver's data directory. Without that file started_at is absent, and the reason
-// for a lost exit status is less precise. A second file has the exit of a container whose shim was released.
+// for a lost exit status is less precise. A second file has the exit of a container whose shim was
+// released.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -70,17 +71,18 @@ class Containers {
   // The record of one of our containers. Throws Failure(SKEP_E_NOTFOUND) "No such container: ID".
   // Blocks.
   ContainerRecord record(const std::string& id);
-  // Its main process, or one of its execs; nullopt if containerd has none. Blocks.
+  // The container's main process, or one of its execs; nullopt if containerd has none. Blocks.
   std::optional<ProcessRecord> process_of(const std::string& id, const std::string& exec_id = {});
-  // The start of an exec holds this shared, and a pause alone. If runc is frozen in the middle of an
-  // exec, the shim answers nothing more, not even the request to resume. Containers may share one.
+  // Keeps a pause from overlapping the start of an exec: the start takes this lock shared, and the
+  // pause exclusively. If runc is frozen in the middle of an exec, the shim answers nothing more,
+  // not even the request to resume. Several containers may share one lock.
   std::shared_timed_mutex& pause_lock(const std::string& id) {
     return pause_locks_[std::hash<std::string>()(id) % pause_locks_.size()];
   }
 
  private:
   struct Draft;  // a container being created
-  // What a new task's streams are, and what must stay open until it is created.
+  // A new task's stdio streams, and the descriptors that must stay open until it is created.
   struct Streams {
     std::string in;
     std::string out;
@@ -101,27 +103,27 @@ class Containers {
   void write_record(Draft& draft);
   void create_task(Draft& draft);
   void undo(const Draft& draft);
-  void delete_task(const std::string& id);  // kills it first, if need be
-  // For skep-log, as names and values. Empty if the container has no log.
+  void delete_task(const std::string& id);  // kills the task first, if need be
+  // The arguments of skep-log, as names and values. Empty if the container has no log.
   std::vector<std::string> log_arguments(const sdk::json& request) const;
   Streams open_streams(const sdk::json& request) const;
-  std::filesystem::path streams_folder(const std::string& id) const;  // its FIFOs and its socket
-  uint32_t live_pid(const std::string& id);  // 0 if it has no process, started or not
+  std::filesystem::path streams_folder(const std::string& id) const;  // for FIFOs and the socket
+  uint32_t live_pid(const std::string& id);  // 0 if the container has no process, started or not
   void delete_snapshot(const std::string& id);
   bool delete_own_snapshot(const std::string& id);
   std::vector<std::string> own_snapshots();
   enum class TaskState : uint8_t { none, created, running, paused, stopped };
   TaskState task_state(const std::string& id);
   bool has_task(const std::string& id) { return task_state(id) != TaskState::none; }
-  // Running or paused. Throws Failure(SKEP_E_NOTFOUND or SKEP_E_PRECONDITION) otherwise.
+  // Returns running or paused. Throws Failure(SKEP_E_NOTFOUND or SKEP_E_PRECONDITION) otherwise.
   TaskState live_state(const std::string& id);
   void set_paused(const std::string& id, bool paused);
-  // Deletes the task, and what it leaves: a stray shim, the cgroup.
+  // Deletes the task, and what it leaves: an orphaned shim, the cgroup.
   void free_process(const std::string& id, const sdk::json& request);
-  // Does the same, ends its log forwarder, and forgets its start and its exit.
+  // Like free_process(), but also ends the log forwarder, and deletes the saved start and exit.
   void end_process(const std::string& id, const sdk::json& request);
-  // Returns those of `ids` that no create is working on. New creates of them wait until the result
-  // is destroyed.
+  // Returns the `ids` that no create is working on. New creates of them wait until the result is
+  // destroyed.
   std::shared_ptr<const std::set<std::string>> claim(const std::vector<std::string>& ids);
   // Waits until containerd has cleaned up after interrupted creates of these ids, and kills shims
   // that it has lost track of.
@@ -130,13 +132,14 @@ class Containers {
   void await_end(HeldPtr held, const std::string& id, int timeout_ms,
                  std::function<void()> on_timeout);
   void kill_then_await(HeldPtr held, const std::string& id);
-  // Where its subpaths are mounted during create (bind_sources.hpp).
+  // Where the container's subpaths are mounted during create (bind_sources.hpp).
   std::filesystem::path pins_folder(const std::string& id) const;
-  // The file holds "TIME LIFE": when the container was started, and in which boot of the machine.
+  // The file holds "TIME BOOT": when the container was started, and in which boot of the machine.
   std::filesystem::path start_file(const std::string& id) const;
   std::string started_at(const std::string& id) const;  // empty when it isn't known
   std::filesystem::path exit_file(const std::string& id) const;
-  // What release has written to that file: {"pid", "exit": the reply of wait}. Null if there is none.
+  // What release has written to exit_file(): {"pid", "exit": the reply of wait}. Null if there is
+  // none.
   sdk::json saved_exit(const std::string& id) const;
   // Explains why the exit status of a container without a task is unknown.
   std::string lost_reason(const std::string& id) const;

@@ -1,9 +1,9 @@
 // The "runtime-containerd" driver: the descriptor, the tables, and the instance that connects the
 // modules. Nothing happens before configure(). Afterwards one thread handles containerd's replies,
-// and a timer on it polls the host for cancelled operations among those held.
+// and a timer on it polls the host for pending operations that were cancelled.
 //
-// Shutdown order: held operations, then the connection and its callbacks, then the objects that the
-// callbacks use.
+// Shutdown order: pending operations, then the connection and its callbacks, then the objects that
+// the callbacks use.
 // SPDX-License-Identifier: Apache-2.0
 #include <atomic>
 #include <memory>
@@ -79,7 +79,7 @@ struct Session {
   Images images;
   Registries registries;
   Transfers transfers;
-  Sweep sweep;  // last: its thread uses the others
+  Sweep sweep;  // last: its thread uses the other members
 };
 
 class ContainerdDriver final : public sdk::Driver {

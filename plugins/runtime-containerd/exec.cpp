@@ -46,7 +46,8 @@ bool asks_the_same_process(const json& one, const json& other) {
   });
 }
 
-// The cgroup is checked because the number may be from another PID namespace than the driver's.
+// Whether `pid` leads a process group in the container. The cgroup is checked because the pid may
+// be from another PID namespace than the driver's.
 bool leads_group_in(pid_t pid, const std::string& container) {
   if (pid <= 1 || getpgid(pid) != pid) return false;
   const std::string cgroups = os::read_or_empty("/proc/" + std::to_string(pid) + "/cgroup");
@@ -122,8 +123,8 @@ json Execs::create(const json& request) {
   RpcStatus status = make();
   bool started = false;
   if (status.code == RpcCode::already_exists) {
-    // It was created by a driver that has since been killed. If it wasn't started, recreate it with
-    // this request's arguments. A started one has already used them.
+    // The exec was created by a driver that has since been killed. If it wasn't started, recreate
+    // it with this request's arguments. A started one has already used them.
     const std::optional<ProcessRecord> earlier = at_containerd(request);
     started = earlier && earlier->status() != types::CREATED;
     if (!started) {
@@ -200,10 +201,11 @@ void Execs::wait(HeldPtr held) {
   const CallHandlePtr handle = rpc_.async<tasks::WaitResponse>(
       "Tasks/Wait", wait, {.timeout_ms = 0},
       [this, held](RpcStatus status, tasks::WaitResponse& reply) {
-        // It went with an earlier run of its container, and the next may have an exec of this id.
+        // The exec vanished with an earlier run of its container, and the next run may reuse its
+        // id.
         if (status.code == RpcCode::not_found) forget(id_of(held->request(), "exec_id"));
         if (!status.ok()) return held->fail(status);
-        // Deleting it also waits until all its output has reached the FIFOs.
+        // Deleting the process also waits until all its output has reached the FIFOs.
         const json answer = {{"exit_code", reply.exit_status()}};
         const auto over = for_process<tasks::DeleteProcessRequest>(held->request());
         forget(over.exec_id());

@@ -93,10 +93,10 @@ class ArchiveReader {
   const Pieces& input_;
   const ArchiveStore& store_;
   std::string piece_;          // lent to libarchive
-  std::exception_ptr thrown_;  // by the input; it must not pass through libarchive
+  std::exception_ptr thrown_;  // by the input; exceptions must not pass through libarchive
   std::unique_ptr<archive, int (*)(archive*)> tar_{archive_read_new(), &archive_read_free};
   std::map<std::string, Blob> files_;         // by path, each with the media type of a layer
-  std::map<std::string, std::string> links_;  // Docker stores a repeated layer as one
+  std::map<std::string, std::string> links_;  // Docker stores a repeated layer as a link
 };
 
 la_ssize_t ArchiveReader::next_input(archive*, void* self, const void** bytes) {
@@ -129,7 +129,7 @@ void ArchiveReader::store_files() {
     archive_entry* entry = nullptr;
     const int status = archive_read_next_header(tar, &entry);
     if (status == ARCHIVE_EOF) break;
-    // A warning is about text that the locale lacks.
+    // ARCHIVE_WARN only means that a name has characters which the locale lacks.
     if (status != ARCHIVE_OK && status != ARCHIVE_WARN) throw_read_error();
     if (count == kArchiveEntriesMax) refuse_archive("has too many files");
     const char* const name = archive_entry_pathname(entry);
@@ -144,7 +144,7 @@ void ArchiveReader::store_files() {
       refuse_archive("has a device or another special file: " + path);
     }
   }
-  while (!input_().empty()) continue;  // padding, which the sender must get rid of
+  while (!input_().empty()) continue;  // drain the padding, or the sender would block
 }
 
 void ArchiveReader::store_file(const std::string& path) {
@@ -194,7 +194,7 @@ Blob ArchiveReader::own_manifest(const std::string& digest) const {
   refuse_archive("has indexes that are nested too deeply");
 }
 
-// Entries of one name are that image's platforms.
+// Entries with the same name are one image's versions for several platforms.
 std::vector<ArchivedImage> ArchiveReader::of_index(const json& entries) const {
   std::map<std::string, json> by_name;
   for (const json& entry : entries) {
@@ -284,7 +284,8 @@ class ArchiveWriter {
   void finish() { pass_on(archive_write_close(tar_.get())); }
 
  private:
-  // Freeing an archive would first fill its unfinished file with zeros.
+  // libarchive's write callback. It fails once the writer is abandoned, because freeing an archive
+  // would first fill its unfinished file with zeros.
   static la_ssize_t collect(archive*, void* self, const void* bytes, size_t count) {
     ArchiveWriter& writer = *static_cast<ArchiveWriter*>(self);
     if (writer.abandoned_) return -1;

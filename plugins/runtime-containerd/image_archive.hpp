@@ -29,8 +29,8 @@ struct ArchivedImage {
   std::vector<Blob> blobs{};  // its config, then its layers; only for writing
 };
 
-// Reads `input` to its end. Of an index it takes the manifest for this machine. It doesn't look
-// into manifests. Throws SKEP_E_INVALID for an archive that is truncated, hostile or without images.
+// Reads `input` to its end. From an index it takes the manifest for this machine. Manifests aren't
+// validated. Throws SKEP_E_INVALID for an archive that is truncated, hostile or without images.
 std::vector<ArchivedImage> read_archive(const Pieces& input, const ArchiveStore& store);
 
 // Writes an OCI layout that also has Docker's manifest.json.

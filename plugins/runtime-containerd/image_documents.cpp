@@ -1,4 +1,5 @@
-// Attestation entries of an index ("unknown/unknown") are skipped like any other platform.
+// Parses an image's documents and selects this machine's platform. Attestation entries of an index
+// ("unknown/unknown") are skipped like any other platform.
 // SPDX-License-Identifier: Apache-2.0
 #include "runtime-containerd/image_documents.hpp"
 

@@ -1,7 +1,7 @@
 // Parses the JSON documents of an image, and finds this machine's entries in an index.
 //
-// The documents come from strangers, and this code may run inside skepd. So their size and their
-// depth are bounded: copying or printing a JSON value recurses.
+// The documents are untrusted, and this code may run inside skepd. So their size and their depth
+// are bounded: copying or printing a JSON value recurses.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -17,10 +17,11 @@ namespace skep::containerd {
 inline constexpr size_t kDocumentBytesMax = 8u << 20;  // of a manifest or config
 inline constexpr int kIndexDepthMax = 4;               // an index may name an index
 inline constexpr const char* kOciManifestType = "application/vnd.oci.image.manifest.v1+json";
-// Also for a registry's answers. A config has five levels, and two values for each port that it exposes.
+// These bounds also apply to a registry's answers. A config has five levels, and two values for
+// each port that it exposes.
 inline constexpr JsonBounds kDocumentBounds{.depth = 32, .values = 300'000};
 
-// Throws Failure(SKEP_E_INVALID) if it is malformed or exceeds kDocumentBounds.
+// Throws Failure(SKEP_E_INVALID) if `text` is malformed or exceeds kDocumentBounds.
 sdk::json parse_document(std::string_view text);
 
 // "linux/amd64"

@@ -1,4 +1,4 @@
-// Reads manifests and configs. A document with a member of the wrong type is refused here, so that
+// Reads manifests and configs. A document with a field of the wrong type is refused here, so that
 // no later reader trips over it.
 // SPDX-License-Identifier: Apache-2.0
 #include "runtime-containerd/image_store.hpp"
@@ -19,8 +19,8 @@ namespace {
 
 constexpr size_t kCacheEntriesMax = 4096;
 
-// Builders write null for what is unset, in the configuration and in its member "config". Deeper
-// down, keys are the user's and stay.
+// Removes the nulls that image builders write for unset values, in the configuration and in its
+// field "config". Deeper down, keys are the user's and stay.
 void drop_nulls(sdk::json& config) {
   if (!config.is_object()) return;
   for (auto member = config.begin(); member != config.end();) {
@@ -75,7 +75,8 @@ std::string ImageStore::read_content(const std::string& digest) {
   return document;
 }
 
-// containerd pulls only the variant that it chose.
+// Reads the first of these manifests that the store has: containerd pulls only the variant that it
+// chose.
 std::string ImageStore::read_first_present(const std::vector<std::string>& digests) {
   for (size_t i = 0; i + 1 < digests.size(); ++i) {
     try {
@@ -101,7 +102,7 @@ ImageFactsPtr ImageStore::load(const std::string& target_digest) {
                        manifest.value("mediaType", kOciManifestType)};
     if (!manifest.contains("config")) digests = own_manifests(manifest);
   }
-  // It becomes the value of an HTTP header.
+  // The media type becomes the value of an HTTP header.
   if (facts->manifest.media_type.find_first_of("\r\n") != std::string::npos) {
     throw sdk::Failure(SKEP_E_INVALID, "the image's manifest has an invalid media type");
   }

@@ -27,9 +27,10 @@ struct ImageFacts {
   std::string platform;     // "linux/amd64"
   std::string created_at;
   sdk::json config;  // the OCI config document
-  // What replies have instead of a run_config() that the host won't run; else null.
+  // If run_config() is too large for the host to run, replies have this summary instead. Otherwise
+  // null.
   sdk::json short_config;
-  // The document's "config" member: Env, Cmd, User, ... Always an object, possibly empty.
+  // The document's "config" field: Env, Cmd, User, ... Always an object, possibly empty.
   const sdk::json& run_config() const;
 };
 using ImageFactsPtr = std::shared_ptr<const ImageFacts>;
@@ -42,8 +43,8 @@ void check_complete(Rpc& rpc, const ImageFacts& image);
 class ImageStore {
  public:
   explicit ImageStore(Rpc& rpc) : rpc_(rpc) {}
-  // By reference, in any of its spellings, or by image id. A digest matches under any name. Blocks. Throws Failure(SKEP_E_NOTFOUND)
-  // "No such image: REF". [any-thread]
+  // Finds an image by reference, in any of its spellings, or by image id. A digest matches under
+  // any name. Blocks. Throws Failure(SKEP_E_NOTFOUND) "No such image: REF". [any-thread]
   ImageFactsPtr find(const std::string& reference);
   // The manifest or index that find() would begin with, or nullopt. Blocks.
   std::optional<Blob> target_of(const std::string& reference);

@@ -1,6 +1,6 @@
-// Pull, list and remove. Finishing a pull reads the new image's config, which blocks. A dedicated
-// thread does that, since neither the host's threads nor the callback thread may wait for a pull. A
-// registry's response is available only as error text. fail_pull() has the patterns that
+// Pulls, lists and removes images. Finishing a pull reads the new image's config, which blocks. A
+// separate thread does that, since neither the host's threads nor the callback thread may wait for
+// a pull. A registry's response is available only as error text. fail_pull() has the patterns that
 // distinguish wrong credentials, a missing image and an unreachable registry.
 // SPDX-License-Identifier: Apache-2.0
 #include "runtime-containerd/images.hpp"
@@ -31,7 +31,7 @@ namespace {
 
 constexpr int kPullTimeoutMs = 30 * 60 * 1000;  // when the host sets no deadline
 constexpr int kPollIntervalMs = 150;
-constexpr size_t kListBytesMax = 16 << 20;  // these two are a quarter of what the host takes
+constexpr size_t kListBytesMax = 16 << 20;  // a quarter of the host's bound, as is the next
 constexpr size_t kListValuesMax = 500'000;
 constexpr size_t kWordBytesMax = 64;
 
@@ -132,7 +132,7 @@ void Images::pull_under(const std::string& lease, HeldPtr held, const std::strin
   const CallHandlePtr handle = rpc_.async<cri::PullImageResponse>(
       "/runtime.v1.ImageService/PullImage", request, options,
       [this, held, progress, reference, lease](RpcStatus status, cri::PullImageResponse&) {
-        leases_.end(lease);  // the image now holds the content
+        leases_.end(lease);  // the image's record now protects the content
         progress->over = true;
         for (const auto& [layer, total] : progress->open) {
           progress->report(layer, "Download complete", total, total);

@@ -158,7 +158,7 @@ void Leases::end_all(const std::vector<std::string>& names) {
   std::vector<Started<Empty>> started;
   {
     const std::lock_guard lock(mutex_);
-    // A create may have taken over an earlier one's lease.
+    // A create may have taken over an earlier create's lease.
     for (const std::string& name : names) {
       if (!held_.contains(name))
         started.push_back(rpc_.begin<Empty>(kDeleteMethod, deletion(name)));
@@ -168,8 +168,9 @@ void Leases::end_all(const std::vector<std::string>& names) {
   if (!started.empty()) collect_garbage();
 }
 
-// By default containerd collects after a hundred changes, which a quiet node may never reach. Deleting a lease can
-// request a collection. Nothing waits for the deletion, so use a lease that no create reuses.
+// By default containerd collects after a hundred changes, which a quiet node may never reach.
+// Deleting a lease can request a collection. Nothing waits for the deletion, so use a lease that no
+// create reuses.
 void Leases::collect_garbage() {
   const std::string name = random_name("skep-collect");
   rpc_.call<leases::CreateResponse>(kCreateMethod, new_lease(name, config_.node));

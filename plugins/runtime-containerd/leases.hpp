@@ -34,12 +34,13 @@ class Leases {
   // Takes a lease for a pull and hands its name to `done`, which runs on the callback thread.
   void take_for_pull(std::function<void(RpcStatus, std::string name)> done);
 
-  // Holds a blob for an hour, until the next clean_up, or until end_for_blob(). Blocks.
+  // Protects a blob for an hour, until the next clean_up, or until end_for_blob(). Blocks.
   void take_for_blob(const std::string& digest);
-  // Doesn't wait.
+  // Ends the blob's lease, without waiting.
   void end_for_blob(const std::string& digest);
 
-  // The lease of one transfer. Its end waits until all that only it held has been removed. Blocks.
+  // The lease of one transfer. The destructor blocks until containerd has removed what only this
+  // lease protected.
   class Scoped {
    public:
     explicit Scoped(Leases& owner);
@@ -67,9 +68,10 @@ class Leases {
     std::vector<std::string> leases;      // names
     std::vector<std::string> containers;  // ids of interrupted creates
   };
-  // Leftovers from crashes: this node's leases that this process doesn't hold. Blocks.
+  // Leftovers from crashes: this node's leases that this process doesn't use. Blocks.
   Remains remains();
-  // Ends them, and asks containerd to collect what they held. Blocks, but not for the collection.
+  // Ends these leases, and asks containerd to collect what they protected. Blocks, but not for the
+  // collection.
   void end_all(const std::vector<std::string>& names);
 
  private:

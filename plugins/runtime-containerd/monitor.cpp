@@ -150,7 +150,7 @@ void Monitor::on_standing() {
       });
 }
 
-// A containerd that hangs keeps its connection open.
+// Asks for the version periodically, because a containerd that hangs keeps its connection open.
 void Monitor::ping(uint64_t generation) {
   rpc_.async<version::VersionResponse>(
       "Version/Version", google::protobuf::Empty(), {.timeout_ms = kPingTimeoutMs},

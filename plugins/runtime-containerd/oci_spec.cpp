@@ -1,6 +1,6 @@
-// Docker's defaults as data, and the few rules that combine them with the request. cgroup v1 hosts
-// get the host's cgroup namespace and v2 hosts a private one, as with Docker.
-// Networking is deliberately left out: the host's namespace path is used unchanged.
+// Builds the OCI specification from Docker's defaults as data, and the few rules that combine them
+// with the request. cgroup v1 hosts get the host's cgroup namespace and v2 hosts a private one, as
+// with Docker. Networking is deliberately left out: the host's namespace path is used unchanged.
 // SPDX-License-Identifier: Apache-2.0
 #include "runtime-containerd/oci_spec.hpp"
 
@@ -36,7 +36,7 @@ constexpr uint64_t kOpenFilesMax = 1'048'576;
 constexpr const char* kDefaultPath =
     "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
-// In the order of their numbers.
+// All capabilities, in the order of their numbers.
 constexpr const char* kAllCapabilities[] = {"CHOWN",
                                             "DAC_OVERRIDE",
                                             "DAC_READ_SEARCH",
@@ -102,7 +102,8 @@ std::set<std::string> listed_capabilities(const json& request, const char* field
   return names;
 }
 
-// What "all" means: runc can't give what the node itself lacks, as when that is a container too.
+// The capabilities that "ALL" stands for. runc can't grant one that the node itself lacks, as
+// happens when the node is a container too.
 std::set<std::string> available_capabilities() {
   std::set<std::string> names;
   for (size_t number = 0; number < std::size(kAllCapabilities); ++number) {
@@ -169,8 +170,8 @@ std::vector<std::string> arguments(const json& request, const json& image) {
   return argv;
 }
 
-// Docker's default, capped at our own hard limit. runc can't exceed that without the privilege to
-// raise limits.
+// The limit on open files: Docker's default, capped at our own hard limit. runc can't exceed that
+// without the privilege to raise limits.
 uint64_t open_files_limit() {
   rlimit own{};
   if (getrlimit(RLIMIT_NOFILE, &own) != 0) return kOpenFilesMax;
@@ -237,7 +238,8 @@ std::string octal_mode(int64_t bits) {
   return text.str();
 }
 
-// "ro" leaves the mounts below a source writable: /run and /dev of "/", for example.
+// The option for a recursively read-only mount. Plain "ro" leaves the mounts below a source
+// writable: /run and /dev of "/", for example.
 const char* recursive_read_only() {
   if (mount_setattr(-1, "", 0, nullptr, 0) != 0 && errno == ENOSYS) {
     throw Failure(SKEP_E_UNIMPLEMENTED, "read-only mounts need Linux 5.12 or later");
@@ -365,7 +367,7 @@ void add_devices(const json& request, json& member) {
   const bool privileged = request.value("privileged", false);
   if (!privileged) return;
   add_devices("/dev", "/dev", "rwm", member);
-  // The one rule that allows all needs no others.
+  // A privileged container has one rule that allows all devices, so drop the rules added above.
   member["resources"]["devices"] = device_rules(privileged);
 }
 
@@ -400,10 +402,11 @@ json linux_member(const json& request) {
   namespaces.push_back(network);
   if (is_unified()) namespaces.push_back({{"type", "cgroup"}});
 
-  // These affect only the container: any user in it may bind any port and use ping.
+  // These sysctls affect only the container: any user in it may bind any port and use ping.
   json sysctl = {{"net.ipv4.ip_unprivileged_port_start", "0"},
                  {"net.ipv4.ping_group_range", "0 2147483647"}};
-  if (is_own_network(network.value("path", std::string()))) sysctl.clear();  // not the node's
+  // Leave the node's settings alone.
+  if (is_own_network(network.value("path", std::string()))) sysctl.clear();
   sysctl.update(request.value("sysctls", json::object()));
 
   json member = {{"namespaces", namespaces},
@@ -429,7 +432,7 @@ json linux_member(const json& request) {
   return member;
 }
 
-// The defaults are those of the policy container-selinux.
+// The default labels are those of the policy container-selinux.
 void add_selinux_labels(const json& parts, json& spec) {
   const auto part = [&](const char* name, const char* otherwise) {
     return parts.value(name, std::string(otherwise));
@@ -482,7 +485,7 @@ json cgroup_limits(const json& wanted) {
   }
   if (const int64_t bytes = wanted.value("memory_bytes", int64_t{0}); bytes > 0) {
     out["memory"] = {{"limit", bytes}};
-    // As in Docker, the default is as much swap again. The member is the sum of both.
+    // As in Docker, the default is as much swap again. runc's "swap" is the sum of memory and swap.
     const int64_t swap = wanted.value("swap_bytes", bytes);
     if (swap <= INT64_MAX - bytes && can_limit_swap())
       out["memory"]["swap"] = swap < 0 ? int64_t{-1} : bytes + swap;

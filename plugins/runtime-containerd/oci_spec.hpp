@@ -20,19 +20,19 @@ sdk::json container_spec(const sdk::json& request, const sdk::json& image, const
 sdk::json oci_mount(const std::string& target, const char* type, const std::string& source,
                     const std::vector<std::string>& options);
 
-// The "resources" of a request as runc takes them.
+// Converts the "resources" of a request into runc's format.
 sdk::json cgroup_limits(const sdk::json& wanted);
 
 // A sentence about the limits that container_spec() leaves out on this node; usually empty.
 std::string unenforced_limits(const sdk::json& request);
 
-// The process member for an exec: the container's, with the request's overrides.
+// The process field for an exec: the container's, with the request's overrides.
 sdk::json exec_process(const sdk::json& request, const sdk::json& container_spec, const User& user);
 
 // A container's user string: the request's, or else the image's.
 std::string user_text(const sdk::json& request, const sdk::json& image);
 
-// Reads a list of strings; empty if the member is absent or null.
+// Reads a list of strings; empty if the field is absent or null.
 std::vector<std::string> text_list(const sdk::json& object, const char* member);
 
 }  // namespace skep::containerd

@@ -1,5 +1,5 @@
-// Held operations. The host's functions are called under the operation's lock, so an item can never
-// follow the completion; they only copy and return. The abandon action runs without the lock.
+// Pending operations. The host's functions are called under the operation's lock, so an item can
+// never follow the completion; they only copy and return. The abandon action runs without the lock.
 // SPDX-License-Identifier: Apache-2.0
 #include "runtime-containerd/pending.hpp"
 

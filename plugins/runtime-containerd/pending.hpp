@@ -1,5 +1,5 @@
-// Host operations that the driver holds open: waits and streams. One timer polls all of them for
-// cancellation. A held operation completes exactly once, on whichever comes first: its result,
+// Host operations that the driver keeps pending: waits and streams. One timer polls all of them for
+// cancellation. A pending operation completes exactly once, on whichever comes first: its result,
 // cancellation by the host, its deadline, or driver shutdown.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
@@ -17,7 +17,7 @@
 
 namespace skep::containerd {
 
-// [any-thread]
+// One pending operation. [any-thread]
 class Held {
  public:
   explicit Held(sdk::Call call) : call_(std::move(call)) {}
@@ -36,7 +36,7 @@ class Held {
   // Fails the operation if it was cancelled or its deadline has passed. Returns true if it has
   // completed.
   bool check();
-  // Runs once when check() ended it, e.g. to cancel the call behind it.
+  // `action` runs once if check() ends the operation, for example to cancel its call to containerd.
   void on_abandon(std::function<void()> action);
 
  private:
@@ -50,9 +50,9 @@ using HeldPtr = std::shared_ptr<Held>;
 class HeldSet {
  public:
   HeldPtr add(sdk::Call call);
-  // Calls check() on every held operation. Called by a timer.
+  // Calls check() on every pending operation. Called by a timer.
   void check_all();
-  // Ends all of them as cancelled.
+  // Ends all pending operations as cancelled.
   void abandon_all(std::string_view reason);
 
  private:
@@ -60,11 +60,11 @@ class HeldSet {
   std::list<HeldPtr> held_;
 };
 
-// Gives held operations a thread each, for work that may block for long. The destructor waits for
-// them. [any-thread]
+// Gives pending operations a thread each, for work that may block for long. The destructor waits
+// for them. [any-thread]
 class HeldThreads {
  public:
-  // With `most` at work, run() throws Failure(SKEP_E_BUSY) with `refusal`.
+  // While `most` threads are running, run() throws Failure(SKEP_E_BUSY) with `refusal`.
   HeldThreads(size_t most, const char* refusal) : most_(most), refusal_(refusal) {}
   // Completes `held` with what `work` returns or throws.
   void run(HeldPtr held, std::function<sdk::json()> work);

@@ -35,7 +35,7 @@ class Work {
       if (begun->moving) {
         move_up(*begun);
       } else {
-        take_back(*begun);  // it crashed or was stopped
+        take_back(*begun);  // the earlier copy crashed or was stopped
       }
     }
     // Check even after recovery: the volume may have been recreated since.
@@ -104,7 +104,7 @@ class Work {
     }
   }
 
-  // Safe to interrupt and restart.
+  // Moves the staged files into the volume's root. Safe to interrupt and restart.
   void move_up(const Begun& begun) {
     const Descriptor whole(
         openat(folder_, begun.name.c_str(), O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC));

@@ -12,7 +12,8 @@
 // renames that replace nothing. From the first rename on, the volume counts as populated: files
 // that others write then are kept, as if written afterwards.
 //
-// skep-archive copies and removes the files, in its sandbox. It is killed when no caller is waiting.
+// skep-archive copies and removes the files, in its sandbox. It is killed when no caller is
+// waiting.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -29,8 +30,8 @@ struct Filling {
   std::string folder;  // the volume's host path
   std::string target;  // the absolute path in the container
   RootLayers layers;   // the image's, top layer first
-  std::filesystem::path
-      state;  // the driver's own directory, not above the volume; created if missing
+  // The driver's own directory, not above the volume; created if missing.
+  std::filesystem::path state;
   // Called repeatedly on the calling thread. It may throw to abort; populate rethrows the
   // exception.
   std::function<void()> check;

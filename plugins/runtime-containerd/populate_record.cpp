@@ -1,4 +1,5 @@
-// Each record is a small file that changes phase by being renamed.
+// The records of volumes that are being populated. Each record is a small file that changes phase
+// by being renamed.
 // SPDX-License-Identifier: Apache-2.0
 #include "runtime-containerd/populate_record.hpp"
 

@@ -1,5 +1,5 @@
-// Reads a record. The original request is stored in an extension. If that is missing or isn't a
-// JSON object, this driver didn't create the record, and the request reads as empty.
+// Reads a container's record. The original request is stored in an extension. If that is missing or
+// isn't a JSON object, this driver didn't create the record, and the request reads as empty.
 // SPDX-License-Identifier: Apache-2.0
 #include "runtime-containerd/record.hpp"
 

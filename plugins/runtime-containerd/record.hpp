@@ -17,7 +17,7 @@ using ContainerRecord = ::containerd::services::containers::v1::Container;
 
 inline constexpr const char* kNodeLabel = "io.skep.node";
 inline constexpr const char* kImageIdLabel = "io.skep.image-id";
-inline constexpr const char* kKeepLabel = "io.skep.keep";  // of an image's record
+inline constexpr const char* kKeepLabel = "io.skep.keep";  // a label of an image's record
 inline constexpr const char* kStopSignalLabel = "io.skep.stop-signal";
 inline constexpr const char* kRequestExtension = "io.skep/spec";
 // With keep_files: the image's run configuration, because the image may be removed between runs.
@@ -39,7 +39,7 @@ Request for_snapshot(const std::string& snapshotter, const std::string& key) {
   return request;
 }
 
-// A required string member. Throws Failure(SKEP_E_INVALID), naming it.
+// Reads a required string field. Throws Failure(SKEP_E_INVALID), naming the field.
 std::string text_of(const sdk::json& request, const char* member);
 // Like text_of, for an object id: 1 to 128 bytes.
 std::string id_of(const sdk::json& request, const char* member = "id");
@@ -47,7 +47,7 @@ std::string id_of(const sdk::json& request, const char* member = "id");
 bool is_same_request(const sdk::json& one, const sdk::json& other);
 // The request that the container was created with; an empty object when it is not there.
 sdk::json request_of(const ContainerRecord& record);
-// Whether this node's driver created it.
+// Whether this node's driver created the container.
 bool is_ours(const ContainerRecord& record, const std::string& node);
 // "/skep/NODE/ID", the cgroup of a container made from this request.
 std::string cgroup_path(const sdk::json& request);

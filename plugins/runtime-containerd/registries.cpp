@@ -1,4 +1,4 @@
-// Tries a registry's servers in order.
+// Resolves tags, checks logins and pushes images, trying a registry's servers in order.
 // SPDX-License-Identifier: Apache-2.0
 #include "runtime-containerd/registries.hpp"
 
@@ -19,7 +19,7 @@ using sdk::json;
 namespace {
 
 constexpr int64_t kRequestMs = 15'000;       // when the host sets no deadline
-constexpr int64_t kPushMs = 24 * 3'600'000;  // a stalled one ends much earlier
+constexpr int64_t kPushMs = 24 * 3'600'000;  // a stalled push ends much earlier
 constexpr int64_t kReplySpareMs = 200;       // so that our reason arrives before the host gives up
 constexpr int kStatusTimeoutMs = 2'000;
 constexpr const char* kContainerd2Folders = "/etc/containerd/certs.d:/etc/docker/certs.d";
@@ -38,7 +38,8 @@ json ask_in_order(const std::vector<RegistryHost>& hosts, const Held& held,
   std::string reasons;
   for (const RegistryHost& host : hosts) {
     int64_t left_ms = held.remaining_ms().value_or(usual_ms) - kReplySpareMs;
-    // A silent mirror leaves some time for the server, unless hosts.toml names one machine as both.
+    // A mirror gets two thirds of the time, so that a silent one leaves some for the registry's own
+    // server. That doesn't apply if hosts.toml names one machine as both.
     if (host.url != hosts.back().url) left_ms = left_ms * 2 / 3;
     RegistryClient client(host, login, scope,
                           std::chrono::steady_clock::now() + std::chrono::milliseconds(left_ms),
@@ -144,8 +145,9 @@ void Registries::push(HeldPtr held) {
   });
 }
 
-// A mirror that needs no login would accept a wrong one, and it takes no pushes. But a section for
-// the registry's own address is how plain HTTP and its CA are commonly set.
+// The registry's servers without its mirrors: a mirror that needs no login would accept a wrong
+// one, and mirrors take no pushes. A mirror at the registry's own address is kept, because that is
+// how plain HTTP and a CA are commonly configured.
 std::vector<RegistryHost> Registries::own_hosts_of(const std::string& registry) {
   std::vector<RegistryHost> hosts = hosts_of(registry);
   std::erase_if(hosts, [&](const RegistryHost& host) {

@@ -1,8 +1,8 @@
 // Asks a registry for the digest of a tag, checks a login there, and pushes images to it.
 //
-// containerd can do none of these, so the driver asks the registry itself. It takes the place of the
-// registries' settings from the running containerd, so a lookup reaches the servers that a pull
-// reaches. Each request has its own thread: a silent registry must not hold the host's threads,
+// containerd can do none of these, so the driver asks the registry itself. It asks the running
+// containerd where the registries' settings are, so a lookup reaches the servers that a pull
+// reaches. Each request has its own thread: a silent registry must not block the host's threads,
 // which start containers.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
@@ -21,7 +21,7 @@ namespace skep::containerd {
 // Each method starts the runtime.h operation of the same name, and doesn't block. [any-thread]
 class Registries {
  public:
-  // All must outlive this object. Its destructor waits for the requests: end them first.
+  // All arguments must outlive this object. Its destructor waits for the requests: end them first.
   Registries(Rpc& rpc, const Config& config, ImageStore& store)
       : rpc_(rpc), config_(config), store_(store) {}
 

@@ -1,4 +1,5 @@
-// One libcurl handle for each request, and the two schemes of login.
+// The HTTP client for registries, with Basic and Bearer logins. Each request has its own libcurl
+// handle.
 // SPDX-License-Identifier: Apache-2.0
 #include "runtime-containerd/registry_client.hpp"
 
@@ -109,7 +110,7 @@ struct UploadBody {
   Pieces pieces;
   std::string piece;
   size_t sent = 0;            // bytes of the piece
-  std::exception_ptr thrown;  // it must not pass through libcurl
+  std::exception_ptr thrown;  // an exception must not pass through libcurl
 
   static size_t read(char* bytes, size_t, size_t room, void* self) {
     UploadBody& body = *static_cast<UploadBody*>(self);
@@ -202,7 +203,7 @@ RegistryAnswer RegistryClient::get(const std::string& path) {
   return answer;
 }
 
-// After any other answer the upload is tried, and its error is the clearer one.
+// Any answer but 200 counts as "no". The upload is then tried, and gives the clearer error.
 bool RegistryClient::has_blob(const std::string& repository, const std::string& digest) {
   return ask({"HEAD", host_.url + repository + "/blobs/" + digest}).status == 200;
 }

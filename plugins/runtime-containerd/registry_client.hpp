@@ -16,7 +16,7 @@
 
 namespace skep::containerd {
 
-// All empty: anonymous.
+// A login at a registry. If all fields are empty, requests are anonymous.
 struct RegistryLogin {
   std::string username;
   std::string password;
@@ -74,8 +74,8 @@ class RegistryClient {
   std::string authorization_;  // the header's value, once the server has asked for one
 };
 
-// The reply of `resolve`: the digest, type, size and platforms of a manifest. `object` is a tag or a
-// digest. `query` is appended to each path. Blocks, and throws as RegistryClient::get() does.
+// The reply of `resolve`: the digest, type, size and platforms of a manifest. `object` is a tag or
+// a digest. `query` is appended to each path. Blocks, and throws as RegistryClient::get() does.
 sdk::json describe_manifest(RegistryClient& client, const std::string& repository,
                             const std::string& object, const std::string& query);
 

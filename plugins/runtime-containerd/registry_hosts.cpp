@@ -17,7 +17,8 @@ namespace {
 
 namespace fs = std::filesystem;
 
-// Empty if the registry has none. "host:5000" may also be written "host_5000_".
+// The registry's folder of settings; empty if it has none. "host:5000" may also be written
+// "host_5000_".
 fs::path folder_of_registry(const std::string& folders, const std::string& registry) {
   std::string portable = registry;
   if (const size_t colon = registry.rfind(':'); colon != std::string::npos) {
@@ -44,7 +45,8 @@ std::vector<std::string> toml_strings(const toml::node* node) {
   return all;
 }
 
-// An empty `server` leaves the address to the default.
+// One server's settings from a table of hosts.toml. If `server` is empty, the caller fills in the
+// default address.
 RegistryHost host_of_table(std::string server, const toml::table& table, const fs::path& folder) {
   RegistryHost host;
   if (!server.empty()) {

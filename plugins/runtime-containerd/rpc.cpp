@@ -28,7 +28,7 @@ namespace {
 
 constexpr int kReconnectMinMs = 50;
 constexpr int kReconnectMaxMs = 2'000;
-constexpr std::chrono::milliseconds kUnwantedPeriod{200};  // between two looks of a Dialogue
+constexpr std::chrono::milliseconds kUnwantedPeriod{200};  // between two calls of `unwanted`
 
 std::string method_path(const std::string& method) {
   if (method.starts_with('/')) return method;
@@ -385,7 +385,7 @@ void Rpc::after(int delay_ms, std::function<void()> action) {
   timer.release()->begin(&impl_->queue, delay_ms);
 }
 
-// It has a queue of its own, with one operation at a time.
+// A Dialogue has its own completion queue, with one operation at a time.
 struct Rpc::Dialogue::State {
   Unwanted unwanted;
   grpc::CompletionQueue queue;

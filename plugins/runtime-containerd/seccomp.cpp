@@ -42,7 +42,7 @@ Failure malformed_profile(const std::string& reason) {
   return Failure(SKEP_E_INVALID, "seccomp_profile: " + reason);
 }
 
-// Null, which iterates as an empty list, if the member or the object itself is absent.
+// Null, which iterates as an empty list, if the field or the object itself is absent.
 json member_or_null(const json& object, const char* name) {
   return object.is_null() ? json() : object.value(name, json());
 }

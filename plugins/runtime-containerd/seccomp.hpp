@@ -23,7 +23,7 @@ struct SeccompTarget {
 // The default profile, for containers that don't request another.
 sdk::json default_seccomp_profile();
 
-// The member linux.seccomp of an OCI spec. Throws Failure(SKEP_E_INVALID) for a malformed profile.
+// The field linux.seccomp of an OCI spec. Throws Failure(SKEP_E_INVALID) for a malformed profile.
 sdk::json seccomp_filter(const sdk::json& profile, const SeccompTarget& target);
 
 // The filter that a create request asks for on this machine; null if it asks for none.

@@ -1,5 +1,5 @@
-// Scans /proc. To be safe against PID reuse, it opens a pidfd, rereads the command line, and then
-// signals through the pidfd.
+// Finds orphaned shims by scanning /proc. To be safe against PID reuse, it opens a pidfd, rereads
+// the command line, and then signals through the pidfd.
 // SPDX-License-Identifier: Apache-2.0
 #include "runtime-containerd/strays.hpp"
 
@@ -83,7 +83,7 @@ bool serves_out_of_nothing(pid_t pid) {
 
 void kill_shim(const Shim& shim, const Config& config) {
   const int process = static_cast<int>(syscall(SYS_pidfd_open, shim.pid, 0));
-  if (process < 0) return;  // it exited
+  if (process < 0) return;  // the shim has exited
   if (container_of(shim.pid, config) == shim.id) {
     syscall(SYS_pidfd_send_signal, process, SIGKILL, nullptr, 0);
   }
@@ -96,7 +96,8 @@ fs::path bundle_of(const std::string& id, const Config& config) {
   return fs::path("/run/containerd/io.containerd.runtime.v2.task") / config.space / id;
 }
 
-// Lazily, because a process that runc left may still use the root. It may be several mounts.
+// Unmounts the bundle's root, which may be several mounts. The unmount is lazy, because a process
+// that runc left may still use the root.
 void unmount_root(const fs::path& bundle) {
   const fs::path root = bundle / "rootfs";
   // Private first, or the mounts below it would be unmounted in a shared bind's source too.
@@ -108,7 +109,7 @@ void unmount_root(const fs::path& bundle) {
   throw sdk::Failure(SKEP_E_INTERNAL, "can't unmount " + root.string() + ": " + reason);
 }
 
-// Files and empty folders only: a root that is still mounted must not be emptied.
+// Removes files and empty folders only: a root that is still mounted must not be emptied.
 void remove_bundle(const fs::path& bundle) {
   std::error_code ignored;  // leftovers are small; containerd's next start removes them
   const fs::path work = fs::read_symlink(bundle / "work", ignored);
@@ -162,7 +163,8 @@ void end_strays(const Config& config, const std::set<std::string>& ids,
   // A killed shim leaves its socket behind, and its bundle if containerd ran out of time.
   const auto cleaned = std::chrono::steady_clock::now() + kCleaningTime;
   for (const std::string& id : ids) {
-    std::error_code ignored;  // it is an empty file, and the next shim of that id takes it over
+    // A leftover socket is harmless: the next shim of that id takes it over.
+    std::error_code ignored;
     const fs::path socket = socket_of(id, config);
     if (fs::exists(socket, ignored) && !has_task(id)) fs::remove(socket, ignored);
     const fs::path bundle = bundle_of(id, config);
@@ -176,7 +178,7 @@ void end_strays(const Config& config, const std::set<std::string>& ids,
   }
 }
 
-// The shim's default place. Like a bundle, it is a folder of a few files.
+// The path is the shim's default for runc's state. Like a bundle, it is a folder of a few files.
 void remove_runc_state(const Config& config, const std::string& id) {
   remove_bundle(fs::path("/run/containerd/runc") / config.space / id);
 }

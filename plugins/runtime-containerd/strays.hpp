@@ -30,8 +30,8 @@ bool has_strays(const Config& config, const std::set<std::string>& ids,
 void end_strays(const Config& config, const std::set<std::string>& ids,
                 const std::function<bool(const std::string& id)>& has_task);
 
-// Removes what runc still has on file about a container. It stays if containerd dies while creating
-// a task. Requires: the container has no task and no process.
+// Removes runc's state folder for a container. The folder stays if containerd dies while creating a
+// task. Requires: the container has no task and no process.
 void remove_runc_state(const Config& config, const std::string& id);
 
 }  // namespace skep::containerd

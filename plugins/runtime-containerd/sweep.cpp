@@ -1,4 +1,4 @@
-// Sweeps immediately, or retries on a background thread.
+// Removes orphaned resources at once, or retries on a background thread.
 // SPDX-License-Identifier: Apache-2.0
 #include "runtime-containerd/sweep.hpp"
 

@@ -1,6 +1,7 @@
 // Removes orphaned resources for restore_done(). The node's start waits for that call, so the sweep
-// moves to the background if containerd is down or is still undoing an interrupted create. It
-// is repeated after each outage of containerd, because what failed then couldn't undo its work.
+// moves to the background if containerd is down or is still undoing an interrupted create. It is
+// repeated after each outage of containerd, because operations that failed during it couldn't undo
+// their work.
 //
 // Uses at most one thread, and only while a sweep is pending. It polls once a second: containerd
 // takes longer than that to start, and no caller is waiting.
@@ -18,9 +19,10 @@ namespace skep::containerd {
 
 class Sweep {
  public:
-  // `clean_up` does the removal; it blocks and throws Failure, with SKEP_E_UNAVAILABLE to be retried
-  // in the background, where it may wait. `answers` returns whether an attempt is worthwhile. `log`
-  // gets one line when the sweep is deferred, and one when it finishes or gives up.
+  // `clean_up` does the removal; it blocks and throws Failure, with SKEP_E_UNAVAILABLE to be
+  // retried in the background, where it may wait. `answers` returns whether an attempt is
+  // worthwhile. `log` gets one line when the sweep is deferred, and one when it finishes or gives
+  // up.
   Sweep(std::function<void(bool may_wait)> clean_up, std::function<bool()> answers,
         std::function<void(int, std::string)> log);
   // Waits for a sweep in progress, so close its connection first.
@@ -33,7 +35,7 @@ class Sweep {
   void run();
   // Sweeps again in the background. Does nothing before the first run(). [any-thread]
   void repeat();
-  // Prevents further attempts. One in progress continues. [any-thread]
+  // Prevents further attempts. An attempt in progress continues. [any-thread]
   void stop();
 
  private:

@@ -1,6 +1,6 @@
-// Signals are in a table, because their names must not depend on the C library. Known prefixes are
-// stripped from runc's errors, since the wrapping (containerd, shim, runc create, init, exec) adds
-// no information.
+// Conversions of times, signals, image references and error messages. Signals are in a table,
+// because their names must not depend on the C library. Known prefixes are stripped from runc's
+// errors, since the wrapping (containerd, shim, runc create, init, exec) adds no information.
 // SPDX-License-Identifier: Apache-2.0
 #include "runtime-containerd/text.hpp"
 

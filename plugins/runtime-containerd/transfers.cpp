@@ -1,4 +1,4 @@
-// The FIFO, the operations, and the records that name images.
+// Moves images between the host's FIFO and containerd, and writes the records that name them.
 // SPDX-License-Identifier: Apache-2.0
 #include "runtime-containerd/transfers.hpp"
 
@@ -37,7 +37,7 @@ Unwanted once_finished(const Held& held) {
 
 class HostFifo {
  public:
-  // A writer opens it with O_RDWR, so that it gets no SIGPIPE.
+  // Opens the request's FIFO. To write, pass O_RDWR, which prevents SIGPIPE.
   HostFifo(const Held& held, int mode) : held_(held) {
     const std::string path = text_of(held.request(), "fifo");
     struct stat about = {};
@@ -48,7 +48,7 @@ class HostFifo {
     if (!fd_) throw Failure(SKEP_E_INVALID, "fifo: " + path + ": " + std::strerror(errno));
   }
 
-  // A full piece, except at the end.
+  // Reads kFifoPieceBytes, or fewer at the end of the stream.
   std::string read() const {
     std::string piece(kFifoPieceBytes, '\0');
     size_t size = 0;
@@ -187,7 +187,7 @@ json Transfers::load(const Held& held) {
       unpack_image(rpc_, config_.snapshotter, *found.back().second, lease, unwanted);
     }
   } catch (const Failure& failure) {
-    // Whatever is missing, the archive should have had it.
+    // A missing blob means that the archive is invalid.
     throw Failure(failure.code() == SKEP_E_NOTFOUND ? SKEP_E_INVALID : failure.code(),
                   failure.what());
   }

@@ -1,4 +1,5 @@
-// The bytes of the node's images: skep.runtime.content/1, except for push (registries.hpp).
+// Reads and writes the content of the node's images: skep.runtime.content/1, except for push
+// (registries.hpp).
 //
 // Each transfer has a thread of its own, which waits for the FIFO and for containerd in turn.
 // Whatever it stores is under a lease until an image's name refers to it. So after a failure or a
@@ -18,7 +19,7 @@ namespace skep::containerd {
 // Each public method implements the runtime.h operation of the same name, and blocks. [any-thread]
 class Transfers {
  public:
-  // All must outlive this object. Its destructor waits for the transfers: end them first.
+  // All arguments must outlive this object. Its destructor waits for the transfers: end them first.
   Transfers(Rpc& rpc, const Config& config, Leases& leases, ImageStore& store)
       : rpc_(rpc), config_(config), leases_(leases), store_(store) {}
 
@@ -31,7 +32,7 @@ class Transfers {
   sdk::json load(const Held& held);
   sdk::json save(const Held& held);
 
-  // Runs one of them in a thread, and returns at once.
+  // Runs one of the methods above on its own thread, and returns at once.
   void start(HeldPtr held, sdk::json (Transfers::*transfer)(const Held&)) {
     threads_.run(held, [this, held, transfer] { return (this->*transfer)(*held); });
   }

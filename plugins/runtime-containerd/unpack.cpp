@@ -91,7 +91,8 @@ void unpack_image(Rpc& rpc, const std::string& snapshotter, const ImageFacts& im
   for (size_t at = 0; at < image.diff_ids.size(); ++at) {
     const Blob& layer = image.blobs[at + 1];
     const std::string& diff_id = image.diff_ids[at];
-    // Without compression this costs nothing, even if the snapshot exists.
+    // An uncompressed layer's digest is that of its content, so it is checked even if the snapshot
+    // exists.
     if (layer.media_type.ends_with("v1.tar")) check_layer(layer, layer.digest, diff_id);
     const std::string chain = chain_id(parent, diff_id);
     lease.hold("snapshots/" + snapshotter, chain);

@@ -14,9 +14,9 @@
 
 namespace skep::containerd {
 
-// All that it makes lives as long as `lease`, unless the manifest gets a name. Blocks. Throws
-// Failure: SKEP_E_NOTFOUND for a missing blob; SKEP_E_INVALID for a damaged image, or one for another
-// platform.
+// The new snapshots live as long as `lease`, unless the manifest gets a name. Blocks. Throws
+// Failure: SKEP_E_NOTFOUND for a missing blob; SKEP_E_INVALID for a damaged image, or one for
+// another platform.
 void unpack_image(Rpc& rpc, const std::string& snapshotter, const ImageFacts& image,
                   Leases::Scoped& lease, const Unwanted& unwanted);
 

@@ -1,6 +1,6 @@
-// Users and groups. The first layer that has the file wins. A character device 0/0 is an overlayfs
-// whiteout: an upper layer deleted the file. An /etc with the opaque attribute also ends the
-// search.
+// Looks up users and groups in a container's files. The first layer that has the file wins. A
+// character device 0/0 is an overlayfs whiteout: an upper layer deleted the file. An /etc with the
+// opaque attribute also ends the search.
 //
 // The image's author chose these files, and we are root on the node: opening a device is enough to
 // arm a watchdog or rewind a tape. So a path is first resolved without opening what it names.
@@ -56,7 +56,8 @@ bool holds_plain_data(const Descriptor& file) {
          system.f_type != SYSFS_MAGIC;
 }
 
-// The file's text; empty when no layer has it, or it is no plain file. `name` is "passwd" or "group".
+// The file's text; empty when no layer has it, or it is no plain file. `name` is "passwd" or
+// "group".
 std::string read_etc(const RootLayers& layers, const char* name) {
   const std::string path = std::string("etc/") + name;
   for (const std::filesystem::path& layer : layers) {
@@ -170,8 +171,8 @@ User resolve_user(const std::string& text, const std::vector<std::string>& group
     user.groups = groups_of(group_file, entry->name);
   }
   for (const std::string& group : groups) user.groups.push_back(find_group(ids, group));
-  // Else a set-group-id program would shed the primary group, and with it a rule that denies that
-  // group (CVE-2022-36109).
+  // The primary group is a supplementary group too. Otherwise a set-group-id program would shed the
+  // primary group, and with it a rule that denies that group (CVE-2022-36109).
   std::erase(user.groups, user.gid);
   user.groups.insert(user.groups.begin(), user.gid);
   return user;

@@ -1,11 +1,11 @@
 // volume-local: node-local volumes, like those of Docker's local driver.
 //
 // A volume is a directory under the driver's own. With the options type, device and o, a file
-// system is mounted on it while the volume has holders. The state is in the directories
+// system is mounted on it while the volume has users. The state is in the directories
 // (folders.hpp) and the kernel's mounts (mounts.hpp). Both outlive the driver, so a restart loses
 // and repeats nothing. A removed volume disappears immediately and is deleted in the background
 // (sweeper.hpp); deletion resumes after a restart. Sharing is "all": every container on the node
-// may hold a volume and write to it.
+// may use a volume and write to it.
 //
 // Calls for one volume never overlap. Calls for different volumes share only the file system and
 // the allocation of quota projects (quota.hpp).
@@ -150,7 +150,7 @@ class LocalVolumes final : public sdk::VolumeDriver {
     const Shape shape = shape_of_volume(volume);
     const std::string data = folders_->data(volume);
     if (!shape.mount || !mounts_below(data).empty()) return sdk::folder_usage(data);
-    if (shape.mount->type == "tmpfs") return {};  // it is empty without holders
+    if (shape.mount->type == "tmpfs") return {};  // an unmounted tmpfs is empty
     throw Failure(SKEP_E_UNAVAILABLE, "volume " + volume + " is not mounted: it has no holder");
   }
 
@@ -171,7 +171,7 @@ class LocalVolumes final : public sdk::VolumeDriver {
   }
 
   // Keeps volumes that the host didn't list: deleting data is the user's decision. Removes mounts
-  // without a holder and leftovers from a crash.
+  // without a user and leftovers from a crash.
   void restore_done(const std::vector<std::string>&) override {
     for (const sdk::VolumeMount& mount : mounts()) {
       if (!holders_of(mount.volume).empty()) continue;
@@ -190,7 +190,8 @@ class LocalVolumes final : public sdk::VolumeDriver {
 
  private:
   static json handle() { return {{"version", 1}}; }
-  // It says that the volume is a plain folder. A guess could put an empty folder in place of a mount.
+  // The handle says whether the volume is a plain folder, so that restore() can repair a lost
+  // record. Guessing that could put an empty folder in place of a mount.
   static json handle(const Record& record) {
     json known = handle();
     if (record.options.empty() && !record.capacity_bytes) known["plain"] = true;

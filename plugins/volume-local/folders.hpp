@@ -34,8 +34,8 @@ class Folders {
   std::string data(const std::string& volume) const { return folder(volume) + "/_data"; }
 
   // Sets the root's mode to 0700: containers can leave set-user-ID programs and device nodes in
-  // volumes. Throws Failure(SKEP_E_INVALID) for another user's folder, or a shared one like /srv whose mode we must not
-  // restrict.
+  // volumes. Throws Failure(SKEP_E_INVALID) for another user's folder, or a shared one like /srv
+  // whose mode we must not restrict.
   void make_private() const;
 
   std::vector<std::string> names() const;

@@ -1,4 +1,4 @@
-// mount(2) and its errors, and the reading of /proc/self/mountinfo.
+// Mounts and unmounts volumes with mount(2), and lists mounts from /proc/self/mountinfo.
 // SPDX-License-Identifier: Apache-2.0
 #include "mounts.hpp"
 
@@ -198,7 +198,7 @@ void unmount_below(const std::string& path, bool force) {
       return umount2(last.c_str(), UMOUNT_NOFOLLOW | (force ? MNT_DETACH : 0));
     };
     const int number = has_server(last) ? with_timeout(call) : call() == 0 ? 0 : errno;
-    // The kernel removes a mount first, and then waits to take leave of its server.
+    // The kernel removes a mount first, and then waits to disconnect from its server.
     if (number == 0 || (number == ETIMEDOUT && mounts_below(last).empty())) continue;
     // EINVAL: a forced unmount has already detached this one too.
     if (number == EINVAL && force) continue;

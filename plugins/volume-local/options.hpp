@@ -1,7 +1,7 @@
 // Parses the options of Docker's local driver into a volume's description.
 //
 // Without options a volume is a plain directory. `type`, `device` and `o` describe what to mount on
-// it while it has holders. Entries of `o` that name kernel mount flags become flags; the rest is
+// it while it has users. Entries of `o` that name kernel mount flags become flags; the rest is
 // passed to the file system unchanged. `size`, or the contract's capacity_bytes, sets a limit: a
 // tmpfs's size or a directory's quota (quota.hpp). A limit that can't be enforced is rejected here,
 // never ignored.

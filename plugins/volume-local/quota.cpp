@@ -1,4 +1,5 @@
-// Uses quotactl_fd(2), which needs no device path, and the ioctl that sets a directory's project.
+// Sets project quotas with quotactl_fd(2), which needs no device path, and the ioctl that sets a
+// directory's project.
 // SPDX-License-Identifier: Apache-2.0
 #include "quota.hpp"
 

@@ -27,7 +27,7 @@ using OpenFolder = std::unique_ptr<DIR, Closer>;
   throw std::system_error(errno, std::generic_category(), path);
 }
 
-// Null if it doesn't exist: an earlier driver process may still be deleting the same tree.
+// Null if the folder doesn't exist: an earlier driver process may still be deleting the same tree.
 OpenFolder open_folder(int in, const std::string& name) {
   const int descriptor = openat(in, name.c_str(), O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
   if (descriptor < 0 && errno == ENOENT) return nullptr;

@@ -1,4 +1,4 @@
-// Ceph's programs exit with an errno, and print JSON on request.
+// Runs Ceph's programs, which exit with an errno and print JSON on request.
 // SPDX-License-Identifier: Apache-2.0
 #include "ceph.hpp"
 

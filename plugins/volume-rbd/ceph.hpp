@@ -20,7 +20,7 @@ struct Fenced : Failure {
 };
 
 struct Image {
-  std::string id;  // a later image of the same name has another
+  std::string id;  // a later image of the same name has another id
   int64_t bytes = 0;
   std::string parent;  // IMAGE@SNAPSHOT, for a clone
 };
@@ -33,7 +33,7 @@ std::string clients_at(const std::string& address);
 
 class Ceph {
  public:
-  // The wait for a command whose work doesn't grow with the image.
+  // The timeout of a command whose work doesn't grow with the image.
   static constexpr std::chrono::seconds kPatience{25};
 
   // Takes pool, user, conf, keyring and address from the driver's configuration. Runs nothing.
@@ -50,7 +50,8 @@ class Ceph {
 
   std::optional<Image> find(const std::string& image) const;
   sdk::TextMap metadata(const std::string& image) const;
-  // The clients that have the image open. One that is silent for 30 s drops out, but can still write.
+  // The clients that have the image open. A client that is silent for 30 s leaves the list, but can
+  // still write.
   Words clients(const std::string& image) const;
   // The address from which this node reaches Ceph. Sends nothing to Ceph.
   std::string own_address();

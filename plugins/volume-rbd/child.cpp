@@ -1,4 +1,5 @@
-// The driver's child processes. A program's output goes to files in memory, so it never waits for a reader.
+// The driver's child processes. A program's output goes to files in memory, so it never waits for a
+// reader.
 // SPDX-License-Identifier: Apache-2.0
 #include "child.hpp"
 
@@ -21,7 +22,8 @@ constexpr int64_t kSpareMs = 500;  // to kill the child and answer in time
 constexpr size_t kComplaintBytesMax = 400;
 constexpr int kCantRun = 127;  // as in a shell
 
-// Runs `body` in a process that dies with the driver. Returns its status, or nullopt after `timeout`.
+// Runs `body` in a process that dies with the driver. Returns its status, or nullopt after
+// `timeout`.
 std::optional<int> run_child(const std::function<int()>& body, std::chrono::seconds timeout) {
   sdk::end_if_unwanted(kSpareMs);
   const pid_t parent = getpid();
@@ -33,7 +35,8 @@ std::optional<int> run_child(const std::function<int()>& body, std::chrono::seco
   return child.wait();
 }
 
-// Ceph's programs abort within the limits that the host sets for a driver.
+// Raises the limits and executes the program. Ceph's programs would abort under the limits that the
+// host sets for a driver.
 int execute(const std::vector<char*>& arguments) {
   os::raise_limit(RLIMIT_AS);
   os::raise_limit(RLIMIT_NOFILE);

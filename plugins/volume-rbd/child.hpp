@@ -28,7 +28,8 @@ struct Exit {
   std::string output;
   std::string complaint;  // the program's name and the end of its error messages, on one line
 
-  // Returns the output. Throws SKEP_E_UNAVAILABLE with the complaint unless the status is 0.
+  // Returns the output. Throws SKEP_E_UNAVAILABLE with the program's error message unless the
+  // status is 0.
   std::string checked() const;
 };
 
@@ -44,7 +45,7 @@ int attempt(const std::function<bool()>& calls);
 // Unless `error` is 0, throws it as std::system_error.
 void check(int error, const std::string& doing);
 
-// Polls `holds`. Returns false if it still doesn't hold after `patience`.
+// Polls `holds`. Returns false if it is still false after `timeout`.
 bool wait_until(const std::function<bool()>& holds, std::chrono::seconds patience = kUntilDeadline);
 
 }  // namespace skep::volume_rbd

@@ -1,4 +1,5 @@
-// The file "bytes" is written last by mount(), and holds the size that the file system is known to fill.
+// Formats, mounts, grows and releases a volume's ext4. The file "bytes" is written last by mount(),
+// and holds the size that the file system is known to fill.
 // SPDX-License-Identifier: Apache-2.0
 #include "disk.hpp"
 
@@ -13,22 +14,25 @@ namespace {
 constexpr int kBlkidFoundNothing = 2;
 constexpr int kFsckLeftErrors = 4;  // and above
 
-// A node in a container may lack the capability that ext4 asks for.
+// Whether ext4 can grow while it is mounted. A node in a container may lack the capability for
+// that.
 bool grows_while_mounted() {
   return prctl(PR_CAPBSET_READ, CAP_SYS_RESOURCE) == 1;
 }
 
 }  // namespace
 
-// blkid can only forbid formatting: it also finds nothing on a device that it can't read. mkfs writes
-// the superblock last, so a signature is a complete file system, or something that an operator wrote.
+// blkid can only forbid formatting: it also finds nothing on a device that it can't read. mkfs
+// writes the superblock last, so a signature is a complete file system, or something that an
+// operator wrote.
 void format(const std::string& device) {
   const Exit probed = run({"blkid", "--probe", device});
   if (probed.status != kBlkidFoundNothing) {
     probed.checked();
     return;
   }
-  // A new image reads as zeros. "default" keeps a small volume fit to grow.
+  // A new image reads as zeros. The usage type "default" gives a small volume a layout that can
+  // grow.
   run({"mkfs.ext4", "-q", "-m0", "-Tdefault", "-Enodiscard,lazy_itable_init=1,lazy_journal_init=1",
        device})
       .checked();

@@ -1,8 +1,8 @@
 // A volume on this node: a mapping, and the ext4 on it.
 //
 // Its folder is in the run folder, and whether it is mapped or mounted is asked of the kernel. So a
-// restart of the driver loses nothing, and a reboot leaves nothing. Methods throw. Those that aren't
-// const wait for the storage, and run one at a time for a volume.
+// restart of the driver loses nothing, and a reboot leaves nothing. Methods throw. Those that
+// aren't const wait for the storage, and run one at a time for a volume.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -20,10 +20,11 @@ class Disk {
       : folder_(std::move(folder)), root_(folder_ / "mount"), mapping_(std::move(mapping)) {}
 
   bool mapped() const { return mapping_->exists(); }
-  // Whether it is mapped, and mount() has succeeded since.
+  // Whether the image is mapped, and mount() has succeeded since.
   bool ready() const;
   const fs::path& root() const { return root_; }
-  // What containers get. Not the root: PostgreSQL, for one, refuses a folder with lost+found.
+  // The folder that containers get. It isn't the root: PostgreSQL, for one, refuses a folder with
+  // lost+found.
   fs::path data() const { return root_ / "data"; }
   // Requires ready().
   sdk::VolumeUsage usage() const;

@@ -1,12 +1,12 @@
 // volume-rbd: Ceph block devices that follow their task. docs/drivers/block.md explains the rules.
 //
 // A volume is the image of the same name, and a node is the address from which it reaches Ceph. A
-// fence puts that address on Ceph's blocklist, which cuts the node off from every image. stage checks
-// that Ceph really sees the node at that address, before the first write.
+// fence puts that address on Ceph's blocklist, which cuts the node off from every image. stage
+// checks that Ceph really sees the node at that address, before the first write.
 //
 // The controller keeps its state in the image's metadata. Ceph can't compare and set that, so a
-// paused controller may overwrite the record of the holder with an older one. The record therefore
-// only refuses calls that are older still. Safety rests on the fence.
+// paused controller may overwrite the record of the attached node with an older one. The record
+// therefore only refuses calls that are older still. Safety rests on the fence.
 // SPDX-License-Identifier: Apache-2.0
 #include <random>
 #include <sstream>
@@ -37,7 +37,8 @@ constexpr const char* kConfigSchema = R"({
 constexpr int64_t kMiB = 1 << 20;
 constexpr int64_t kImageBytesMin = 16 * kMiB;  // a much smaller ext4 gets no journal
 constexpr int64_t kImageBytesMax = int64_t{1} << 50;
-constexpr const char* kFenceSeconds = "315360000";  // ten years; a held write lands when it expires
+// Ten years: a blocked write would land when the fence expires.
+constexpr const char* kFenceSeconds = "315360000";
 
 // Keys of an image's metadata. The first two are never removed, so a late call can't make an image
 // new again. The third ends in the image's id, because a clone inherits all keys.
@@ -179,8 +180,8 @@ class RbdVolumes final : public sdk::VolumeDriver {
     return {{"address", request.node}};
   }
 
-  // In detach and fence, the controller may be the fenced node itself. It can't reach the image then,
-  // but must get on to unfence.
+  // In detach and fence, the controller may be the fenced node itself. It can't reach the image
+  // then, but the call must succeed so that unfence can follow.
   void detach(const sdk::DetachVolume& request) override try {
     const std::string holder =
         holder_unless_late({request.volume, request.handle, request.node, request.epoch});
@@ -251,7 +252,8 @@ class RbdVolumes final : public sdk::VolumeDriver {
       if (("\n" + ceph_->blocklist({"ls"})).find("\n" + clients + " ") == std::string::npos) return;
       throw Failure(SKEP_E_BUSY, "volume " + volume + " is still mapped on this node");
     }
-    // TCP goes on sending what a dead client wrote, so those stay blocked, for Ceph's usual hour.
+    // TCP goes on sending what a dead client wrote, so the discarded clients stay blocked, for
+    // Ceph's usual hour.
     for (const fs::path& file : fs::directory_iterator(discarded_)) {
       std::istringstream names(read_line(file));
       for (std::string name; names >> name;) ceph_->blocklist({"add", name});
@@ -263,7 +265,7 @@ class RbdVolumes final : public sdk::VolumeDriver {
  private:
   static json handle_of(const Image& image) { return {{"version", 1}, {"id", image.id}}; }
 
-  // The image that the handle means, not a later one of its name.
+  // The image with the handle's id. A later image of the same name counts as not found.
   Image image_of(const std::string& volume, const json& handle) const {
     sdk::only_file_name(volume, "volume");
     const std::optional<Image> image = ceph_->find(volume);
@@ -283,8 +285,9 @@ class RbdVolumes final : public sdk::VolumeDriver {
     return request.volume + "@" + request.snapshot;
   }
 
-  // The image gets its name when it is complete. It has no exclusive-lock, which is no fence, and
-  // which would make the next node wait for a dead one.
+  // Creates the image under a temporary name, and renames it when it is complete. The image lacks
+  // the feature exclusive-lock, which doesn't fence, and which would make the next node wait for a
+  // dead one.
   Image create_image(const std::string& name, const Wanted& wanted) const {
     const std::string draft = ".new." + name + "." + std::to_string(std::random_device()());
     const std::string pool = "--dest-pool=" + ceph_->pool();
@@ -309,8 +312,8 @@ class RbdVolumes final : public sdk::VolumeDriver {
     return image_of(name, nullptr);
   }
 
-  // rbd deletes by name, and a name can pass to a new image at any moment. So the image first gets a
-  // name that no volume can have, and is identified again.
+  // rbd deletes by name, and a name can pass to a new image at any moment. So the image first gets
+  // a name that no volume can have, and is identified again.
   void remove_image(const std::string& name, const std::string& id) const {
     const std::string doomed = ".removed." + id;
     const std::string pool = "--dest-pool=" + ceph_->pool();
@@ -358,7 +361,8 @@ class RbdVolumes final : public sdk::VolumeDriver {
     return names;
   }
 
-  // The checks follow the mapping: from then on unfence refuses, so a later fence holds.
+  // The checks come after the mapping: from then on unfence refuses, so a later fence stays in
+  // force.
   void map_and_mount(const sdk::StageVolume& request, const Image& image, Disk& disk) {
     const std::string& name = request.volume;
     const std::string address = ceph_->own_address();
@@ -406,7 +410,7 @@ class RbdVolumes final : public sdk::VolumeDriver {
   fs::path disks_;      // a folder for each volume on this node
   fs::path discarded_;  // files that name the clients of discarded mappings, until unfence
 
-  std::mutex unfencing_;  // held from the look at the mappings until the fence is lifted
+  std::mutex unfencing_;  // locked from the check of the mappings until the fence is lifted
 };
 
 }  // namespace

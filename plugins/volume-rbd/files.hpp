@@ -1,4 +1,5 @@
-// Small files and mount points. Failures are thrown as std::system_error.
+// Reads and writes one-line files, and inspects and removes mount points. Failures are thrown as
+// std::system_error.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

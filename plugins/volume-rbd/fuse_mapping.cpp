@@ -1,8 +1,8 @@
-// rbd-fuse and a loop device, for tests on kernels without rbd.
+// Maps an image with rbd-fuse and a loop device, for tests on kernels without rbd.
 //
 // rbd-fuse shows the image as a file, and removing that file deletes the image. The process holds a
-// lock, which tells its id for as long as it lives. The loop device ends with the file system's last
-// mount, and keeps the FUSE mount busy until then.
+// lock, which reveals its pid for as long as it lives. The loop device ends with the file system's
+// last mount, and keeps the FUSE mount busy until then.
 // SPDX-License-Identifier: Apache-2.0
 #include <linux/loop.h>
 #include <sys/ioctl.h>
@@ -63,8 +63,8 @@ class FuseMapping final : public Mapping {
     start_daemon(ceph_.command("rbd-fuse", arguments), [&] {
       const struct flock lock = whole_file();
       const int log = open(log_.c_str(), O_WRONLY | O_CREAT | O_TRUNC, 0600);
-      // If it is killed as the last process of its mount namespace, it would unmount the ext4 and
-      // wait for itself. An open namespace ends only after /dev/fuse is closed.
+      // If rbd-fuse is killed as the last process of its mount namespace, it would unmount the ext4
+      // and wait for itself. An open namespace ends only after /dev/fuse is closed.
       return open("/proc/self/ns/mnt", O_RDONLY) >= 0 && dup2(log, STDOUT_FILENO) >= 0 &&
              dup2(log, STDERR_FILENO) >= 0 &&
              fcntl(open(lock_.c_str(), O_WRONLY | O_CREAT, 0600), F_SETLK, &lock) == 0;

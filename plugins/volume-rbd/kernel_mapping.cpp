@@ -1,4 +1,5 @@
-// The kernel's rbd. A mapping is found again in sysfs, by the image's id, which is noted first.
+// Maps an image with the kernel's rbd. The image's id is saved first, so that the mapping can be
+// found again in sysfs.
 // SPDX-License-Identifier: Apache-2.0
 #include "files.hpp"
 #include "mapping.hpp"
@@ -15,7 +16,7 @@ class KernelMapping final : public Mapping {
 
   bool exists() const override { return !number().empty(); }
 
-  // noshare makes it a new client. With noudev it works in any network namespace.
+  // noshare makes the mapping a new Ceph client. With noudev it works in any network namespace.
   std::string map(const Image& image) override {
     write_line(folder_ / "id", image.id);
     ceph_.rbd({"device", "map", folder_.filename(), "-o",
@@ -36,7 +37,8 @@ class KernelMapping final : public Mapping {
   }
 
   void unmap() override { unmap_with("noudev"); }
-  // Even so the kernel waits until Ceph has answered, or refused, the requests already sent.
+  // Even with force, the kernel waits until Ceph has answered, or refused, the requests already
+  // sent.
   void sever() override { unmap_with("noudev,force"); }
 
  private:

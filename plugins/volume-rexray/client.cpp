@@ -1,4 +1,5 @@
-// The handshake, queries (which may be abandoned), and changes (which may not).
+// Sends requests to a Docker plugin: the handshake, queries (which may be abandoned), and changes
+// (which may not).
 // SPDX-License-Identifier: Apache-2.0
 #include "client.hpp"
 
@@ -78,9 +79,10 @@ std::unique_ptr<Request> Client::finish(const std::string& volume) {
   return std::move(open_.extract(entry).mapped());
 }
 
-// Mounts and Unmounts take turns, with a gap. After each of them a background thread of rclone 1.60
-// needs the plugin's lock, and rclone deadlocks if the next one gets that lock first. A turn is
-// short, so that one volume that hangs doesn't hold up the others.
+// Mounts and Unmounts run one at a time, with a gap. After each of them a background thread of
+// rclone 1.60 needs the plugin's lock, and rclone deadlocks if the next request gets that lock
+// first. Each request keeps our lock for kTurnMax at most, so that one volume that hangs doesn't
+// block the others.
 void Client::send(const std::string& volume, std::unique_ptr<Request> request) {
   Request& sent = *request;
   std::unique_lock turn(turn_, std::defer_lock);

@@ -2,8 +2,8 @@
 //
 // The protocol can't cancel. If a Mount times out and an Unmount follows, the plugin may finish the
 // Mount last, and the volume stays mounted for good. So a change that times out is kept open, and
-// the next call for that volume waits for it first. If that call is the same change again, it takes
-// the late answer as its own. A slow plugin thus sees one request however often the host retries.
+// the next call for that volume waits for it first. If that call is the same change again, it
+// returns the late answer. A slow plugin thus sees one request however often the host retries.
 //
 // Calls throw Failure: DEADLINE while a change is unanswered, UNAVAILABLE if the plugin is down or
 // returns garbage. A refusal is an Answer. Retries and back-off are left to the host. Any thread,
@@ -34,7 +34,7 @@ class Client {
   // Whether the plugin is reached over TCP, and so may not be a program of this machine.
   bool is_remote() const { return endpoint().socket.empty(); }
 
-  // Sends Create, Remove, Mount or Unmount. `arguments` are the members besides "Name".
+  // Sends Create, Remove, Mount or Unmount. `arguments` are the fields besides "Name".
   Answer change(const std::string& verb, const std::string& volume, sdk::json arguments);
   // Whether such a change has timed out and is still open.
   bool awaits(const std::string& verb, const std::string& volume) const;

@@ -2,7 +2,7 @@
 //
 // The host repeats its calls after every crash, but a plugin's Mount and Unmount are not
 // idempotent: some plugins count calls, some count ids, some refuse a repetition. So the plugin
-// sees the whole node as one user, with one Mount for the first holder and one Unmount after the
+// sees the whole node as one client, with one Mount for the first user and one Unmount after the
 // last. If a Mount's outcome is unknown, an Unmount goes before the next one.
 //
 // The driver manages the volumes that were created through it (records.hpp). It lists and restores
@@ -176,7 +176,7 @@ class DockerVolumes final : public sdk::VolumeDriver {
     Record record = records_->find(request.volume).value_or(Record());
     record.volume = request.volume;
     record.options = request.options;
-    // It may have been in use before single_node was set.
+    // The volume may have been in use before single_node was set.
     if (!std::exchange(record.cluster, true) && record.owes_unmount) records_->put(record);
     ensure_mounted(record);
   }
@@ -212,7 +212,7 @@ class DockerVolumes final : public sdk::VolumeDriver {
     return all;
   }
 
-  // Unmounts the volumes whose last holder left while this driver wasn't running.
+  // Unmounts the volumes whose last user left while this driver wasn't running.
   void restore_done(const std::vector<std::string>&) override {
     for (Record& record : readable_records()) {
       try {
@@ -242,7 +242,7 @@ class DockerVolumes final : public sdk::VolumeDriver {
     throw Failure(SKEP_E_NOTFOUND, "there is no volume " + volume);
   }
 
-  // A damaged record doesn't hold up the other volumes.
+  // Skips damaged records, so that they don't block the other volumes.
   std::vector<Record> readable_records() const {
     std::vector<Record> all;
     for (const std::string& volume : records_->names()) {
@@ -266,8 +266,8 @@ class DockerVolumes final : public sdk::VolumeDriver {
       throw Failure(if_refused, created.refusal);
   }
 
-  // Why a task must not get the directory that the plugin has named, or null. A local plugin is root
-  // anyway, but whoever answers on a TCP port must not choose among the machine's folders.
+  // Why a task must not get the directory that the plugin has named, or null. A local plugin is
+  // root anyway, but a server on a TCP port must not choose among the machine's folders.
   const char* objection(const std::string& volume, const std::string& path) const {
     for (const std::filesystem::path& folder : reserved_) {
       if (overlap(path, folder)) return "would expose skep's own files";
@@ -299,7 +299,7 @@ class DockerVolumes final : public sdk::VolumeDriver {
       create_at_plugin(record, SKEP_E_UNAVAILABLE);
       path = client_->look_up(record.volume);
     }
-    // Record it early, to find the mount if the plugin dies before it answers.
+    // Record the path early, to find the mount if the plugin dies before it answers.
     if (path && !path->empty()) record.path = *path;
     record.owes_unmount = true;
     records_->put(record);
@@ -337,7 +337,7 @@ class DockerVolumes final : public sdk::VolumeDriver {
       detach_mount(left.value_or(record.path));
     } else if (left && !answer.ok()) {
       if (!client_->look_up(record.volume)) {
-        detach_mount(*left);  // the plugin has forgotten it and will never do this
+        detach_mount(*left);  // the plugin has forgotten the volume and will never unmount it
       } else if (++record.refused_unmounts < kRefusedUnmountsMax) {
         records_->put(record);
         throw Failure(SKEP_E_BUSY, answer.refusal);
@@ -350,8 +350,9 @@ class DockerVolumes final : public sdk::VolumeDriver {
     records_->put(record);
   }
 
-  // Stricter than unmount(), because another node comes next. A refusal without a mount may be a
-  // failed detach. It may also last for ever, as after a reboot, so it counts only a few times.
+  // Unmounts a cluster volume. This is stricter than unmount(), because another node mounts it
+  // next. A refusal without a mount may be a failed detach. It may also last for ever, as after a
+  // reboot, so it counts only a few times.
   void hand_back(Record& record) {
     if (std::exchange(record.device, 0) != 0) records_->put(record);
     const Answer answer = client_->change("Unmount", record.volume, {{"ID", mount_id_}});

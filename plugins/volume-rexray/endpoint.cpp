@@ -1,4 +1,4 @@
-// The three kinds of files, and the URLs in them.
+// Reads the three kinds of discovery files, and the URLs in them.
 // SPDX-License-Identifier: Apache-2.0
 #include "endpoint.hpp"
 

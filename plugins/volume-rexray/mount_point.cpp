@@ -1,4 +1,5 @@
-// statfs reaches a FUSE server every time, while stat may be answered from the kernel's cache.
+// Inspects the paths that a plugin returns. statfs reaches a FUSE server every time, while stat may
+// be answered from the kernel's cache.
 // SPDX-License-Identifier: Apache-2.0
 #include "mount_point.hpp"
 

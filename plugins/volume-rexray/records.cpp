@@ -1,4 +1,4 @@
-// NAME.json, written as NAME.new and renamed.
+// Stores each volume's record as NAME.json, which is written as NAME.new and then renamed.
 // SPDX-License-Identifier: Apache-2.0
 #include "records.hpp"
 

@@ -1,4 +1,5 @@
-// libcurl's multi interface with a single transfer, and the protocol's ways to report an error.
+// Sends a request through libcurl's multi interface, and reads the protocol's ways to report an
+// error.
 // SPDX-License-Identifier: Apache-2.0
 #include "request.hpp"
 

@@ -36,7 +36,7 @@ class Request {
 
   // Whether the request ended within `timeout`. Throws as sdk::end_if_unwanted() does.
   bool wait(std::chrono::milliseconds timeout);
-  // Requires: it has ended. Throws Failure(UNAVAILABLE) if no well-formed answer came.
+  // Requires: the request has ended. Throws Failure(UNAVAILABLE) if no well-formed answer came.
   Answer answer() const;
 
   const std::string& method() const { return method_; }
@@ -49,7 +49,7 @@ class Request {
   std::string body_;
   std::string address_;  // for messages
   std::string received_;
-  std::optional<CURLcode> result_;  // once it has ended
+  std::optional<CURLcode> result_;  // set once the request has ended
   std::unique_ptr<curl_slist, decltype(&curl_slist_free_all)> headers_;
   std::unique_ptr<CURLM, decltype(&curl_multi_cleanup)> multi_;
   std::unique_ptr<CURL, decltype(&curl_easy_cleanup)> easy_;

@@ -1,8 +1,8 @@
 /* Chooses the backend for a flow.
  *
  * A new flow is hashed into its service's Maglev table, and the choice is stored. The stored choice
- * keeps a flow on its backend while the table changes. It is a cache: a flow that lost it is hashed
- * again, and most likely finds the same backend.
+ * keeps a flow on its backend while the table changes. The stored choice is only a cache: a flow
+ * that lost it is hashed again, and most likely finds the same backend.
  *
  * A choice names a task and not an address, since addresses are reused. Once that task is removed,
  * a UDP flow chooses again, and a TCP packet gets no backend, so that it is answered with a reset.
@@ -29,8 +29,8 @@ static __always_inline const struct settings* scope_settings(void) {
 
 static __always_inline struct flow_state* find_choice(const struct packet* packet) {
   const struct flow_key key = key_of(packet, packet->tuple, flow_choice);
-  /* A SYN can only be a retransmission for an open connection. Skipping a table saves a cache
-   * miss. */
+  /* A SYN can only be a retransmission for an open connection. Skipping the table of closed flows
+   * saves a cache miss. */
   return is_syn(packet) ? find_live_flow(&key) : find_flow(&key);
 }
 
@@ -50,8 +50,8 @@ static __always_inline struct backend* draw(const struct packet* packet,
     const struct page_key key = {frontend->table, slot / page_slots};
     const struct slot_page* page = bpf_map_lookup_elem(&pages, &key);
     __u64 index = slot % page_slots;
-    barrier_var(
-        index); /* The verifier needs this check, although the compiler can prove it redundant. */
+    /* The verifier needs the check of `index`, although the compiler can prove it redundant. */
+    barrier_var(index);
     if (!page || index >= page_slots) continue;
     choice->backend = page->backends[index];
     struct backend* backend = backend_of(choice);

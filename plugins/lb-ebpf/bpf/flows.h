@@ -2,12 +2,12 @@
  *
  * There are four tables, and each evicts its least recently used entry when full.
  * - A TCP flow begins in `half_open_flows`, whatever its first packet is, and expires there.
- * - It moves to `open_flows`, and never times out, once the client has acknowledged a reply's sequence
- *   number. A sender of forged packets doesn't see that number, so no flood evicts a connection.
- *   Nor does it know the client's own number, without which no packet changes an open flow.
- * - Complete handshakes are cheap too. So `open_flows` may grow only slowly, and for one client more
- *   slowly still. Further connections are in `excess_flows`, where they can only evict each other.
- * - Closed connections and UDP flows are in `brief_flows`, so short ones don't evict an idle one either.
+ * - It moves to `open_flows`, and never times out, once the client has acknowledged a reply's
+ *   sequence number. A sender of forged packets doesn't see that number, so no flood evicts a
+ *   connection. Nor does it know the client's own number, which is needed to change an open flow.
+ * - Complete handshakes are cheap too. So `open_flows` may grow only slowly, and for one client
+ *   more slowly still. Further connections are in `excess_flows`, and can only evict each other.
+ * - Closed connections and UDP flows are in `brief_flows`, so they don't evict an idle connection.
  *
  * Two flows may look the same after translation: one client port can be connected to two nodes that
  * chose the same backend. The second flow then gets another source port. The candidates follow from
@@ -112,7 +112,8 @@ static __always_inline void count_open(__s32 change) {
   if (total->room < 0) total->crowded = true;
 }
 
-/* Counts an entry that comes to `open_flows` (1) or leaves it (-1). False: it may not come. */
+/* Counts an entry that comes to `open_flows` (1) or leaves it (-1). Returns false if the new entry
+ * would exceed a limit on growth. */
 SKEP_VERIFIED_ONCE bool count_growth(const struct flow_key* key, __s32 change) {
   struct growth* total = all_clients();
   if (!key || !total) return false;
@@ -149,7 +150,7 @@ static __always_inline bool delete_open(const struct flow_key* key) {
   return true;
 }
 
-/* A TCP flow that isn't closed. */
+/* Finds a TCP flow that isn't closed. */
 static __noinline struct flow_state* find_live_flow(const struct flow_key* key) {
   struct flow_state* state = bpf_map_lookup_elem(&open_flows, key);
   if (state) return state;
@@ -203,7 +204,7 @@ static __always_inline bool begin_flow(const struct packet* packet, const struct
 static __always_inline bool close_flow(const struct flow_key* key, struct flow_state* state) {
   if (state->phase != phase_open) return false;
   state->phase = phase_brief;
-  /* In this order find_flow() on another CPU sees at least one of the two. */
+  /* In this order find_flow() on another CPU sees at least one of the two entries. */
   put_entry(phase_brief, key, state);
   return delete_open(key);
 }
@@ -214,8 +215,8 @@ static __always_inline void forget_flow(const struct flow_key* key) {
   delete_entry(phase_brief, key);
 }
 
-/* Follows a request that begins no flow. Returns the change in the number of open connections; unless
- * that is 0, `state` is invalid. */
+/* Updates an existing flow for a request. Returns the change in the number of open connections;
+ * unless that is 0, `state` is invalid. */
 static __always_inline int follow_request(const struct packet* packet, const struct flow_key* key,
                                           struct flow_state* state) {
   struct half_open* half = refresh_flow(key, state);
@@ -234,11 +235,13 @@ static __always_inline int follow_request(const struct packet* packet, const str
   return opened;
 }
 
-/* Follows a reply. A reset proves nothing, because it repeats a number that the client chose. */
+/* Updates a flow for a reply. A reset can't serve as the proof of a handshake, because it repeats a
+ * number that the client chose. */
 static __always_inline void follow_reply(const struct packet* packet, const struct flow_key* key,
                                          struct flow_state* state) {
   struct half_open* half = refresh_flow(key, state);
-  /* The backend has accepted a new connection with the tuple of one that was never closed. */
+  /* The backend has accepted a new connection with the tuple of a connection that was never
+   * closed. */
   if (state->phase == phase_open && is_syn_ack(packet))
     state->stamp = bpf_ntohl(packet->acknowledged);
   if (!half || (packet->flags & (tcp_ack | tcp_rst)) != tcp_ack) return;
@@ -258,8 +261,8 @@ static __always_inline bool translates(const struct flow_state* state, const str
   return difference == 0;
 }
 
-/* A UDP flow gets all that its backend sends to that address and port. The address may be a node's,
- * so the port must not be that of a server there. */
+/* A candidate for a translated source port. A UDP flow gets all that its backend sends to that
+ * address and port. The address may be a node's, so the port must not be that of a server there. */
 static __always_inline __be16 spare_port(const struct packet* packet, __u32 round) {
   const __u16 high = (packet->published & (packet->protocol == IPPROTO_UDP)) * ephemeral_port_min;
   return bpf_htons(high + spare_port_min +
@@ -317,8 +320,8 @@ SKEP_VERIFIED_ONCE bool translate_request(struct __sk_buff* skb, struct packet* 
 }
 
 /* Whether a reply to a published port's new flow belongs to an earlier connection, whose entry was
- * evicted. Clients that share an address, such as a node's, could so take over each other's. The new
- * flow then gives its port up, and its next packet gets another. */
+ * evicted. Clients that share an address, such as a node's, could otherwise take over each other's
+ * connections. The new flow then gives its port up, and its next packet gets another. */
 static __always_inline bool is_for_predecessor(const struct packet* packet,
                                                const struct flow_key* key) {
   if (packet->form == form_error || packet->flags & (tcp_syn | tcp_rst)) return false;
@@ -327,16 +330,17 @@ static __always_inline bool is_for_predecessor(const struct packet* packet,
   if (!flow || flow->proof_span || flow->reopens || !total) return false;
   struct translation* translation = &flow->state.translation;
   if (!translation->node) return false;
-  /* A client whose handshake a flood of SYNs has evicted may go on. It knows its sequence number.
-   * A thief could guess that, given the time that the evicted connections of a crowded node leave. */
+  /* A client whose handshake was evicted by a SYN flood may go on, if it knows its sequence number.
+   * That is refused once open connections may have been evicted (`crowded`), because an attacker
+   * would have time to guess the number of one. */
   const bool fits = bpf_ntohl(packet->acknowledged) - flow->state.stamp <= syn_data_bytes_max;
   if (fits && translation->request.source && !total->crowded) return false;
   translation->request = (struct tuple){};
   return true;
 }
 
-/* If the packet replies to a translated request, undoes the translation and sets `node`. That is 0 for
- * a published port's reply that must be dropped. */
+/* If the packet replies to a translated request, undoes the translation and sets `node`. `node` is
+ * 0 for a published port's reply that must be dropped. */
 SKEP_VERIFIED_ONCE bool translate_reply(struct __sk_buff* skb, struct packet* packet,
                                         enum flow_kind kind, __be32* node) {
   if (!packet || !node) return false;

@@ -3,8 +3,9 @@
  * Addresses and ports are in network byte order. No struct has implicit padding, because the kernel
  * compares keys byte by byte.
  *
- * The flow tables are handed from one version of the driver to the next, so the layouts of flow_key,
- * flow_state, half_open and flow_counts are frozen. All other maps are rebuilt at each start and may change freely.
+ * The flow tables are handed from one version of the driver to the next, so the layouts of
+ * flow_key, flow_state, half_open and flow_counts are frozen. All other maps are rebuilt at each
+ * start and may change freely.
  * SPDX-License-Identifier: Apache-2.0 */
 #ifndef SKEP_LB_EBPF_LAYOUT_H
 #define SKEP_LB_EBPF_LAYOUT_H
@@ -71,7 +72,8 @@ struct flow_state {
   __u32 phase;
 };
 
-/* Times are the kernel's monotonic nanoseconds shifted to units of 1.07 s, which avoids a division. */
+/* Times are the kernel's monotonic nanoseconds shifted to units of 1.07 s, which avoids a
+ * division. */
 enum { seconds_shift = 30, half_open_s_max = 60, udp_idle_s_max = 120 /* as in conntrack */ };
 
 struct half_open {
@@ -83,7 +85,8 @@ struct half_open {
 };
 
 /* Entries that were added to and deleted from each table. The kernel doesn't report evictions: they
- * are what is missing. The programs count in one element of the map, the driver in the other. */
+ * are the entries that were added and not deleted, but are missing. The programs count in one
+ * element of the map, the driver in the other. */
 enum { counted_by_programs, counted_by_driver, counters };
 
 struct flow_counts {
@@ -95,10 +98,11 @@ struct flow_counts {
 struct growth {
   __s32 entries;
   __u32 period;
-  /* The rest is for all clients, and the driver gives it its first values. */
+  /* The remaining fields are used only in the total for all clients. The driver sets their first
+   * values. */
   __s32 entries_max;
   __s32 room;    /* entries that may still come, in any period, before one might be evicted */
-  __u32 crowded; /* there was no such room once */
+  __u32 crowded; /* `room` has been negative at some time */
 };
 
 /* Whether a virtual IP has ever led to this backend port. Handed to the next driver with the
@@ -107,8 +111,8 @@ struct port_flags {
   __u8 used[65536];
 };
 
-/* A published port has no address; an entry with one excepts that address. A virtual IP for all
- * ports has no port and no protocol. */
+/* The key of a published port has no address; a key with an address excludes that address from the
+ * port. The key of a virtual IP for all ports has no port and no protocol. */
 struct frontend_key {
   __u32 scope;
   __be32 address;
@@ -123,13 +127,14 @@ struct frontend {
   __be16 target;    /* 0: the port that the client asked for */
   __u8 by_port;     /* this entry only marks a virtual IP, whose ports have their own entries */
   __u8 own_targets; /* some backend has its own target for this port */
-  __be32 address;   /* of a published port: the node's only one at which it answers; 0: all */
+  __be32 address;   /* the only address at which a published port answers; 0: all */
   __u32 limited;    /* only clients in the ranges of `service` may use it */
 };
 
-/* A port of a container on this node, to which a published port leads. Its value is the owner of
- * the ranges that the container reaches through its overlays. A port that answers at one address
- * has `node_only` added to its protocol: no other node may use it. */
+/* A port of a container on this node, to which a published port leads. The map's value is the
+ * task's owner id in the trie, which has the ranges that the container reaches through its
+ * overlays. A port that answers at one address has `node_only` added to its protocol: no other node
+ * may use it. */
 enum { node_only = 0x100 };
 
 struct target_key {

@@ -1,4 +1,5 @@
-/* Published ports: every node forwards to containers on any node, and they see the client's address.
+/* Published ports: every node forwards to containers on any node, and they see the client's
+ * address.
  *
  *   client -> A:8080         skep_uplink on node A chooses a backend, and sends the packet unchanged
  *                            through the tunnel to its node B.
@@ -14,7 +15,7 @@
  * The node's own processes (skep_loopback) and containers (skep_bridge) take the same path with the
  * node's address as source, because loopback and bridge addresses mean something else on B.
  *
- * These paths pass by the node's stack, so they make its checks themselves: a source must fit the
+ * These paths bypass the node's stack, so they make its checks themselves: a source must fit the
  * device by which it came, and a reply needs the flow of its request. That flow, not the client's
  * address, says where the reply goes (docs/decisions/0060).
  *
@@ -26,7 +27,8 @@
 
 char program_license[] SEC("license") = "Dual BSD/GPL";
 
-/* What is local on the node (node_owner), and the subnets of user-defined bridges (bridges_owner). */
+/* The node's local addresses (node_owner), and the subnets of user-defined bridges
+ * (bridges_owner). */
 SKEP_MAP(addresses, LPM_TRIE, struct range_key, __u32);
 /* The clients that each service allows, and the overlays of each task. */
 SKEP_MAP(ranges, LPM_TRIE, struct range_key, __u32);
@@ -40,8 +42,9 @@ enum { reserved_mark = 0x736b6570 }; /* SKEP_LB_RESERVED_MARK of skep/lb.h */
 /* The size of a tunnel key on kernels before 5.19. */
 enum { short_key_bytes = offsetof(struct bpf_tunnel_key, local_ipv4) };
 
-/* Replaces the two MACs of a tunnelled frame. It repeats the published port, because a container can
- * have that changed in the packet after the sender's programs have run (docs/decisions/0059). */
+/* Replaces the two MACs of a tunnelled frame. It repeats the published port, because a container
+ * can have that changed in the packet after the sender's programs have run
+ * (docs/decisions/0059). */
 struct envelope {
   __be16 destination_prefix;
   __be32 backend;
@@ -148,8 +151,9 @@ static __always_inline int to_own_stack(struct __sk_buff* skb) {
   return bpf_redirect(loopback_index, BPF_F_INGRESS);
 }
 
-/* The bridge drops what is larger than its MTU. Such a datagram comes from loopback, for example,
- * and its sender learns nothing from an error. So the stack forwards it in fragments. */
+/* Sends the packet to a container on the bridge. The bridge drops what is larger than its MTU. Such
+ * a datagram comes from loopback, for example, and its sender learns nothing from an error. So the
+ * stack forwards it in fragments. */
 static __noinline int to_container(struct __sk_buff* skb, const struct settings* node,
                                    __be32 address) {
   if (skb->gso_size || skb->len <= ETH_HLEN + node->bridge_mtu)
@@ -227,7 +231,8 @@ static __always_inline long find_route(struct __sk_buff* skb, const struct packe
   return bpf_fib_lookup(skb, route, sizeof *route, flags);
 }
 
-/* Takes the best route through the request's device; if there is none, the best of all. */
+/* Sends a reply to an outside client, by the best route through the request's device. If there is
+ * none, it takes the best route through any device. */
 static __noinline int to_outside(struct __sk_buff* skb, const struct settings* node,
                                  const struct packet* packet, __u32 device) {
   struct bpf_fib_lookup route;
@@ -239,8 +244,8 @@ static __noinline int to_outside(struct __sk_buff* skb, const struct settings* n
   if (result == BPF_FIB_LKUP_RET_SUCCESS || result == BPF_FIB_LKUP_RET_NO_NEIGH)
     return is_local_device(node, route.ifindex) ? drop
                                                 : to_neighbour(route.ifindex, route.ipv4_dst);
-  /* The stack fragments or encapsulates it, or sends an ICMP error through loopback. But it would
-   * give a container the reply for a client from a bridge's range. */
+  /* The stack fragments or encapsulates the reply, or sends an ICMP error through loopback. But it
+   * would give a container the reply for a client from a bridge's range. */
   const bool needs_stack =
       result == BPF_FIB_LKUP_RET_FRAG_NEEDED || result == BPF_FIB_LKUP_RET_UNSUPP_LWT;
   return needs_stack && !on_any_bridge(node, packet->tuple.destination) ? to_own_stack(skb) : drop;
@@ -265,8 +270,8 @@ SKEP_VERIFIED_ONCE int to_client(struct __sk_buff* skb, const struct settings* n
   return is_container(node, client) ? to_container(skb, node, client) : to_own_stack(skb);
 }
 
-/* Whether no client outside can have this source. Aliases and the nodes' inner addresses are in
- * 240.0.0.0/6. A reply to a tunnel's port would pass the nodes' guards. */
+/* Whether the source is impossible for an outside client. Aliases and the nodes' inner addresses
+ * are in 240.0.0.0/6. A reply to a tunnel's port would pass the nodes' guards. */
 static __always_inline bool is_forged(const struct settings* node, const struct packet* packet) {
   const __be32 client = packet->tuple.source;
   const __u32 below_tunnel = node->tunnel_port - bpf_ntohs(packet->tuple.source_port);
@@ -298,7 +303,8 @@ SKEP_VERIFIED_ONCE int find_target(struct __sk_buff* skb, const struct settings*
   /* Only the node itself may connect to its loopback addresses. */
   if (device != loopback_index && is_loopback(packet->tuple.destination)) return pass;
   struct flow_state* known = find_choice(packet);
-  /* A container that sends a SYN from this number would get the client by a simultaneous open. */
+  /* A container that sends a SYN from the published port's number would capture the client by a TCP
+   * simultaneous open. */
   if (known && known->phase == phase_half_open && is_syn_ack(packet)) return drop;
   if (!known || packet->flags & tcp_syn) {
     if (device != loopback_index && !is_own(packet->tuple.destination)) return pass;
@@ -314,7 +320,7 @@ SKEP_VERIFIED_ONCE int find_target(struct __sk_buff* skb, const struct settings*
   if (!known || known->choice.device != device) {
     if (!is_local_device(node, device) && is_forged(node, packet)) return drop;
     if (known && packet->form == form_plain) {
-      /* A stranger would draw a container's replies to the uplink. */
+      /* An outside attacker could otherwise divert a container's replies to the uplink. */
       if (!packet->from_container && is_bridge(node, known->choice.device)) return drop;
       known->choice.device = device;
     }
@@ -332,8 +338,9 @@ static __always_inline int forward(struct __sk_buff* skb, const struct settings*
   return to_node(skb, node, packet, target);
 }
 
-/* Gives a request of the node's process or container the node's address. Its own becomes the
- * destination, which no backend sees, so that no two clients ever have the same flow. False: drop it. */
+/* Gives a request from the node's process or container the node's address as its source. The
+ * client's own address becomes the destination, which no backend sees, so that no two clients ever
+ * have the same flow. Returns false if the packet must be dropped. */
 static __always_inline bool send_as_node(struct __sk_buff* skb, const struct settings* node,
                                          struct packet* packet) {
   struct tuple to = packet->tuple;
@@ -379,7 +386,7 @@ SEC("tc") int skep_uplink(struct __sk_buff* skb) {
   return forward(skb, node, &packet, &target);
 }
 
-/* Ingress of the fabric's device. */
+/* Runs on packets that arrive from the ingress tunnel. */
 SEC("tc") int skep_tunnel(struct __sk_buff* skb) {
   const struct settings* node = scope_settings();
   struct bpf_tunnel_key key;
@@ -400,7 +407,8 @@ SEC("tc") int skep_tunnel(struct __sk_buff* skb) {
   return pass;
 }
 
-/* Whether the sender may only reply (skep/network.h). The node's firewall decides on its packets. */
+/* Whether the sender may only reply (skep/network.h). The node's firewall decides on its
+ * packets. */
 static __always_inline bool is_confined(struct __sk_buff* skb) {
   __be16 prefix = 0;
   return bpf_skb_load_bytes(skb, ETH_ALEN, &prefix, sizeof prefix) ||

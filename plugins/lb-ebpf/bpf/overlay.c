@@ -21,8 +21,9 @@ char program_license[] SEC("license") = "Dual BSD/GPL";
 SKEP_MAP(task_ports, HASH, __u64, __u32);
 SKEP_MAP(remote_macs, ARRAY, __u32, __u64);
 
-/* A packet from any other port can't be a reply to a balanced request. That saves servers and
- * direct connections two flow table lookups, each a cache miss for a new flow. */
+/* The backend ports that virtual IPs have led to. A packet from any other port can't be a reply to
+ * a balanced request. That saves servers and direct connections two flow table lookups, each a
+ * cache miss for a new flow. */
 SKEP_MAP(target_ports, ARRAY, __u32, struct port_flags);
 
 static __always_inline __u8* target_flag(__be16 port) {
@@ -47,7 +48,8 @@ static __always_inline int turn_around(struct __sk_buff* skb) {
   return bpf_redirect(skb->ifindex, BPF_F_INGRESS);
 }
 
-/* Most replies tell their choice nothing new, and don't look it up. */
+/* Whether a reply may pass. Most replies don't change their flow's stored choice, so they skip the
+ * lookup. */
 static __always_inline bool is_welcome(const struct packet* packet, __be32 sender) {
   if (!(packet->flags & (tcp_syn | tcp_rst)) && !packet->half_open) return true;
   const struct flow_key key = key_of(packet, reversed(&packet->tuple), flow_choice);

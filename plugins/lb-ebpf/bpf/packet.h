@@ -35,8 +35,9 @@
     __uint(value_size, sizeof(value_type));        \
   } name SEC(".maps")
 
-/* For a large function. The verifier checks a static one again for each path that leads to it, which
- * takes Linux 6.1 seconds. It checks a global one once, and takes its pointers for possibly null. */
+/* Marks a large function, which must be global. The verifier checks a static function again for
+ * each path that leads to it, which takes seconds on Linux 6.1. It checks a global function once,
+ * and assumes that its pointers may be null. */
 #define SKEP_VERIFIED_ONCE __noinline
 
 /* Writes to an LRU map; `flags` are those of bpf_map_update_elem(). Returns whether it did.
@@ -204,7 +205,8 @@ static __always_inline void rewrite_error(struct __sk_buff* skb, struct packet* 
   set_addresses(skb, quote_at, &before, &after);
   bpf_l4_csum_replace(skb, icmp_at + icmp_checksum_at, ports_of(&before), ports_of(&after), 4);
   bpf_skb_store_bytes(skb, quote_at + sizeof(struct iphdr), &after.source_port, 4, 0);
-  /* The error appears to come from the peer: a router's address may mean nothing to the receiver. */
+  /* The error appears to come from the peer: a router's address may mean nothing to the
+   * receiver. */
   bpf_skb_load_bytes(skb, packet->ip_at + offsetof(struct iphdr, saddr), &before, 8);
   set_addresses(skb, packet->ip_at, &before, to);
 }

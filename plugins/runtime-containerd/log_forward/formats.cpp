@@ -1,7 +1,9 @@
-// The three protocols. Their fields have Docker's names, which people's filters and dashboards use.
+// Formats a log line for syslog, journald or fluentd. Their fields have Docker's names, which
+// people's filters and dashboards use.
 //
 // syslog: RFC 3164 or 5424, one message to a line, or with its length in front over TLS (RFC 5425).
-// journald: its native protocol. fluentd: the "message mode" of its forward protocol, in MessagePack.
+// journald: its native protocol. fluentd: the "message mode" of its forward protocol, in
+// MessagePack.
 // SPDX-License-Identifier: Apache-2.0
 #include <cctype>
 #include <nlohmann/json.hpp>
@@ -17,7 +19,7 @@ int severity_of(const Line& line) {
   return line.is_stderr ? 3 : 6;  // error, information
 }
 
-// RFC 3339 in UTC, with that many digits of a second.
+// RFC 3339 in UTC, with `digits` decimal places.
 std::string utc_text(const timespec& time, size_t digits) {
   tm parts{};
   char text[32];

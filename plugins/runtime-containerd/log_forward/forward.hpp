@@ -27,8 +27,8 @@ struct ssl_st;
 
 namespace skep::forward {
 
-// "log.forward" of the runtime's create request (skep/runtime.h), and what else messages
-// name.
+// The field "log.forward" of the runtime's create request (skep/runtime.h), and the facts about the
+// container that messages include.
 struct Settings {
   std::string protocol, transport, host, tag, container_name, image, format;
   std::string ca_file, certificate_file, key_file;
@@ -44,7 +44,7 @@ struct Line {
   std::string text;
   bool is_stderr = false;
   timespec time{};
-  uint64_t number = 0;  // counts the container's lines; the pieces of one share it
+  uint64_t number = 0;  // counts the container's lines; all pieces of a line have the same
   int piece = 0;        // from 1; 0: the line is whole
   bool is_last = true;
 };
@@ -52,15 +52,15 @@ struct Line {
 // Follows the log of the container whose folder is the working directory.
 class Tail {
  public:
-  // Begins behind the last mark of an earlier process. If no file has that record, it begins with the
-  // oldest.
+  // Resumes after the last record that an earlier process marked as sent. If no file has that
+  // record, it begins with the oldest file.
   explicit Tail(const std::string& container_id) : name_(container_id + "-json.log") { resume(); }
 
   // The next record, or nullopt at the present end of the log.
   std::optional<std::string> next();
-  // Notes that all up to `record` was sent. Requires: next() has just returned it.
+  // Notes that everything up to `record` was sent. Requires: next() has just returned `record`.
   void mark(const std::string& record) const;
-  // Whether it ever fell so far behind that its file was deleted or truncated.
+  // Whether the reader ever fell so far behind that its file was deleted or truncated.
   bool was_overtaken() const { return overtaken_; }
 
  private:
@@ -101,7 +101,7 @@ class Link {
   void send(std::string_view bytes, const std::function<void()>& on_stall);
   // Reads the server's answer, which must end in `wanted`.
   void expect(std::string_view wanted);
-  // False once the server has closed it.
+  // False once the server has closed the connection.
   bool is_open() const;
   // Throws if the network has refused a datagram.
   void check() const;

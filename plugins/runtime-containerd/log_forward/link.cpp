@@ -1,4 +1,5 @@
-// Blocking sockets with time limits. The process lives in the node's network, not the container's.
+// The forwarder's connection to a log server: blocking sockets with timeouts. The process runs in
+// the node's network namespace, not in the container's.
 // SPDX-License-Identifier: Apache-2.0
 #include <netdb.h>
 #include <netinet/in.h>
@@ -18,9 +19,11 @@
 namespace skep::forward {
 namespace {
 
-// For connecting and for an answer. A server that takes nothing for this long is reported.
+// The timeout for connecting and for an answer. A server that accepts no data for this long is
+// reported.
 constexpr timeval kPatience{.tv_sec = 3, .tv_usec = 0};
-// After this long without an acknowledgement from the server's machine, it is looked up again.
+// After this long without a TCP acknowledgement the connection fails, and the server's name is
+// resolved again.
 constexpr int kUnacknowledgedMaxMs = 60'000;
 
 std::runtime_error failure(int error) {
@@ -34,12 +37,12 @@ std::runtime_error tls_failure() {
   return std::runtime_error(std::string("TLS: ") + (reason ? reason : "the connection failed"));
 }
 
-// None on failure, with the reason in `error`.
+// Returns a connected socket. On failure the descriptor is empty, and `error` has the reason.
 Descriptor connected(int type, const sockaddr* address, socklen_t size, int* error) {
   Descriptor made(socket(address->sa_family, type | SOCK_CLOEXEC, 0));
   setsockopt(made.get(), SOL_SOCKET, SO_SNDTIMEO, &kPatience, sizeof kPatience);
   setsockopt(made.get(), SOL_SOCKET, SO_RCVTIMEO, &kPatience, sizeof kPatience);
-  // It fails harmlessly on other kinds of socket.
+  // This option fails harmlessly on sockets other than TCP.
   setsockopt(made.get(), IPPROTO_TCP, TCP_USER_TIMEOUT, &kUnacknowledgedMaxMs, sizeof(int));
   if (connect(made.get(), address, size) == 0) return made;
   *error = errno;
@@ -62,7 +65,8 @@ Link::Link(const Settings& settings) {
     const std::string port = std::to_string(settings.port);
     const int unknown = getaddrinfo(settings.host.c_str(), port.c_str(), &hints, &found);
     if (unknown != 0) throw std::runtime_error(gai_strerror(unknown));
-    // IPv4 first: with UDP, nothing would tell us that "localhost" listens on no other.
+    // Try IPv4 first: with UDP, nothing would tell us that a server on "localhost" doesn't listen
+    // on IPv6.
     for (const int family : {AF_INET, AF_INET6}) {
       for (const addrinfo* at = found; at && !socket_; at = at->ai_next) {
         if (at->ai_family != family) continue;

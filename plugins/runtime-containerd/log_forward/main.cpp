@@ -1,13 +1,15 @@
-// skep-log-forward DIR [again]: joins the log's records into lines, and sends each until it arrives.
+// skep-log-forward DIR [again]: joins the log's records into lines, and sends each until it
+// arrives.
 //
-// skep-log starts it. A byte on stdin says that the log has grown, and the end of stdin that the
-// container's run is over. Its settings are in DIR/forward. DIR/sent says how far it got, so the next
-// one goes on from there, also in the container's next run. With `again` it replaces one that died.
-// If the container has no next run, it outlives skep-log until all lines are sent. The driver kills it
-// when the container is removed.
+// skep-log starts this program. A byte on stdin says that the log has grown, and the end of stdin
+// that the container's run is over. Its settings are in DIR/forward. DIR/sent says how far it got,
+// so the next forwarder goes on from there, also in the container's next run. With `again` it
+// replaces a forwarder that died. If the container has no next run, it outlives skep-log until all
+// lines are sent. The driver kills it when the container is removed.
 //
 // DIR/problem holds one sentence while something is wrong. The sentence has no counts or times,
-// because each change of it is reported to the managers. One about lost lines stays for good.
+// because each change of it is reported to the managers. A sentence about lost lines stays for
+// good.
 // SPDX-License-Identifier: Apache-2.0
 #include <poll.h>
 #include <sys/prctl.h>
@@ -30,7 +32,7 @@ using nlohmann::json;
 using std::chrono::milliseconds;
 
 constexpr size_t kPieceBytes = (16 << 10) - 4;  // skep-log's longest record, less a character
-// After this much silence a begun line is sent as a piece.
+// After this much silence an unfinished line is sent as a piece.
 constexpr int kSilenceMs = 1000;
 // A problem is over once a connection has lasted this long: the refusal of a datagram comes late.
 constexpr milliseconds kRecovery{1000};
@@ -84,7 +86,7 @@ class Forwarder {
   }
 
  private:
-  // Returns false after a silence.
+  // Waits until the log grows or the container's run ends. Returns false after `limit_ms`.
   bool await_growth(int limit_ms) {
     pollfd polled{.fd = STDIN_FILENO, .events = POLLIN};
     if (poll(&polled, 1, limit_ms) == 0) return false;
@@ -154,7 +156,7 @@ class Forwarder {
     if (!trouble_.empty() && Clock::now() - calm_since_ >= kRecovery) report("");
   }
 
-  // After a silence.
+  // Called when the log is idle. Clears the reported error if the connection still works.
   void note_recovery() {
     if (!link_) return;
     try {
@@ -171,7 +173,8 @@ class Forwarder {
     report(trouble_);
   }
 
-  // `trouble` is empty if the server is well. A file that can't be written is tried at the next call.
+  // Writes the file "problem". `error` is empty if the server works. If the file can't be written,
+  // the next call tries again.
   void report(std::string trouble) {
     trouble_ = std::move(trouble);
     std::string text = loss_;
@@ -201,7 +204,7 @@ class Forwarder {
 }  // namespace
 }  // namespace skep::forward
 
-// skep-log reports an early end, and starts it again.
+// If this program ends early, skep-log reports that and starts it again.
 int main(int count, char** arguments) {
   if (count < 2 || count > 3 || chdir(arguments[1]) != 0) {
     std::fputs("usage: skep-log-forward DIR [again]\n", stderr);

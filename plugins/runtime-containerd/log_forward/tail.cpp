@@ -1,4 +1,5 @@
-// Files are known by inode, because rotation renames them: the oldest first, the current one last.
+// Follows a container's log files across rotations. Files are known by inode, because rotation
+// renames them: the oldest first, the current one last.
 // SPDX-License-Identifier: Apache-2.0
 #include <fcntl.h>
 #include <sys/stat.h>
@@ -34,7 +35,8 @@ bool Tail::is_at(int number) const {
   return stat(path(number).c_str(), &about) == 0 && about.st_ino == inode_;
 }
 
-// None during a rotation. skep-log wakes us after it.
+// Opens the file that follows the current one. Returns no file during a rotation; skep-log wakes us
+// after it.
 Descriptor Tail::open_next() {
   struct stat about {};
   if (file_ && fstat(file_.get(), &about) == 0 && about.st_nlink > 0) {
@@ -43,7 +45,7 @@ Descriptor Tail::open_next() {
       Descriptor next = open_at(number - 1);
       return is_at(number) ? std::move(next) : Descriptor();
     }
-    // Unless it was deleted just now, another program has renamed it.
+    // Unless our file was deleted just now, another program has renamed it.
     if (fstat(file_.get(), &about) == 0 && about.st_nlink > 0) return open_at(0);
   }
   overtaken_ = static_cast<bool>(file_);
@@ -72,7 +74,7 @@ bool Tail::read_more() {
       continue;
     }
     if (got <= 0 && file_ && is_at(0)) return false;
-    // It may have grown between that read and its rotation.
+    // The file may have grown between that read and its rotation.
     if (got <= 0) got = read(file_.get(), chunk, sizeof chunk);
     if (got > 0) {
       bytes_.append(chunk, static_cast<size_t>(got));
@@ -110,7 +112,7 @@ void Tail::mark(const std::string& record) const {
   const Mark sent{.begin = lseek(file_.get(), 0, SEEK_CUR) - static_cast<off_t>(read_since),
                   .size = record.size(),
                   .hash = std::hash<std::string>()(record)};
-  // After a failure the older mark holds, and a successor sends some lines twice.
+  // If this write fails the older mark stays, and the next forwarder sends some lines twice.
   [[maybe_unused]] const ssize_t written = pwrite(mark_.get(), &sent, sizeof sent, 0);
 }
 

@@ -3,9 +3,9 @@
  * The protocol is that of skep.runtime.attach/1 (skep/runtime.h). Nothing is buffered here. While a
  * client's socket is full, the pipes aren't read, so the container waits and no output is lost.
  *
- * A client whose process has exited is "ending", and holds nobody up: the rest of the output is
- * little, and fits into the unused part of its socket. It is closed at the end of the pipes, or
- * after a silence, because the shim may keep them open until the container is released.
+ * A client whose process has exited is "ending", and doesn't block the container: the rest of the
+ * output is little, and fits into the unused part of its socket. It is closed at the end of the
+ * pipes, or after a silence, because the shim may keep them open until the container is released.
  * SPDX-License-Identifier: Apache-2.0 */
 #include <errno.h>
 #include <fcntl.h>
@@ -16,7 +16,8 @@
 
 #include "log.h"
 
-/* The kernel doubles it, and calls a socket writable while three quarters are free. */
+/* The size of a client's send buffer. The kernel doubles it, and calls a socket writable while
+ * three quarters are free. */
 enum { send_buffer_bytes = 256 << 10 };
 
 void clients_listen(struct clients* clients, const char* directory) {

@@ -1,8 +1,8 @@
 /* The processes that skep-log starts for some containers: the relay and the forwarder.
  *
- * Each does what may wait, or must not, apart from the writing of the file. The relay never waits,
- * so that a stalled disk can't block the container. The forwarder (../log_forward) waits for a log
- * server as long as it likes, because it reads the file and nothing waits for it.
+ * Both are kept apart from the process that writes the file. The relay never waits, so that a
+ * stalled disk can't block the container. The forwarder (../log_forward) waits for a log server as
+ * long as it likes, because it reads the file and nothing waits for it.
  * SPDX-License-Identifier: Apache-2.0 */
 #include <errno.h>
 #include <fcntl.h>
@@ -17,12 +17,13 @@
 #include "log.h"
 
 enum { page_bytes = 4096, pipe_max_bytes = 1 << 30 };
-/* The container's removal waits for this. */
+/* How long the forwarder gets to send the rest. The container's removal waits that long. */
 enum { forwarder_patience_ms = 2000 };
 /* The pause before a restart doubles from 1 s to this. A longer run than this resets it. */
 enum { forwarder_pause_max_s = 32 };
 
-/* Returns whether the note fitted. A write as short as this is whole or fails. */
+/* Writes a note about dropped output, and returns whether it fitted into the pipe. A write this
+ * short is atomic. */
 static int note_dropped(int to, long long bytes) {
   return dprintf(to, "\nskep: %lld bytes of output were dropped: max-buffer-size was reached\n",
                  bytes) > 0;
@@ -81,7 +82,8 @@ static time_t monotonic_s(void) {
   return now.tv_sec;
 }
 
-/* The child waits out the pause, so this process needs no timer. The container's end cuts it short. */
+/* Starts the forwarder. The child itself waits for the pause before a restart, so this process
+ * needs no timer. The container's end cuts the pause short. */
 static void forwarder_fork(struct forwarder* forwarder, const struct sink* sink) {
   int ends[2] = {-1, -1};
   forwarder->forked_s = monotonic_s();
@@ -111,7 +113,7 @@ void forwarder_start(struct forwarder* forwarder, const char* program, const str
 
 void forwarder_wake(struct forwarder* forwarder, const struct sink* sink) {
   if (forwarder->pid == 0) return;
-  /* A full pipe means that it has been told often enough. */
+  /* A full pipe means that the forwarder already has wake-ups to read. */
   if (forwarder->pid > 0 && (write(forwarder->wake, "", 1) == 1 || errno == EAGAIN)) return;
   const time_t lived_s = monotonic_s() - forwarder->forked_s - forwarder->pause_s;
   if (forwarder->pid > 0) {

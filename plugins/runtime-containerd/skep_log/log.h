@@ -16,8 +16,8 @@ enum { fd_stdout = 3, fd_stderr = 4, fd_ready = 5 };
 
 #define ATTRS_MAX_BYTES (128u << 10)
 
-#define LINE_MAX_BYTES \
-  (16u << 10) /* longer lines are split; all but the last piece are "partial" */
+/* Longer lines are split; all but the last piece are "partial". */
+#define LINE_MAX_BYTES (16u << 10)
 
 /* The rotated file. */
 struct sink {
@@ -28,7 +28,7 @@ struct sink {
   int64_t size;
   ino_t inode;
   int compress;      /* rotated files become NAME.gz */
-  pid_t compressor;  /* the child that does that; 0: none */
+  pid_t compressor;  /* the child that compresses; 0: none */
   const char* attrs; /* a JSON object for each record; empty: none */
 };
 
@@ -52,7 +52,7 @@ struct line {
 
 /* Consumes raw bytes and writes every complete line. */
 void line_feed(struct line* line, struct sink* sink, const char* bytes, size_t length);
-/* Writes the begun line, if any, as a "partial" piece. */
+/* Writes the unfinished line, if any, as a "partial" piece. */
 void line_split(struct line* line, struct sink* sink);
 /* Writes what is left when the stream has ended. */
 void line_end(struct line* line, struct sink* sink);
@@ -72,10 +72,11 @@ struct forwarder {
 
 /* Starts `program`. A failure shows in the next forwarder_wake(). */
 void forwarder_start(struct forwarder* forwarder, const char* program, const struct sink* sink);
-/* Tells it that the file has grown. If it is gone, writes that into the file "problem", and starts
- * it again after a pause. */
+/* Tells the forwarder that the file has grown. If it is gone, writes that into the file "problem",
+ * and starts it again after a pause. */
 void forwarder_wake(struct forwarder* forwarder, const struct sink* sink);
-/* Gives it a short time to send the rest. By default it is killed when this process exits. */
+/* Gives the forwarder a short time to send the rest. By default it is killed when this process
+ * exits. */
 void forwarder_end(struct forwarder* forwarder);
 
 enum { clients_max = 64 }; /* skepd attaches fewer */

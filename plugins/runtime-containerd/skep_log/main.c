@@ -6,8 +6,8 @@
  * the driver starts it). Attributes are read from DIR/attrs: they may hold values from the
  * container's environment, and every user can see arguments.
  *
- * It lives as long as the container and doesn't exit on SIGTERM: the shim sends that when it
- * closes the pipes, and EOF follows immediately. Its exit status is never read (the shim treats
+ * The program lives as long as the container and doesn't exit on SIGTERM: the shim sends that when
+ * it closes the pipes, and EOF follows immediately. Its exit status is never read (the shim treats
  * any close of fd 5 as readiness), so the driver checks the directory before starting it.
  * SPDX-License-Identifier: Apache-2.0 */
 #include <errno.h>

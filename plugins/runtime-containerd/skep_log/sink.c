@@ -1,11 +1,11 @@
-/* The rotated file. As in Docker it is named after its directory, which the host names after the
- * container: ID/ID-json.log is the current one, ID-json.log.1 the previous one, and so on up to
- * max_files - 1; older ones are dropped. A reader that follows the current file sees its
- * inode change. Each record is written immediately with one write(2). A record that can't be
+/* Writes and rotates the log file. As in Docker it is named after its directory, which the host
+ * names after the container: ID/ID-json.log is the current one, ID-json.log.1 the previous one, and
+ * so on up to max_files - 1; older ones are dropped. A reader that follows the current file sees
+ * its inode change. Each record is written immediately with one write(2). A record that can't be
  * written (disk full, directory gone) is dropped, and the file is reopened before the next.
  *
  * A child compresses a rotated file to ID-json.log.1.gz. Readers know the copy by its time of
- * modification, which is the original's. If that fails, the file stays as it is.
+ * modification, which is the original's. If compression fails, the file stays as it is.
  * SPDX-License-Identifier: Apache-2.0 */
 #include <errno.h>
 #include <fcntl.h>
@@ -32,8 +32,8 @@ static void path_of(const struct sink* sink, int number, const char* ending, cha
   }
 }
 
-/* A power loss can leave half a record and zero bytes. Without a newline after them, they would spoil
- * the next record. */
+/* A power loss can leave half a record and zero bytes. Without a newline after them, they would
+ * spoil the next record. */
 static void end_torn_record(struct sink* sink) {
   char last = 0;
   if (pread(sink->fd, &last, 1, (off_t)sink->size - 1) != 1 || last == '\n') return;
@@ -108,7 +108,8 @@ static void rotate(struct sink* sink) {
   static const char* const endings[] = {"", ".gz"};
   char from[path_max];
   char to[path_max];
-  /* The kernel's own stamps are too coarse to tell two files apart. */
+  /* Set an exact modification time: the kernel's own timestamps are too coarse to tell two files
+   * apart. */
   struct timespec times[2] = {{.tv_nsec = UTIME_OMIT}};
   clock_gettime(CLOCK_REALTIME, &times[1]);
   futimens(sink->fd, times);

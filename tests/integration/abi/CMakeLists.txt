@@ -1,5 +1,5 @@
-# Old and new drivers on old and new hosts, built from the current contract and from the next minor version, which
-# next_minor.py derives from it.
+# Old and new drivers on old and new hosts, built from the current contract and from the next minor
+# version, which next_minor.py derives from it.
 find_package(Python3 REQUIRED COMPONENTS Interpreter)
 find_package(OpenSSL REQUIRED)
 find_package(Boost 1.81 REQUIRED)
@@ -41,8 +41,8 @@ foreach(language c cpp)
   endforeach()
 endforeach()
 
-# The next host and its helper: the current sources with the next headers. They share no object files with the current
-# host.
+# The next host and its helper: the current sources with the next headers. They share no object
+# files with the current host.
 set(room ${CMAKE_SOURCE_DIR}/sdk/host)
 function(next_sources_of target result)
   get_target_property(sources ${target} SOURCES)

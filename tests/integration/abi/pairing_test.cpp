@@ -43,7 +43,7 @@ using skep::test::Recorder;
 
 constexpr bool kHostIsNew = SKEP_TEST_HOST_MINOR == 1;
 
-// A driver, wherever it runs.
+// A driver in this process or in a helper process.
 class Loaded {
  public:
   virtual ~Loaded() = default;
@@ -127,7 +127,7 @@ void do_common_operations(Loaded& driver) {
   CHECK(driver.reply(SKEP_VOLUME_1, "publish", holder).at("path") == "/srv/data");
   CHECK(driver.reply(SKEP_VOLUME_1, "unpublish", holder) == json::object());
   CHECK(driver.reply(SKEP_VOLUME_1, "remove", volume) == json::object());
-  // Optional, and absent in all of them.
+  // This operation is optional, and none of the test drivers has it.
   CHECK(driver.call(SKEP_VOLUME_1, "stage", volume).status == SKEP_E_UNIMPLEMENTED);
 }
 

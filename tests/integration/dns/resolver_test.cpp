@@ -103,7 +103,7 @@ std::string proc_file(pid_t pid, const std::string& name) {
   return text;
 }
 
-// Those with this name, zombies included.
+// The processes with this name, zombies included.
 std::vector<pid_t> processes(const std::string& name = "skep-dns") {
   std::vector<pid_t> found;
   for (const auto& entry : std::filesystem::directory_iterator("/proc")) {
@@ -123,7 +123,7 @@ void end_processes() {
   }
 }
 
-// The processor time that it has used.
+// The processor time that the process has used.
 std::chrono::nanoseconds time_used(pid_t pid) {
   clockid_t clock_id = 0;
   timespec used{};

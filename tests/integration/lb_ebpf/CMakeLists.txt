@@ -1,4 +1,5 @@
-# lb-ebpf with the two network drivers, against a real kernel and with real traffic, in namespaces of its own.
+# lb-ebpf with the two network drivers, against a real kernel and with real traffic, in namespaces
+# of its own.
 skep_balancer_tests(forwarding overlays published_ports strangers virtual_ips)  # tests/endurance has the long ones
 
 # The conformance kit gives each case a network of its own.

@@ -1,4 +1,4 @@
-// iproute2 and setns.
+// Makes test namespaces with iproute2, and enters them with setns.
 // SPDX-License-Identifier: Apache-2.0
 #include "tests/integration/net_bridge/namespaces.hpp"
 

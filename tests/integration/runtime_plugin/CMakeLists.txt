@@ -12,7 +12,8 @@ skep_warnings(runtime_plugin_test)
 add_dependencies(runtime_plugin_test runtime-containerd)
 skep_isolated_test(integration.runtime_plugin 300 $<TARGET_FILE:runtime_plugin_test>)
 
-# The same driver in a helper process, which is killed many times. It takes minutes, so tests/endurance runs it.
+# The same driver in a helper process, which is killed many times. It takes minutes, so
+# tests/endurance runs it.
 add_executable(runtime_contract_test contract_test.cpp)
 target_link_libraries(runtime_contract_test PRIVATE skep_driver_harness skep_test_main)
 target_compile_definitions(runtime_contract_test PRIVATE

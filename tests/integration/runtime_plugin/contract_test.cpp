@@ -1,5 +1,5 @@
-// Tests the runtime driver in a helper process: repeated, concurrent and cancelled calls, and a SIGKILL
-// during each operation that changes something.
+// Tests the runtime driver in a helper process: repeated, concurrent and cancelled calls, and a
+// SIGKILL during each operation that changes something.
 //
 // ../conformance/runtime_conformance.py runs this program against a private containerd, describes
 // that in SKEP_RUNTIME_PROFILE, and looks for leaks afterwards.
@@ -92,7 +92,7 @@ Descriptor connect_to_output(const std::string& path) {
   return made;
 }
 
-// "STDOUT|STDERR", and a remark if the end doesn't come.
+// Reads the output to its end, and returns "STDOUT|STDERR". Appends a remark after a timeout.
 std::string packets_until_end(const Descriptor& output) {
   std::string streams[2];
   std::string packet(1 + (64 << 10), '\0');
@@ -116,7 +116,7 @@ class Runtime {
     if (driver.loaded()) {
       for (const json& one : call("list", json::object()).member("containers"))
         CHECK(call("remove", {{"id", one.at("id")}, {"force", true}}).ok());
-      owned.reset();  // adds what it has seen to `violations`
+      owned.reset();  // the driver's destructor adds its findings to `violations`
     }
     remove_netns(folder + "/netns");
     for (const Observation& one : violations) FAIL_CHECK(one.text);
@@ -180,8 +180,8 @@ class Runtime {
     CHECK(times_listed(box) == 0);
     eventually([&] { return !fs::exists(cgroup_of(box)); });
   }
-  // Kills the driver, and starts the next as a host that knows these containers. Only `doubtful` may
-  // be missing.
+  // Kills the driver, and starts the next as a host that knows these containers. Only `doubtful`
+  // may be missing.
   void restart(const std::vector<json>& known, const json& doubtful = nullptr) {
     if (driver.loaded()) driver.kill();
     REQUIRE(driver.load());
@@ -323,7 +323,7 @@ TEST_CASE_METHOD(Runtime, "containers go on without a driver, and the next one s
   CHECK(exit_code(ended) == 11);
   const json running = run();
   const json forgotten = run();
-  // It logs three times what a pipe holds.
+  // This container logs three times what a pipe holds.
   const json writer = run(
       "until [ -e /marks/go ]; do sleep 0.05; done; yes | head -c 200000; : >/marks/much; exit 12");
   std::vector<json> known({ended, running, create()});

@@ -106,7 +106,8 @@ TEST_CASE_METHOD(WithExec,
   remove(id);
 }
 
-// A health check has one id, and its first probe after a restart once failed.
+// Regression: a health check always uses the same exec id, and its first probe after a restart
+// failed.
 TEST_CASE_METHOD(WithDriver,
                  "the id of an exec that ended with its container is free in the next run") {
   const std::string id = world.new_id();

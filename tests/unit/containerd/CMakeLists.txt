@@ -1,5 +1,5 @@
-# The containerd driver's parts that need no containerd: unanswered calls, throwing callbacks and volume population.
-# Compiled from the driver's sources, because a driver exports only one symbol.
+# The containerd driver's parts that need no containerd: unanswered calls, throwing callbacks and
+# volume population. Compiled from the driver's sources, because a driver exports only one symbol.
 pkg_check_modules(SKEP_GRPC REQUIRED IMPORTED_TARGET grpc++)
 add_executable(containerd_test rpc_test.cpp populate_test.cpp registry_hosts_test.cpp seccomp_test.cpp strays_test.cpp
   sweep_test.cpp user_test.cpp
@@ -23,8 +23,8 @@ target_link_libraries(containerd_test PRIVATE skep_os skep_test_main skep_model 
   PkgConfig::SKEP_GRPC Threads::Threads)
 skep_warnings(containerd_test)
 if(CMAKE_CXX_FLAGS MATCHES "fsanitize=thread")
-  # Debian's gRPC isn't built for ThreadSanitizer, which misses its locks and reports every hand-over between threads as
-  # a race.
+  # Debian's gRPC isn't built for ThreadSanitizer, which misses its locks and reports every
+  # hand-over between threads as a race.
   add_test(NAME unit.containerd COMMAND sh -c
     "echo 'SKIP: gRPC was not built for ThreadSanitizer, so all it could report here is gRPC'; exit 77")
   set_tests_properties(unit.containerd PROPERTIES SKIP_RETURN_CODE 77)

@@ -112,7 +112,7 @@ class Image {
     return found;
   }
   void check_nothing_owed() const {
-    REQUIRE(entries("state") == 1);  // where locks are held
+    REQUIRE(entries("state") == 1);  // only the lock file
     CHECK(fs::is_empty(at("state/locks")));
   }
   void check_whole() const {
@@ -223,7 +223,7 @@ TEST_CASE("a container's lock on its volume blocks nothing") {
   const Image image;
   const int held = open(image.at("volume").c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
   REQUIRE(flock(held, LOCK_EX) == 0);
-  alarm(20);  // it used to hang forever
+  alarm(20);  // regression: populate() hung forever
   SECTION("on an empty one") {
     image.fill();
     image.check_whole();

@@ -37,7 +37,8 @@ TEST_CASE("without settings only a registry on loopback may speak plain HTTP") {
   CHECK(none.urls("[::1]:5000").back() == "http://[::1]:5000/v2");
 }
 
-// Regression: the host took MyReg for a registry and gave its login, which the driver sent to the Hub.
+// Regression: the host took MyReg for a registry and gave its login, which the driver sent to the
+// Hub.
 TEST_CASE("the driver and the host agree on an image's registry") {
   const std::string image =
       GENERATE("app", "team/app:1", "MyReg/app", "localhost/app", "r.test/app", "r:5000/app");

@@ -23,8 +23,8 @@ struct Layer : testing::TemporaryFolder {
   }
 };
 
-// Regression: it was opened first and checked afterwards. A FIFO needs no root and stands for a
-// device here.
+// Regression: the file was opened first and checked afterwards. A FIFO needs no root and stands for
+// a device here.
 TEST_CASE("a special file in place of an image's group file is never opened") {
   const Layer layer;
   REQUIRE(mkfifo(layer.file("etc/group").c_str(), 0644) == 0);

@@ -1,4 +1,4 @@
-// Volumes are created on disk atomically.
+// Tests that volumes are created and removed on disk atomically.
 // SPDX-License-Identifier: Apache-2.0
 #include "folders.hpp"
 
