@@ -18,7 +18,7 @@ static_assert(sizeof(flow_key) == 20 && sizeof(flow_state) == 32 && sizeof(half_
                   sizeof(flow_counts) == 64,
               "the flow tables are frozen");
 
-// An unused entry of these four costs 16 bytes.
+// An unused entry in these four maps costs 16 bytes.
 constexpr uint32_t kFrontendsMax = 32'768;
 constexpr uint32_t kPagesMax = 16'384;
 constexpr uint32_t kBackendsMax = 262'144;

@@ -336,12 +336,12 @@ std::vector<frontend_key> Services::stray_frontends() const {
       wanted.emplace(key.address, key.port, key.protocol);
   }
   const uint32_t scope = scope_number(scope_);
-  std::vector<frontend_key> strays;
+  std::vector<frontend_key> orphans;
   maps_.frontends.for_each([&](const frontend_key& key, const frontend&) {
     if (key.scope == scope && !wanted.contains({key.address, key.port, key.protocol}))
-      strays.push_back(key);
+      orphans.push_back(key);
   });
-  return strays;
+  return orphans;
 }
 
 std::vector<sdk::LbService> Services::in_force() const {

@@ -109,10 +109,10 @@ net::VethPair pair_of(const NetworkEntry& network, const std::string& endpoint) 
           {.name = port_name(endpoint), .mtu = network.mtu, .bridge = network.device}};
 }
 
-void check_interface_name(const std::string& name, const char* member) {
+void check_interface_name(const std::string& name, const char* field) {
   if (name.empty() || name.size() > kInterfaceNameMax ||
       name.find_first_of("/ \t\n\"") != std::string::npos) {
-    throw Failure(SKEP_E_INVALID, std::string(member) + ": \"" + name +
+    throw Failure(SKEP_E_INVALID, std::string(field) + ": \"" + name +
                                       "\" is not a valid interface name (1 to 15 bytes)");
   }
 }
@@ -133,11 +133,10 @@ Subnet checked_subnet(const std::string& text) {
   return *subnet;
 }
 
-uint32_t checked_address(const std::string& text, const char* member) {
+uint32_t checked_address(const std::string& text, const char* field) {
   const auto address = sdk::Ipv4Subnet::number_of(text.substr(0, text.find('/')));
   if (!address) {
-    throw Failure(SKEP_E_INVALID,
-                  std::string(member) + ": \"" + text + "\" is not an IPv4 address");
+    throw Failure(SKEP_E_INVALID, std::string(field) + ": \"" + text + "\" is not an IPv4 address");
   }
   return *address;
 }
@@ -239,7 +238,7 @@ json BridgeDriver::configure(const json& request) {
   if (!settings.is_object()) throw Failure(SKEP_E_INVALID, "config: missing or not an object");
   for (const auto& [name, value] : settings.items()) {
     if (name != "subnet" && name != "bridge" && name != "mtu") {
-      throw Failure(SKEP_E_INVALID, "config." + name + ": unknown member");
+      throw Failure(SKEP_E_INVALID, "config." + name + ": unknown field");
     }
     if (name == "mtu" && !value.is_number_integer()) {
       throw Failure(SKEP_E_INVALID, "config.mtu: not an integer");

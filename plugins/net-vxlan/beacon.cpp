@@ -95,7 +95,8 @@ void Beacon::add(const std::vector<sdk::ClusterNode>& nodes) {
 
 // Returns whether the VXLAN is there and up.
 bool Beacon::compare_link(net::Drift& drift) {
-  if (!net::LinkSnapshot(netlink_).compare(link_spec(), "beacon " + device_, drift)) return false;
+  if (!net::LinkSnapshot(netlink_).compare(link_spec(), "probe namespace " + device_, drift))
+    return false;
   compare_tunnel(netlink_, device_, tunnel(), drift);
   return true;
 }
@@ -107,7 +108,7 @@ void Beacon::compare(const Nodes& nodes, net::Drift& drift) {
   for (const auto& [id, node] : nodes) {
     const std::optional<sdk::Peer> peer = peer_of(node);
     if (peer && !has_entries(present, *peer))
-      drift.push_back("beacon " + device_ + " lacks the entries of " + peer->address);
+      drift.push_back("probe namespace " + device_ + " lacks the entries of " + peer->address);
   }
 }
 

@@ -211,7 +211,7 @@ class VxlanDriver final : public sdk::NetworkDriver {
         }
       } catch (const Failure& failure) {
         // The networks must go on. The next probe rebuilds the namespace, and reports a failure.
-        log(SKEP_LOG_DEBUG, "beacon " + id + ": " + failure.what());
+        log(SKEP_LOG_DEBUG, "probe namespace " + id + ": " + failure.what());
       }
     }
     return generation;
@@ -362,7 +362,8 @@ class VxlanDriver final : public sdk::NetworkDriver {
     if (!net::is_namespace(path)) {
       // A namespace whose file was unmounted lives on, and its VXLAN would block the id.
       if (const auto old = beacons_.extract(request.network)) old.mapped()->remove_link();
-      if (!request.tunnel) throw Failure(SKEP_E_NOTFOUND, "there is no beacon " + request.network);
+      if (!request.tunnel)
+        throw Failure(SKEP_E_NOTFOUND, "there is no probe namespace " + request.network);
       Sandbox::create(path);
     }
     if (!beacons_.contains(request.network))

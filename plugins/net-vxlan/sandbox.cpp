@@ -34,15 +34,15 @@ net::LinkSpec port_spec(const NetworkSettings& network, const std::string& name)
 }
 
 // A key has several wanted values while two endpoints claim one address. Any of them is right.
-void compare_table(const std::string& noun,
+void compare_table(const std::string& entry_type,
                    const std::map<std::string, std::set<std::string>>& wanted,
                    const std::map<std::string, std::string>& present, net::Drift& drift) {
   for (const auto& [key, values] : wanted) {
     const auto found = present.find(key);
     if (found == present.end()) {
-      drift.push_back(noun + " " + key + " is missing");
+      drift.push_back(entry_type + " " + key + " is missing");
     } else if (!values.contains(found->second)) {
-      drift.push_back(noun + " " + key + " leads to " + found->second + " instead of " +
+      drift.push_back(entry_type + " " + key + " leads to " + found->second + " instead of " +
                       *values.begin());
     }
   }

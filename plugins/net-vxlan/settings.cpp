@@ -19,10 +19,10 @@ constexpr int64_t kMtuMin = 576;  // every IPv4 host accepts it
 constexpr int64_t kMtuMax = 65535 - kTunnelOverheadBytes;
 constexpr Ipv4Subnet kInnerSubnet = {0xf1000000, 16};
 
-uint32_t host_of(const Ipv4Subnet& subnet, const std::string& text, const std::string& member) {
+uint32_t host_of(const Ipv4Subnet& subnet, const std::string& text, const std::string& field) {
   const std::optional<uint32_t> address = Ipv4Subnet::number_of(text.substr(0, text.find('/')));
   if (address && subnet.is_host(*address)) return *address;
-  throw Failure(SKEP_E_INVALID, "\"" + member + "\" must be a host's address in " + subnet.text());
+  throw Failure(SKEP_E_INVALID, "\"" + field + "\" must be a host's address in " + subnet.text());
 }
 
 uint32_t asked_mtu(const sdk::CreateNetwork& request) {

@@ -15,9 +15,9 @@
 
 namespace skep::containerd {
 
-// Runs `words` with `files` as its descriptors 3, 4 and so on. The caller must reap it. Throws
+// Runs `arguments` with `files` as its descriptors 3, 4 and so on. The caller must reap it. Throws
 // Failure(SKEP_E_INTERNAL).
-pid_t spawn_program(std::vector<std::string> words, const std::vector<int>& files);
+pid_t spawn_program(std::vector<std::string> arguments, const std::vector<int>& files);
 
 // Creates a container's `folder` if need be, and locks it until the result is closed, also by any
 // program that got it. Any code that mounts the container's root holds this lock: a second mount of

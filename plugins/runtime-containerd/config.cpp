@@ -57,7 +57,7 @@ Config Config::parse(const sdk::json& request) {
                           : name == "log_program"          ? &log_program
                           : name == "registry_config_path" ? &config.registry_config_path
                                                            : nullptr;
-    if (target == nullptr) throw invalid("config." + name + ": unknown member");
+    if (target == nullptr) throw invalid("config." + name + ": unknown field");
     if (!value.is_string() || value.get_ref<const std::string&>().empty()) {
       throw invalid("config." + name + ": must be a non-empty string");
     }

@@ -354,9 +354,9 @@ void Containers::create_task(Draft& draft) {
     return rpc_.begin<tasks::CreateTaskResponse>("Tasks/Create", request, options).status();
   };
   RpcStatus status = attempt();
-  const auto patient_until = std::chrono::steady_clock::now() + kRemainsPatience;
+  const auto deadline = std::chrono::steady_clock::now() + kRemainsPatience;
   while ((status.code == RpcCode::already_exists || mentions_leftovers(status.message)) &&
-         std::chrono::steady_clock::now() < patient_until) {
+         std::chrono::steady_clock::now() < deadline) {
     // containerd is still cleaning up after an interrupted create with the same id.
     std::this_thread::sleep_for(kRemainsInterval);
     await_cleanup({draft.id});
@@ -412,10 +412,10 @@ std::vector<std::string> Containers::log_arguments(const json& request) const {
   std::error_code error;
   fs::create_directories(dir, error);
   if (error) throw Failure(SKEP_E_INVALID, "log.dir: " + dir + ": " + error.message());
-  std::vector<std::string> words = {"dir", dir};
-  const auto with = [&words](const char* name, const std::string& value) {
-    words.insert(words.end(), {name, value});
-    return words;
+  std::vector<std::string> arguments = {"dir", dir};
+  const auto with = [&arguments](const char* name, const std::string& value) {
+    arguments.insert(arguments.end(), {name, value});
+    return arguments;
   };
   with("max_bytes", std::to_string(log.value("max_bytes", int64_t{0})));
   with("max_files", std::to_string(log.value("max_files", int64_t{1})));
@@ -424,7 +424,8 @@ std::vector<std::string> Containers::log_arguments(const json& request) const {
   json attrs = log.value("attrs", json::object());
   if (log.contains("tag")) attrs["tag"] = log.at("tag");
   if (!attrs.empty()) write_log_settings(dir + "/attrs", attrs);
-  if (!log.contains("forward")) return log.value("compress", false) ? with("compress", "1") : words;
+  if (!log.contains("forward"))
+    return log.value("compress", false) ? with("compress", "1") : arguments;
   const std::string forwarder = config_.log_program.string() + "-forward";
   if (!fs::exists(forwarder, error)) throw Failure(SKEP_E_PRECONDITION, forwarder + " is missing");
   json settings = log.at("forward");

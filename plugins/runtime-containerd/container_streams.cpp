@@ -38,7 +38,7 @@ std::string new_fifo(const fs::path& path) {
 }
 
 // Starts skep-log on the two FIFOs, and returns a writer of each.
-std::vector<Descriptor> start_logger(std::vector<std::string> words,
+std::vector<Descriptor> start_logger(std::vector<std::string> arguments,
                                      const std::vector<std::string>& fifos) {
   std::vector<Descriptor> readers;
   std::vector<Descriptor> writers;
@@ -52,8 +52,8 @@ std::vector<Descriptor> start_logger(std::vector<std::string> words,
   }
   const Descriptor ready(ends[0]);
   Descriptor told(ends[1]);
-  words.insert(words.end(), {"detach", "1"});
-  const pid_t child = spawn_program(words, {readers[0].get(), readers[1].get(), told.get()});
+  arguments.insert(arguments.end(), {"detach", "1"});
+  const pid_t child = spawn_program(arguments, {readers[0].get(), readers[1].get(), told.get()});
   told.reset();
   while (waitpid(child, nullptr, 0) < 0 && errno == EINTR) {
   }
@@ -74,21 +74,21 @@ Containers::Streams Containers::open_streams(const json& request) const {
   Streams streams;
   streams.root_lock = lock_root(folder);
   for (const char* name : {"stdin", "stdout", "stderr", "output"}) fs::remove(folder / name);
-  std::vector<std::string> words = log_arguments(request);
-  if (words.empty()) return streams;
-  words.insert(words.end(), {"streams", folder.string()});
+  std::vector<std::string> arguments = log_arguments(request);
+  if (arguments.empty()) return streams;
+  arguments.insert(arguments.end(), {"streams", folder.string()});
   const bool tty = request.value("tty", false);
   if (request.value("stdin_open", false)) streams.in = new_fifo(folder / "stdin");
   if (!streams.in.empty() && !tty) {
     streams.out = new_fifo(folder / "stdout");
     streams.err = new_fifo(folder / "stderr");
-    words.insert(words.begin(), config_.log_program.string());
-    streams.writers = start_logger(words, {streams.out, streams.err});
+    arguments.insert(arguments.begin(), config_.log_program.string());
+    streams.writers = start_logger(arguments, {streams.out, streams.err});
     return streams;
   }
   streams.out = "binary://" + url_encoded(config_.log_program.string());
-  for (size_t i = 0; i < words.size(); i += 2) {
-    streams.out += (i == 0 ? "?" : "&") + words[i] + "=" + url_encoded(words[i + 1]);
+  for (size_t i = 0; i < arguments.size(); i += 2) {
+    streams.out += (i == 0 ? "?" : "&") + arguments[i] + "=" + url_encoded(arguments[i + 1]);
   }
   if (!tty) streams.err = streams.out;
   return streams;

@@ -41,8 +41,8 @@ Request for_process(const json& request) {
 }
 
 bool asks_the_same_process(const json& one, const json& other) {
-  return std::ranges::all_of(kExecMembers, [&](const char* member) {
-    return one.value(member, json()) == other.value(member, json());
+  return std::ranges::all_of(kExecMembers, [&](const char* field) {
+    return one.value(field, json()) == other.value(field, json());
   });
 }
 

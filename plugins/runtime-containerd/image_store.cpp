@@ -23,9 +23,9 @@ constexpr size_t kCacheEntriesMax = 4096;
 // field "config". Deeper down, keys are the user's and stay.
 void drop_nulls(sdk::json& config) {
   if (!config.is_object()) return;
-  for (auto member = config.begin(); member != config.end();) {
-    if (member.key() == "config") drop_nulls(*member);
-    member = member->is_null() ? config.erase(member) : std::next(member);
+  for (auto field = config.begin(); field != config.end();) {
+    if (field.key() == "config") drop_nulls(*field);
+    field = field->is_null() ? config.erase(field) : std::next(field);
   }
 }
 

@@ -179,9 +179,9 @@ uint64_t open_files_limit() {
 }
 
 json user_member(const User& user) {
-  json member = {{"uid", user.uid}, {"gid", user.gid}};
-  if (!user.groups.empty()) member["additionalGids"] = user.groups;
-  return member;
+  json field = {{"uid", user.uid}, {"gid", user.gid}};
+  if (!user.groups.empty()) field["additionalGids"] = user.groups;
+  return field;
 }
 
 json limits(const json& request) {
@@ -191,8 +191,8 @@ json limits(const json& request) {
     std::string name = upper_case(limit.at("name").get<std::string>());
     if (!name.starts_with("RLIMIT_")) name.insert(0, "RLIMIT_");
     // -1 is "unlimited" for Docker, and the largest number for runc.
-    const auto value = [&](const char* member) {
-      return static_cast<uint64_t>(limit.at(member).get<int64_t>());
+    const auto value = [&](const char* field) {
+      return static_cast<uint64_t>(limit.at(field).get<int64_t>());
     };
     seen.insert(name);
     list.push_back({{"type", name}, {"soft", value("soft")}, {"hard", value("hard")}});
@@ -327,7 +327,7 @@ json device_rules(bool privileged) {
 // Adds the device at `source`, or those below it, to the OCI `member`. Links are followed only at
 // the top: /dev is full of them.
 void add_devices(const std::filesystem::path& source, const std::string& target,
-                 const std::string& permissions, json& member) {
+                 const std::string& permissions, json& field) {
   struct stat about {};
   if (stat(source.c_str(), &about) != 0) return;
   if (S_ISCHR(about.st_mode) || S_ISBLK(about.st_mode)) {
@@ -341,8 +341,8 @@ void add_devices(const std::filesystem::path& source, const std::string& target,
     json rule = {{"allow", true}, {"access", permissions}};
     node.update(which);
     rule.update(which);
-    member["devices"].push_back(std::move(node));
-    member["resources"]["devices"].push_back(std::move(rule));
+    field["devices"].push_back(std::move(node));
+    field["resources"]["devices"].push_back(std::move(rule));
   }
   static const std::set<std::string> containers_own = {"console", "mqueue", "ptmx", "pts", "shm"};
   std::error_code error;
@@ -350,25 +350,25 @@ void add_devices(const std::filesystem::path& source, const std::string& target,
        at.increment(error)) {
     const std::string name = at->path().filename().string();
     if (at->is_symlink(error) || containers_own.contains(name)) continue;
-    add_devices(at->path(), target + "/" + name, permissions, member);
+    add_devices(at->path(), target + "/" + name, permissions, field);
   }
 }
 
-void add_devices(const json& request, json& member) {
-  member["devices"] = json::array();
+void add_devices(const json& request, json& field) {
+  field["devices"] = json::array();
   for (const json& device : request.value("devices", json::array())) {
     const std::string source = device.at("source").get<std::string>();
-    const size_t before = member["devices"].size();
+    const size_t before = field["devices"].size();
     add_devices(source, device.at("target").get<std::string>(),
-                device.at("permissions").get<std::string>(), member);
-    if (member["devices"].size() > before) continue;
+                device.at("permissions").get<std::string>(), field);
+    if (field["devices"].size() > before) continue;
     throw Failure(SKEP_E_INVALID, "this node has no device at " + source);
   }
   const bool privileged = request.value("privileged", false);
   if (!privileged) return;
-  add_devices("/dev", "/dev", "rwm", member);
+  add_devices("/dev", "/dev", "rwm", field);
   // A privileged container has one rule that allows all devices, so drop the rules added above.
-  member["resources"]["devices"] = device_rules(privileged);
+  field["resources"]["devices"] = device_rules(privileged);
 }
 
 // Interrupt, power and throttling counters are side channels to other containers.
@@ -409,27 +409,27 @@ json linux_member(const json& request) {
   if (is_own_network(network.value("path", std::string()))) sysctl.clear();
   sysctl.update(request.value("sysctls", json::object()));
 
-  json member = {{"namespaces", namespaces},
-                 {"sysctl", sysctl},
-                 {"resources", cgroup_limits(request.value("resources", json::object()))},
-                 {"cgroupsPath", request.value("cgroup_parent", std::string("/skep")) + "/" +
-                                     request.at("id").get<std::string>()}};
-  member["resources"]["devices"] = device_rules(request.value("privileged", false));
-  add_devices(request, member);
+  json field = {{"namespaces", namespaces},
+                {"sysctl", sysctl},
+                {"resources", cgroup_limits(request.value("resources", json::object()))},
+                {"cgroupsPath", request.value("cgroup_parent", std::string("/skep")) + "/" +
+                                    request.at("id").get<std::string>()}};
+  field["resources"]["devices"] = device_rules(request.value("privileged", false));
+  add_devices(request, field);
   // By default runc makes all mounts slaves of the node's before it binds any of them.
   for (const json& mount : request.value("mounts", json::array())) {
     if (mount.value("propagation", std::string()).ends_with("shared"))
-      member["rootfsPropagation"] = "shared";
+      field["rootfsPropagation"] = "shared";
   }
   if (!request.value("privileged", false)) {
-    member["maskedPaths"] = masked_paths();
-    member["readonlyPaths"] = {"/proc/bus", "/proc/fs", "/proc/irq", "/proc/sys",
-                               "/proc/sysrq-trigger"};
+    field["maskedPaths"] = masked_paths();
+    field["readonlyPaths"] = {"/proc/bus", "/proc/fs", "/proc/irq", "/proc/sys",
+                              "/proc/sysrq-trigger"};
   }
   if (json filter = requested_seccomp_filter(request, capabilities(request)); !filter.is_null()) {
-    member["seccomp"] = std::move(filter);
+    field["seccomp"] = std::move(filter);
   }
-  return member;
+  return field;
 }
 
 // The default labels are those of the policy container-selinux.
@@ -451,8 +451,8 @@ json oci_mount(const std::string& target, const char* type, const std::string& s
   return {{"destination", target}, {"type", type}, {"source", source}, {"options", options}};
 }
 
-std::vector<std::string> text_list(const json& object, const char* member) {
-  const auto found = object.find(member);
+std::vector<std::string> text_list(const json& object, const char* field) {
+  const auto found = object.find(field);
   if (found == object.end() || found->is_null()) return {};
   return found->get<std::vector<std::string>>();
 }

@@ -33,6 +33,6 @@ sdk::json exec_process(const sdk::json& request, const sdk::json& container_spec
 std::string user_text(const sdk::json& request, const sdk::json& image);
 
 // Reads a list of strings; empty if the field is absent or null.
-std::vector<std::string> text_list(const sdk::json& object, const char* member);
+std::vector<std::string> text_list(const sdk::json& object, const char* field);
 
 }  // namespace skep::containerd

@@ -14,17 +14,17 @@ namespace skep::containerd {
 using sdk::Failure;
 using sdk::json;
 
-std::string text_of(const json& request, const char* member) {
-  return sdk::Members(request).text(member);
+std::string text_of(const json& request, const char* field) {
+  return sdk::Members(request).text(field);
 }
 
-std::string id_of(const json& request, const char* member) {
-  return sdk::Members(request).id(member);
+std::string id_of(const json& request, const char* field) {
+  return sdk::Members(request).id(field);
 }
 
 bool is_same_request(const json& one, const json& other) {
-  return std::ranges::all_of(kRecordMembers, [&](const char* member) {
-    return one.value(member, json()) == other.value(member, json());
+  return std::ranges::all_of(kRecordMembers, [&](const char* field) {
+    return one.value(field, json()) == other.value(field, json());
   });
 }
 

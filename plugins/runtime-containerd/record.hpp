@@ -40,9 +40,9 @@ Request for_snapshot(const std::string& snapshotter, const std::string& key) {
 }
 
 // Reads a required string field. Throws Failure(SKEP_E_INVALID), naming the field.
-std::string text_of(const sdk::json& request, const char* member);
+std::string text_of(const sdk::json& request, const char* field);
 // Like text_of, for an object id: 1 to 128 bytes.
-std::string id_of(const sdk::json& request, const char* member = "id");
+std::string id_of(const sdk::json& request, const char* field = "id");
 // Whether two create requests ask for the same container.
 bool is_same_request(const sdk::json& one, const sdk::json& other);
 // The request that the container was created with; an empty object when it is not there.

@@ -78,7 +78,7 @@ json applicable_rules(const json& profile, const SeccompTarget& target) {
     if (const std::string name = rule.value("name", ""); !name.empty()) {
       rule["names"].push_back(name);
     }
-    for (const char* member : {"name", "includes", "excludes", "comment"}) rule.erase(member);
+    for (const char* field : {"name", "includes", "excludes", "comment"}) rule.erase(field);
     rules.push_back(std::move(rule));
   }
   return rules;

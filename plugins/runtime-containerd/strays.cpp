@@ -44,14 +44,15 @@ struct Shim {
 std::optional<std::string> container_of(pid_t pid, const Config& config) {
   // Use getline: a stream iterator throws if the process exits during the read.
   std::ifstream file("/proc/" + std::to_string(pid) + "/cmdline");
-  std::vector<std::string> words;
-  for (std::string word; std::getline(file, word, '\0');) words.push_back(word);
-  if (words.empty() || !fs::path(words[0]).filename().string().starts_with("containerd-shim")) {
+  std::vector<std::string> arguments;
+  for (std::string word; std::getline(file, word, '\0');) arguments.push_back(word);
+  if (arguments.empty() ||
+      !fs::path(arguments[0]).filename().string().starts_with("containerd-shim")) {
     return std::nullopt;
   }
   const auto value = [&](std::string_view name) -> std::string {
-    for (size_t i = 1; i + 1 < words.size(); ++i) {
-      if (words[i] == name) return words[i + 1];
+    for (size_t i = 1; i + 1 < arguments.size(); ++i) {
+      if (arguments[i] == name) return arguments[i + 1];
     }
     return {};
   };

@@ -209,14 +209,14 @@ Shape shape_of(const sdk::TextMap& options, std::optional<int64_t> capacity_byte
   }
   MountPlan plan = plan_of(options);
   if (shape.capacity_bytes) {
-    const char* const member = options.contains("size") ? "options.size" : "capacity_bytes";
+    const char* const field = options.contains("size") ? "options.size" : "capacity_bytes";
     if (plan.type != "tmpfs") {
-      throw Failure(SKEP_E_INVALID, std::string("\"") + member + "\": what is mounted from " +
+      throw Failure(SKEP_E_INVALID, std::string("\"") + field + "\": what is mounted from " +
                                         plan.device + " has a size of its own");
     }
     if (says_size(plan.data)) {
       throw Failure(SKEP_E_INVALID,
-                    std::string("\"") + member + "\" and \"options.o\" both give a size");
+                    std::string("\"") + field + "\" and \"options.o\" both give a size");
     }
     plan.data += (plan.data.empty() ? "size=" : ",size=") + std::to_string(*shape.capacity_bytes);
   }

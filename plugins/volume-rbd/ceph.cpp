@@ -73,10 +73,10 @@ Words Ceph::command(const std::string& program, const Words& arguments) const {
   return words;
 }
 
-std::string Ceph::rbd(Words arguments, int harmless, std::chrono::seconds patience) const {
+std::string Ceph::rbd(Words arguments, int harmless, std::chrono::seconds timeout) const {
   arguments.insert(arguments.end(),
                    {"--pool", pool_, "--log-to-stderr=false", "--err-to-stderr=false"});
-  const Exit exit = run(command("rbd", arguments), patience);
+  const Exit exit = run(command("rbd", arguments), timeout);
   const auto says = [&](const char* text) {
     return exit.complaint.find(text) != std::string::npos;
   };

@@ -44,7 +44,7 @@ class Ceph {
   Words command(const std::string& program, const Words& arguments) const;
   // Runs `rbd` in the pool, and returns its output. The errno `harmless` counts as success.
   std::string rbd(Words arguments, int harmless = 0,
-                  std::chrono::seconds patience = kPatience) const;
+                  std::chrono::seconds timeout = kPatience) const;
   // Runs `ceph osd blocklist`.
   std::string blocklist(Words arguments) const;
 

@@ -64,7 +64,7 @@ std::string Exit::checked() const {
   return output;
 }
 
-Exit run(const Words& command, std::chrono::seconds patience) {
+Exit run(const Words& command, std::chrono::seconds timeout) {
   const std::vector<char*> arguments = os::pointers_to(command);
   const Descriptor output = os::must(os::memory_file());
   const Descriptor errors = os::must(os::memory_file());
@@ -74,10 +74,10 @@ Exit run(const Words& command, std::chrono::seconds patience) {
     closefrom(STDERR_FILENO + 1);
     return execute(arguments);
   };
-  const std::optional<int> status = run_child(program, patience);
+  const std::optional<int> status = run_child(program, timeout);
   if (!status) {
     throw Failure(SKEP_E_UNAVAILABLE, command[0] + " got no answer from the storage within " +
-                                          std::to_string(patience.count()) + " s");
+                                          std::to_string(timeout.count()) + " s");
   }
   return {*status, content_of(output), complaint_of(command[0], *status, content_of(errors))};
 }
@@ -109,8 +109,8 @@ void check(int error, const std::string& doing) {
   if (error != 0) throw std::system_error(error, std::generic_category(), doing);
 }
 
-bool wait_until(const std::function<bool()>& holds, std::chrono::seconds patience) {
-  const auto end = std::chrono::steady_clock::now() + patience;
+bool wait_until(const std::function<bool()>& holds, std::chrono::seconds timeout) {
+  const auto end = std::chrono::steady_clock::now() + timeout;
   while (!holds()) {
     sdk::end_if_unwanted(kSpareMs);
     if (std::chrono::steady_clock::now() >= end) return false;

@@ -33,8 +33,8 @@ struct Exit {
   std::string checked() const;
 };
 
-// Runs a program from PATH. Throws SKEP_E_UNAVAILABLE if it hasn't ended after `patience`.
-Exit run(const Words& command, std::chrono::seconds patience = kUntilDeadline);
+// Runs a program from PATH. Throws SKEP_E_UNAVAILABLE if it hasn't ended after `timeout`.
+Exit run(const Words& command, std::chrono::seconds timeout = kUntilDeadline);
 
 // Starts a program that outlives the driver. `prepare` runs first in its process, as for attempt().
 void start_daemon(const Words& command, const std::function<bool()>& prepare);
@@ -46,6 +46,6 @@ int attempt(const std::function<bool()>& calls);
 void check(int error, const std::string& doing);
 
 // Polls `holds`. Returns false if it is still false after `timeout`.
-bool wait_until(const std::function<bool()>& holds, std::chrono::seconds patience = kUntilDeadline);
+bool wait_until(const std::function<bool()>& holds, std::chrono::seconds timeout = kUntilDeadline);
 
 }  // namespace skep::volume_rbd

@@ -61,9 +61,9 @@ Holder holder_in(sdk::TextMap metadata, const std::string& id) {
   return holder;
 }
 
-int64_t image_size(std::optional<int64_t> bytes, const std::string& member) {
+int64_t image_size(std::optional<int64_t> bytes, const std::string& field) {
   if (!bytes || *bytes > kImageBytesMax) {
-    throw Failure(SKEP_E_INVALID, "\"" + member + "\" must be a size such as 10G, and at most 1P");
+    throw Failure(SKEP_E_INVALID, "\"" + field + "\" must be a size such as 10G, and at most 1P");
   }
   return std::max(kImageBytesMin, (*bytes + kMiB - 1) / kMiB * kMiB);
 }

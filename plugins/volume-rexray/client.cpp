@@ -85,18 +85,18 @@ std::unique_ptr<Request> Client::finish(const std::string& volume) {
 // block the others.
 void Client::send(const std::string& volume, std::unique_ptr<Request> request) {
   Request& sent = *request;
-  std::unique_lock turn(turn_, std::defer_lock);
+  std::unique_lock mount_lock(mount_mutex_, std::defer_lock);
   if (sent.method() == "VolumeDriver.Mount" || sent.method() == "VolumeDriver.Unmount") {
-    while (!turn.try_lock_for(kTurnCheckPeriod)) sdk::end_if_unwanted();
-    std::this_thread::sleep_until(next_turn_);
+    while (!mount_lock.try_lock_for(kTurnCheckPeriod)) sdk::end_if_unwanted();
+    std::this_thread::sleep_until(next_mount_at_);
   }
   {
     const std::scoped_lock lock(mutex_);
     open_[volume] = std::move(request);
   }
-  if (!turn) return;
+  if (!mount_lock) return;
   sent.wait(kTurnMax);
-  next_turn_ = std::chrono::steady_clock::now() + kTurnGap;
+  next_mount_at_ = std::chrono::steady_clock::now() + kTurnGap;
 }
 
 Answer Client::change(const std::string& verb, const std::string& volume, json arguments) {

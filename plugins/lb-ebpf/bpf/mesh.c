@@ -1,9 +1,9 @@
 /* Published ports: every node forwards to containers on any node, and they see the client's
  * address.
  *
- *   client -> A:8080         skep_uplink on node A chooses a backend, and sends the packet unchanged
- *                            through the tunnel to its node B.
- *   client -> container:80   skep_tunnel on B translates the destination and records that A was asked.
+ *   client -> A:8080         skep_uplink on node A chooses a backend, and sends the packet
+ *                            unchanged through the tunnel to its node B.
+ *   client -> container:80   skep_tunnel on B translates the destination and remembers node A.
  *   container:80 -> client   skep_bridge on B takes the reply before routing and masquerading do,
  *                            restores the source A:8080, and sends it through the tunnel to A.
  *   A:8080 -> client         skep_tunnel on A sends it to the client.

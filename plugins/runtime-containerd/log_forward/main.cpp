@@ -75,7 +75,7 @@ class Forwarder {
     while (true) {
       const bool is_last_round = ending_;
       while (const std::optional<std::string> record = tail_.next()) take(*record);
-      const bool has_work = !begun_[0].text.empty() || !begun_[1].text.empty() || !trouble_.empty();
+      const bool has_work = !begun_[0].text.empty() || !begun_[1].text.empty() || !error_.empty();
       if (!is_last_round && await_growth(has_work ? kSilenceMs : -1)) continue;
       for (Line& line : begun_) {
         if (!line.text.empty()) finish(line, /*is_last=*/false);
@@ -153,7 +153,7 @@ class Forwarder {
     });
     if (!acknowledgement.empty()) link_->expect(acknowledgement);
     link_->check();
-    if (!trouble_.empty() && Clock::now() - calm_since_ >= kRecovery) report("");
+    if (!error_.empty() && Clock::now() - calm_since_ >= kRecovery) report("");
   }
 
   // Called when the log is idle. Clears the reported error if the connection still works.
@@ -170,18 +170,18 @@ class Forwarder {
 
   void lose(const char* why) {
     if (loss_.empty()) loss_ = std::string("lines may be missing on the log server: ") + why;
-    report(trouble_);
+    report(error_);
   }
 
   // Writes the file "problem". `error` is empty if the server works. If the file can't be written,
   // the next call tries again.
-  void report(std::string trouble) {
-    trouble_ = std::move(trouble);
+  void report(std::string error) {
+    error_ = std::move(error);
     std::string text = loss_;
-    if (!trouble_.empty()) {
+    if (!error_.empty()) {
       const std::string port = settings_.port > 0 ? ":" + std::to_string(settings_.port) : "";
       text = "can't send to " + settings_.protocol + " at " + settings_.host + port + ": " +
-             trouble_ + (loss_.empty() ? "" : "; " + loss_);
+             error_ + (loss_.empty() ? "" : "; " + loss_);
     }
     if (text == reported_) return;
     const bool written = text.empty()
@@ -197,7 +197,7 @@ class Forwarder {
   uint64_t lines_ = 0;
   std::optional<Link> link_;
   Clock::time_point connected_at_, calm_since_;
-  std::string trouble_, loss_, reported_;
+  std::string error_, loss_, reported_;
   bool ending_ = false;
 };
 

@@ -1,4 +1,4 @@
-# Takes out of containerd's protos what protoc cannot read or this driver does not want: weak imports,
+# Removes from containerd's protos what protoc can't read or this driver doesn't need: weak imports,
 # gogoproto and fieldpath options. None of them changes the bytes on the wire. Messages become lite.
 # SPDX-License-Identifier: Apache-2.0
 /^import weak /d

@@ -113,7 +113,7 @@ std::vector<pid_t> processes(const std::string& name = "skep-dns") {
   return found;
 }
 
-// We inherit the second kind from the first.
+// Ends skep-dns first: this process then inherits its child skep-dns-root.
 void end_processes() {
   for (const char* const name : {"skep-dns", "skep-dns-root"}) {
     for (const pid_t pid : processes(name)) {

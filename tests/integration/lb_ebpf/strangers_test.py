@@ -615,19 +615,19 @@ class EbpfStrangers(Strangers):
         self.assertEqual(client.recv(1), b"!")
 
     def test_18_no_container_gets_an_answer_that_is_too_large_for_the_uplink(self):
-        namesake = self.near.place("bridge")["address"]
+        containers_address = self.near.place("bridge")["address"]
         receiver, server = self.receiver(self.near, 4004), self.receiver(self.near, 91)
         self.node.run("ip link set eth0 mtu 1450")
         self.addCleanup(self.node.run, "ip link set eth0 mtu 1500")
         self.client.run(f"ip route add {self.node.address} dev eth0 mtu 1450 advmss 1460")
         self.addCleanup(self.client.run, f"ip route del {self.node.address}")
         self.publish(self.near)
-        self.assertTrue(echoes(self.connect_from(namesake, TCP), 100_000))
+        self.assertTrue(echoes(self.connect_from(containers_address, TCP), 100_000))
         self.publish(self.near, target=91)
-        self.to_uplink(datagram((namesake, 4004), (self.node.address, 8080), b""))
+        self.to_uplink(datagram((containers_address, 4004), (self.node.address, 8080), b""))
         server.setsockopt(socket.IPPROTO_IP, IP_MTU_DISCOVER, 0)
         server.sendto(bytes(1470), server.recvfrom(100)[1])
-        self.node.connect(namesake, 4004, UDP).send(b"end")
+        self.node.connect(containers_address, 4004, UDP).send(b"end")
         self.assertEqual(received_before(receiver, b"end"), [])
 
 

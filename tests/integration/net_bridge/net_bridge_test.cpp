@@ -171,8 +171,8 @@ std::string datagram_source(const NamedNamespace& from, const NamedNamespace& to
     socklen_t length = sizeof target;
     REQUIRE(getsockname(receiver, reinterpret_cast<sockaddr*>(&target), &length) == 0);
   }
-  const timeval patience{3, 0};
-  REQUIRE(setsockopt(receiver, SOL_SOCKET, SO_RCVTIMEO, &patience, sizeof patience) == 0);
+  const timeval timeout{3, 0};
+  REQUIRE(setsockopt(receiver, SOL_SOCKET, SO_RCVTIMEO, &timeout, sizeof timeout) == 0);
   {
     const Inside there(from);
     const int sender = socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0);

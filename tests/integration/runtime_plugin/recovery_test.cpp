@@ -238,10 +238,10 @@ TEST_CASE_METHOD(WithDriver,
 }
 
 TEST_CASE_METHOD(WithDriver,
-                 "an unknown member is rejected by name, and a dead socket is reported") {
+                 "an unknown field is rejected by name, and a dead socket is reported") {
   Plugin wrong({{"adress", "/x"}}, "node-1", world.folder() + "/data");
   CHECK(wrong.configured.status == SKEP_E_INVALID);
-  CHECK(wrong.configured.error == "config.adress: unknown member");
+  CHECK(wrong.configured.error == "config.adress: unknown field");
   Plugin dead({{"address", world.folder() + "/nobody.sock"}}, "node-1", world.folder() + "/data");
   REQUIRE(dead.configured.ok());
   const OperationPtr health = dead.begin(dead.runtime->fingerprint, json::object());
