@@ -205,7 +205,6 @@ class BridgeDriver : public sdk::Driver {
     Netlink netlink;
     Firewall firewall;
     HostFirewalls host_firewalls;
-    net::Nftables nftables;
   };
 
   Node& node();

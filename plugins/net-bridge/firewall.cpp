@@ -2,14 +2,155 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "firewall.hpp"
 
+#include <arpa/inet.h>
+#include <linux/netfilter/nfnetlink.h>
+#include <linux/netfilter/nfnetlink_conntrack.h>
+#include <unistd.h>
+
+#include <string>
 #include <utility>
 
+#include "sdk/net/libnl.hpp"
 #include "sdk/net/netlink.hpp"
+#include "sdk/net/sysctl.hpp"
+#include "sdk/os/files.hpp"
+#include "skep/cpp/driver.hpp"
 #include "skep/lb.h"
-#include "source_ports.hpp"
 
 namespace skep::net_bridge {
+
+bool Forwarding::enabled() {
+  const std::optional<int> value = net::read_sysctl(kForwardingSwitch);
+  if (!value) {
+    throw sdk::Failure(SKEP_E_UNAVAILABLE, std::string("can't read ") + kForwardingSwitch);
+  }
+  return *value != 0;
+}
+
+bool Forwarding::owned() const {
+  return access(marker_.c_str(), F_OK) == 0;
+}
+
+// The marker file of Forwarding is written before the switch is turned on and removed after it is
+// turned off, so a crash in between never loses ownership.
+void Forwarding::adopt() {
+  if (!os::write_file(marker_, "")) throw sdk::Failure(SKEP_E_DENIED, "can't create " + marker_);
+}
+
+bool Forwarding::claim() {
+  if (!enabled()) adopt();
+  return owned();
+}
+
+void Forwarding::enable() {
+  if (owned()) net::write_sysctls({{kForwardingSwitch, 1}});
+}
+
+void Forwarding::release() {
+  if (!owned()) return;
+  net::write_sysctls({{kForwardingSwitch, 0}});
+  if (unlink(marker_.c_str()) != 0) throw sdk::Failure(SKEP_E_DENIED, "can't remove " + marker_);
+}
+
 namespace {
+
+// The name of the set that has an element for some seconds after each packet of a disputed flow.
+constexpr const char* kDisputesSet = "disputes";
+
+// nftables can't remove a flow. So the rules mark it, and one netlink request removes all flows
+// with this mark. lb-ipvs uses node addresses as marks. This value is not a valid address in either
+// byte order.
+constexpr uint32_t kDisputedMark = 0xff736bff;
+
+// Keeps containers from taking over a port of the node by using its number as their source port.
+//
+// Conntrack would take a client's request to such a port for a reply, and hand it to the container.
+// So containers get only numbers from 32768 on, and a few low ones for NFS. Ports are published
+// there too, so the rules learn which of those numbers the node needs. They ask the kernel's
+// sockets:
+//
+//   in_use    a new flow from such a number gets another one. A server of the node has it.
+//   claimed   a published UDP port. A flow that has its number is disputed.
+//
+// No lookup finds a published TCP port. A TCP flow is disputed when a SYN comes as its reply. All
+// packets of a disputed flow are dropped, and end_disputed_flows() removes the flow, so that the
+// client's next packet gets through.
+constexpr const char* kSourcePortChains = R"(
+  set in_use { type inet_proto . inet_service; flags dynamic; timeout 10m; size 131072; }
+  set claimed { type inet_proto . inet_service; flags dynamic; timeout 10m; size 131072; }
+  set disputes { type inet_proto; flags dynamic; timeout 10s; size 256; }
+
+  chain claim {
+    update @in_use { meta l4proto . th dport } add @claimed { meta l4proto . th dport }
+  }
+  # After conntrack, the lookup for a reply would use the container's address.
+  chain note_servers {
+    udp dport >= 32768 iif != lo meta l4proto . th dport != @claimed socket mark $reserved_mark goto claim
+  }
+  # Only a destination can be looked up, so the source port stands in for it. This finds the servers
+  # that listen on all addresses. A write to `udp dport` would spoil a checksum of 0.
+  chain look_up_source {
+    th dport set th sport
+    socket wildcard 1 update @in_use { meta l4proto . th dport }
+    meta l4proto { tcp, udp } th dport set ct original proto-dst
+  }
+  chain new_flows {
+    type nat hook prerouting priority dstnat - 50
+    tcp sport >= 32768 tcp flags & (syn | ack) == syn ip saddr $subnets goto look_up_source
+    udp sport >= 32768 ip saddr $subnets goto look_up_source
+  }
+  # A number in the range stays, and a new one is the same for all destinations, as STUN needs. Each
+  # rule has a range, because two flows that clash draw any number in it. 916 to 952 are unassigned.
+  chain to_node_address {
+    meta l4proto != { tcp, udp } masquerade
+    tcp flags & (syn | ack) != syn drop
+    tcp sport < 1024 masquerade to :916-952
+    meta l4proto { tcp, udp } meta l4proto . th sport != @in_use masquerade to :32768-65535
+    meta l4proto { tcp, udp } th sport < 61000 masquerade to :61000-65535
+    meta l4proto { tcp, udp } masquerade to :32768-60999
+  }
+  # A forged SYN must not end a connection. Flows in other zones are those of lb-ipvs.
+  chain dispute {
+    ct original zone != 0 return
+    ct original ip saddr != $subnets return
+    meta l4proto tcp ct status assured drop
+    meta l4proto tcp update @in_use { meta l4proto . ct reply proto-dst }
+    ct mark set $disputed_mark update @disputes { meta l4proto }
+    drop
+  }
+  chain check_masquerade {
+    ct mark $disputed_mark goto dispute
+    tcp flags & (syn | ack) == syn ct direction reply goto dispute
+    meta l4proto udp meta l4proto . ct reply proto-dst @claimed goto dispute
+  }
+)";
+
+// The sets and chains above, with their variables. `subnets` is a set of the bridges' subnets, as
+// text. The table must also jump to these:
+//   note_servers     for UDP in prerouting, before conntrack
+//   check_masquerade in forward, for flows with source NAT only
+//   to_node_address  in place of `masquerade`
+std::string source_port_rules(const std::string& subnets) {
+  return "define subnets = " + subnets +
+         "\ndefine reserved_mark = " + std::to_string(SKEP_LB_RESERVED_MARK) +
+         "\ndefine disputed_mark = " + std::to_string(kDisputedMark) + kSourcePortChains;
+}
+
+// Removes the disputed flows from the connection table of the calling thread's namespace. The next
+// packet of each side then begins a flow of its own. Walks the whole table. Throws sdk::Failure.
+void end_disputed_flows() {
+  const auto must = [](int result) { net::require(result, "removing disputed flows"); };
+  const std::unique_ptr<nl_sock, net::Freer<nl_socket_free>> socket(
+      net::checked(nl_socket_alloc()));
+  must(nl_connect(socket.get(), NETLINK_NETFILTER));
+  std::unique_ptr<nl_msg, net::Freer<nlmsg_free>> message(
+      net::checked(nlmsg_alloc_simple(NFNL_SUBSYS_CTNETLINK << 8 | IPCTNL_MSG_CT_DELETE, 0)));
+  nfgenmsg head = {.nfgen_family = AF_INET, .version = NFNETLINK_V0, .res_id = 0};
+  must(nlmsg_append(message.get(), &head, sizeof head, NLMSG_ALIGNTO));
+  must(nla_put_u32(message.get(), CTA_MARK, htonl(kDisputedMark)));
+  must(nla_put_u32(message.get(), CTA_MARK_MASK, ~uint32_t{0}));
+  must(nl_send_sync(socket.get(), message.release()));
+}
 
 std::string from_drivers() {
   return "iifgroup & " + std::to_string(net::kGroupFamilyMask) +

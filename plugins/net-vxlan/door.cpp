@@ -46,8 +46,9 @@ constexpr const char* kVaultChains = R"(
 )";
 
 // The rules in the node's namespace. lb-ipvs runs before the chain `output` and after `input`. The
-// change of port (shared_port.hpp) runs after `output` and before `input`. The mark is the sender's
-// address, as lb-ipvs sets it for a request. tunnel_guard.hpp explains the test for local users.
+// change of port (class SharedPort) runs after `output` and before `input`. The mark is the
+// sender's address, as lb-ipvs sets it for a request. tunnel_guard.hpp explains the test for local
+// users.
 constexpr const char* kNodeChains = R"(
     chain input {
       type filter hook input priority 450

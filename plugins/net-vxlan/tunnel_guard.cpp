@@ -10,9 +10,86 @@
 #include <utility>
 
 #include "door.hpp"
+#include "links.hpp"
+#include "sandbox.hpp"
 #include "sdk/os/files.hpp"
 
 namespace skep::net_vxlan {
+
+// The name of a placeholder VXLAN (PortHolders) has its kind, port and id. When the id changes, the
+// new VXLAN is made before the old one is removed.
+std::map<int64_t, std::string> PortHolders::hold(const std::map<int64_t, Kind>& ports) {
+  constexpr uint32_t kAnyMtu = 1280;
+  std::map<int64_t, std::string> failures;
+  if (ports.empty()) {
+    Sandbox::remove(path_);
+    return failures;
+  }
+  Sandbox::create(path_);
+  const net::NamespaceFile file(path_);
+  net::Netlink home(file.descriptor());
+  std::set<std::string> names;
+  for (const auto& [port, kind] : ports) {
+    const std::string name =
+        (kind == Kind::fabric ? "f" : "o") + std::to_string(port) + "-" + std::to_string(id_);
+    names.insert(name);
+    try {
+      ensure_vxlan(node_, home,
+                   {.name = name,
+                    .tunnel = {id_, port, "127.0.0.1"},
+                    .mtu = kAnyMtu,
+                    .netns = file.descriptor(),
+                    .external = kind == Kind::fabric});
+    } catch (const sdk::Failure& failure) {
+      // EXISTS: another VXLAN has this port and id, so the socket is the kernel's.
+      if (failure.code() != SKEP_E_EXISTS) failures[port] = failure.what();
+    }
+  }
+  for (const net::LinkInfo& link : home.links()) {
+    if (link.kind == "vxlan" && !names.contains(link.name)) home.remove_link(link.name);
+  }
+  return failures;
+}
+
+namespace {
+
+// SharedPort's rules use bit offsets from the UDP header on (@th): 16 destination port, 96 tunnel
+// id, 120 reserved byte.
+//
+// Rewrites the destination port byte by byte, and sets the reserved byte to `mark`. `udp dport set`
+// would correct the checksum, also one that is zero. nft lists a raw write of both bytes under that
+// name, so it wouldn't survive saving and loading the rules.
+std::string readdress(int64_t port, int mark) {
+  return " @th,16,8 set " + std::to_string(port / 256) + " @th,24,8 set " +
+         std::to_string(port % 256) + " @th,120,8 set " + std::to_string(mark) + "\n";
+}
+
+}  // namespace
+
+void SharedPort::set_nodes(const std::map<std::string, sdk::ClusterNode>& nodes) {
+  port_ = 0;
+  addresses_.clear();
+  for (const auto& [id, node] : nodes) {
+    if (node.shared_port == 0) continue;
+    port_ = node.shared_port;
+    addresses_.insert(node.address);
+    if (!node.inner_address.empty()) addresses_.insert(node.inner_address);
+  }
+}
+
+std::string SharedPort::rules(const std::string& table) const {
+  if (port_ == 0) return "";
+  const std::string own = "udp dport " + std::to_string(port_ + 1);
+  std::string commands = "table " + table + " {\nset sharing { type ipv4_addr; }\n";
+  commands += "chain to_shared_port {\ntype filter hook output priority raw + 1\n";
+  commands += own + " ip daddr @sharing" + readdress(port_, 1) + "}\n";
+  // The priority 400 is after the filters, and before lb-ipvs reads the header.
+  commands += "chain from_shared_port {\ntype filter hook input priority 400\n";
+  commands +=
+      "udp dport " + std::to_string(port_) + " @th,120,8 1" + readdress(port_ + 1, 0) + "}\n}\n";
+  return commands + "flush set " + table + " sharing\n";
+}
+
 namespace {
 
 // An empty chain. It tells the next process that the table is needed without a tunnel.
@@ -24,7 +101,7 @@ std::string not_from_bridge() {
 }
 
 // The commands that drop all packets for `ports`. The chain runs after the change of port
-// (shared_port.hpp).
+// (class SharedPort).
 std::string closing_commands(const std::string& table, const std::string& ports) {
   return "table " + table + " {\nchain closed {\ntype filter hook input priority 410\nudp dport " +
          ports + " drop\n}\n}\n";

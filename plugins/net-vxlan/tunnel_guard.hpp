@@ -11,7 +11,7 @@
 // the socket that sent the frame inside, so the socket's owner doesn't tell it from a user's
 // packet. But only a packet that has passed a device has a link header (@ll).
 //
-// Nor may a user receive a tunnel's packets. The guard keeps the ports bound (port_holders.hpp),
+// Nor may a user receive a tunnel's packets. The guard keeps the ports bound (class PortHolders),
 // and drops what arrives for a port that it can't bind.
 //
 // The table exists while this node has a tunnel, or is a member, which means that the set of nodes
@@ -22,13 +22,68 @@
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
+#include <map>
+#include <set>
+#include <string>
+
 #include "claims.hpp"
-#include "port_holders.hpp"
 #include "sdk/net/drift.hpp"
+#include "sdk/net/netlink.hpp"
 #include "sdk/net/nftables.hpp"
-#include "shared_port.hpp"
+#include "skep/cpp/network.hpp"
 
 namespace skep::net_vxlan {
+
+// Keeps the tunnels' UDP ports bound while the VXLANs on them come and go.
+//
+// The kernel closes a port's socket with its last VXLAN, and any user could then bind the port. So
+// each port has one more VXLAN, which carries nothing and is never replaced. These placeholders
+// live in a namespace of their own, and outlast the process. Not thread-safe.
+class PortHolders {
+ public:
+  // The two kinds of VXLAN, which can't share a socket.
+  enum class Kind { overlay, fabric };
+
+  // `path` is the namespace's file.
+  explicit PortHolders(std::string path) : path_(std::move(path)), node_(net::LinkGroup()) {}
+
+  // Reserves these ports and no others. Returns the ports that it can't bind, each with the reason.
+  // Throws sdk::Failure.
+  std::map<int64_t, std::string> hold(const std::map<int64_t, Kind>& ports);
+  // An overlay may have any VXLAN id. If the placeholders have `id`, the next hold() gives them
+  // another.
+  void avoid(int64_t id) { id_ -= id == id_ ? 1 : 0; }
+
+ private:
+  const std::string path_;
+  net::Netlink node_;
+  int64_t id_ = 0xffffff;
+};
+
+// Carries the ingress tunnel's packets on the overlays' UDP port, to nodes that accept them there.
+//
+// The two kinds of VXLAN can't share a socket. So a packet for port N + 1 leaves for N with a 1 in
+// the last byte of its VXLAN header, and the receiver undoes that just before its sockets. The two
+// changes cancel in the UDP checksum. Filters at the usual priorities see only N (decision 0065).
+//
+// The kernel merges arriving tunnel packets (GRO) only for a port on which a VXLAN listens. The
+// port's placeholder (PortHolders) listens while the node has no overlay. Not thread-safe.
+class SharedPort {
+ public:
+  // Takes the cluster's nodes, by id.
+  void set_nodes(const std::map<std::string, sdk::ClusterNode>& nodes);
+  // The overlays' port; 0 if no node shares it.
+  int64_t port() const { return port_; }
+  // The elements of the set `sharing`, which rules() leaves empty.
+  const std::set<std::string>& addresses() const { return addresses_; }
+  // The commands that add the rules to `table`, whose chains have been flushed. That table must
+  // keep connection tracking away from both ports.
+  std::string rules(const std::string& table) const;
+
+ private:
+  int64_t port_ = 0;                 // 0: no node shares it
+  std::set<std::string> addresses_;  // of the nodes that share the port
+};
 
 class TunnelGuard {
  public:

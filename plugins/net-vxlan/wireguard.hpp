@@ -1,4 +1,4 @@
-// The settings of one WireGuard device.
+// This node's WireGuard key, and the settings of one WireGuard device.
 //
 // The kernel's device takes them by generic netlink. A device that wireguard-go has made takes the
 // same settings as text, on a socket in /run/wireguard. Addresses are IPv4, in host byte order.
@@ -6,14 +6,40 @@
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
+#include <array>
+#include <cstdint>
+#include <filesystem>
 #include <map>
 #include <memory>
+#include <optional>
 #include <set>
+#include <string>
 
-#include "node_key.hpp"
 #include "sdk/net/netlink.hpp"
 
 namespace skep::net_vxlan {
+
+using KeyBytes = std::array<uint8_t, 32>;
+
+std::string key_text(const KeyBytes& key);
+// Empty unless `text` is what key_text() writes.
+std::optional<KeyBytes> key_bytes(const std::string& text);
+
+// This node's WireGuard key, kept in one file that only root can read.
+//
+// The host names the key that it wants. A file that is lost or damaged only costs a new key, which
+// the node then reports. Keys are written as 64 hexadecimal digits. Every function throws
+// sdk::Failure.
+struct KeyPair {
+  std::string name;
+  KeyBytes secret = {};
+  KeyBytes shared = {};  // the public half
+};
+
+// Empty if the file is missing or damaged.
+std::optional<KeyPair> read_key_pair(const std::filesystem::path& file);
+// Makes a key and replaces the file with it.
+KeyPair new_key_pair(const std::filesystem::path& file, const std::string& name);
 
 struct WireGuardPeer {
   uint32_t endpoint = 0;  // 0: none. The device follows a peer that sends from elsewhere

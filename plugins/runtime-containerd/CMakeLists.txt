@@ -69,12 +69,12 @@ file(CONFIGURE OUTPUT ${proto_out}/schema_members.hpp CONTENT "${members}")
 
 set(SKEP_HEADERS plugin)
 skep_add_plugin(runtime-containerd
-  apparmor.cpp archive_job.cpp bind_sources.cpp child.cpp container_copy.cpp container_streams.cpp
+  apparmor.cpp bind_sources.cpp child.cpp container_copy.cpp container_streams.cpp
   cgroup.cpp config.cpp container_create.cpp containers.cpp driver.cpp exec.cpp image_store.cpp
   images.cpp leases.cpp monitor.cpp oci_spec.cpp pending.cpp populate.cpp
   populate_record.cpp record.cpp registries.cpp registry_client.cpp
   registry_hosts.cpp rpc.cpp seccomp.cpp seccomp_default.cpp strays.cpp sweep.cpp text.cpp user.cpp
-  blobs.cpp image_archive.cpp image_documents.cpp transfers.cpp unpack.cpp)
+  blobs.cpp image_archive.cpp image_documents.cpp transfers.cpp)
 skep_warnings(runtime-containerd)
 target_include_directories(runtime-containerd PRIVATE ${CMAKE_SOURCE_DIR} ${CMAKE_CURRENT_SOURCE_DIR}/..)
 target_link_libraries(runtime-containerd PRIVATE skep_containerd_messages PkgConfig::SKEP_GRPC

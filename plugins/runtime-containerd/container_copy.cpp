@@ -6,7 +6,6 @@
 
 #include "github.com/containerd/containerd/api/services/containers/v1/containers.pb.h"
 #include "github.com/containerd/containerd/api/services/snapshots/v1/snapshots.pb.h"
-#include "runtime-containerd/archive_job.hpp"
 #include "runtime-containerd/child.hpp"
 #include "runtime-containerd/containers.hpp"
 #include "sdk/os/json.hpp"

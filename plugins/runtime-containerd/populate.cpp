@@ -10,7 +10,7 @@
 #include <cerrno>
 #include <optional>
 
-#include "runtime-containerd/archive_job.hpp"
+#include "runtime-containerd/child.hpp"
 #include "runtime-containerd/populate_record.hpp"
 
 namespace skep::containerd {

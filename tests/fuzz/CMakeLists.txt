@@ -61,7 +61,7 @@ skep_fuzzer(driver driver_fuzz.cpp FILES ${readers} daemon/agent/images/image_co
 # The answers of registries and of Docker's volume plugins.
 find_package(CURL REQUIRED)
 set(readers runtime-containerd/image_documents.cpp runtime-containerd/registry_client.cpp runtime-containerd/text.cpp
-  volume-rexray/client.cpp volume-rexray/endpoint.cpp volume-rexray/request.cpp)
+  volume-rexray/client.cpp volume-rexray/request.cpp)
 list(TRANSFORM readers PREPEND plugins/)
 skep_fuzzer(server server_fuzz.cpp FILES ${readers} LINK skep_sdk skep_model CURL::libcurl OpenSSL::Crypto protobuf)
 target_include_directories(fuzz_server PRIVATE ${CMAKE_SOURCE_DIR}/plugins)

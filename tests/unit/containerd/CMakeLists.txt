@@ -4,7 +4,6 @@ pkg_check_modules(SKEP_GRPC REQUIRED IMPORTED_TARGET grpc++)
 add_executable(containerd_test rpc_test.cpp populate_test.cpp registry_hosts_test.cpp seccomp_test.cpp strays_test.cpp
   sweep_test.cpp user_test.cpp
   ${CMAKE_SOURCE_DIR}/plugins/runtime-containerd/populate.cpp
-  ${CMAKE_SOURCE_DIR}/plugins/runtime-containerd/archive_job.cpp
   ${CMAKE_SOURCE_DIR}/plugins/runtime-containerd/populate_record.cpp
   ${CMAKE_SOURCE_DIR}/plugins/runtime-containerd/child.cpp
   ${CMAKE_SOURCE_DIR}/plugins/runtime-containerd/registry_hosts.cpp
