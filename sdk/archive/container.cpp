@@ -34,12 +34,12 @@ using nlohmann::json;
 
 constexpr int kAnswerFd = 4;
 constexpr int kLockFd = 5;
-// Bounds what an archive can ask for, by a dictionary or by its number of folders.
+// Bounds the memory that an archive can demand, by a compression dictionary or by its many folders.
 constexpr rlim_t kMemoryBytesMax = 256 << 20;
 
 // Runs `build` in a new mount namespace, in a tmpfs over `folder` that has the folders "root" and
-// "empty". Leaves at once with the detached mount that it returns: staying would keep every other
-// mount of the node busy.
+// "empty". Returns the detached mount that `build` makes, and leaves the namespace at once: staying
+// would keep every other mount of the node busy.
 Result<Descriptor> mount_privately(const std::string& folder,
                                    const std::function<Result<Descriptor>()>& build) {
   const std::string what = "preparing to mount the container's root";
@@ -144,7 +144,8 @@ class FilesCall {
     Descriptor file;   // O_PATH
   };
 
-  // The number may belong to another process by now, or be of another PID namespace.
+  // Opens the root of the container's process. Its pid may have been reused by now, or belong to
+  // another PID namespace.
   Result<Descriptor> open_running() {
     const pid_t pid = job_.at("pid");
     const std::string folder = "/proc/" + std::to_string(pid);
@@ -194,7 +195,8 @@ class FilesCall {
     return check_unchanged();
   }
 
-  // The last link is followed only if `text` ends in "/" or "/.".
+  // Opens a path in the container. A final symbolic link is followed only if `text` ends in "/" or
+  // "/.".
   Result<Found> find(const std::string& text) const {
     const fs::path path = ("/" / fs::path(text).relative_path()).lexically_normal();
     std::string name = (path.has_filename() ? path : path.parent_path()).filename();
@@ -209,7 +211,8 @@ class FilesCall {
                 text + " is the kernel's, or in a mount that only the running container has");
   }
 
-  // Where a link leads in the container. For one that leads nowhere, only its own text is followed.
+  // The target of a link in the container. For a dangling link, only the link's own text is
+  // resolved.
   Result<fs::path> link_target(const Found& link) const {
     if (const Descriptor target = tree_.find(link.path, 0)) {
       const fs::path top = fs::read_symlink(path_of(tree_.root));
@@ -271,7 +274,7 @@ class FilesCall {
       options.owner.emplace(job_.at("user").value("uid", 0U), job_.at("user").value("gid", 0U));
     const Status written = write_tree(tree_, options, [&](const Sink& sink) -> Status {
       SKEP_TRY(read_tar(input, Detail::basic, sink));
-      return drain(input);  // the host must get rid of the padding after the archive's end
+      return drain(input);  // the host must be able to send the padding after the archive
     });
     SKEP_TRY(check_unchanged());
     return written;
@@ -296,9 +299,10 @@ Result<Descriptor> mount_image(const json& job) {
   });
 }
 
-// Finds what a file system stores, by changing an open folder of ours and changing it back. An object
-// store behind FUSE has neither modes nor owners, and an NFS export that squashes root doesn't let
-// us set owners. Some file systems report success and change nothing.
+// Finds out whether a file system stores modes and owners, by changing an open folder of ours and
+// changing it back. An object store behind FUSE has neither modes nor owners, and an NFS export
+// that squashes root doesn't let us set owners. Some file systems report success and change
+// nothing.
 Result<WriteOptions> options_that_suit(int folder) {
   struct stat before {};
   struct stat after {};
@@ -319,7 +323,7 @@ Status populate(const Tree& image, const Descriptor& source, const std::string& 
   const Tree staging{Descriptor(open(name.c_str(), O_DIRECTORY | O_NOFOLLOW))};
   SKEP_TRY(must(staging.root.get(), name));
   SKEP_TRY_ASSIGN(const WriteOptions options, options_that_suit(staging.root.get()));
-  // Or the files would inherit the volume's ACL. It fails where there are no ACLs.
+  // Remove the default ACL, or the files would inherit it. The call fails harmlessly without ACLs.
   fremovexattr(staging.root.get(), kDefaultAcl);
   return write_tree(staging, options, [&](const Sink& sink) {
     return read_tree(image, source, ".", {options.detail}, sink);
@@ -347,7 +351,8 @@ Result<json> image_job(const std::string& action, const json& job) {
 void limit_memory() {
   rlim_t pages = 0;
   std::ifstream usage("/proc/self/statm");
-  for (int field = 0; field < 6; ++field) usage >> pages;  // of data; terabytes with a sanitizer
+  // The sixth field is the data size; terabytes with a sanitizer.
+  for (int field = 0; field < 6; ++field) usage >> pages;
   const rlim_t bytes = pages * static_cast<rlim_t>(getpagesize()) + kMemoryBytesMax;
   const rlimit memory = {bytes, bytes};
   setrlimit(RLIMIT_DATA, &memory);  // fails only if the limit is lower already

@@ -45,10 +45,11 @@ enum class Detail : uint8_t {
 
 struct ReadOptions {
   Detail detail = Detail::exact;
-  // Chooses among the names in the top folder. Empty: all.
+  // Selects which names of the top folder are read. If it is unset, all are.
   std::function<bool(const std::string&)> includes;
-  // A file that vanishes is always left out. With this function, one that shrinks is padded with
-  // zeros instead of failing the copy, no file lease is waited for, and such changes are reported.
+  // A file that vanishes is always left out. If this function is set, a file that shrinks is padded
+  // with zeros instead of failing the copy, no file lease is waited for, and such changes are
+  // reported.
   std::function<Status(const std::string&)> warn;
   bool uncached = false;  // reads the disk and not its cache, if the files are synced
 };
@@ -63,7 +64,8 @@ struct WriteOptions {
   bool keep_kinds = false;       // no folder may replace a file, and no file a folder
   bool needs_attributes = true;  // an extended attribute that is refused fails the copy
 };
-// Writes the entries into `tree`. Those before an error stay. Errors: invalid for a bad entry.
+// Writes the entries into `tree`. After an error, the entries written so far stay. Errors: invalid
+// for a bad entry.
 Status write_tree(const Tree& tree, const WriteOptions& options, const Source& source);
 
 // Gives the next bytes of a stream, valid until the next call; none at its end.
@@ -77,7 +79,8 @@ Status read_tar(const Input& input, Detail detail, const Sink& sink);
 // Writes a tar. After an error it lacks the end mark.
 Status write_tar(const Output& output, Detail detail, const Source& source);
 
-// Each does one job (volume.cpp, container.cpp), and fails only if it can't send the answer.
+// Each of these runs one job, for skepd or for the runtime driver (volume.cpp, container.cpp), and
+// fails only if it can't send the answer.
 Status serve_daemon(const std::string& action, const std::string& folder, const std::string& id);
 Status serve_runtime(const std::string& action);
 

@@ -63,7 +63,7 @@ class TreeReader {
   }
 
  private:
-  // A file with several names, until the last was seen.
+  // A file with hard links. It is remembered until its last name was seen.
   struct Linked {
     std::string first_name;
     nlink_t names_left = 0;
@@ -135,7 +135,8 @@ class TreeReader {
   bool read_attributes(const Descriptor& file, Entry& entry) {
     std::optional<Attributes> all = attributes_of(path_of(file));
     if (!all) {
-      lacks_attributes_ = errno == EIO && is_on_fuse(file);  // rclone's way to say that it has none
+      // How rclone says that it has no attributes.
+      lacks_attributes_ = errno == EIO && is_on_fuse(file);
       return lacks_attributes_;
     }
     entry.attributes = std::move(*all);
@@ -145,7 +146,7 @@ class TreeReader {
     return true;
   }
 
-  // Empty for a file's first name.
+  // The name under which a hard-linked file was first seen. Empty if this is its first name.
   std::string earlier_name(const Entry& entry) {
     const struct stat& about = entry.about;
     if (about.st_nlink < 2 || S_ISDIR(about.st_mode)) return {};

@@ -57,7 +57,8 @@ Status enter_sandbox(const Descriptor& folder) {
   const std::string what = "entering the sandbox";
   SKEP_TRY(must(fchdir(folder.get()), what));
   SKEP_TRY(must(chroot("/proc/self/fd"), what));
-  // Otherwise a link to "/2" would lead to the node's log. A socket can't be opened by a path.
+  // Replace the standard streams, or a link to "/2" would lead to the node's log. A socket may
+  // stay, because it can't be opened by a path.
   for (const int stream : {STDIN_FILENO, STDOUT_FILENO, STDERR_FILENO}) {
     struct stat about {};
     if (stream == STDIN_FILENO && fstat(stream, &about) == 0 && S_ISSOCK(about.st_mode)) continue;
@@ -71,7 +72,7 @@ std::string path_of(const Descriptor& file) {
 }
 
 Descriptor open_within(const Descriptor& folder, const fs::path& path, int flags, uint64_t rules) {
-  constexpr int kAttemptsMax = 1000;  // a rename or mount anywhere on the node can spoil one
+  constexpr int kAttemptsMax = 1000;  // openat2 may fail during any rename or mount on the node
   const open_how how{.flags = static_cast<uint64_t>(flags | O_PATH),
                      .resolve = rules | RESOLVE_NO_MAGICLINKS};
   long file = -1;

@@ -30,14 +30,16 @@ namespace fs = std::filesystem;
 // Turns a system call's negative result into "WHAT: " and the text of errno. The error is
 // `exhausted` if the disk is full, otherwise `internal`.
 Status must(long result, const std::string& what);
-// The same for a path that a user or an archive has chosen: if the path is at fault, it is `invalid`.
+// Like must(), for a path that a user or an archive has chosen: if the path is at fault, the error
+// is `invalid`.
 Status must_at(long result, const std::string& path);
 
 // A detached copy of the mount at `file`, which lasts as long as the result. `flags` is 0 or
 // AT_RECURSIVE. `attributes` are MOUNT_ATTR_* bits; any of them needs Linux 5.12.
 Result<Descriptor> clone_mount(const Descriptor& file, unsigned flags, uint64_t attributes);
-// A detached mount of `folder`, without devices and programs. One for reading is read-only, and has
-// the mounts below it. One for writing doesn't, so that nothing is deleted through a mount.
+// A detached mount of `folder`, without devices and programs. With Access::read it is read-only and
+// includes the mounts below it. With Access::write it excludes them, so that nothing is deleted
+// through a mount.
 enum class Access : uint8_t { read, write };
 Result<Descriptor> isolate(const std::string& folder, Access access);
 // Confines the process for good, with `folder` as its working directory. Standard output and
@@ -59,7 +61,8 @@ Result<std::string> link_text(const Descriptor& link, const std::string& path);
 using Attributes = std::map<std::string, std::string>;
 inline constexpr const char* kAccessAcl = "system.posix_acl_access";
 inline constexpr const char* kDefaultAcl = "system.posix_acl_default";
-// Empty if the file system has none. Returns nullopt, with errno, on failure.
+// The file's extended attributes; empty if the file system has none. Returns nullopt, with errno,
+// on failure.
 std::optional<Attributes> attributes_of(const std::string& path);
 
 // A folder that acts as the root of all paths in it.
@@ -72,7 +75,8 @@ struct Tree {
   Result<bool> stores(const Descriptor& file) const;
 
   Descriptor root;
-  // In a container's tree links are followed, but can't lead out. In any other they are refused.
+  // In a container's tree links are followed, but can't lead out. In any other tree they are
+  // refused.
   bool is_container = false;
   std::optional<dev_t> placeholders;  // the device of the folders that stand in for absent mounts
 };

@@ -47,7 +47,8 @@ Result<bool> is_there(const std::string& path) {
   return false;
 }
 
-// Moves all but `staging`, and replaces nothing. NFS has no RENAME_NOREPLACE.
+// Moves all files but `staging`, and never replaces a file. It can't use RENAME_NOREPLACE, which
+// NFS lacks.
 Status move_files(const std::string& from, const std::string& to, const std::string& staging) {
   // Some file systems skip names if a folder changes while it is read.
   for (bool moved = true; std::exchange(moved, false);) {
@@ -64,7 +65,8 @@ Status move_files(const std::string& from, const std::string& to, const std::str
   return sync_folder(to);
 }
 
-// The attributes that belong to a folder's user. The others are the node's or the file system's.
+// The extended attributes that a folder's user has set, without those of the node or the file
+// system.
 Result<Attributes> user_attributes(const std::string& path) {
   std::optional<Attributes> all = attributes_of(path);
   SKEP_TRY(must(all ? 0 : -1, path));
@@ -93,7 +95,8 @@ Result<timespec> copy_owner_and_mode(const std::string& from, const std::string&
   return about.st_mtim;
 }
 
-// The process of an earlier skepd may still be at work. Returns none if there is no such folder.
+// Locks the staging folder, in which a process of an earlier skepd may still be working. Returns no
+// descriptor if there is no such folder.
 Result<Descriptor> lock_folder(const std::string& staging) {
   Descriptor folder = open_folder(staging);
   if (folder || errno != ENOENT)
@@ -101,7 +104,8 @@ Result<Descriptor> lock_folder(const std::string& staging) {
   return folder;
 }
 
-// After a failure it has another name, so that the next tidy() succeeds and the volume can be used.
+// Removes the staging folder. If that fails, the folder remains under another name, so that the
+// next tidy() succeeds and the volume can be used.
 Status remove_staging(const std::string& staging) {
   std::error_code error;
   fs::remove_all(staging, error);
@@ -112,8 +116,8 @@ Status remove_staging(const std::string& staging) {
               "its folder " + garbage + " can't be deleted: " + error.message());
 }
 
-// Frees the room of restores that ended in step 1 on another node. If one is still at work, it can't
-// commit without `old`.
+// Frees the space of restores that another node abandoned while it was making the new files. If
+// such a restore is still running, it can't commit, because its folder `old` is gone.
 Status remove_abandoned() {
   return each_name(open_folder("."), ".", [](const std::string& name) {
     const bool is_abandoned =

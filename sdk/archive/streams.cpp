@@ -1,4 +1,4 @@
-// Messages on the socket to skepd, and zstd.
+// Sends and receives the messages on the socket to skepd, and compresses their data with zstd.
 //
 // Compression has its own threads, so it overlaps with reading the disk and with sending.
 // SPDX-License-Identifier: Apache-2.0
@@ -12,7 +12,8 @@
 namespace skep::archiver {
 namespace {
 
-// The volume's users wait meanwhile. At zstd's default of 3, compression is half of a move's work.
+// The fastest level, because the volume's users wait during a copy. At zstd's default of 3,
+// compression is half of a move's work.
 constexpr int kLevel = 1;
 constexpr int kThreads = 2;
 constexpr int kJobBytes = 1 << 20;  // zstd buffers about ten jobs, by default of 8 MB each
@@ -56,7 +57,7 @@ Result<std::string> receive_message(Kind wanted) {
 Compressor::Compressor() {
   ZSTD_CCtx_setParameter(zstd_.get(), ZSTD_c_compressionLevel, kLevel);
   ZSTD_CCtx_setParameter(zstd_.get(), ZSTD_c_checksumFlag, 1);
-  // A library without threads refuses these two, and is only slower.
+  // A zstd built without threads refuses these two settings, and is then only slower.
   ZSTD_CCtx_setParameter(zstd_.get(), ZSTD_c_nbWorkers, kThreads);
   ZSTD_CCtx_setParameter(zstd_.get(), ZSTD_c_jobSize, kJobBytes);
 }

@@ -18,7 +18,7 @@
 
 namespace skep::archiver {
 
-// Errors of both: cancelled if skepd has gone.
+// Both functions fail with `cancelled` if skepd has gone.
 Status send_message(Head head, std::string_view payload = {});
 Result<std::string> receive_message(Kind wanted);
 
@@ -27,7 +27,7 @@ class Compressor {
  public:
   Compressor();
   Status write(std::string_view bytes) { return compress(bytes, ZSTD_e_continue); }
-  // Without this call, the stream is a truncated one to every reader.
+  // Ends the stream with the digest. Without this call, every reader sees a truncated stream.
   Status finish(uint64_t digest);
 
  private:
@@ -54,7 +54,7 @@ class Decompressor {
   bool frame_ended_ = false;
 };
 
-// For a stream, or the tar in it, that ends too early.
+// The error for a stream, or the tar in it, that ends too early.
 inline tl::unexpected<Error> truncated() {
   return fail(ErrorKind::invalid, "the archive is truncated");
 }

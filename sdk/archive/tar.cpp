@@ -1,7 +1,8 @@
 // Converts between entries and tar archives. libarchive only parses and prints; it touches no file.
 //
-// An exact copy is written in the pax format. Any other has GNU tar's format, which has no limit on
-// names and sizes either. libarchive warns of a name outside the locale, but keeps its bytes.
+// An exact copy is written in the pax format. Any other copy has GNU tar's format, which has no
+// limit on names and sizes either. libarchive warns of a name outside the locale, but keeps its
+// bytes.
 // SPDX-License-Identifier: Apache-2.0
 #include <archive.h>
 #include <archive_entry.h>
@@ -234,7 +235,8 @@ class TarWriter {
   }
 
   const Output& output_;
-  archive* const tar_ = archive_write_new();  // never freed: after an error, that would complete it
+  // Never freed: that would write the end mark, even after an error.
+  archive* const tar_ = archive_write_new();
   const std::unique_ptr<archive_entry, void (*)(archive_entry*)> header_{archive_entry_new(),
                                                                          &archive_entry_free};
   const std::string zeros_ = std::string(kPieceBytes, '\0');

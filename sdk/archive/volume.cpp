@@ -55,7 +55,7 @@ class Scan {
   uint64_t digest() const { return digest_; }
 
  private:
-  // A file with several names, until the last was seen.
+  // A file with hard links. It is remembered until its last name was seen.
   struct Linked {
     uint64_t content = 0;  // its hash
     nlink_t names_left = 0;
@@ -81,7 +81,7 @@ class Scan {
     SKEP_TRY(sink(hashed));
     if (const auto first = linked_.find(entry.hardlink); first != linked_.end()) {
       content = first->second.content;
-      ++digest_;  // unlike two equal files
+      ++digest_;  // tells a hard link from two equal files
       if (--first->second.names_left == 0) linked_.erase(first);
     } else {
       progress_.bytes = after;
@@ -156,7 +156,8 @@ Status volume_job(const std::string& action, const std::string& folder, const st
     SKEP_TRY_ASSIGN(interrupted, interrupted_copies(folder));
     if (interrupted.empty()) return {};  // the usual case, which must work before Linux 5.12 too
   }
-  // Otherwise libarchive marks names in UTF-8 as binary. When it reads, it would normalise them.
+  // Without this locale, libarchive marks UTF-8 names as binary. It is set only for packing,
+  // because libarchive would normalise the names that it reads.
   if (action == "pack") std::setlocale(LC_CTYPE, "C.UTF-8");
   const bool reads = action == "measure" || action == "pack";
   Tree volume;

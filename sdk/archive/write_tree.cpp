@@ -23,7 +23,7 @@ namespace {
 // A record of each folder stays in memory until the end.
 constexpr size_t kRecordBytes = 256;  // of a folder or an attribute, without its strings
 constexpr size_t kFolderMemoryBytesMax = size_t{1} << 30;
-// The disk starts on a file of this size while the next ones arrive.
+// A file of at least this size starts being flushed to the disk while the next files arrive.
 constexpr off_t kEarlyFlushBytes = 1 << 20;
 
 class TreeWriter {
@@ -35,7 +35,8 @@ class TreeWriter {
     SKEP_TRY(must(getrandom(&number, sizeof number, 0), "getrandom"));
     draft_ = ".skep-copy-" + std::to_string(number);
     SKEP_TRY(source([this](const Entry& entry) { return add(entry); }));
-    // Folders come last: their entries would change their time, and inherit their ACL.
+    // Folders get their metadata last: creating files in them would change their time, and the
+    // files would inherit their ACL.
     for (const auto& [path, metadata] : folders_) {
       const Descriptor folder = tree_.find(path, O_DIRECTORY | O_NOFOLLOW);
       if (!folder && (errno == ENOENT || errno == ENOTDIR || errno == ELOOP)) continue;  // replaced
@@ -58,7 +59,8 @@ class TreeWriter {
                 (tree_.is_container ? "bad archive: " : "can't extract the archive: ") + why);
   }
 
-  // Where a name belongs. Docker accepts absolute names, and a ".." that stays inside.
+  // The path in the tree for an entry's name. Docker accepts absolute names, and a ".." that stays
+  // inside.
   Result<fs::path> place_of(const std::string& name) const {
     if (name.size() >= PATH_MAX) return refuse("a name has more than 4095 bytes");
     const fs::path given(name);
@@ -92,7 +94,8 @@ class TreeWriter {
     const auto keep_old = [&](const char* why) {
       return fail(ErrorKind::invalid, "cannot overwrite " + path.string() + ": " + why);
     };
-    // The kernel protects only the mount points of our own namespace. It would unmount this one.
+    // Refuse to replace a container's mount point. The kernel protects only the mount points of our
+    // own namespace, and would unmount this one.
     if (exists && (old.stx_attributes & STATX_ATTR_MOUNT_ROOT) != 0 && (differs || !is_folder))
       return keep_old("it is a mount point");
     if (differs) {
@@ -104,7 +107,8 @@ class TreeWriter {
     const Status made = make(entry, parent.get(), draft_.c_str(), path).and_then([&] {
       return must_at(renameat(parent.get(), draft_.c_str(), parent.get(), name.c_str()), path);
     });
-    // Also after a success: a rename does nothing if both names are links to one file.
+    // Remove the temporary name after a success too: a rename does nothing if both names link to
+    // one file.
     unlinkat(parent.get(), draft_.c_str(), 0);
     return made;
   }
@@ -181,7 +185,8 @@ class TreeWriter {
     return must_at(close(file.release()), path);  // NFS and FUSE report a failed write here
   }
 
-  // In this order: a new owner clears the set-user-ID bit and capabilities, and a mode changes the ACL.
+  // The order of the steps matters: a new owner clears the set-user-ID bit and capabilities, and a
+  // mode changes the ACL.
   Status set_metadata(const Descriptor& file, const Metadata& wanted, const std::string& path) {
     if (!keeps_metadata()) return {};
     const std::string self = path_of(file);

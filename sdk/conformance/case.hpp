@@ -128,7 +128,7 @@ class Run {
   const std::string& scratch() const { return scratch_; }  // absolute, initially empty, per case
   const std::string& unique() const { return unique_; }  // [a-z0-9]{8}, differs for every case run
 
-  // The network counts as the case's own only if the kit created it for this case.
+  // Whether the kit created a network namespace for this case.
   Network network() const { return network_; }
 
   // The driver that uses the named directory. Created on first use, not loaded. Drivers are

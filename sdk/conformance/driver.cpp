@@ -23,7 +23,8 @@ constexpr auto kProbePause = std::chrono::milliseconds(20);
 // The host's wording when a driver gives no reason.
 constexpr std::string_view kNoReason = " and no reason";
 
-// How a reply or an item violates its schema. An operation without one accepts any JSON document.
+// How a reply or an item violates its schema. An operation without a schema accepts any JSON
+// document.
 std::optional<std::string> misfit(const host::Operation& operation, schema::Part part,
                                   std::string_view text) {
   const Status status = documents().check(operation.interface, operation.name, part, text);

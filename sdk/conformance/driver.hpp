@@ -165,7 +165,8 @@ class Driver {
   std::vector<Observation>& observations_;
   std::unique_ptr<Engine> engine_;
   Ledger* ledger_ = nullptr;
-  // In-process they live as long as the process: a driver's threads may still call them.
+  // In in-process mode the ledgers live as long as the process: a driver's threads may still call
+  // them.
   std::vector<std::unique_ptr<Ledger>> ledgers_;
 };
 

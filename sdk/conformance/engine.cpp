@@ -1,4 +1,4 @@
-// The ledger, and the in-process engine.
+// The ledger that records a driver's output, and the engine that runs a driver in this process.
 // SPDX-License-Identifier: Apache-2.0
 #include "sdk/conformance/engine.hpp"
 

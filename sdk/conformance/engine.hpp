@@ -107,7 +107,7 @@ class Engine {
   Loaded loaded_;
 };
 
-// Both start an instance and wait until it is up. `ledger` lives as long as the process.
+// Both functions start an instance and wait until it is up. `ledger` lives as long as the process.
 Result<std::unique_ptr<Engine>> start_helper(const Plugin& plugin, const LoadOptions& options,
                                              Ledger& ledger);
 Result<std::unique_ptr<Engine>> start_here(const Plugin& plugin, const LoadOptions& options,

@@ -33,7 +33,7 @@ struct Selection {
   std::map<std::string, std::string> skips;  // glob over names -> reason, from the profile
 };
 
-// The kinds of the note's interfaces.
+// The kinds of driver that the interfaces in the file's note belong to.
 std::set<std::string_view> kind_names(const host::PluginIdentity& identity) {
   std::set<std::string_view> names;
   for (const std::string& id : identity.interfaces) {
@@ -52,7 +52,7 @@ bool chosen(const std::string& filter, const std::string& name) {
   return false;
 }
 
-// The kinds of the note's interfaces, or the one that was asked for.
+// The kinds of driver to test: `wanted`, or else all that the file's note declares.
 Result<std::vector<const Kind*>> kinds_of(const Plugin& plugin, const std::string& wanted) {
   std::vector<const Kind*> found;
   const std::set<std::string_view> named = kind_names(plugin.identity);
@@ -155,7 +155,7 @@ std::string escaped(std::string_view text) {
       {'&', "&amp;"}, {'<', "&lt;"}, {'>', "&gt;"}, {'"', "&quot;"}};
   std::string safe;
   for (const char c : text) {
-    // XML has no other control characters, not even escaped.
+    // XML allows no control characters but white space, not even escaped.
     const bool is_control = static_cast<unsigned char>(c) < 0x20 && c != '\n' && c != '\t';
     safe += entities.contains(c) ? entities.at(c) : std::string(1, is_control ? '?' : c);
   }

@@ -193,7 +193,7 @@ Status driver_forgot(Run& run, Driver& driver, Walk& walk) {
   return walk.finish(walk.first_down());
 }
 
-// While one object is restored, the driver must keep another, whose turn is yet to come.
+// While one object is restored, the driver must keep the objects that aren't restored yet.
 Status restored_one_by_one(Run& run, Driver& driver, Walk& one) {
   if (run.kind().replayed_after_restart()) return run.skip(kReplayedAfterRestart);
   SKEP_TRY_ASSIGN(Walk two, Walk::begin(run, driver, 1));

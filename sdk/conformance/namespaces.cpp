@@ -1,5 +1,6 @@
-// unshare and setns. A namespace is per thread and is inherited by whatever the thread starts. A
-// container's namespace is created on a short-lived thread; its bind mount keeps it alive.
+// Creates and enters network namespaces for the conformance kit. A namespace is per thread and is
+// inherited by whatever the thread starts. A container's namespace is created on a short-lived
+// thread; its bind mount keeps it alive.
 // SPDX-License-Identifier: Apache-2.0
 #include "sdk/conformance/namespaces.hpp"
 
@@ -49,7 +50,7 @@ Status raise_loopback() {
   return {};
 }
 
-// Also true if the capabilities can't be read.
+// Whether this process may change its network. Also true if its capabilities can't be read.
 bool may_change_network() {
   __user_cap_header_struct about{_LINUX_CAPABILITY_VERSION_3, 0};
   __user_cap_data_struct sets[_LINUX_CAPABILITY_U32S_3] = {};

@@ -1,4 +1,4 @@
-// Outcomes as text.
+// Describes an operation's outcome as text, for the kit's reports.
 // SPDX-License-Identifier: Apache-2.0
 #include "sdk/conformance/outcome.hpp"
 

@@ -1,4 +1,4 @@
-// Runs steps, records them, and restarts the driver.
+// Runs the steps of an object's lifecycle, records them, and restarts the driver between them.
 // SPDX-License-Identifier: Apache-2.0
 #include "sdk/conformance/walk.hpp"
 

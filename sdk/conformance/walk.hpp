@@ -51,7 +51,7 @@ class Walk {
   Status restart();
   // Checks that the object exists once and is intact, if the steps so far have made it.
   Status check_there();
-  // Checks that it is in no list, and that nothing of it is left on the node.
+  // Checks that the object is in no list, and that nothing of it is left on the node.
   Status check_gone();
 
  private:

@@ -34,8 +34,8 @@
 namespace skep::host {
 namespace {
 
-constexpr size_t kTurnMax = size_t{1} << 20;           // bytes read from a socket in one turn
-constexpr size_t kPrintedTurnMax = 64u << 10;          // bytes read from a pipe in one turn
+constexpr size_t kTurnMax = size_t{1} << 20;           // bytes read from a socket in one batch
+constexpr size_t kPrintedTurnMax = 64u << 10;          // bytes read from a pipe in one batch
 constexpr size_t kFinalOutputMax = size_t{128} << 20;  // bytes read from a dead process
 constexpr uint32_t kTakenEvery = 64;                   // items per acknowledgement
 constexpr int64_t kClosedPatienceNs = 200'000'000;     // from socket EOF to process exit

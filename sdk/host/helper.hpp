@@ -79,7 +79,7 @@ class Helper {
 
   pid_t pid() const;
   int descriptor() const;  // poll it and call turn() when readable; never read or write it
-  // Does all I/O that is possible without blocking, and calls HelperEvents. Each turn reads a
+  // Does all I/O that is possible without blocking, and calls HelperEvents. Each call reads a
   // bounded amount, so that a noisy driver can't starve other work; the descriptor then stays
   // readable. An event handler may call any method of this object except the destructor.
   void turn();

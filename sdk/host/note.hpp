@@ -89,10 +89,10 @@ Result<std::vector<Place>> places_of(const std::string& path);
 // Reads the note. Refuses what this host cannot load: another machine, another ABI major, a plugin
 // that needs a newer host. `file` is only read.
 Result<PluginIdentity> read_note(const CheckedFile& file);
-// Likewise for a file that is only inspected, never loaded. `path` is for messages.
+// Reads the note of a file that is only inspected, never loaded. `path` is for messages.
 Result<PluginIdentity> read_note(int descriptor, const std::string& path);
 
-// The same for a note's text, "abi=1.0;host=0;id=..;ver=..;ifs=..". `path` is for the message.
+// Parses a note's text, "abi=1.0;host=0;id=..;ver=..;ifs=..". `path` is for the message.
 Result<PluginIdentity> parse_note(std::string_view text, std::string_view path);
 
 // SHA-256 of an open file as 64 lower-case hex digits.

@@ -1,4 +1,4 @@
-// The thread that starts helper processes and reaps killed ones. It never exits.
+// The thread that starts helper processes and reaps killed ones. The thread never exits.
 // SPDX-License-Identifier: Apache-2.0
 #include "sdk/host/spawner.hpp"
 

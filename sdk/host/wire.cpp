@@ -1,4 +1,4 @@
-// Encodes and decodes frames.
+// Encodes and decodes the frames between a host and its helper process.
 // SPDX-License-Identifier: Apache-2.0
 #include "sdk/host/wire.hpp"
 

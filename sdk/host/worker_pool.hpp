@@ -53,7 +53,7 @@ class WorkerPool {
   std::deque<Job> ready_;
   std::unordered_map<std::string, std::deque<Job>> held_;  // running key -> its waiting jobs
   std::vector<std::thread> threads_;
-  std::thread retired_;  // the last one that ended; the next one joins it
+  std::thread retired_;  // the thread that ended last; the next to end joins it
   size_t idle_ = 0;
   size_t unfinished_ = 0;
   bool closed_ = false;

@@ -1,4 +1,5 @@
-// A snapshot costs five netlink dumps, whatever the number of links, and one more for each filter.
+// Compares links with their desired state, and repairs them. A snapshot costs five netlink dumps,
+// whatever the number of links, and one more for each filter.
 // SPDX-License-Identifier: Apache-2.0
 #include "sdk/net/drift.hpp"
 
@@ -100,7 +101,8 @@ Messages dump(nl_sock* socket, int type, unsigned char family, const char* what)
   return dump_with(socket, type, rtgenmsg{family}, what);
 }
 
-// The lowest number runs first. `hook` is TC_H_MIN_INGRESS or TC_H_MIN_EGRESS.
+// The tc filter with the lowest priority number runs first. `hook` is TC_H_MIN_INGRESS or
+// TC_H_MIN_EGRESS.
 tcmsg first_filter(int link, uint32_t hook) {
   constexpr uint32_t kPriority = 1;
   return {.tcm_ifindex = link,
@@ -303,7 +305,7 @@ bool LinkSnapshot::compare(const LinkSpec& spec, const std::string& subject, Dri
     report("lacks its address filter");
   if (!spec.mac_behind.empty() && !has_entry({link.index, "", spec.mac_behind, NTF_MASTER}))
     report("lacks the forwarding entry " + spec.mac_behind);
-  // Each of these takes the later ones with it, so only the first is reported.
+  // Each of these faults causes the later ones too, so only the first is reported.
   const size_t reported = drift.size();
   const auto need = [&](const auto& present, const std::string& what, const std::string& value) {
     if (drift.size() == reported && !present.contains({link.index, value}))

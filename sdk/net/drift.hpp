@@ -1,7 +1,8 @@
 // Compares a link's desired state with the kernel, and corrects it.
 //
-// Both use the same description, so every reported difference can also be repaired. Extra addresses
-// and routes don't count as differences. Every function throws sdk::Failure.
+// Comparing and correcting use the same description, so every reported difference can also be
+// repaired. Extra addresses and routes don't count as differences. Every function throws
+// sdk::Failure.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -22,8 +23,8 @@ using Drift = std::vector<std::string>;
 // kernel's lists skip entries while they change, and an endpoint may leave while it is being read.
 Drift confirmed(const std::function<void(Drift&)>& read);
 
-// A link that is up and has no IPv6. An adopted bridge may have it: it could be the node's uplink.
-// Empty members match anything.
+// The desired state of a link. It must be up and have no IPv6. Only an adopted bridge may have
+// IPv6: it could be the node's uplink. Empty members match anything.
 struct LinkSpec {
   std::string name;
   uint32_t mtu = 0;
@@ -67,7 +68,7 @@ class LinkSnapshot {
   Netlink& netlink_;
   mutable std::optional<std::set<StaticEntry>> entries_;
   std::map<std::string, LinkInfo> links_;
-  // These begin with a link's index.
+  // Each entry below begins with a link's index.
   std::set<std::pair<int, std::string>> addresses_;
   std::set<std::pair<int, std::string>> subnets_;
   std::set<std::pair<int, std::string>> gateways_;

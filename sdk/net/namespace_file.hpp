@@ -30,7 +30,7 @@ void in_namespace(int netns, const std::function<void()>& work);
 using os::is_namespace;
 // Creates a namespace, runs `set_up` in it, and only then mounts it at `path`.
 void create_namespace(const std::string& path, const std::function<void()>& set_up);
-// Succeeds if it is already gone.
+// Succeeds if the namespace is already gone.
 void remove_namespace(const std::string& path);
 
 }  // namespace skep::net

@@ -1,4 +1,4 @@
-// A thin wrapper around libnl-route.
+// Implements Netlink, a thin wrapper around libnl-route.
 // SPDX-License-Identifier: Apache-2.0
 #include "sdk/net/netlink.hpp"
 
@@ -153,7 +153,7 @@ void Netlink::make_veth(const VethRequest& request) {
   rtnl_link_set_mtu(far.get(), request.mtu);
   const Address mac = parse(request.peer_mac, AF_LLC);
   rtnl_link_set_addr(far.get(), mac.get());
-  // Leave it down: the kernel would bring the far end up before it has a peer, and fail with
+  // Leave the far end down: the kernel would bring it up before it has a peer, and fail with
   // ENOTCONN.
   rtnl_link_set_ns_fd(far.get(), request.netns);
   require(rtnl_link_add(socket_.get(), near.get(), NLM_F_CREATE | NLM_F_EXCL), "the link ",

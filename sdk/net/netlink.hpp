@@ -79,17 +79,18 @@ class Netlink {
   // The near end is created up and marked as ours; the far end is neither. EXISTS when `name` or
   // `peer_name` is taken.
   void make_veth(const VethRequest& request);
-  // Succeeds if it is already gone.
+  // Succeeds if the link is already gone.
   void remove_link(const std::string& name);
   void set_up(int index);
-  // A task that sends a router advertisement would otherwise become the IPv6 router of the link's
-  // namespace. Call it before the link gets a carrier, and after raising its MTU from below 1280.
+  // Turns IPv6 off on the link. A task that sends a router advertisement would otherwise become the
+  // IPv6 router of the link's namespace. Call it before the link gets a carrier, and after raising
+  // its MTU from below 1280.
   void disable_ipv6(const std::string& name);
   // Attaches a link to a bridge, even if it is attached to another.
   void make_port(int link, int bridge);
   // `attribute` is one of the kernel's IFLA_BRPORT_*.
   void set_port_switch(int link, int attribute, bool on);
-  // These succeed if it already exists.
+  // These succeed if the address or route already exists.
   void add_address(int index, const std::string& cidr);
   void add_default_route(int index, const std::string& gateway);
 

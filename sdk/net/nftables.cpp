@@ -1,4 +1,5 @@
-// Reading a buffer of libnftables also empties it, so the errors are read after every command.
+// Runs nftables commands through libnftables. Reading a buffer of libnftables also empties it, so
+// the errors are read after every command.
 // SPDX-License-Identifier: Apache-2.0
 #include "sdk/net/nftables.hpp"
 
@@ -18,9 +19,9 @@
 namespace skep::net {
 namespace {
 
-// All contexts of a process share one unguarded cache of interfaces, so two calls at once corrupt the
-// heap. Drivers share no variable with each other. So the lock is one of the C library's that nobody
-// else needs. It is recursive.
+// All contexts of a process share one unguarded cache of interfaces, so two calls at once corrupt
+// the heap. Drivers share no variable with each other. So they use a recursive lock of the C
+// library that no other code needs.
 struct LibraryLock {
   LibraryLock() { ::flockfile(stdin); }
   LibraryLock(const LibraryLock&) = delete;

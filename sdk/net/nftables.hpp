@@ -14,7 +14,7 @@ class Nftables {
   Nftables();
   ~Nftables();
 
-  // All commands in one transaction. UNAVAILABLE with the reason when they are refused.
+  // Runs all commands in one transaction. UNAVAILABLE with the reason when they are refused.
   void run(const std::string& commands);
   // `object` is "table ip NAME" or the like. Empty when there is none.
   std::string list(const std::string& object);

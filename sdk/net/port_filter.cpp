@@ -1,4 +1,5 @@
-// A program is a list of rules. The first whose tests all hold decides; without one the frame is dropped.
+// Builds the classic BPF programs that filter a task's frames. A program is a list of rules. The
+// first rule whose tests all pass decides; if none does, the frame is dropped.
 //
 // A load beyond the frame's end would make the program return 0, which tc takes for "accept". So every
 // program begins by dropping short frames. It also drops VLAN tags, which the kernel has taken out of
@@ -21,7 +22,7 @@
 namespace skep::net {
 namespace {
 
-// Bytes from the start of the frame.
+// Offsets in bytes from the start of the frame.
 constexpr uint32_t kDestinationMacAt = 0;
 constexpr uint32_t kSourceMacAt = 6;
 constexpr uint32_t kFrameTypeAt = 12;
@@ -34,7 +35,7 @@ constexpr uint32_t kIpProtocolAt = 23;
 constexpr uint32_t kIpSourceAt = 26;
 constexpr uint32_t kIpDestinationAt = 30;
 constexpr uint32_t kFrameBytesMin = 34;
-// These hold without IP options.
+// These offsets are right only for a packet without IP options.
 constexpr uint32_t kIcmpTypeAt = 34;
 constexpr uint32_t kQuotedDestinationAt = 58;
 constexpr uint32_t kVxlanFlagsAt = 42;
@@ -101,7 +102,7 @@ class FilterRules {
     add(kDropFrame, {!FrameTest{kHasVlanTagAt, 0}});
   }
 
-  // The rule doesn't hold for a frame that ends before one of its tests.
+  // The rule doesn't match a frame that is too short for one of its tests.
   void add(uint32_t verdict, std::initializer_list<FrameTest> tests) {
     size_t end = program_.size() + 1;
     uint32_t bytes = 0;
@@ -171,7 +172,7 @@ class FilterRules {
     return program_.size() - 1;
   }
 
-  // To the next instruction that is emitted.
+  // The distance from `jump` to the next instruction that is emitted.
   uint8_t distance_from(size_t jump) const {
     return static_cast<uint8_t>(program_.size() - jump - 1);
   }
@@ -185,8 +186,8 @@ class FilterRules {
   FrameFilter program_;
 };
 
-// The first two rules keep the headers where the others look for them: no options, and no fragment
-// below 64 bytes but the last.
+// The first two rules keep the headers where the other rules look for them: no options, and no
+// fragment below 64 bytes but the last.
 void restrict_forwarded(FilterRules& filter, const std::string& address) {
   using Numbers = std::initializer_list<uint32_t>;
   filter.add(kDropFrame, {!FrameTest{kIpVersionAt, 0x45, kAllBits, BPF_B}, kIsIp, !kIsMulticast});
@@ -198,7 +199,7 @@ void restrict_forwarded(FilterRules& filter, const std::string& address) {
   filter.add(kPassFrame, {kIsIp, is_address(kIpSourceAt, address), !is_icmp, !is_vxlan});
   for (const uint32_t type : Numbers{ETH_P_IP, ETH_P_ARP, ETH_P_8021Q, ETH_P_8021AD})
     filter.add(kDropFrame, {is_vxlan, FrameTest{kTunnelledTypeAt, type, kAllBits, BPF_H}});
-  // Conntrack and the balancers take an error for a packet of the flow that it quotes.
+  // Conntrack and the balancers take an ICMP error for a packet of the flow that it quotes.
   for (const uint32_t type : Numbers{ICMP_DEST_UNREACH, ICMP_SOURCE_QUENCH, ICMP_REDIRECT,
                                      ICMP_TIME_EXCEEDED, ICMP_PARAMETERPROB}) {
     filter.add(kDropFrame,
@@ -241,7 +242,8 @@ FrameFilter filter_in_task(const PortRules& rules) {
   FilterRules filter;
   if (rules.router) filter.add(kPassFrame, {kIsIp});
   filter.add(kPassFrame, {kIsIp, is_address(kIpSourceAt, rules.address)});
-  // A packet socket names the type apart from the frame, and a balancer goes by that name.
+  // A packet socket can declare another protocol than the frame's own, and a balancer trusts that
+  // declaration.
   filter.add(kPassFrame, {kIsArp, FrameTest{kClaimedTypeAt, ETH_P_ARP}});
   return filter.finish();
 }

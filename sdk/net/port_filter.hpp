@@ -21,15 +21,17 @@ using FrameFilter = std::vector<sock_filter>;
 struct PortRules {
   std::string mac;
   std::string address;  // with prefix
-  bool router = false;  // it may use any address, but no other MAC
-  // Set these two if the gateway routes. It then gets no packet for the subnet's other hosts.
+  bool router = false;  // the endpoint may use any address, but no other MAC
+  // Set these two members if the gateway routes. The gateway then gets no packet for the subnet's
+  // other hosts.
   std::string gateway = {};
   std::string gateway_mac = {};
   bool apart = false;  // it exchanges frames with that gateway only, and can't broadcast
-  // It sends no IPv4 to that gateway or to a group. Its peers' MACs must begin like the gateway's.
+  // The endpoint sends no IPv4 to that gateway or to a multicast group. Its peers' MACs must begin
+  // like the gateway's.
   bool peers_only = false;
-  // The gateway passes its packets on. It may send no VXLAN, no IP options except to a group, and no
-  // ICMP error about another's packet.
+  // The gateway passes the endpoint's packets on. The endpoint may send no VXLAN, no IP options
+  // except to a group, and no ICMP error about another endpoint's packet.
   bool forwarded = false;
 };
 

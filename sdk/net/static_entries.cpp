@@ -1,4 +1,5 @@
-// libnl treats both tables as lists of neighbours, and tells them apart by family.
+// Reads and changes static neighbour and forwarding entries. libnl treats both tables as lists of
+// neighbours, and tells them apart by family.
 // SPDX-License-Identifier: Apache-2.0
 #include "sdk/net/static_entries.hpp"
 
@@ -14,7 +15,7 @@ using Neighbour = std::unique_ptr<rtnl_neigh, Freer<rtnl_neigh_put>>;
 Neighbour neighbour_of(const StaticEntry& entry) {
   Neighbour neighbour(checked(rtnl_neigh_alloc()));
   rtnl_neigh_set_ifindex(neighbour.get(), entry.link);
-  // To a bridge, "permanent" means an address of its own.
+  // In a bridge's table, "permanent" would mark the MAC as the bridge's own.
   rtnl_neigh_set_state(neighbour.get(), entry.table == NTF_MASTER ? NUD_NOARP : NUD_PERMANENT);
   if (!entry.mac.empty()) rtnl_neigh_set_lladdr(neighbour.get(), parse(entry.mac, AF_LLC).get());
   if (!entry.address.empty()) {

@@ -1,4 +1,5 @@
-// Reads and writes files in /proc. The kernel chooses the namespace when a file is opened.
+// Reads and writes network settings in /proc/sys/net. The kernel chooses the namespace when a file
+// is opened.
 // SPDX-License-Identifier: Apache-2.0
 #include "sdk/net/sysctl.hpp"
 

@@ -16,7 +16,7 @@ using Sysctls = std::map<std::string, int>;
 // Empty if the kernel has no such setting.
 std::optional<int> read_sysctl(const std::string& name);
 
-// Throws sdk::Failure for the first one that can't be written.
+// Throws sdk::Failure for the first setting that can't be written.
 void write_sysctls(const Sysctls& settings);
 
 // The settings that switch IPv6 off on a link. None if the kernel has no IPv6 there.

@@ -1,4 +1,5 @@
-// No socket stays open in a task's namespace, because it would keep that namespace alive.
+// Creates and checks the veth pairs of tasks. No socket stays open in a task's namespace, because
+// it would keep that namespace alive.
 // SPDX-License-Identifier: Apache-2.0
 #include "sdk/net/veth_pairs.hpp"
 

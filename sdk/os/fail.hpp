@@ -18,7 +18,7 @@ inline tl::unexpected<Error> fail_errno(const std::string& what, int number = er
   return fail(os::Error{number, what});
 }
 
-// The same result, whose error is of `kind`.
+// Converts `result`, and gives its error this `kind`.
 template <class T>
 Result<T> or_error(ErrorKind kind, os::Result<T> result) {
   if (!result) return fail(kind, result.error().message());

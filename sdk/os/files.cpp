@@ -1,4 +1,5 @@
-// Whole files, through descriptors: a stream can't sync, set a mode, or say why it has failed.
+// Reads and writes whole files. It uses descriptors, because a C++ stream can't sync, set a mode,
+// or say why it has failed.
 // SPDX-License-Identifier: Apache-2.0
 #include "sdk/os/files.hpp"
 
@@ -62,7 +63,7 @@ Result<> write_file(const std::string& path, std::string_view bytes, int flags) 
 Result<> replace_file(const std::string& path, std::string_view bytes,
                       const ReplaceOptions& options) {
   const std::string draft = options.draft.empty() ? draft_of(path) : options.draft;
-  // An existing file would keep its owner and mode, and might be a link.
+  // Remove an old temporary file first: it would keep its owner and mode, and might be a link.
   if (unlink(draft.c_str()) != 0 && errno != ENOENT) return cant("remove", draft);
   const Descriptor file(open(draft.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, options.mode));
   if (!file) return cant("create", draft);

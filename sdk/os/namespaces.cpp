@@ -1,4 +1,5 @@
-// Network namespaces. One lives as long as a bind mount, a thread, a descriptor or a socket refers to it.
+// Enters, names and removes network namespaces. A namespace lives as long as a bind mount, a
+// thread, a descriptor or a socket refers to it.
 // SPDX-License-Identifier: Apache-2.0
 #include "sdk/os/namespaces.hpp"
 

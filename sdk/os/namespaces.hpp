@@ -23,7 +23,8 @@ Result<> enter_new_namespace();
 Result<> raise_loopback();
 // Mounts the calling thread's namespace at `path`, like `ip netns add`. That keeps it alive.
 Result<> mount_namespace(const std::string& path);
-// Also false for the plain file that a reboot or a crash leaves.
+// Whether a namespace is mounted at `path`. False for the plain file that a reboot or a crash
+// leaves.
 bool is_namespace(const std::string& path);
 // Unmounts and removes the file. Succeeds if it is already gone.
 Result<> remove_namespace(const std::string& path);

@@ -28,9 +28,11 @@ struct Command {
   int output = STDOUT_FILENO;
   int errors = STDERR_FILENO;
   std::vector<int> more_files = {};  // become 3, 4 and so on
-  bool inherits_files = false;       // also all without close-on-exec, as a user's command expects
+  // The program also gets all descriptors without close-on-exec, as a user's command expects.
+  bool inherits_files = false;
   std::optional<std::vector<std::string>> environment = {};  // NAME=VALUE; ours if absent
-  // Out of reach of the terminal's Ctrl-C, and with the default action for signals that we ignore.
+  // Starts the program out of reach of the terminal's Ctrl-C, and with the default action for
+  // signals that we ignore.
   bool own_session = false;
 };
 
@@ -46,7 +48,7 @@ class Child {
   pid_t pid() const { return pid_; }
   // Blocks until the process has ended, and returns its status.
   int wait();
-  // The same, or nullopt if it still runs after `timeout`.
+  // Like wait(), but returns nullopt if the process still runs after `timeout`.
   std::optional<int> wait_for(std::chrono::milliseconds timeout);
   // Sends SIGKILL, and doesn't wait.
   void kill();
@@ -59,7 +61,7 @@ class Child {
   std::optional<int> status_;
 };
 
-// Returns after the exec, or with the reason why that failed.
+// Starts the program. Returns after the exec, or with the reason why it failed.
 Result<Child> spawn(const Command& command);
 
 // Runs `body` in a copy of this process, which exits with what `body` returns. If this process has
@@ -70,7 +72,7 @@ struct RunOptions {
   std::string_view input = {};  // replaces the command's standard input
   std::optional<std::chrono::milliseconds> timeout = {};
   size_t output_bytes_max = 256 << 20;
-  // If set, it takes over the pidfd of a program that was killed, so that none is abandoned.
+  // If set, this function gets the pidfd of a program that was killed, and must reap it.
   void (*reap_later)(int pidfd) = nullptr;
 };
 struct Exit {

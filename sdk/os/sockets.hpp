@@ -19,7 +19,7 @@ Result<Descriptor> listen_unix(const std::string& path, int type);
 // `timeout` bounds connecting, and each later send and receive. Zero means no bound.
 Result<Descriptor> connect_unix(const std::string& path, int type,
                                 std::chrono::seconds timeout = {});
-// Sets the same bound on any socket. Returns false, with errno, if that fails.
+// Sets a timeout for each send and receive. Returns false, with errno, if that fails.
 bool set_timeout(int socket, std::chrono::seconds timeout);
 
 // Two sockets that are connected to each other, usually for us and a child process.

@@ -1,5 +1,5 @@
-// Each part is compiled as a separate schema, together with the file's definitions so that
-// references resolve.
+// Validates the documents of operations. Each part of an operation is compiled as a separate
+// schema, together with the file's definitions so that references resolve.
 // SPDX-License-Identifier: Apache-2.0
 #include "sdk/schema/documents.hpp"
 

@@ -1,4 +1,4 @@
-// Runs valijson's visitor and reduces its errors to one message.
+// Validates a document with valijson, and reduces its errors to one message.
 //
 // valijson reports from the inside out: the first error is the deepest, and the following ones only
 // say that a child didn't match. So the first is reported, unless a later one is deeper.

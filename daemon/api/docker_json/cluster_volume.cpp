@@ -1,4 +1,4 @@
-// Cluster volumes.
+// Parses and prints cluster volumes in Docker's JSON.
 //
 // Docker's client asks for a BlockVolume unless it is told otherwise, and then mounts it as a folder.
 // So both access types are accepted, and every volume is shown as a MountVolume.
@@ -8,7 +8,7 @@
 namespace skep::docker_json {
 namespace {
 
-// The kNames of an enum whose values index `names`.
+// Builds the pairs of value and name for an enum whose values are indices into `names`.
 template <class Enum, size_t Count>
 constexpr auto indexed_names(const std::array<std::string_view, Count>& names) {
   std::array<std::pair<Enum, std::string_view>, Count> pairs;

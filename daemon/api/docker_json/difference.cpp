@@ -16,8 +16,8 @@ std::string below(const std::string& path, const std::string& key) {
   return path.empty() ? key : path + "." + key;
 }
 
-// Whether this member is equivalent to an absent one. An empty string isn't: table rows omit
-// theirs, so it must be a label without a value.
+// Whether a field with this value means the same as an absent field. An empty string doesn't: the
+// tables omit empty strings, so it can only be a label without a value.
 bool means_nothing(const Json& member) {
   if (member.is_string()) return false;
   return member.is_object() ? std::ranges::all_of(member, means_nothing) : is_empty_value(member);
@@ -26,7 +26,7 @@ bool means_nothing(const Json& member) {
 void compare(const Json& before, const Json& after, const std::string& path,
              std::vector<Difference>& found) {
   if (before.is_object() && after.is_object()) {
-    std::map<std::string_view, const Json*> added;  // Json::find() reads all members
+    std::map<std::string_view, const Json*> added;  // an index, because Json::find() is linear
     for (const auto& [key, value] : after.get_ref<const Json::object_t&>()) added[key] = &value;
     for (const auto& item : before.items()) {
       const std::string inner = below(path, item.key());
@@ -50,11 +50,12 @@ Json normalised(model::ServiceSpec spec) {
   spec.as_given.clear();
   spec = with_defaults(std::move(spec));
   if (!spec.task.placement) spec.task.placement.emplace();
-  // Clients abbreviate names differently, and one may send back what another stored.
+  // Clients abbreviate image names differently, and may send back a name that another client
+  // stored.
   spec.task.container.image = model::full_image_name(spec.task.container.image);
   // Docker's CLI sorts the mounts on every service update.
   std::ranges::sort(spec.task.container.mounts, {}, &model::Mount::target);
-  for (const model::FileKind* kind : model::kFileKinds) {  // and lists these in any order
+  for (const model::FileKind* kind : model::kFileKinds) {  // clients list files in any order
     std::ranges::sort(spec.task.container.*kind->references, {}, &model::FileReference::target);
   }
   if (spec.task.runtime == "container") spec.task.runtime.clear();

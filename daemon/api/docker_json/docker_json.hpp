@@ -35,7 +35,7 @@ struct TrustView {
 
 struct NodeView {
   model::Node node;
-  bool leader = false;     // of the managers
+  bool leader = false;     // the node leads the managers
   bool reachable = false;  // as a manager; meaningless for a worker
   std::optional<TrustView> trust;
   bool operator==(const NodeView&) const = default;
@@ -83,7 +83,8 @@ struct Difference {
   std::string path;
   std::string before, after;  // as JSON; empty: absent
 };
-// All of them, by the same rules, but for whole specs and with the constraints.
+// All fields in which two specs differ. Compares like first_template_difference(), but covers the
+// whole spec, including the constraints.
 std::vector<Difference> spec_differences(const model::ServiceSpec& before,
                                          const model::ServiceSpec& after);
 // Puts the mounts into the order of `wanted`, which has the same targets.
@@ -116,7 +117,7 @@ struct SwarmView {
 };
 
 std::string swarm_to_json(const SwarmView& swarm);         // GET /swarm: with JoinTokens
-std::string cluster_info_to_json(const SwarmView& swarm);  // /info's Swarm.Cluster: without
+std::string cluster_info_to_json(const SwarmView& swarm);  // /info's Swarm.Cluster: no tokens
 Result<model::ClusterSpec> parse_cluster_spec(std::string_view json);
 
 // Body of POST /swarm/unlock and response of GET /swarm/unlockkey. Empty means no lock.
@@ -188,7 +189,7 @@ struct NetworkView {
 NetworkView cluster_network_view(const model::Network& network);
 std::string network_to_json(const NetworkView& network);
 
-// Body of POST /networks/create. Without a driver it is "bridge".
+// Body of POST /networks/create. The default driver is "bridge".
 struct NetworkCreate {
   model::NetworkSpec spec;
   bool ingress = false;
@@ -236,13 +237,13 @@ struct VolumeCreate {
   std::string driver;
   std::map<std::string, std::string> options;
   model::Labels labels;
-  std::optional<model::ClusterVolumeSpec> cluster{};  // complete
+  std::optional<model::ClusterVolumeSpec> cluster{};  // also has the four fields above
   bool operator==(const VolumeCreate&) const = default;
 };
 Result<VolumeCreate> parse_volume_create(std::string_view json);
 
-// `Status` has what Docker's API lacks: the attachments' real states, errors and snapshots. It
-// lists the users that have a name in `users`.
+// Prints a cluster volume. Its field `Status` has what Docker's API lacks: the real states of the
+// volume attachments, errors and snapshots. Only tasks that have a name in `users` are listed.
 using VolumeUserNames = std::map<model::TaskId, std::string>;
 std::string cluster_volume_to_json(const model::ClusterVolume& volume,
                                    const VolumeUserNames& users = {});

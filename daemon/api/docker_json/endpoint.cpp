@@ -1,4 +1,5 @@
-// How a service is reached: its published ports, the networks it joins, and its addresses there.
+// The JSON tables for how a service is reached: its published ports, the networks it joins, and its
+// addresses there.
 //
 // A port always shows its protocol and its mode, as with Docker.
 // SPDX-License-Identifier: Apache-2.0
@@ -10,7 +11,8 @@ SKEP_NAMES(model::EndpointMode, Case::exact, {E::vip, "vip"}, {E::dnsrr, "dnsrr"
 SKEP_NAMES(model::PortProtocol, Case::any, {E::tcp, "tcp"}, {E::udp, "udp"});
 SKEP_NAMES(model::PublishMode, Case::any, {E::ingress, "ingress"}, {E::host, "host"});
 
-// Not in Docker's API. Only the ports in a task's status have it.
+// Refuses HostIp in a request. Docker's API lacks the field; skep prints it only in a task's
+// status.
 struct HostIp : ByType {
   static Status parse(const Json&, model::Ipv4&, const Path& path) {
     return wrong_value(path, "use the service label skep.publish.address");

@@ -12,8 +12,9 @@
 namespace skep::docker_json {
 namespace {
 
-// A deploy has ten levels, and a service with all its ports 25 000 values. These bounds are tight,
-// because most bodies are parsed on the event loop, and each value may become a large struct.
+// The body of a deploy is ten levels deep, and a service with the most ports has 25 000 values.
+// These bounds are tight, because most bodies are parsed on the event loop, and each value may
+// become a large struct.
 constexpr JsonBounds kBodyBounds{.depth = 16, .values = 100'000, .members = 4096};
 
 }  // namespace
@@ -34,7 +35,8 @@ const Json* find_path(const Json& json, std::string_view path) {
   return find_path(*found, path.substr(dot + 1));
 }
 
-// To keep the order, the parser compares each name with all earlier ones, and copies their values.
+// The parser that keeps the order of fields takes quadratic time, because it compares each name
+// with all earlier names. So it is used only for small documents.
 Json parse_in_linear_time(std::string_view text, const JsonBounds& bounds) {
   constexpr size_t kOrderedBytesMax = 16 << 10;
   if (text.size() <= kOrderedBytesMax) return parse_json<Json>(text, bounds);

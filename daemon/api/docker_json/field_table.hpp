@@ -42,8 +42,8 @@ namespace skep::docker_json {
 // Prints JSON straight into a string. Building a tree first takes several times as long, which a
 // list of thousands of objects can't afford.
 //
-// A member that turns out to be blank is taken back after it was printed, so no type needs a test
-// for emptiness. Inside as_given(), members appear as the client sent them (field_table.cpp).
+// A member that turns out to be blank is removed again after it was printed, so no type needs a
+// test for emptiness. Inside as_given(), members appear as the client sent them (field_table.cpp).
 
 // When a member is printed. Empty values are null, false, 0, "", [] and {}.
 enum class Show : uint8_t { always, if_not_empty, if_not_null };
@@ -51,15 +51,15 @@ enum class Show : uint8_t { always, if_not_empty, if_not_null };
 template <class V>
 struct Codec;
 
-// Wherever it takes a `value`, that is either a function that prints one, or of a type with a
-// Codec.
+// Builds JSON text. Each `value` parameter is either a function that prints a value, or an object
+// whose type has a Codec.
 class Writer {
  public:
   std::string text;  // what has been printed
 
-  // `json` must be valid.
+  // Appends `json`, which must be valid, unchanged.
   void raw(std::string_view json) { text += json; }
-  // Replaces invalid UTF-8.
+  // Prints a quoted string, with invalid UTF-8 replaced.
   void string(std::string_view bytes);
 
   template <class V>
@@ -71,14 +71,14 @@ class Writer {
     }
   }
 
-  // `members` calls member().
+  // Prints an object. The given function prints its fields, by calling member().
   template <std::invocable Members>
   void object(const Members& members) {
     text += '{';
     members();
     text += '}';
   }
-  // A member for which nothing is printed is left out.
+  // Prints one field of an object. The field is left out if `value` prints nothing.
   template <class V>
   void member(std::string_view key, const V& value, Show show = Show::always) {
     const size_t start = text.size();
@@ -90,7 +90,7 @@ class Writer {
     if (!is_shown(start, given ? Show::always : show)) return text.resize(start);
     insert_key(start, key);
   }
-  // A member that is an object.
+  // Prints a field whose value is an object.
   template <std::invocable Members>
   void object(std::string_view key, const Members& members) {
     member(key, [&] { object(members); });
@@ -110,9 +110,10 @@ class Writer {
     text += ']';
   }
 
-  // JSON texts by JSON pointer. "null" means that the member is left out.
+  // Fields as the client sent them: JSON text by JSON pointer. "null" means that the field is left
+  // out.
   using Given = std::map<std::string, std::string>;
-  // Prints `value`, with the members that `given` names in place of its own. Can't be nested.
+  // Prints `value`, but takes the fields that `given` lists from `given`. Calls can't be nested.
   template <class V>
   void as_given(const Given& given, const V& value) {
     given_ = &given;
@@ -135,8 +136,8 @@ class Writer {
   // Whether the value printed from `start` on is to be kept.
   bool is_shown(size_t start, Show show) const;
 
-  const Given* given_ = nullptr;  // null if it has nothing at or below this place
-  std::string pointer_;           // to this place; kept only while given_ is set
+  const Given* given_ = nullptr;  // null if no given field is at or below this place
+  std::string pointer_;           // JSON pointer to this place; valid while given_ is set
 };
 
 // --- tables
@@ -168,8 +169,8 @@ inline tl::unexpected<Error> wrong_type(const Path& path, std::string_view wante
   return wrong_value(path, "expected " + std::string(wanted) + ", got " + got.type_name());
 }
 
-// Converts any value with the Codec of its type. A row's own codec derives from it, and replaces one
-// function or both.
+// Converts any value with the Codec of its type. A custom codec for one row derives from this
+// struct, and replaces one function or both.
 struct ByType {
   template <class V>
   static Status parse(const Json& json, V& out, const Path& path) {
@@ -200,7 +201,7 @@ struct Field {
   using Parse = Status (*)(const Json& value, T& object, const Path& path);
   using Print = void (*)(const T& object, Writer& out);
 
-  // A member of T.
+  // A key that maps to a member of T.
   template <class As, class Get>
   constexpr Field(std::string_view name, Member<As, Get>, Show when = Show::always)
       : key(name), show(when) {
@@ -215,7 +216,7 @@ struct Field {
   // A key that is printed for clients, and ignored when parsing.
   constexpr Field(std::string_view name, Print printer, Show when = Show::always)
       : key(name), show(when), print(printer) {}
-  // A key with rules of its own.
+  // A key with its own functions to parse and print it.
   constexpr Field(std::string_view name, Parse parser, Print printer = nullptr,
                   Show when = Show::always)
       : key(name), show(when), parse(parser), print(printer) {}
@@ -285,7 +286,7 @@ inline bool is_empty_value(const Json& value) {
 // it: docker-py sends {"Mode": {"replicated": ...}}. So every API-defined member is looked up here.
 // Map keys (labels, options, sysctls) are user data and are left unchanged.
 const Json* find_member(const Json& json, std::string_view name);
-// The same for a path: "CAConfig.ExternalCAs".
+// Like find_member(), for a dotted path such as "CAConfig.ExternalCAs".
 const Json* find_path(const Json& json, std::string_view path);
 
 // True for null, false, 0, "", [] and {}, which an if_not_empty row omits. A label without a value
@@ -316,7 +317,7 @@ template <class T>
 void print_fields(const T& object, Rows<T> fields, Writer& out) {
   out.object([&] {
     for (const Field<T>& field : fields) {
-      // A row that prints nothing may still be shown as given.
+      // Even a row without a printer goes to member(), which may print what the client sent.
       const auto value = [&] {
         if (field.print) return field.print(object, out);
         if (field.group) print_fields(object, *field.group, out);
@@ -326,7 +327,7 @@ void print_fields(const T& object, Rows<T> fields, Writer& out) {
   });
 }
 
-// A type without a Codec of its own has a table.
+// The default Codec, which parses and prints a struct by its table.
 template <class T>
 struct Codec {
   static Status parse(const Json& json, T& out, const Path& path) {

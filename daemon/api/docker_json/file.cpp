@@ -1,4 +1,4 @@
-// Configs and secrets, and a container's references to them.
+// Parses and prints configs and secrets, and a container's references to them.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/docker_json/tables.hpp"
 
@@ -14,7 +14,7 @@ const Rows<model::FileReference> kFileTargetRows = {
     {"Mode", SKEP_AT(mode)},
 };
 
-// The two kinds of reference differ in their keys: "SecretID", "ConfigName".
+// The rows of a reference to a secret or a config. Their keys differ: "SecretID", "ConfigID".
 template <class File>
 Rows<model::FileReference> reference_rows() {
   const std::string_view key = model::kKindOf<File>.field;

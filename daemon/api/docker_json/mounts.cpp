@@ -1,4 +1,4 @@
-// Mounts of a task template, and the volumes of a node.
+// Parses and prints the mounts of a task template, and the volumes of a node.
 //
 // A mount's type is checked before its table is parsed. A Docker type that skep lacks is reported
 // by name as `unimplemented`, like any other missing feature. Note that a mount without a type is a
@@ -79,7 +79,7 @@ SKEP_TABLE(model::VolumeOptions) = {
     {"DriverConfig", SKEP_AT(driver), Show::if_not_null},
 };
 
-// Each option is a list of a name and perhaps a value. Docker knows only these two.
+// Each option is a list of a name and perhaps a value. Docker knows only exec and noexec.
 static Status parse_tmpfs_options(const Json& json, model::TmpfsOptions& out, const Path& path) {
   std::vector<std::vector<std::string>> options;
   SKEP_TRY(Codec<decltype(options)>::parse(json, options, path));
@@ -127,7 +127,8 @@ SKEP_TABLE(VolumeCreate) = {
 
 namespace {
 
-// Docker keeps adding options, and one that is dropped may expose or lose data.
+// Refuses mount options that skep doesn't know. Docker keeps adding options, and ignoring one could
+// expose or lose data.
 template <class Options>
 Status refuse_unknown_options(const Json& mount, const std::string& key) {
   const Json* options = find_member(mount, key);

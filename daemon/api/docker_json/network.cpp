@@ -1,7 +1,7 @@
 // A network as Docker lists it, and the request that creates one.
 //
-// The key is "Id" here, and the container map keeps whole endpoints. The first element of IPAM.Config
-// is read into the spec itself.
+// A network's id has the key "Id", not "ID". The first subnet of IPAM.Config goes into the spec's
+// own members, and the others into `more_subnets`.
 // SPDX-License-Identifier: Apache-2.0
 #include <algorithm>
 #include <array>
@@ -31,7 +31,7 @@ SKEP_TABLE(model::Subnet) = {
 
 namespace {
 
-// Docker's other drivers of node-local networks.
+// Docker's drivers for node-local networks, other than bridge. skep can't create such networks.
 constexpr std::array kLocalNetworkDrivers = {"host", "ipvlan", "macvlan", "null"};
 
 void print_ipam(const NetworkView& network, Writer& out) {
@@ -61,7 +61,7 @@ Status parse_ipam(const Json& json, model::NetworkSpec& spec, const Path& path) 
   return {};
 }
 
-// The driver decides the scope, so this row comes after the driver's.
+// Checks that the scope fits the driver. So the row "Scope" must follow the row "Driver".
 Status parse_scope(const Json& json, model::NetworkSpec& spec, const Path& path) {
   std::string scope;
   SKEP_TRY(Codec<std::string>::parse(json, scope, path));
@@ -180,7 +180,7 @@ Status parse_endpoint_config(const Json& json, model::NetworkAttachment& network
   return address ? Codec<model::Ipv4>::parse(*address, network.address, inner) : Status();
 }
 
-// Force is for endpoints that Docker has lost track of, so it changes nothing here.
+// The body's field Force is ignored: it is only for endpoints that Docker has lost track of.
 Result<NetworkConnect> parse_network_connect(std::string_view text) {
   SKEP_TRY_ASSIGN(const Json json, parse_document(text));
   static const Rows<NetworkConnect> rows = {{"Container", SKEP_AT(container)}};

@@ -1,5 +1,5 @@
-// Node and NodeSpec. Trust bytes travel as base64; a node without labels shows {} because SDKs
-// compare whole specs.
+// Parses and prints Node and NodeSpec. A certificate's issuer is in base64. A node without labels
+// shows {}, because client libraries compare whole specs.
 // SPDX-License-Identifier: Apache-2.0
 #include <algorithm>
 

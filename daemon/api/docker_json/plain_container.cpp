@@ -26,10 +26,12 @@ namespace {
 
 using TextList = std::vector<std::string>;
 
-constexpr size_t kPortRangeMax = 1024;  // a start searches each range on the event loop
-constexpr std::string_view kSharedNetwork = "container:";  // begins such a NetworkMode
+constexpr size_t kPortRangeMax = 1024;  // starting a container searches each range on the loop
+// The prefix of NetworkMode "container:NAME".
+constexpr std::string_view kSharedNetwork = "container:";
 
-// Its ContainerSpec has the members that need no conversion.
+// A request while it is parsed. Fields that need no conversion go straight into the inherited spec;
+// the others wait in the members below.
 struct AskedContainer : agent::PlainRequest {
   model::DnsConfig dns;
   model::LogDriver logs;
@@ -38,18 +40,19 @@ struct AskedContainer : agent::PlainRequest {
   std::string network, pid_mode, cpuset;
   bool network_disabled = false;
   std::optional<int64_t> stop_seconds, pids;
-  // Zero: not given.
+  // For these numbers, zero means that the client gave none.
   int64_t shm_bytes = 0, memory = 0, memory_and_swap = 0, reservation = 0;
   int64_t nano_cpus = 0, cpu_quota = 0, cpu_period = 0, cpu_shares = 0;
 };
 using AskedRows = Rows<AskedContainer>;
 
-// Values that ask for what skep does anyway. Without a value: any, because only the client uses it.
+// Fields of HostConfig, each with a value that is accepted because skep behaves so anyway. An empty
+// value here accepts any value: only the client uses that field.
 constexpr std::pair<std::string_view, std::string_view> kHarmlessSettings[] = {
     {"ContainerIDFile", ""}, {"IpcMode", "private"}, {"IpcMode", "shareable"},
     {"UsernsMode", "host"},  {"Runtime", "runc"},
 };
-// `inspect` shows these as they were sent.
+// The fields that `inspect` shows exactly as the client sent them.
 constexpr const char* kGivenConfig[] = {"AttachStdin", "AttachStdout", "AttachStderr",
                                         "StopTimeout"};
 constexpr const char* kGivenHostConfig[] = {
@@ -71,14 +74,14 @@ TextList split_at(std::string_view text, char separator) {
   return parts;
 }
 
-// One string counts as a list of one.
+// Parses a list of strings. A single string counts as a list with one element.
 struct TextOrList : ByType {
   static Status parse(const Json& json, TextList& out, const Path& path) {
     return Codec<TextList>::parse(json.is_string() ? Json::array({json}) : json, out, path);
   }
 };
 
-// Docker writes a set as an object.
+// Parses a set of strings, which Docker writes as the keys of an object.
 struct KeySet : ByType {
   static Status parse(const Json& json, TextList& out, const Path& path) {
     if (json.is_array() && json.empty()) return {};
@@ -88,7 +91,7 @@ struct KeySet : ByType {
   }
 };
 
-// {"80/tcp": [{"HostIp": "", "HostPort": "8080"}]}
+// Parses {"80/tcp": [{"HostIp": "", "HostPort": "8080"}]}
 Status parse_port_bindings(const Json& json, AskedContainer& asked, const Path& path) {
   agent::PlainSpec& spec = asked.spec;
   std::vector<model::PortConfig>& ports = spec.task.host_ports;
@@ -133,7 +136,7 @@ const Rows<AskedContainer> kAskedRestartRows = {
     {"MaximumRetryCount", SKEP_AT(spec.restarts_max)},
 };
 
-// An update without a name leaves the rule as it is.
+// An empty RestartPolicy leaves the container's restart rule unchanged.
 Status parse_restart_rule(const Json& json, AskedContainer& asked, const Path& path) {
   if (json.is_object() && is_empty_value(json)) return {};
   asked.spec.restarts_max = 0;
@@ -213,14 +216,15 @@ const Rows<AskedContainer> kAskedConfigRows = {
     {"WorkingDir", SKEP_AT(spec.task.container.working_dir)},
 };
 
-// Reads the rows of all `tables`, and refuses any other member that asks for something.
+// Reads the rows of all `tables`, and refuses any other member unless its value is empty or
+// harmless.
 Status parse_all_members(const Json& json, AskedContainer& asked, const Path& path,
                          std::initializer_list<AskedRows> tables) {
   for (const AskedRows rows : tables) SKEP_TRY(parse_fields(json, asked, path, rows));
   for (const auto& item : json.items()) {
     const std::string key = item.key();
     const Json& value = item.value();
-    // For these two an empty list means "none".
+    // For these two fields an empty list is a real request: it lifts the default protection.
     const bool lifts =
         value.is_array() && (same_word(key, "MaskedPaths") || same_word(key, "ReadonlyPaths"));
     bool passes = is_empty_value(value) && !lifts;
@@ -236,7 +240,7 @@ Status parse_all_members(const Json& json, AskedContainer& asked, const Path& pa
   return {};
 }
 
-// Zero leaves a limit as it is.
+// Copies the requested limits into the spec. A value of zero leaves that limit unchanged.
 Status apply_limits(AskedContainer& asked) {
   model::ContainerSpec& container = asked.spec.task.container;
   model::Resources limits = asked.spec.task.limits.value_or(model::Resources());
@@ -273,7 +277,7 @@ Status apply_limits(AskedContainer& asked) {
   return {};
 }
 
-// "TARGET", "SOURCE:TARGET" or "SOURCE:TARGET:OPTION,OPTION".
+// Parses an entry of Binds: "TARGET", "SOURCE:TARGET" or "SOURCE:TARGET:OPTION,OPTION".
 Result<model::Mount> bind_text_mount(const std::string& text, const std::string& volume_driver) {
   const auto wrong = fail(ErrorKind::invalid, "invalid volume specification: '" + text + "'");
   TextList parts = split_at(text, ':');
@@ -344,7 +348,8 @@ Status apply_mounts(AskedContainer& asked) {
     SKEP_TRY_ASSIGN(model::Mount mount, tmpfs_text_mount(target, options));
     mounts.push_back(std::move(mount));
   }
-  // Otherwise the second run gets the mode of the folder that the first made (docker/for-linux 138).
+  // Set the mode explicitly. Otherwise, after a restart, the tmpfs gets the mode of the mount point
+  // that the first run created (docker/for-linux 138).
   for (model::Mount& mount : mounts) {
     if (mount.type != model::MountType::tmpfs) continue;
     if (!mount.tmpfs) mount.tmpfs = model::TmpfsOptions();
@@ -357,7 +362,7 @@ Status apply_mounts(AskedContainer& asked) {
   return {};
 }
 
-// "NAME=VALUE", or as in older clients "NAME:VALUE".
+// Applies an entry of SecurityOpt: "NAME=VALUE", or as in older clients "NAME:VALUE".
 Status apply_security_option(const std::string& text, model::Privileges& privileges) {
   const size_t cut = text.find_first_of("=:");
   const std::string name = text.substr(0, cut);
@@ -389,7 +394,8 @@ Status apply_security_option(const std::string& text, model::Privileges& privile
   return {};
 }
 
-// The networks keep the names that the client gave them, and one may be listed twice.
+// Collects the container's networks under the names that the client used. A network may end up in
+// the list twice.
 Status apply_network(const Json& json, AskedContainer& asked) {
   std::vector<model::NetworkAttachment>& networks = asked.spec.task.networks;
   const std::string mode = asked.network_disabled ? model::kNoNetwork : asked.network;
@@ -411,7 +417,7 @@ Status apply_network(const Json& json, AskedContainer& asked) {
   return {};
 }
 
-// These are for the first network, unless its own settings have links.
+// Adds HostConfig.Links to the first network, unless that network's own settings have links.
 Status apply_links(const Json& host, AskedContainer& asked, const Path& path) {
   if (asked.links.empty()) return {};
   std::vector<model::NetworkAttachment>& networks = asked.spec.task.networks;
@@ -435,7 +441,8 @@ Status apply_mac(const Json& json, std::vector<model::NetworkAttachment>& networ
   return {};
 }
 
-// Refuses the settings that belong to the other container, as Docker does.
+// Handles NetworkMode "container:NAME". As in Docker, network settings are then refused, because
+// they belong to the other container.
 Status apply_shared_network(AskedContainer& asked) {
   model::TaskSpec& task = asked.spec.task;
   const std::pair<const char*, bool> settings[] = {
@@ -502,11 +509,12 @@ Result<agent::PlainRequest> parse_container_create(std::string_view text) {
   SKEP_TRY_ASSIGN(const Json json, parse_document(text));
   AskedContainer asked;
   const Path top;
-  // Other members pass here: some clients copy their query and their own options into the body.
+  // Unknown top-level fields are ignored: some clients copy their query and their own options into
+  // the body.
   SKEP_TRY(parse_fields(json, asked, top, kAskedConfigRows));
   const Json* domain = find_member(json, "Domainname");
   if (domain && !is_empty_value(*domain)) return not_honoured("Domainname");
-  // An empty list sets the image's entrypoint aside.
+  // An empty Entrypoint disables the image's entrypoint.
   if (find_member(json, "Entrypoint") && asked.spec.task.container.command.empty())
     asked.spec.task.container.command = {""};
   const Json* found = find_member(json, "HostConfig");
@@ -525,7 +533,8 @@ Result<agent::PlainRequest> parse_container_create(std::string_view text) {
   Json given = Json::object();
   given["Config"] = given_members(json, kGivenConfig);
   given["HostConfig"] = given_members(host, kGivenHostConfig);
-  if (shares) given["HostConfig"].erase("NetworkMode");  // `inspect` shows the other's id
+  // `inspect` shows the other container's id instead.
+  if (shares) given["HostConfig"].erase("NetworkMode");
   asked.spec.as_given = document_text(given);
   return static_cast<const agent::PlainRequest&>(asked);
 }
@@ -536,7 +545,7 @@ Status apply_container_update(std::string_view text, agent::PlainSpec& spec) {
   asked.spec = spec;
   const Path top;
   SKEP_TRY(parse_all_members(json, asked, top, {kAskedUpdateRows}));
-  // The runtime's update may keep a limit that is left out.
+  // A limit can't be lifted: if an update omits it, the runtime may keep the old limit.
   if (asked.cpu_quota < 0) return not_honoured("an update that lifts CpuQuota");
   SKEP_TRY(apply_limits(asked));
   spec = std::move(asked.spec);

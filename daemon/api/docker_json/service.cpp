@@ -1,5 +1,5 @@
-// Service and ServiceSpec. A request without a mode or count means one replica. A mode's numbers
-// are always printed, because clients need them for their displays.
+// Parses and prints Service and ServiceSpec. A request without a mode or count means one replica. A
+// mode's numbers are always printed, because clients need them for their displays.
 //
 // Endpoint, UpdateStatus and JobStatus are set by the managers, and ignored in requests.
 // SPDX-License-Identifier: Apache-2.0
@@ -16,7 +16,7 @@ SKEP_NAMES(model::UpdateOrder, Case::exact, {E::stop_first, "stop-first"},
 
 namespace {
 
-// Mode's members, in the order of the variant.
+// The fields of Mode, in the order of the alternatives of model::Mode.
 const std::pair<std::string_view, model::Mode> kModeMembers[] = {
     {"Replicated", model::Replicated()},
     {"Global", model::Global()},
@@ -84,7 +84,8 @@ void print_job_status(const ServiceView& service, Writer& out) {
   });
 }
 
-// Older clients put the networks beside the template. They are moved into it, unless it has its own.
+// Older clients send Networks beside TaskTemplate. This moves them into the template, unless the
+// template lists networks itself.
 Status parse_old_networks(const Json& json, model::ServiceSpec& spec, const Path& path) {
   if (!spec.task.networks.empty()) return {};
   SKEP_TRY(Codec<std::vector<model::NetworkAttachment>>::parse(json, spec.task.networks, path));
@@ -190,7 +191,7 @@ model::ServiceSpec with_defaults(model::ServiceSpec spec) {
     if (!spec.rollback) spec.rollback.emplace();
   }
   if (!spec.endpoint) spec.endpoint.emplace();
-  // An absent or empty Monitor asks for the default, which the spec holds.
+  // Forget that the client sent no Monitor, or an empty one, so that the default is printed.
   std::erase_if(spec.as_given, [](const auto& entry) { return entry.first.ends_with("/Monitor"); });
   return spec;
 }

@@ -1,6 +1,6 @@
-// The body of a deploy: a whole stack, with each object as Docker's route for creating it takes it.
+// The body of a deploy: a whole stack. Each object has the form that Docker's create route takes.
 //
-// The members: docs/api.md#stacks
+// The fields are described in docs/api.md#stacks
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -16,10 +16,10 @@ namespace skep::docker_json {
 
 struct StackDeploy {
   model::StackChange change;             // all objects; specs have their registry's login
-  std::set<std::string> keeps_replicas;  // services that name no count
+  std::set<std::string> keeps_replicas;  // services whose spec has no replica count
   std::string resolve_image = "always";  // or "changed", or "never"
   bool prune = false;                    // removes the stack's other services
-  std::vector<std::string> keep;         // except these
+  std::vector<std::string> keep;         // services that `prune` spares
 };
 
 // Any thread. Errors: invalid or unimplemented, starting with the object's name.

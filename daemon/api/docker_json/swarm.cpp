@@ -1,4 +1,4 @@
-// The cluster: its spec, its tokens, and the bodies of init and join.
+// Parses and prints the cluster: its spec, its tokens, and the bodies of init and join.
 //
 // A 0 in a request means "the default", because the clients' structs can't express "absent". The
 // raft ticks are skep constants, printed because clients expect the fields.
@@ -16,7 +16,8 @@ const Rows<Spec> kOrchestrationRows = {
     {"TaskHistoryRetentionLimit", SKEP_AT(task_history_limit)},
 };
 
-// Clients send back what they have read, here or from Docker.
+// A row for a tick count that can't be changed. Clients send back what they have read from skep or
+// from Docker, so both values are accepted.
 template <int64_t Own, int64_t Dockers>
 constexpr Field<Spec> fixed_ticks(std::string_view key) {
   return {key,

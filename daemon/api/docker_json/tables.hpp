@@ -126,10 +126,10 @@ struct Indexed {
   {"UpdatedAt", SKEP_AT(meta.updated_at)}
 // clang-format on
 
-// Reads Docker's ClusterVolumeSpec. What it doesn't mention stays.
+// Reads Docker's ClusterVolumeSpec. Fields that `json` lacks stay unchanged in `spec`.
 Status parse_cluster_spec(const Json& json, model::ClusterVolumeSpec& spec, const Path& path);
 
-// A container's "Configs" or "Secrets".
+// The table row for a container's "Configs" or "Secrets".
 template <class File>
 Field<model::ContainerSpec> references_row();
 
@@ -143,9 +143,10 @@ Status parse_mac(const Json& object, model::NetworkAttachment& network, const Pa
 // Fails with `unimplemented`, naming the first key that is set in `json` and listed in
 // unsupported.cpp. `noun` is "ServiceSpec", "SwarmSpec", ...
 Status refuse_unsupported(std::string_view noun, const Json& json);
-// The same for each element of the list at `path` in `json`, if there is such a list.
+// Calls refuse_unsupported() for each element of the list at `path` in `json`, if there is such a
+// list.
 Status refuse_unsupported_in_list(std::string_view noun, const Json& json, std::string_view path);
-// The same for each of the mounts at `path`. Also checks their types.
+// Calls refuse_unsupported() for each of the mounts at `path`. Also checks their types.
 Status refuse_unsupported_mounts(const Json& json,
                                  std::string_view path = "TaskTemplate.ContainerSpec.Mounts");
 

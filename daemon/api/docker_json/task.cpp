@@ -1,5 +1,5 @@
-// Task, as read by the clients' ps and progress displays. Spec.ContainerSpec is always present,
-// since the CLI's templates fail without it.
+// Prints a task, as read by the clients' ps and progress displays. Spec.ContainerSpec is always
+// present, since the CLI's templates fail without it.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/docker_json/tables.hpp"
 
@@ -72,7 +72,7 @@ Status parse_slot(const Json& json, TaskView& task, const Path& path) {
   return Codec<uint64_t>::parse(json, task.task.slot.number, path);
 }
 
-// A pinned task has no Slot. A job's slot 0 is printed, though Docker leaves it out.
+// A task that is pinned to a node has no Slot. A job's slot 0 is printed, though Docker omits it.
 void print_slot(const TaskView& task, Writer& out) {
   if (!task.task.slot.node) out.print(task.task.slot.number);
 }
@@ -89,7 +89,8 @@ void print_job_iteration(const TaskView& task, Writer& out) {
   if (task.job_iteration != 0) out.object([&] { out.member("Index", task.job_iteration); });
 }
 
-// Host-mode ports only: clients take a port here for one that leads to this very task.
+// Prints only host-mode ports, because clients assume that each port listed here leads to this
+// task.
 void print_port_status(const TaskView& task, Writer& out) {
   out.object([&] { out.member("Ports", task.task.status.host_ports, Show::if_not_empty); });
 }

@@ -1,4 +1,5 @@
-// The task template and its parts: container, resources, restart policy, placement.
+// The JSON tables of the task template and its parts: container, resources, restart policy,
+// placement.
 //
 // Empty fields are omitted when printing, because clients send back what they read and it must
 // compare equal.
@@ -102,7 +103,7 @@ const Rows<model::TaskSpec> kTaskResourceRows = {
     {"MemorySwappiness", SKEP_AT(container.swappiness), Show::if_not_null},
 };
 
-// The rules are checked on the node, by the runtime.
+// Checks only that the profile is JSON with a defaultAction. The node's runtime checks its rules.
 struct SeccompProfile : Base64 {
   static Status parse(const Json& json, std::string& out, const Path& path) {
     SKEP_TRY(Base64::parse(json, out, path));
@@ -113,7 +114,8 @@ struct SeccompProfile : Base64 {
   }
 };
 
-// An empty check counts as absent. Some clients always send one, and it must not replace tasks.
+// An empty health check counts as absent. Some clients always send one, and that must not count as
+// a change that replaces the tasks.
 struct CheckIfSet : ByType {
   static Status parse(const Json& json, std::optional<model::HealthCheck>& out, const Path& path) {
     SKEP_TRY(ByType::parse(json, out, path));

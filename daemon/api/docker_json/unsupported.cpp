@@ -3,10 +3,10 @@
 // A listed key with a non-empty value is rejected by name, so that a mount or port is never dropped
 // silently. Remove a row when its feature is implemented.
 //
-// What is left for a service is of three kinds. Linux has no use for it: credential specs and
-// their runtime configs. It belongs to Docker's managed plugins, which skep's drivers replace:
-// plugin tasks, secret drivers and CSI's settings. Or skep has its own way: attachment
-// tasks. SCTP ports and mounts of images are rare, and not planned.
+// A service's unsupported features have three reasons. Credential specs and their runtime configs
+// have no use on Linux. Plugin tasks, secret drivers and CSI's settings belong to Docker's managed
+// plugins, which skep's drivers replace. Network attachment tasks aren't needed in skep. Besides,
+// SCTP ports and mounts of images are rare, and not planned.
 // SPDX-License-Identifier: Apache-2.0
 #include <algorithm>
 #include <array>

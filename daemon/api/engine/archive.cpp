@@ -36,7 +36,7 @@ std::string path_stat_text(const drivers::FileFacts& facts) {
   return model::to_base64(json_text(json));
 }
 
-// Adds the path to `wanted`, and copies as long as the client is there.
+// Adds the query's path to `wanted` and runs the copy. The copy stops if the client disconnects.
 asio::awaitable<Result<Response>> run_copy(Context& context, const Request& request,
                                            Exchange& exchange, agent::FileCopy wanted) {
   SKEP_CO_TRY_ASSIGN(const auto container, context.containers.find(request.parameter("id")));
@@ -45,7 +45,7 @@ asio::awaitable<Result<Response>> run_copy(Context& context, const Request& requ
   if (wanted.path.empty() || wanted.path.size() > kCopiedPathMax) {
     co_return fail(ErrorKind::invalid, "query path: a path of 1 to 4095 bytes is needed");
   }
-  // The request's own line comes at its end, which the client can put off.
+  // Audit now: the usual audit line is written when the request ends, which the client can delay.
   if (wanted.sink || wanted.source) {
     audit(request,
           (wanted.sink ? "copies from " : "copies to ") + container->id + " " + wanted.path);

@@ -1,8 +1,8 @@
 // Attaching to a container's main process, and resizing its terminal.
 //
 // The client is attached before it gets the header, so a start that follows loses no output. As in
-// Docker, the end of its input is the end of the process's only with StdinOnce and without a
-// terminal. Otherwise it ends the session.
+// Docker, the end of the client's input closes the process's input only with StdinOnce and without
+// a terminal. Otherwise it ends the session.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/handler/process_streams.hpp"
 #include "daemon/api/http/framing.hpp"
@@ -10,7 +10,7 @@
 namespace skep::api {
 namespace {
 
-// A manager that relays this stream holds each frame until it is whole, and refuses large ones.
+// A manager that relays this stream buffers each frame until it is whole, and refuses large frames.
 constexpr size_t kLoggedFrameBytesMax = size_t{64} << 10;
 
 Result<StreamRules> attach_rules(const Request& request, const agent::Container& container) {
@@ -34,7 +34,7 @@ asio::awaitable<bool> send_logged_line(bool raw, const agent::LogLine& line, Exc
   return exchange.write_raw(std::move(frames));
 }
 
-// The lines up to now. Later ones are in the stream.
+// Sends the lines that the container has logged so far. Later output comes from the stdio stream.
 asio::awaitable<Status> send_past_output(Context& context, const std::string& id,
                                          const StreamRules& rules, Exchange& exchange) {
   agent::LogQuery query;

@@ -1,4 +1,5 @@
-// This node's containers: list, inspect, logs, wait. What changes them is in plain_containers.cpp.
+// This node's containers: list, inspect, logs, wait. The requests that change them are in
+// plain_containers.cpp.
 //
 // `wait` sends its headers before the result, since clients block until they arrive.
 // SPDX-License-Identifier: Apache-2.0
@@ -34,7 +35,7 @@ bool in_port_range(const std::string& port, const std::string& range) {
   const auto number = [](const std::string& text) {
     return std::strtoul(text.c_str(), nullptr, 10);
   };
-  const std::string last = range.substr(range.find('-') + 1);  // all of it without a dash
+  const std::string last = range.substr(range.find('-') + 1);  // the whole range, if it has no dash
   return protocol(port) == protocol(range) && number(range) <= number(port) &&
          number(port) <= number(last);
 }
@@ -43,7 +44,7 @@ bool in_port_range(const std::string& port, const std::string& range) {
 bool listed(const Filters& filters, const std::function<bool(std::string_view)>& named,
             const agent::Container& container) {
   return filters.allows_prefix("id", container.id) &&
-         // With and without the slash that Docker shows.
+         // A name matches with or without the leading slash that Docker shows.
          (named("/" + container.name) || named(container.name)) &&
          filters.allows_label("label", container.labels) &&
          filters.allows_equal("status", container_state(container)) &&
@@ -146,7 +147,8 @@ asio::awaitable<Result<Response>> inspect_container(Context& context, const Requ
   co_return Response::json(container_to_json(shown));
 }
 
-// A separate coroutine. The references point into the frame of the handler, which waits for it.
+// Streams the container's log to the client. The references point into the frame of the handler,
+// which waits for this coroutine.
 asio::awaitable<void> send_logs(Context& context, const std::string& id,
                                 const agent::LogQuery& query, LogFormat format,
                                 Exchange& exchange) {

@@ -1,4 +1,4 @@
-// What takes space on this node, and getting it back: `system df`, and pruning images.
+// The endpoints that show and free this node's disk space: `system df`, and pruning images.
 //
 // An image's size is that of its blobs, as pulled. A layer of several images counts once in a total.
 // There is no build cache, but `docker system prune` fails unless pruning it succeeds.
@@ -27,7 +27,7 @@ bool has_unknown_labels(const agent::Image& image) {
   return config.contains("TooLarge") && !config.contains("Labels");
 }
 
-// The blobs of some images, and how many of the images have each.
+// Adds up the sizes of a set of images, counting each shared blob once.
 class BlobUse {
  public:
   // An image whose blobs aren't known counts as one blob.
@@ -38,7 +38,8 @@ class BlobUse {
     int64_t rest = image.size;
     if (found) {
       for (const drivers::Blob& blob : found->blobs) {
-        // The image's size counts a repeated layer each time, and clients subtract it from the total.
+        // An image's size counts a repeated layer each time. The repeats stay in `rest`, and so in
+        // the total, because clients subtract the image's size from the total.
         if (sizes.emplace(blob.digest, blob.size).second) rest -= blob.size;
       }
     }
@@ -160,7 +161,8 @@ asio::awaitable<Result<Response>> prune_images(Context& context, const Request& 
         containers_of(image, context.containers.list()) > 0) {
       continue;
     }
-    if (filters.has("label!") && has_unknown_labels(image)) continue;  // one may protect it
+    // An unknown label may protect it.
+    if (filters.has("label!") && has_unknown_labels(image)) continue;
     if (filters.has("label!") && image.config_json == "{}") {  // a list may leave out huge labels
       const Result<agent::Image> whole = co_await context.images.find(image.id);
       if (!whole && whole.error().kind != ErrorKind::not_found) co_return fail(whole.error());
@@ -169,7 +171,7 @@ asio::awaitable<Result<Response>> prune_images(Context& context, const Request& 
     }
     const Result<agent::ImageRemoval> gone = co_await agent::remove_whole(context.images, image);
     if (!gone) {
-      // Someone has just taken or removed it.
+      // The image came into use, or was removed, since it was listed.
       const ErrorKind kind = gone.error().kind;
       if (kind == ErrorKind::busy || kind == ErrorKind::not_found) continue;
       co_return fail(gone.error());

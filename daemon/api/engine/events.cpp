@@ -20,12 +20,10 @@ namespace {
 
 // --- other managers
 //
-// The audit events of the other managers, for a client that follows this one's.
+// Fetches the other managers' audit events for a client that follows this manager's events.
 //
-// Each node keeps the events of the requests that it received. They are fetched through tunnels only
-// while a client asks, so a write costs nothing more. A manager that doesn't answer is asked again;
-// its events are missing until then.
-// After a break, a feed asks for what came after its last event, so none arrives twice.
+// The pause before a manager is asked again. The new request starts after the last event received,
+// so no event arrives twice.
 
 constexpr std::chrono::seconds kAuditRetryPeriod{2};
 constexpr size_t kAuditLineBytesMax = 64 * 1024;  // far above the longest event

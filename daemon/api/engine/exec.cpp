@@ -42,7 +42,8 @@ Result<agent::ExecConfig> parse_config(const Request& request) {
   return config;
 }
 
-// Checked at the start too, because events tell everybody the id of an administrator's exec.
+// Whether the user may run this exec. It is checked again when the exec starts, because any user
+// can learn the id of an administrator's exec from the events.
 Status may_exec(const Context& context, const Request& request, const agent::ExecConfig& config) {
   if (request.principal.role == Role::admin) return {};
   if (config.privileged) return model::admin_only(request.principal, "a privileged exec");

@@ -1,7 +1,7 @@
 // Configs and secrets: create, list, inspect, update, remove. `File` is either of them.
 //
-// file_json() is the only way from a row to an answer, and it leaves out a secret's data, and a
-// config's for the role `read`.
+// Every response is printed by file_json(). It never includes a secret's data, and hides a config's
+// data from the role `read`.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/model/validate.hpp"
 #include "daemon/api/docker_json/docker_json.hpp"

@@ -1,8 +1,8 @@
-// Images that enter or leave this node by hand: load, save, tag and push.
+// The endpoints that transfer and name this node's images: load, save, tag and push.
 //
 // Archives pass between the client and the runtime driver piece by piece. `load` and `tag` need the
-// role admin: they decide what a name means here, also for a privileged service that restarts.
-// A push, like a pull, answers 200 at once and reports a failure in its stream.
+// role admin: they decide which image a name stands for on this node, also for a privileged service
+// that restarts. A push, like a pull, answers 200 at once and reports a failure in its stream.
 // SPDX-License-Identifier: Apache-2.0
 #include <nlohmann/json.hpp>
 
@@ -52,7 +52,7 @@ asio::awaitable<Result<Response>> load_images(Context& context, const Request& r
   const Result<std::vector<drivers::LoadedImage>> loaded =
       co_await context.images.content().load(body, drivers::Keep::yes);
   if (!loaded) {
-    // Clients read no answer before they have sent everything.
+    // Read the rest of the body first: clients don't read the response until they have sent it all.
     while (sending) {
       const Result<std::optional<std::string>> rest = co_await body();
       if (!rest) break;
@@ -105,7 +105,7 @@ asio::awaitable<Result<Response>> save_images(Context& context, const Request& r
   co_return Response::sent();
 }
 
-// The name in `repository`, with the request's tag if it has one.
+// Parses `repository` as an image name, and adds the query's `tag` if there is one.
 Result<model::ImageReference> tagged(std::string_view repository, const Request& request) {
   const std::string tag(request.query_value("tag"));
   SKEP_TRY_ASSIGN(model::ImageReference name, model::parse_image_reference(repository));
@@ -164,7 +164,7 @@ asio::awaitable<void> push_tags(Context& context, const std::vector<std::string>
   lines.end(pushed);
 }
 
-// Without a tag, it pushes all tags of the repository.
+// If the request names no tag, all tags of the repository are pushed.
 asio::awaitable<Result<Response>> push_image(Context& context, const Request& request,
                                              Exchange& exchange) {
   SKEP_CO_TRY(refuse_platform(request));

@@ -26,8 +26,8 @@ namespace {
 
 using Json = nlohmann::ordered_json;
 
-// Leaves the image only the names that the filter `reference` allows, because clients print a row for
-// each, and scripts remove those rows. Returns false if the filter allows none.
+// Drops the image's names that the filter `reference` doesn't match. Clients print a row for each
+// name, and scripts remove the images in those rows. Returns false if the filter matches no name.
 // "httpd" matches all tags of httpd. "http*" and "httpd:2.[45]" are shell patterns.
 bool keep_wanted_names(const Filters& filters, agent::Image& image) {
   const auto is_unwanted = [&filters](const std::string& name) {
@@ -207,7 +207,7 @@ asio::awaitable<Result<Response>> resolve_image(Context& context, const Request&
   co_return Response::json(json_text(json));
 }
 
-// The body is what the header X-Registry-Auth holds in base64.
+// The body is the same JSON that the header X-Registry-Auth carries in base64.
 asio::awaitable<Result<Response>> check_login(Context& context, const Request& request, Exchange&) {
   const auto auth = parse_registry_auth(model::to_base64(request.body));
   if (!auth && auth.error().kind != ErrorKind::invalid) co_return fail(auth.error());

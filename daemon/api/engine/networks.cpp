@@ -44,7 +44,8 @@ NetworkView network_view(const agent::Networks::Local& network) {
   return view;
 }
 
-// What the views are made from. Taken on the loop; any thread may read it.
+// The data from which NetworkViews are built. It is copied on the loop; any thread may then read
+// it.
 struct NetworkSources {
   NetworkSources(const Context& context, const LargeRead& read)
       : snapshot(read.store().value_or(nullptr)),
@@ -54,7 +55,7 @@ struct NetworkSources {
   }
 
   const store::View* snapshot;       // null except on a manager
-  std::vector<model::Network> sent;  // to the agent, if there is no snapshot
+  std::vector<model::Network> sent;  // the agent's list, used if there is no snapshot
   std::vector<agent::Networks::Local> local;
   std::vector<std::shared_ptr<const agent::Container>> containers;
 };
@@ -172,7 +173,7 @@ Result<NetworkView> pick_view(const NetworkSources& sources, const std::string& 
   return fail(ErrorKind::not_found, "network " + reference + " not found");
 }
 
-// An empty `scope` allows any.
+// Finds a network by id, name or id prefix. An empty `scope` matches every scope.
 asio::awaitable<Result<NetworkView>> find_view(Context& context, std::string reference,
                                                std::string_view scope) {
   LargeRead read = co_await LargeRead::begin(context);
@@ -193,7 +194,8 @@ asio::awaitable<Result<Response>> inspect_network(Context& context, const Reques
   co_return Response::json(docker_json::network_to_json(view));
 }
 
-// Cluster networks get their events from the store.
+// Publishes an event of this node. The creation and removal of a cluster network need no call:
+// those events come from the store.
 void record_network_event(Context& context, const char* action, const NetworkView& network,
                           const std::string& container = "") {
   model::Labels attributes = {{"name", network.name}, {"type", network.driver}};
@@ -201,7 +203,8 @@ void record_network_event(Context& context, const char* action, const NetworkVie
   context.events.record("network", action, network.id, std::move(attributes));
 }
 
-// See check_chosen_subnets().
+// Checks that the user may choose the spec's subnets. Returns the warning of
+// check_chosen_subnets().
 asio::awaitable<Result<std::string>> check_subnets(Context& context, const Request& request,
                                                    const model::NetworkSpec& spec) {
   std::string warning;
@@ -280,7 +283,8 @@ asio::awaitable<Result<Response>> remove_network(Context& context, const Request
   co_return Response::empty(204);
 }
 
-// The networks that seem unused and that match the request's filters. Only a manager has the cluster's.
+// The networks that seem unused and that match the request's filters. Cluster networks are included
+// only on a manager.
 asio::awaitable<Result<std::vector<NetworkView>>> prunable_networks(Context& context,
                                                                     const Request& request) {
   SKEP_CO_TRY_ASSIGN(const Filters filters, Filters::parse(request, {"label", "label!", "until"}));
@@ -314,7 +318,8 @@ asio::awaitable<Result<Response>> prune_networks(Context& context, const Request
       names.push_back(network.name);
       continue;
     }
-    // Its owner may still find that it is in use or already removed.
+    // The leader or the agent may find that the network is in use or already gone. That is no
+    // error.
     const ErrorKind kind = removed.error().kind;
     if (kind != ErrorKind::conflict && kind != ErrorKind::not_found) {
       co_return fail(removed.error());
@@ -329,7 +334,7 @@ std::string target_of_view(const NetworkView& network) {
   return predefined(network) ? network.name : network.id;
 }
 
-// Completes a client's settings for joining this network.
+// Checks a container's settings for joining `network`, and fills in their target.
 Status aim_at(const NetworkView& network, model::NetworkAttachment& settings) {
   if (network.scope != "local" && !network.attachable) {
     return fail(ErrorKind::denied, "network " + network.name +
@@ -358,7 +363,7 @@ Status aim_at(const NetworkView& network, model::NetworkAttachment& settings) {
   return {};
 }
 
-// Returns the id of the plain container whose networks `edit` has changed.
+// Applies `edit` to the networks of a standalone container. Returns the container's id.
 asio::awaitable<Result<std::string>> edit_networks(Context& context, const Request& request,
                                                    std::string container,
                                                    agent::PlainContainer::NetworksEdit edit) {
@@ -396,7 +401,8 @@ asio::awaitable<Result<Response>> disconnect_network(Context& context, const Req
                      docker_json::parse_network_connect(request.body));
   Result<NetworkView> view = co_await find_view(context, request.parameter("id"), "");
   if (!view && view.error().kind != ErrorKind::not_found) co_return fail(view.error());
-  // A stopped container may still list a network that was removed. It shows its id then.
+  // A stopped container may still list a network that was removed. The client then names it by its
+  // id.
   const std::string target = view ? target_of_view(*view) : request.parameter("id");
   const agent::PlainContainer::NetworksEdit edit =
       [&](std::vector<model::NetworkAttachment>& networks, bool) -> Status {

@@ -67,7 +67,7 @@ asio::awaitable<Result<Response>> update_node(Context& context, const Request& r
   const manager::UpdateNode update{node->id, version, spec};
   SKEP_CO_TRY(co_await context.control.write(update));
   if (warning.empty()) co_return Response::empty(200);
-  nlohmann::ordered_json answer;  // Docker's has no body, and its clients ignore this one
+  nlohmann::ordered_json answer;  // Docker sends no body here, and its clients ignore ours
   answer["Warnings"].push_back(warning);
   co_return Response::json(json_line(answer));
 }

@@ -43,7 +43,8 @@ Result<PlainContainer::Stop> stop_query(const Request& request) {
   return how;
 }
 
-// The container's own mounts win, and then those of the first container that is named.
+// Adds the mounts of the containers in VolumesFrom. If two mounts have the same target, the new
+// container's own mount wins, and then that of the container named first.
 Status add_volumes_from(const Context& context, agent::PlainRequest& asked) {
   std::vector<model::Mount>& mounts = asked.spec.task.container.mounts;
   constexpr size_t kVolumesFromMax = 32;  // each may bring a megabyte of paths
@@ -76,8 +77,8 @@ Status add_volumes_from(const Context& context, agent::PlainRequest& asked) {
   return {};
 }
 
-// Replaces the name in `network_of` with the id of the container that has the namespace. If that is the
-// node's, the new container is on the host network too, and needs the role for that.
+// Replaces the name in `network_of` with the id of the container that has the namespace. If that
+// container is on the host network, the new container is put there too, which needs the role admin.
 Status resolve_shared_network(const Context& context, const Request& request,
                               agent::PlainSpec& spec) {
   if (spec.network_of.empty()) return {};
@@ -94,7 +95,8 @@ Status resolve_shared_network(const Context& context, const Request& request,
   return {};
 }
 
-// Clients pull after a 404, and so learn whether there is such an image for this node.
+// Fails with 404 if the local image is for another platform. The client then tries to pull the
+// image for the requested platform.
 asio::awaitable<Status> check_platform(Context& context, std::string platform, std::string image) {
   if (platform.empty()) co_return Status();
   SKEP_CO_TRY_ASSIGN(const agent::Image found, co_await context.images.find(image));
@@ -106,7 +108,8 @@ asio::awaitable<Status> check_platform(Context& context, std::string platform, s
                  "No such image: " + image + " is for " + own + ", not " + platform);
 }
 
-// A 404 is for the image alone. After any other, a client would pull, and report how that failed.
+// Turns not_found into invalid. Clients take any 404 from a create for a missing image, so they
+// would pull, and report the pull's error instead.
 Status without_404(Status status) {
   if (status || status.error().kind != ErrorKind::not_found) return status;
   return fail(ErrorKind::invalid, status.error().message);
@@ -159,7 +162,7 @@ asio::awaitable<Result<Response>> restart_plain(Context& context, const Request&
   co_return Response::empty(204);
 }
 
-// Returns false if it wasn't running.
+// Stops a standalone container or a task's container. Returns false if it wasn't running.
 asio::awaitable<Result<bool>> stop_row(Context& context, ContainerRow row,
                                        PlainContainer::Stop how) {
   if (!row->plain) co_return co_await context.containers.stop(row->id, how.signal, how.grace);
@@ -176,8 +179,8 @@ asio::awaitable<Result<Response>> stop_container(Context& context, const Request
   co_return Response::empty(stopped ? 204 : 304);
 }
 
-// Only SIGKILL counts as a stop. After a HUP that reloads a program, its restart rule still holds
-// (moby 41302).
+// Only SIGKILL counts as a stop. After a HUP that reloads a program, the container's restart rule
+// still applies (moby 41302).
 asio::awaitable<Result<Response>> kill_container(Context& context, const Request& request,
                                                  Exchange&) {
   SKEP_CO_TRY_ASSIGN(const ContainerRow row, context.containers.find(request.parameter("id")));

@@ -120,7 +120,8 @@ Result<std::string> credentials(const store::View& store, const model::Service& 
 
 Status may_roll_back(const store::View& store, const model::Service& service, uint64_t version,
                      const model::Principal& principal) {
-  // The leader compares the version too, but by then a guessed one could have another previous spec.
+  // Refuse a future version. The leader compares versions too, but by then a guessed version could
+  // be current, with another previous spec than the one checked here.
   if (version > service.meta.version) return fail(ErrorKind::conflict, "update out of sequence");
   const auto previous = store.spec({service.id, service.previous_spec_version});
   return previous ? model::admin_only(principal, model::host_access(*previous)) : Status();

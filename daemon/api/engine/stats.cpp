@@ -21,12 +21,12 @@ namespace skep::api {
 namespace {
 
 constexpr std::chrono::seconds kStatsPeriod{1};
-// Between the two readings of a single answer. Docker's client gives up after 2 s.
+// The time between the two readings for a request that doesn't stream. Docker's client waits 2 s.
 constexpr std::chrono::milliseconds kStatsOnceInterval{500};
 
 struct StatsReading {
   model::WallTime time;  // zero: the container doesn't run
-  // Of all processors, idle or not. Clients divide the container's time by it.
+  // The time of all processors, idle or not. Clients divide the container's CPU time by this.
   uint64_t machine_cpu_ns = 0;
   ContainerUsage usage;
 };

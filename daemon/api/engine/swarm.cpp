@@ -69,7 +69,7 @@ asio::awaitable<Result<Response>> inspect_swarm(Context& context, const Request&
   docker_json::SwarmView view;
   view.cluster = *store->cluster();
   view.trust = trust_view(context);
-  if (request.principal.role != Role::admin) {  // a token makes its holder a node
+  if (request.principal.role != Role::admin) {  // a join token lets anybody add a node
     view.cluster.worker_token.clear();
     view.cluster.manager_token.clear();
   }

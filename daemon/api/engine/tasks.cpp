@@ -26,7 +26,7 @@
 namespace skep::api {
 namespace {
 
-constexpr size_t kSlotsUnfolded = 32;  // of each service; more than clients draw lines for
+constexpr size_t kSlotsUnfolded = 32;  // per service; more than clients display
 
 using TaskRows = std::vector<store::Row<model::Task>>;
 
@@ -58,7 +58,7 @@ bool up_to_date(const store::View& store, const model::Task& task) {
          !docker_json::first_template_difference(made_from->task, present->task);
 }
 
-// Whether a client would wait in vain for this task, or for its slot.
+// Whether this task was given up, so that a client that waits for it would wait for ever.
 bool is_left_behind(const store::View& store, const model::Task& task) {
   const auto service = store.service(task.service);
   if (!service) return true;
@@ -129,12 +129,12 @@ bool is_on_silent_node(const store::View& store, const model::Task& task) {
 
 // Slots of one service whose tasks are in the same states.
 struct AlikeSlots {
-  TaskRows tasks;  // of the one that changed last
+  TaskRows tasks;  // of the slot that changed last
   uint64_t version = 0;
   uint64_t count = 0;
 };
 
-// Returns each task to list with the number of slots that its own stands for.
+// Keeps one slot of each group of alike slots. Returns its tasks, each with the size of the group.
 std::vector<std::pair<store::Row<model::Task>, uint64_t>> fold_slots(const store::View& store,
                                                                      const TaskRows& tasks) {
   using States = std::multiset<std::tuple<model::TaskState, model::TaskState, bool, bool>>;
@@ -143,7 +143,7 @@ std::vector<std::pair<store::Row<model::Task>, uint64_t>> fold_slots(const store
   std::vector<std::pair<store::Row<model::Task>, uint64_t>> folded;
   for (const auto& [service, slots] : services) {
     std::map<std::pair<size_t, States>, AlikeSlots>
-        groups;  // the number keeps the first ones apart
+        groups;  // the number gives each of the first slots a group of its own
     for (const auto& [slot, rows] : slots) {
       States states;
       uint64_t version = 0;

@@ -23,11 +23,12 @@ namespace {
 
 // --- cluster volumes
 //
-// Cluster volumes in the API. Docker's routes for volumes serve both kinds, and call these.
+// Docker's volume routes serve both local and cluster volumes, and call these functions for the
+// latter.
 //
-// The storage follows a request in the background. Unlike in Docker, the answer waits for that, so
-// that a wrong option or a storage that is down is an error of the command. All on the loop.
-// Each handler writes a change, and then watches the row until the storage has followed.
+// The cluster applies a change to the storage in the background. Unlike in Docker, the response
+// waits for that, so that a wrong option or a storage that is down fails the command. Each handler
+// writes a change, and then polls the volume's row on the loop until the change is complete.
 
 using model::ClusterVolume;
 using model::StorageState;
@@ -36,7 +37,7 @@ using model::VolumeChange;
 constexpr std::chrono::seconds kStorageWaitMax{20};  // below the clients' timeouts
 constexpr std::chrono::milliseconds kStoragePollPause{20};
 
-// How the step that `change` waits for has fared; null once the change is complete.
+// The errors so far of the step that `change` still waits for. Null once the change is complete.
 const model::VolumeTrouble* open_step(const ClusterVolume& volume, const VolumeChange& change) {
   const auto snapshot =
       std::ranges::find(volume.snapshots, change.snapshot, &model::VolumeSnapshot::name);
@@ -59,7 +60,7 @@ const model::VolumeTrouble* open_step(const ClusterVolume& volume, const VolumeC
   return is_open ? &snapshot->trouble : nullptr;
 }
 
-// Takes back a change that the driver has refused for good.
+// Returns the change that undoes `change`, which the driver has refused permanently.
 VolumeChange undoing(const ClusterVolume& volume, VolumeChange change) {
   if (change.kind == VolumeChange::Kind::create) change.kind = VolumeChange::Kind::remove;
   if (change.kind == VolumeChange::Kind::snapshot)
@@ -79,7 +80,7 @@ std::string delay_of(const ClusterVolume& volume, const model::VolumeTrouble& tr
                            : "no node with the driver " + volume.spec.driver + " is ready";
 }
 
-// Returns the row afterwards; null if it is gone.
+// Writes `change` and waits until it is complete. Returns the volume's row, or null if it is gone.
 asio::awaitable<Result<store::Row<ClusterVolume>>> carry_out(Context& context,
                                                              VolumeChange change) {
   SKEP_CO_TRY_ASSIGN(const std::string id, co_await context.control.write(change));
@@ -97,13 +98,14 @@ asio::awaitable<Result<store::Row<ClusterVolume>>> carry_out(Context& context,
       SKEP_CO_TRY(co_await context.control.write(undoing(*volume, change)));
       co_return fail(ErrorKind::invalid, text);
     }
-    // The second try may be another node's.
+    // Wait for a second failure, because another node may make the second attempt and succeed.
     if (trouble->failures > 1 || base::mono_time() >= end)
       co_return fail(ErrorKind::unavailable, text + " (the cluster keeps trying)");
   }
 }
 
-// By name or id. Null on a worker, and if this node has a volume of its own with that name.
+// Finds a cluster volume by name or id. Returns null on a worker, and if this node has a local
+// volume of that name with another driver.
 store::Row<ClusterVolume> find_cluster_volume(const Context& context, const std::string& name) {
   const store::View* view = context.control.store();
   const Result<agent::Volume> own = context.volumes.find(name);
@@ -132,7 +134,7 @@ asio::awaitable<Result<Response>> change_cluster_volume(Context& context, const 
   co_return Response::empty(200);
 }
 
-// Leaves out what `role` may not see. Any thread.
+// Prints the volume without what `role` may not see. Any thread.
 std::string cluster_volume_json(const store::View& view, ClusterVolume volume, Role role) {
   if (role == Role::read) volume.spec.options.clear();  // may hold passwords
   docker_json::VolumeUserNames users;
@@ -147,8 +149,9 @@ std::string cluster_volume_json(const store::View& view, ClusterVolume volume, R
   return docker_json::cluster_volume_to_json(volume, users);
 }
 
-// Both return the route's answer. Errors: those of planner::change_volume(); invalid if the driver
-// refuses; unavailable if the storage hasn't followed yet, and is still being asked.
+// This function and the next return the route's response. Errors: those of
+// planner::change_volume(); invalid if the driver refuses; unavailable if the change isn't complete
+// and is still being retried.
 asio::awaitable<Result<Response>> create_cluster_volume(Context& context,
                                                         model::ClusterVolumeSpec spec) {
   SKEP_CO_TRY(need_store(context));
@@ -196,7 +199,8 @@ asio::awaitable<Result<Response>> create_volume(Context& context, const Request&
   if (const store::View* view = asked.cluster ? nullptr : context.control.store()) {
     const std::optional<model::ClusterDriver> driver = store::cluster_driver(*view, asked.driver);
     if (const auto known = store::volume_named(*view, asked.name)) {
-      // With `from=SNAPSHOT`, success would look like a volume that was set back.
+      // Don't ignore other options: with `from=SNAPSHOT`, the user would think that the existing
+      // volume was reset to the snapshot.
       if (!asked.options.empty() && asked.options != known->spec.options)
         co_return fail(ErrorKind::conflict,
                        "cluster volume " + asked.name + " exists with other options");
@@ -227,7 +231,8 @@ Result<List> select_volumes(std::vector<agent::Volume> volumes, const store::Vie
                        .driver = row->spec.driver,
                        .labels = row->spec.labels,
                        .cluster = true});
-    // Never dangling: scripts remove those, and a service that is scaled to zero holds nothing.
+    // A cluster volume never counts as dangling. Scripts remove dangling volumes, and would hit the
+    // volume of a service that is scaled to zero.
     volumes.back().holders = {"the cluster"};
   };
   if (view) view->each<model::ClusterVolume>(add);
@@ -304,7 +309,7 @@ Result<bool> takes_named(const Filters& filters, const Request& request) {
 // Docker's rule: the volume is unused, local, has no options, and is anonymous (unless
 // `named_too`).
 bool may_be_pruned(const agent::Volume& volume, const Filters& filters, bool named_too) {
-  if (volume.labels.contains(agent::kMovedHereLabel)) return false;  // its task is on the way
+  if (volume.labels.contains(agent::kMovedHereLabel)) return false;  // a task will mount it soon
   const bool anonymous = volume.labels.contains(agent::kAnonymousVolumeLabel);
   return volume.holders.empty() && volume.driver == model::kLocalVolumeDriver &&
          volume.options.empty() && (anonymous || named_too) && filters.allows_prune(volume.labels);
@@ -326,7 +331,7 @@ asio::awaitable<void> prune_one(Context& context, const agent::Volume& volume,
   if (!may_remove(volume)) co_return;
   const Status gone = co_await context.volumes.remove(name, /*force=*/false);
   if (!gone) {
-    // Otherwise it has just been mounted or removed, which needs no warning.
+    // A volume that was mounted or removed in the meantime needs no warning.
     if (may_remove(volume)) pruned.warnings.push_back(gone.error().message);
     co_return;
   }

@@ -48,7 +48,8 @@ struct Context {
   Page& page;
   ImageLookups image_lookups{};
   std::weak_ptr<ClusterFeed> feed{};  // its watchers own it
-  // For cgroups and /proc. Two threads, so that one slow `ps` doesn't hold up the statistics.
+  // Reads cgroups and /proc. It has two threads, so that one slow `ps` doesn't hold up the
+  // statistics.
   async::BlockingWork kernel_reads{2};
   Records records{loop.get_executor()};
   async::NameLocks role_turns{loop.get_executor()};  // see wait_for_turn() in routing.cpp
@@ -67,7 +68,8 @@ enum class Fresh : uint8_t {
 
 using model::Role;
 
-// As a route's body_max: a body of any size, which the handler reads with Exchange::read_body().
+// A value for Route::body_max. It allows a body of any size, which the handler reads with
+// Exchange::read_body().
 inline constexpr uint64_t kStreamedBody = UINT64_MAX;
 
 // A pattern is "/nodes/{id}/update"; {name...} takes several segments. Of two patterns that match,
@@ -81,7 +83,7 @@ struct Route {
   uint64_t body_max = 4 << 20;  // bytes; far above the largest spec
 };
 
-// Each is defined beside its handlers.
+// Each list of routes is defined in the file that has its handlers.
 using Routes = std::initializer_list<Route>;
 extern const Routes kSystemRoutes;
 extern const Routes kStatusRoutes;
@@ -121,8 +123,8 @@ extern const Routes kDockerPluginRoutes;
 // Docker's other endpoints, which answer 501.
 extern const Routes kAbsentRoutes;
 
-// The committed state, or Docker's 503 when this node is not a manager. For single rows only: whatever
-// walks a table is a LargeRead.
+// The committed state, or Docker's 503 when this node is not a manager. Use it only to read single
+// rows; code that walks a table must use a LargeRead.
 Result<const store::View*> need_store(const Context& context);
 
 // Turns the networks that a client named for a new plain container into the list of its spec
@@ -130,17 +132,18 @@ Result<const store::View*> need_store(const Context& context);
 asio::awaitable<Status> resolve_plain_networks(Context& context,
                                                std::vector<model::NetworkAttachment>& networks);
 
-// The plain container that `reference` names, or else the route's {id}. The user
-// needs the role that it takes to create such a container. The pointer is good for one request, which
-// must be awaited at once. Errors: not_found; conflict for a task's container; denied.
+// The plain container that `reference` names, or else the route's {id}. The user needs the role
+// that it takes to create such a container. Use the pointer for one call, with no other co_await
+// before it. Errors: not_found; conflict for a task's container; denied.
 Result<agent::PlainContainer*> plain_owner(Context& context, const Request& request,
                                            const std::string& reference = "");
 
-// Logs who did `what`, whatever the log level. Every request that may change something gets a line
-// when it has ended. A handler calls this only for what that line would say too late.
+// Writes an audit line, at any log level, that the request's user did `what`. Every request that
+// may change something gets such a line when it ends. Handlers call this only to log something
+// earlier.
 void audit(const Request& request, std::string_view what);
 
-// ?version=N, which every update of a cluster object must carry.
+// Parses the query's `version`, which every update of a cluster object must have.
 Result<uint64_t> need_version(const Request& request);
 
 // The value of the Swarm header: "inactive", "active/manager", ...

@@ -35,7 +35,7 @@ struct Event {
 // The type of the events that tell who changed what. Docker's clients don't know it.
 inline constexpr char kAuditEvent[] = "audit";
 
-// Zero: from now on, and for ever.
+// A range of time. A `since` of zero means from now on, and an `until` of zero means for ever.
 struct EventSpan {
   model::WallTime since;
   model::WallTime until;
@@ -43,7 +43,7 @@ struct EventSpan {
 
 class EventLog {
  public:
-  // Subscribes to both; they must outlive the log.
+  // Subscribes to `control` and `node_events`, which must outlive the log.
   EventLog(asio::io_context& loop, manager::Control& control, agent::NodeEvents& node_events,
            std::function<model::WallTime()> now);
   ~EventLog();
@@ -75,7 +75,7 @@ class EventLog {
   void record(std::string type, std::string action, std::string id, model::Labels attributes);
   void record_prune(std::string type, uint64_t reclaimed_bytes);
 
-  // Oldest first.
+  // The retained events, oldest first.
   const std::deque<std::shared_ptr<const Event>>& kept() const { return kept_; }
   size_t readers() const { return readers_.size(); }
   void end_readers();

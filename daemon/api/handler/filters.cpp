@@ -14,14 +14,17 @@
 namespace skep::api {
 namespace {
 
-// Each value is compared with each listed object. A stack has at most 256 services.
+// Bounds the work, since each filter value is compared with each listed object. It is enough to
+// name all 256 services of a stack.
 constexpr size_t kFilterValuesMax = 1024;
-// The next three are for all regular expressions of a request together. RE2 parses without a limit,
-// and three bytes such as \pL become 5 KiB.
+// The next three limits apply to all regular expressions of a request together. RE2 parses without
+// a limit, and three bytes such as \pL become 5 KiB.
 constexpr size_t kExpressionBytesMax = 2048;
 constexpr int64_t kExpressionMemoryBytesMax = 4 << 20;  // programs and their caches
-constexpr int kExpressionStepsMax = 10'000;  // at worst, each is taken for each byte of a name
-// Of one expression. It has room for all those steps. Compiling more can take quadratic time.
+// RE2 instructions; each may run for each byte of a name.
+constexpr int kExpressionStepsMax = 10'000;
+// The memory of one compiled expression. It is enough for kExpressionStepsMax instructions.
+// Compiling a larger expression can take quadratic time.
 constexpr int64_t kProgramBytesMax = 128 << 10;
 
 const std::vector<std::string> kNone;
@@ -36,7 +39,7 @@ bool is_expression(const std::string& value) {
   return value.find_first_of("\\.+*?()|[]{}^$") != std::string::npos;
 }
 
-// Leaves out plain texts and malformed expressions.
+// Compiles the values that are regular expressions. Skips plain text and malformed expressions.
 Result<Expressions> compile_expressions(std::vector<std::string> values) {
   const auto too_complex =
       fail(ErrorKind::invalid,

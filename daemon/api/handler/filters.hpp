@@ -35,7 +35,7 @@ class Filters {
   // Empty if there is no such filter.
   const std::vector<std::string>& values(std::string_view name) const;
 
-  // Each is true when there is no such filter.
+  // These return whether a value of the filter `name` matches, and true if there is no such filter.
   bool allows(std::string_view name, const std::function<bool(const std::string&)>& fits) const;
   bool allows_equal(std::string_view name, std::string_view value) const;
   bool allows_prefix(std::string_view name, std::string_view value) const;

@@ -1,4 +1,4 @@
-// The memory of failed lookups, and the rules for a spec's digest and platforms.
+// Remembers failed image lookups, and sets the digest and the platforms in a service's spec.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/handler/image_lookups.hpp"
 
@@ -11,7 +11,8 @@
 namespace skep::api {
 namespace {
 
-// The update follows the lookup at once, but may have to wait for an election.
+// How long a failed lookup is remembered. The client's update follows at once, but may have to wait
+// for an election.
 constexpr std::chrono::seconds kFailureLifetime{30};
 constexpr size_t kFailuresMax = 256;
 
@@ -28,9 +29,10 @@ void set_platforms(model::TaskSpec& task, std::vector<model::Platform> platforms
   if (task.placement) task.placement->platforms = std::move(platforms);
 }
 
-// Platforms belong to a digest. Clients that don't look it up again either leave them out (stack
-// deploy), which would replace every task, or send the last image's back (service update).
-// They also send those back if their lookup of the new image found none.
+// Keeps the task's platforms consistent with its image's digest. A client that doesn't look the
+// image up again either omits the platforms (stack deploy), which would replace every task, or
+// sends back those of the old image (service update). It also sends the old platforms if its lookup
+// of the new image found none.
 void follow_digest(const model::TaskSpec& before, const std::deque<std::string>& without_platforms,
                    model::TaskSpec& task) {
   if (!is_pinned(before)) return;
@@ -68,7 +70,8 @@ void pin_held_image(const store::View& store, const model::TaskSpec* before,
   if (const auto held = resolve_held_image(&store, task.container.image)) pin_image(task, *held);
 }
 
-// As clients do, so that their next deploy finds no difference.
+// Writes the digest and the platforms exactly as clients do, so that their next deploy changes
+// nothing.
 void pin_image(model::TaskSpec& task, const agent::RemoteImage& found) {
   task.container.image += "@" + found.digest;
   std::vector<model::Platform> platforms;
@@ -97,7 +100,7 @@ std::string without_lookup(const Error& why, const model::TaskSpec* before, mode
 
 void ImageLookups::note_failure(const std::string& image, Error error) {
   if (image.find('@') != std::string::npos || model::is_image_id(image))
-    return;  // one build anyway
+    return;  // a digest or an id needs no lookup
   if (failures_.size() == kFailuresMax) failures_.pop_front();
   failures_.push_back({model::full_image_name(image), std::move(error), base::mono_time()});
 }

@@ -22,33 +22,34 @@ namespace skep::api {
 // Parses an X-Registry-Auth header. Returns nullopt if it is empty or anonymous.
 Result<std::optional<agent::RegistryAuth>> parse_registry_auth(const std::string& header);
 
-// What a registry would say of `reference`, if the managers hold that image. `store` is null on a
+// Resolves `reference` as a registry would, if the managers store that image. `store` is null on a
 // worker.
 std::optional<agent::RemoteImage> resolve_held_image(const store::View* store,
                                                      const std::string& reference);
 
-// Records the digest of a held image in `task`, unless `before` (null for a new service) names the
-// same image. That asks nobody, so it is also done for a client that looks nothing up.
+// Records the digest of a stored image in `task`, unless `before` (null for a new service) names
+// the same image. This needs no registry, so it is done even if the client skipped the lookup.
 void pin_held_image(const store::View& store, const model::TaskSpec* before, model::TaskSpec& task);
 
 // Records the digest and the platforms of `found`. Requires: the task's image has no digest.
 void pin_image(model::TaskSpec& task, const agent::RemoteImage& found);
-// Takes both from `before` (may be null), if it has a digest for the same image. Returns whether it has.
+// Copies the digest and the platforms from `before` (may be null), if `before` has a digest for the
+// same image. Returns whether it did.
 bool keep_digest(const model::TaskSpec* before, model::TaskSpec& task);
-// The same after a failed lookup. Returns the warning for the user.
+// Calls keep_digest() after a lookup has failed with `why`. Returns the warning for the user.
 std::string without_lookup(const Error& why, const model::TaskSpec* before, model::TaskSpec& task);
 
-// Runs on the loop.
+// The outcomes of clients' recent image lookups. Runs on the loop.
 class ImageLookups {
  public:
   // Notes that a client's lookup of `image` has failed.
   void note_failure(const std::string& image, Error error);
-  // Notes that it has succeeded, which makes earlier failures void.
+  // Notes that a lookup of `image` has succeeded, and forgets its earlier failures.
   void note_success(const std::string& image, const agent::RemoteImage& found);
 
   // Completes the image and platforms of `task`, which a client sent to replace `before` (null for
   // a new service). If the client was denied, looks the tag up with the task's own credentials.
-  // Returns warnings for the client. Both must live until then.
+  // Returns warnings for the client. `before` and `task` must live until the call returns.
   boost::asio::awaitable<std::vector<std::string>> complete(agent::Images& images,
                                                             const model::TaskSpec* before,
                                                             model::TaskSpec* task);
@@ -61,8 +62,9 @@ class ImageLookups {
   };
   std::optional<Error> take_failure(const std::string& image);
 
-  std::deque<Failure> failures_;               // oldest first
-  std::deque<std::string> without_platforms_;  // digests whose lookups found none, oldest first
+  std::deque<Failure> failures_;  // oldest first
+  // Digests for which no platform was found, oldest first.
+  std::deque<std::string> without_platforms_;
 };
 
 }  // namespace skep::api

@@ -1,5 +1,5 @@
-// Runs large reads in worker threads. Each piece of a list is one job for the workers, so lists take
-// turns on the threads.
+// Runs large reads in worker threads. Each piece of a list is one job for the workers, so a long
+// list doesn't block the others.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/handler/large_read.hpp"
 
@@ -15,9 +15,9 @@
 namespace skep::api {
 namespace {
 
-// Two, so that a trace through a large cluster doesn't hold up the lists.
+// Two threads, so that a trace through a large cluster doesn't hold up the lists.
 constexpr size_t kReadThreads = 2;
-// Fits into a socket's buffer, so the client reads one piece while the next is printed.
+// A piece fits into a socket's buffer, so the client reads one piece while the next is printed.
 constexpr size_t kListPieceBytes = 128 << 10;
 constexpr std::chrono::seconds kStallMaxWhenBusy{3};
 constexpr std::chrono::seconds kStallMax{60};
@@ -51,7 +51,7 @@ class Pieces {
 }  // namespace
 
 struct ReadPool::Turns {
-  // Counts a caller until it has its turn, or is cancelled.
+  // Counts a caller as waiting, until its read begins or is cancelled.
   struct Waiter {
     explicit Waiter(Turns& all) : count(++all.waiting) {}
     ~Waiter() { --count; }
@@ -60,7 +60,8 @@ struct ReadPool::Turns {
 
   explicit Turns(asio::any_io_executor loop) : freed(std::move(loop)) {}
 
-  // Reads that overlap share a snapshot while the store is unchanged: a large one takes milliseconds.
+  // Reads that overlap share a snapshot while the store is unchanged: copying a large store takes
+  // milliseconds.
   std::shared_ptr<const store::View> snapshot_of(const store::Store& store) {
     std::shared_ptr<const store::View> view;
     if (std::exchange(last_index, store.applied_index()) == store.applied_index())

@@ -1,7 +1,8 @@
 // Reads whose cost grows with the cluster or the node: lists, searches, traces. They run on a
 // snapshot of the store and on worker threads, so that they never delay a heartbeat.
 //
-// A handler takes a turn, copies what else it needs from the loop, and passes on a function:
+// A handler waits for one of a limited number of permits, copies what else it needs from the loop,
+// and passes on a function:
 //
 //   LargeRead read = co_await LargeRead::begin(context);
 //   SKEP_CO_TRY_ASSIGN(const store::View* store, read.store());
@@ -9,9 +10,9 @@
 //   co_return co_await read.send(exchange, select);
 //
 // A list is printed one piece at a time, and the next piece only after the client has taken the
-// last. So a slow client holds a turn, a snapshot and one piece, but no thread. Turns are limited,
-// so a client loses its connection if it takes nothing for a minute, or if others are waiting and it
-// has kept its list waiting for 3 s in all. See docs/decisions/0030.
+// last. So a slow client keeps a permit, a snapshot and one piece, but no thread. Permits are
+// limited, so a client loses its connection if it takes nothing for a minute, or if others are
+// waiting and it has kept its list waiting for 3 s in all. See docs/decisions/0030.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -50,10 +51,10 @@ List list_of(std::vector<Row> rows, Print print) {
   return list;
 }
 
-// The threads and the turns that all large reads of one server share.
+// The threads and the permits that all large reads of one server share.
 class ReadPool {
  public:
-  static constexpr size_t kTurnsMax = 16;  // each may keep a whole old state in memory
+  static constexpr size_t kTurnsMax = 16;  // concurrent reads; each may keep an old snapshot
 
   explicit ReadPool(asio::any_io_executor loop);
 
@@ -65,11 +66,12 @@ class ReadPool {
   async::BlockingWork work_;
 };
 
-// One request's turn. Use it on the loop, for one call of run() or send(). The function that it is
-// given runs on a worker thread. It may use the handler's variables, but not the Context.
+// One request's permit for a large read. Use it on the loop, for one call of run() or send(). The
+// function that it is given runs on a worker thread. It may use the handler's variables, but not
+// the Context.
 class LargeRead {
  public:
-  // Waits for a turn, and then takes the snapshot.
+  // Waits until fewer than kTurnsMax reads are running, and then takes the snapshot.
   static asio::awaitable<LargeRead> begin(Context& context);
   LargeRead(LargeRead&&) noexcept = default;
   LargeRead& operator=(LargeRead&&) = delete;
@@ -77,29 +79,29 @@ class LargeRead {
 
   // The snapshot, valid until run() or send() returns. Errors: those of need_store().
   Result<const store::View*> store() const;
-  // The same, to keep. Requires: store() succeeds.
+  // The snapshot, for a caller that keeps it longer. Requires: store() succeeds.
   std::shared_ptr<const store::View> shared_store() const { return *snapshot_; }
 
-  // Returns the result of `work`, and ends the turn.
+  // Runs `work` on a worker thread, releases the permit, and returns the result.
   asio::awaitable<Status> run(std::function<Status()> work);
   // Answers with the list that `select` returns, or with its error. A list of more than one piece
-  // goes through `exchange`, and one that can't be finished ends with a closed connection.
+  // goes through `exchange`, and if it can't be finished, the connection is closed.
   asio::awaitable<Result<Response>> send(Exchange& exchange, std::function<Result<List>()> select);
 
  private:
   explicit LargeRead(Context& context);
   // Returns when the client has had enough time to take one piece.
   asio::awaitable<void> wait_out_stall();
-  // False if the client has left or stalled.
+  // Awaits `write`. Returns false if the client has left or stalled.
   asio::awaitable<bool> deliver(asio::awaitable<bool> write);
-  // The last holder of an old state frees its rows, which takes too long for the loop.
+  // Call this on a worker thread: freeing the rows of an old snapshot takes too long for the loop.
   void drop_snapshot() { snapshot_ = nullptr; }
   void end_turn();
 
   async::BlockingWork& work_;
-  std::shared_ptr<ReadPool::Turns> turns_;  // null once the turn has ended
+  std::shared_ptr<ReadPool::Turns> turns_;  // null once the permit is released
   Result<std::shared_ptr<const store::View>> snapshot_;
-  std::chrono::milliseconds stalled_{0};  // for how long the client has been waited for, in all
+  std::chrono::milliseconds stalled_{0};  // the total time spent waiting for the client
 };
 
 }  // namespace skep::api

@@ -15,7 +15,8 @@
 namespace skep::api {
 namespace {
 
-// Counting stops here: a prefix of one letter matches one in sixteen of all tasks.
+// Bounds the count of ambiguous matches: an id prefix of one letter matches one in sixteen of all
+// tasks.
 constexpr size_t kMatchesCountedMax = 100;
 
 template <class T>

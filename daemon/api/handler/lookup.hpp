@@ -13,7 +13,7 @@
 
 namespace skep::api {
 
-// For any type with unique names. `noun` is the type's name in errors.
+// Finds an object of any type that has unique names. `noun` is the type's name in errors.
 template <store::Named T>
 Result<store::Row<T>> find_named(const store::View& store, std::string_view noun,
                                  std::string_view reference);
@@ -26,7 +26,7 @@ Result<store::Row<model::Network>> find_network(const store::View& store,
 
 docker_json::TrustView trust_view(const Context& context);
 docker_json::NodeView node_view(model::NodeId leader, const model::Node& node);
-// Leaves out what `role` may not see.
+// The service as the API shows it, without what `role` may not see.
 docker_json::ServiceView service_view(const store::View& store, const model::Service& service,
                                       Role role);
 

@@ -23,8 +23,8 @@ struct Options {
   // The ranges for the subnets of user-defined bridges.
   std::vector<model::Cidr> bridge_pools = model::default_bridge_pools();
   std::function<model::WallTime()> now;  // the daemon clock; required
-  std::string listen;                    // of the TLS listener; empty: none
-  std::vector<std::string> names;        // further hosts for its certificate
+  std::string listen;                    // the TLS listener's address; empty: no listener
+  std::vector<std::string> names;        // more host names for that listener's certificate
   // A request that has begun is refused if nothing more arrives for this long.
   std::chrono::nanoseconds silence_max = std::chrono::seconds(30);
 };

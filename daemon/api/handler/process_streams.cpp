@@ -15,7 +15,7 @@
 namespace skep::api {
 namespace {
 
-// The byte of one key, or -1.
+// The byte that a key such as "a" or "ctrl-p" sends, or -1 for an unknown name.
 int key_code(std::string_view name) {
   if (name.size() == 1) return static_cast<unsigned char>(name[0]);
   if (name == "DEL") return 127;
@@ -75,7 +75,9 @@ Status may_enter(const Context& context, const Request& request, const agent::Co
     if (network.name == model::kHostNetwork) access = "the host network";
   }
   if (access.empty() && container.plain && !container.plain->spec.network_of.empty()) {
-    // The owner of a namespace shares no other's. Once it is removed, its id may be anybody's name.
+    // Check the container that owns the network namespace. That one uses no other container's, so
+    // the recursion ends. Compare the id: once the owner is removed, another container could have
+    // its id as a name.
     const std::string& id = container.plain->spec.network_of;
     if (const auto owner = context.containers.find(id); owner && (*owner)->id == id)
       return may_enter(context, request, **owner, std::string(what) + " a sidecar of");

@@ -14,8 +14,9 @@
 
 namespace skep::api {
 
-// Whoever gets into a container has all that the container has. `what` is for the message: "an exec
-// in". Errors: denied.
+// Checks that the user may enter the container. A user inside it has all of the container's access
+// to the node, so such access needs the role admin. `what` begins the message: "an exec in".
+// Errors: denied.
 Status may_enter(const Context& context, const Request& request, const agent::Container& container,
                  std::string_view what);
 
@@ -29,7 +30,8 @@ class DetachKeys {
   // Parses Docker's notation, such as "ctrl-a,d". Empty text is ctrl-p,ctrl-q. Errors: invalid.
   static Result<DetachKeys> parse(std::string_view text);
 
-  // The bytes to pass on. Those that may begin the sequence are held back until that is decided.
+  // Returns the bytes to pass to the process. Bytes that may begin the detach keys are kept back
+  // until the following input decides.
   std::string filter(std::string_view input);
   bool pressed() const { return !keys_.empty() && held_ == keys_; }
 
@@ -42,8 +44,8 @@ struct StreamRules {
   bool raw = false;  // without frames
   bool out = true;
   bool err = true;
-  bool input = false;        // otherwise it is discarded
-  bool closes_input = true;  // at its end; otherwise the session ends
+  bool input = false;        // the client's input is passed on, not discarded
+  bool closes_input = true;  // end of input closes stdin, and not the session
   DetachKeys keys{};
 };
 

@@ -22,7 +22,7 @@ class ProgressLines {
 
   void add(std::string line);
   void note(const agent::PullProgress& progress);
-  // An error becomes the last line.
+  // Ends the stream. If `outcome` is an error, it becomes the last line.
   void end(const Status& outcome);
 
   // Runs `work`, which calls end(), and meanwhile writes the lines to the already started stream.
@@ -32,7 +32,7 @@ class ProgressLines {
   asio::awaitable<void> send(Exchange& exchange);
 
   struct Line {
-    std::string layer;  // empty: it is about none
+    std::string layer;  // empty if the line isn't about a layer
     std::string text;
   };
   async::Signal wake_;

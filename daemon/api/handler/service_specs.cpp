@@ -37,7 +37,8 @@ void keep_template(const model::TaskSpec& before, model::ServiceSpec& spec) {
   same.registry_auth = std::move(after.registry_auth);
 }
 
-// Docker's client makes a bind of ./data, where `skep stack deploy` may have made a volume.
+// Refuses to replace a project folder's volume by a bind. `skep stack deploy` may have turned
+// ./data into a volume, while Docker's client turns it into a bind.
 Status check_folder_volumes(const model::ContainerSpec& before, const model::ContainerSpec& after) {
   for (const model::Mount& old : before.mounts) {
     if (!old.volume || !old.volume->labels.contains(model::kStackFolderLabel)) continue;
@@ -63,7 +64,8 @@ std::string restore_data_labels(model::ServiceSpec& spec, const model::ServiceSp
   const bool is_for_one_machine = keep(model::kWrittenForLabel, "machine");
   keep(model::kVolumesLabel, "pin");
   keep(model::kVolumesLabel, "share");
-  // The kept label must not tie a service to its node that was free to leave (compose/storage_keys.cpp).
+  // Keeping anonymous volumes would tie the service to its node. If it was free to move, also keep
+  // the label that says so (compose/storage_keys.cpp).
   if (keep(model::kAnonymousVolumesLabel, "keep") && !is_for_one_machine &&
       std::ranges::none_of(spec.task.container.mounts, &model::may_be_local))
     keep(model::kVolumesLabel, "move");
@@ -99,7 +101,7 @@ std::string inherited_login(const model::TaskSpec& stored, const std::string& im
   const auto registry_of = [](const std::string& name) {
     return model::parse_image_reference(name).value_or(model::ImageReference()).registry;
   };
-  // Nodes send a login that names its registry to no other.
+  // A login that names its registry is safe to keep: nodes send it to no other registry.
   const std::optional<agent::RegistryAuth> login = agent::registry_auth(stored.registry_auth);
   if (login && !login->server_address.empty()) return stored.registry_auth;
   return registry_of(stored.container.image) == registry_of(image) ? stored.registry_auth : "";
@@ -140,7 +142,8 @@ Status settle_spec(model::ServiceSpec& spec, const model::ServiceSpec* before,
                    const model::ClusterSpec& cluster, std::vector<std::string>& warnings) {
   SKEP_TRY(agent::check_log_patterns("TaskTemplate.LogDriver", model::log_driver_of(spec.task)));
   if (before) keep_template(before->task, spec);
-  // The template's JSON doesn't show what labels grant, so a kept template has the old grants.
+  // Apply the labels again. Templates are compared as JSON, which lacks the rights that labels
+  // grant, so a kept template still has the old rights.
   SKEP_TRY(model::apply_host_labels(spec.labels, spec.task.container));
   spec.task.binds_host_paths = model::wants_host_paths(spec);
   spec.task.reads_api_only = model::wants_read_api(spec);

@@ -22,8 +22,9 @@ Status login_is_usable(const std::string& registry_auth);
 // was given for the registry of the `stored` image, so the result is empty for any other registry.
 std::string inherited_login(const model::TaskSpec& stored, const std::string& image);
 
-// model::may_change() for the service's spec. Until an update has succeeded, it also asks that for the
-// spec before it: those tasks may still run, and a failure would bring that spec back. Errors: denied.
+// Checks model::may_change() for the service's spec. Until an update has succeeded, it checks the
+// previous spec too: the old tasks may still run, and a failure would bring that spec back. Errors:
+// denied.
 Status may_change_service(const model::Principal& principal, const store::View& store,
                           const model::Service& service);
 

@@ -1,8 +1,9 @@
 // Decides whether a user may choose the subnets of a new network.
 //
-// A subnet hides all machines in its range: a bridge's from its node, and an overlay's from its tasks.
-// A container with the address of the registry would get the requests for it. So the role `deploy` stays
-// inside the administrator's pools, and off the nodes' routes. Pure; any thread.
+// A subnet hides the real machines that have its addresses: a bridge's subnet hides them from the
+// node, and an overlay's from its tasks. A container with the registry's address would get the
+// registry's requests. So the role `deploy` may choose only subnets that are inside the
+// administrator's pools and overlap no node's routes. Pure; any thread.
 //
 // The rules: docs/access.md#roles
 // SPDX-License-Identifier: Apache-2.0

@@ -1,4 +1,4 @@
-// Parses the three time formats.
+// Parses times in queries: Unix seconds, RFC 3339, or a duration before now.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/handler/time_query.hpp"
 

@@ -13,10 +13,11 @@
 
 namespace skep::api {
 
-// nullopt when `text` has none of these forms.
+// Returns nullopt unless `text` is Unix seconds, an RFC 3339 time or a duration.
 std::optional<model::WallTime> parse_moment(std::string_view text, model::WallTime now);
 
-// Zero when absent, empty or "0"; `invalid` for anything else that isn't a time.
+// Parses the query parameter `name` as a time. Returns zero if it is absent, empty or "0". Errors:
+// invalid.
 Result<model::WallTime> time_query(const Request& request, std::string_view name,
                                    model::WallTime now);
 

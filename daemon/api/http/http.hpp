@@ -39,11 +39,11 @@ struct Request {
   std::string body;
   bool streams_body = false;  // `body` is empty, and Exchange::read_body() gives it in pieces
   bool forwarded = false;     // a manager has sent it through a tunnel
-  std::string login;          // the id of the page's login that asks; usually empty
+  std::string login;          // the id of the web page's login that sent it; usually empty
   // Header fields that only the page's port looks at. Empty if absent.
   std::string host, origin, bearer_token, websocket_key;
 
-  // The first value of this name, or "".
+  // The first value of the query parameter `name`, or "".
   std::string_view query_value(std::string_view name) const;
   // Parses a boolean as Docker does: "", 0, false, no and none are false, the rest is true.
   bool query_flag(std::string_view name) const;
@@ -58,7 +58,8 @@ struct Response {
   std::string content_type = "application/json";
   std::string body;
   bool already_sent = false;
-  std::map<std::string, std::string> audited;  // what only the request's body told; never a secret
+  // Facts from the request's body for the audit line; never a secret.
+  std::map<std::string, std::string> audited;
 
   static Response json(std::string body, int status = 200);
   static Response text(std::string body);
@@ -100,7 +101,8 @@ class Exchange {
   // returns whether the connection is still open. An exception of `work` closes it. Call only
   // within the handler, and not after hijack.
   virtual asio::awaitable<bool> until_gone(asio::awaitable<void> work) = 0;
-  // The same for hijacked connections: runs both, and cancels `input` when `output` finishes.
+  // Like until_gone(), for a hijacked connection: runs both coroutines, and cancels `input` when
+  // `output` finishes.
   virtual asio::awaitable<void> until_first_ends(asio::awaitable<void> output,
                                                  asio::awaitable<void> input) = 0;
 };
@@ -116,8 +118,8 @@ asio::awaitable<Result<T>> while_connected(Exchange& exchange, asio::awaitable<R
   co_return outcome;
 }
 
-// Sends a piece of a tar archive. The response begins with the first, so that an earlier error
-// still gets its own status.
+// Sends a piece of a tar archive. The response begins with the first piece, so that an earlier
+// error still gets its own status.
 asio::awaitable<bool> write_archive(Exchange& exchange, std::string piece);
 
 // The path and query of a request target. "http://host/info" and "http:/info" (from clients that

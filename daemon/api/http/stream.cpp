@@ -23,7 +23,7 @@ using boost::system::error_code;
 constexpr size_t kDiscardBytes = 32 * 1024;
 constexpr std::chrono::milliseconds kHangUpPoll{250};
 
-// A full disconnect of a Unix socket, a TCP reset, or our own close.
+// Waits for a full disconnect of a Unix socket, a TCP reset, or our own close.
 template <class Socket>
 asio::awaitable<void> wait_for_error(Socket& socket) {
   error_code error;  // a closed socket is gone too

@@ -26,7 +26,7 @@ class Stream {
 
   // Returns the number of bytes read, or 0 at the end of the input and after a failure.
   virtual asio::awaitable<size_t> read_some(asio::mutable_buffer into) = 0;
-  // Writes all of `bytes`, which must live until then. Returns false after a failure.
+  // Writes all of `bytes`, which must live until the call returns. Returns false after a failure.
   virtual asio::awaitable<bool> write(std::string_view bytes) = 0;
   // Returns once the peer has left or close() was called. Consumes no input.
   virtual asio::awaitable<void> wait_until_gone() = 0;

@@ -1,5 +1,5 @@
-// A handler's access to its client's stream. A handler's work races with the wait for the client's
-// departure.
+// Implements raw reads and writes on a client's stream, and cancels a handler's work when the
+// client disconnects.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/http/stream_exchange.hpp"
 
@@ -24,7 +24,8 @@ asio::awaitable<bool> StreamExchange::write_raw(std::string bytes) {
   co_return co_await client_.write(bytes);
 }
 
-// `||` waits for the first that ends without an exception, so the client would wait for ever.
+// Runs `work`, and closes the connection if it throws. Asio's `||` ignores a branch that throws and
+// waits for the other, so the client would otherwise wait for ever.
 asio::awaitable<void> StreamExchange::run_or_close(asio::awaitable<void> work) {
   try {
     co_await std::move(work);
@@ -46,7 +47,8 @@ asio::awaitable<void> StreamExchange::run_then_wait(asio::awaitable<void> work) 
   co_await client_.wait_until_gone();
 }
 
-// The last input of a client that has left is still passed on, but not if nobody takes it.
+// Returns kLingerMax after the client has left. That gives the process time to read the client's
+// last input.
 asio::awaitable<void> StreamExchange::wait_until_abandoned() {
   co_await client_.wait_until_gone();
   asio::steady_timer deadline(co_await asio::this_coro::executor, kLingerMax);

@@ -25,8 +25,9 @@ namespace {
 namespace beast = boost::beast;
 using boost::system::error_code;
 
-constexpr size_t kSocketInputBytes = 4096;               // read ahead of the handler
-constexpr std::chrono::seconds kSocketHandshakeMax{10};  // also for the closing one
+constexpr size_t kSocketInputBytes = 4096;  // how much is read ahead of the handler
+// For the opening and the closing handshake.
+constexpr std::chrono::seconds kSocketHandshakeMax{10};
 
 // The raw calls of an Exchange, as the stream that Beast expects.
 class ExchangeLayer {
@@ -38,7 +39,8 @@ class ExchangeLayer {
 
   executor_type get_executor() const { return loop_; }
 
-  // In both, `buffers` may live in `handler`, so they are read before it is moved.
+  // In this function and the next, `handler` may own `buffers`, so the buffers are read before the
+  // handler is moved.
   template <class Buffers, class Completion>
   void async_read_some(const Buffers& buffers, Completion&& handler) {
     std::vector<asio::mutable_buffer> into;
@@ -51,7 +53,8 @@ class ExchangeLayer {
     async::spawn(loop_, write(std::move(bytes), erased(std::move(handler))));
   }
 
-  // Beast finds these two by their names: after the closing handshake, and after a failure.
+  // Beast finds these two functions by name. It calls the first after the closing handshake, and
+  // the second after a failure.
   template <class Completion>
   friend void async_teardown(beast::role_type, ExchangeLayer& layer, Completion&& handler) {
     layer.complete(erased(std::move(handler)), {}, 0);

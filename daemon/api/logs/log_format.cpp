@@ -1,4 +1,4 @@
-// Parses and prints the query, and formats lines.
+// Parses and prints the query of a request for logs, and formats log lines.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/logs/log_format.hpp"
 
@@ -14,7 +14,7 @@
 namespace skep::api {
 namespace {
 
-// As in a URL's query.
+// Percent-encodes `text`, as in a URL's query.
 std::string detail_escaped(std::string_view text) {
   std::string out;
   for (const unsigned char c : text) {

@@ -10,10 +10,10 @@
 
 namespace skep::api {
 
-// Errors: invalid, without a stream or with a malformed time.
+// Errors: invalid, if the query chooses neither stdout nor stderr, or has a malformed time.
 Result<agent::LogQuery> parse_log_query(const Request& request, model::WallTime now);
 
-// The inverse, without the "?".
+// The inverse of parse_log_query(). The result has no leading "?".
 std::string log_query_text(const agent::LogQuery& query);
 
 // A line's attributes as Docker's clients decode them: "a=1,b=x%20y". Never has a space.
@@ -23,9 +23,10 @@ struct LogFormat {
   LogFormat(const Request& request, const model::ContainerSpec& spec);
 
   const char* content_type() const;
-  // The time and `details`, as far as the client wants them, each with a space.
+  // The start of a line: the time and `details`, if the client asked for them, each followed by a
+  // space.
   std::string prefix(model::WallTime time, const std::string& details) const;
-  // One frame, or with a terminal the text alone.
+  // Wraps `text` in a frame, unless the container has a terminal.
   std::string bytes(bool is_stderr, const std::string& text) const;
   // The end of a stream that is incomplete. Docker's client prints `message` and fails, unless the
   // stream is a terminal's: that has no way to tell an error from a line.

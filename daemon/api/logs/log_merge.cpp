@@ -1,4 +1,4 @@
-// Finds the oldest line by a scan of the queues, and writes lines in batches.
+// Merges log lines by time. It finds the oldest line by scanning the queues, and writes in batches.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/logs/log_merge.hpp"
 
@@ -15,7 +15,8 @@ namespace {
 
 constexpr size_t kLogQueueBytesMax = 32 << 10;    // plus one line
 constexpr size_t kLogQueuesBytesMax = 256 << 10;  // of all queues, plus one line each
-// Twice a queue, so that a node with a late clock and much to say can't starve the others.
+// Twice the size of a queue, so that a node that logs a lot and whose clock is behind can't starve
+// the other nodes.
 constexpr size_t kLogBatchBytesMax = 64 << 10;
 constexpr std::chrono::milliseconds kLogSourcesPeriod{500};
 

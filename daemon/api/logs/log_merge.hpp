@@ -2,9 +2,10 @@
 //
 // Each source is a coroutine that pushes lines into a short queue, and waits while that is full. So
 // a slow client slows the sources down. The next line is the oldest at the head of any queue. While
-// a source is still reading its history, nothing leaves without a look at its next line. Once it
-// has caught up it is *live* and is no longer waited for, because it may be silent for ever. So
-// history is in order of time, and live lines are in order as far as they arrive together.
+// a source is still reading its history, no line is sent until that source's next line is known.
+// Once the source has caught up it is *live* and is no longer waited for, because it may be silent
+// for ever. So history is in order of time, and live lines are in order as far as they arrive
+// together.
 //
 // Runs on the loop.
 // SPDX-License-Identifier: Apache-2.0
@@ -27,14 +28,15 @@ namespace skep::api {
 
 class LogMerge;
 
-// What a stream is made of, and how it looks.
+// Supplies the sources of a merged log, and formats its lines.
 class LogFeed {
  public:
   virtual ~LogFeed() = default;
   // Adds the sources that are due. Called at the start, twice a second, and when the last source
   // has ended. The stream ends when there is no source and this returns false.
   virtual asio::awaitable<bool> add_sources(LogMerge& merge) = 0;
-  // Appends a line to the stream. One line has the kind `history_end`, and no time.
+  // Appends a line to the stream. It is called once with the kind `history_end` and no time, after
+  // the last old line.
   virtual void print(TaskLine line, std::string* bytes) = 0;
   // The last bytes of the stream.
   virtual std::string ending() = 0;
@@ -77,7 +79,7 @@ class LogMerge {
       : loop_(loop), sources_(loop), filled_(loop) {}
   asio::awaitable<void> run_source(Queue& queue, TaskLine problem, Source source);
   asio::awaitable<void> pump(LogFeed& feed, Exchange& exchange);
-  // The next line, or nullopt if one has to wait for it.
+  // The next line, or nullopt if the merge must wait for a source.
   std::optional<TaskLine> take();
 
   asio::any_io_executor loop_;

@@ -1,8 +1,8 @@
 // A node's share of a service's logs: GET /skep/v1/logs?service=ID&task=ID, with Docker's query.
 // `task` is optional. The answer is the merged lines of its containers, as task_line.hpp says.
 //
-// A follower also gets containers that appear meanwhile, from their first line. The stream ends once
-// they have all exited; the manager asks again when the node has another task.
+// With `follow`, the stream also includes containers that appear meanwhile, from their first line.
+// The stream ends once they have all exited; the manager asks again when the node has another task.
 // SPDX-License-Identifier: Apache-2.0
 #include <algorithm>
 #include <set>
@@ -16,7 +16,7 @@
 namespace skep::api {
 namespace {
 
-// A container's last line may be this much younger than its exit.
+// A container's last line may be logged up to this long after its exit.
 constexpr std::chrono::seconds kLoggerLagMax{10};
 
 asio::awaitable<Status> read_task_lines(agent::Containers& containers,
@@ -36,7 +36,7 @@ asio::awaitable<Status> read_task_lines(agent::Containers& containers,
     co_return true;
   };
   const Status outcome = co_await containers.logs(container->id, std::move(query), sink);
-  // One that was removed meanwhile has no log left to miss.
+  // A container that was removed meanwhile has no log any more, which is no error.
   if (outcome || outcome.error().kind == ErrorKind::not_found) co_return Status();
   co_return fail(outcome.error().within("container " + container->name));
 }

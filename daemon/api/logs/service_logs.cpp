@@ -1,12 +1,14 @@
 // The logs of a service or a task. The manager asks each node that has such tasks, once for all of
 // them (node_logs.cpp), and merges the answers.
 //
-// A node that can't answer holds nothing up. The stream names it in an error at its end, or in a line
-// of its own if it follows. A follower keeps looking at the store: it asks nodes that get a task, and
-// asks a lost node again, for the lines after the last one it got. It ends when its task has ended,
-// or its service is gone. See docs/decisions/0053.
+// A node that can't answer doesn't delay the others. It is named in an error at the stream's end
+// or, with `follow`, in a line of its own. With `follow` the manager also keeps checking the store:
+// it asks nodes that get a task, and asks a lost node again for the lines after the last one
+// received. The stream then ends when its task has ended, or its service is gone. See
+// docs/decisions/0053.
 //
-// The tunnels' windows come from one budget, so a stalled client doesn't cost a wide one for each node.
+// All tunnels of a request share one budget for their flow-control windows. So a stalled client
+// doesn't cost a full window of memory for each node.
 // SPDX-License-Identifier: Apache-2.0
 #include <algorithm>
 #include <boost/asio/experimental/awaitable_operators.hpp>
@@ -32,7 +34,7 @@ namespace {
 constexpr std::chrono::seconds kLogRetryPause{1};
 constexpr std::chrono::seconds kLogOrderWaitMax{10};  // for a silent node; then the others go ahead
 constexpr std::chrono::minutes kLogSilenceMax{5};     // --since may search a large log
-constexpr size_t kLogProblemsBytesMax = 4 << 10;      // of the error that names them all
+constexpr size_t kLogProblemsBytesMax = 4 << 10;      // of the error that lists all missing logs
 
 struct LogSubject {
   model::ServiceId service;
@@ -51,7 +53,7 @@ struct LogSurvey {
   bool is_over = true;  // no further task will write
 };
 
-// Linear in the service's tasks.
+// Finds the nodes that may have logs of `subject`. Takes time linear in the service's tasks.
 LogSurvey survey_logs(const store::View& store, const LogSubject& subject) {
   LogSurvey survey;
   const auto visit = [&survey](const store::Row<model::Task>& task) {
@@ -83,7 +85,8 @@ asio::awaitable<void> outlast_silence(LogMerge::Queue& queue) {
   co_await timer.async_wait(asio::use_awaitable);
 }
 
-// Old lines are merged by time, so all nodes' lines wait for this read.
+// Reads the next piece of a node's history, with a timeout. History is merged by time, so the lines
+// of all other nodes wait for this read.
 asio::awaitable<Result<std::optional<std::string>>> read_old_lines(model::NodeId node,
                                                                    NodeReply& reply,
                                                                    LogMerge::Queue& queue) {
@@ -120,9 +123,9 @@ class ServiceLogFeed final : public LogFeed {
     std::optional<uint64_t> checksum;  // of its tasks when it was asked; absent if that failed
     size_t window_bytes = 0;           // its share of the budget, while it is asked
     bool is_asked = false;
-    bool is_named = false;  // as missing
+    bool is_named = false;  // the client was told that this node's logs are missing
     base::MonoTime retry_at;
-    size_t turn = 0;  // among the nodes that are asked together
+    size_t turn = 0;  // its position among the nodes that are asked together
   };
 
   asio::awaitable<Status> ask(model::NodeId node, LogMerge::Queue& queue);
@@ -139,7 +142,7 @@ class ServiceLogFeed final : public LogFeed {
   std::map<model::NodeId, NodeProgress> nodes_;
   size_t spare_window_bytes_ = 2 * transport::Tunnel::kWindowBytes;
   bool begun_ = false;
-  bool has_outgrown_ = false;  // the limit of nodes
+  bool has_outgrown_ = false;  // the tasks are on more nodes than may be asked
   std::string problems_;
 };
 
@@ -167,7 +170,7 @@ asio::awaitable<bool> ServiceLogFeed::add_sources(LogMerge& merge) {
     }
   }
   if (const Status allowed = may_ask(); !allowed) {
-    // A follower keeps the nodes that it has, and is told once.
+    // Keep following the nodes that were already asked, and report the limit once.
     if (!std::exchange(has_outgrown_, true)) {
       const auto& [node, tasks] = *survey_.nodes.begin();
       merge.add(tasks.any, node, [allowed](LogMerge::Queue&) { return failed_source(allowed); });
@@ -195,11 +198,11 @@ asio::awaitable<bool> ServiceLogFeed::add_sources(LogMerge& merge) {
     merge.add(tasks.any, node,
               [this, asked = node](LogMerge::Queue& queue) { return ask(asked, queue); });
   }
-  query_.tail.reset();  // whatever a later task writes is new
+  query_.tail.reset();  // `tail` doesn't apply to tasks that start later
   co_return query_.follow && !survey_.is_over;
 }
 
-// Fails only once for each outage of the node.
+// Reads one node's lines into `queue`. Returns an error only once for each outage of the node.
 asio::awaitable<Status> ServiceLogFeed::ask(model::NodeId node, LogMerge::Queue& queue) {
   const Status outcome = co_await async::catching(receive(node, queue));
   NodeProgress& progress = nodes_.at(node);
@@ -249,8 +252,8 @@ asio::awaitable<Status> ServiceLogFeed::receive(model::NodeId node, LogMerge::Qu
   }
 }
 
-// A node speaks only for its own tasks. Docker's client fails on a line whose task it can't inspect,
-// so those are left out, unless the task may be newer than this manager's store.
+// A node may send lines of its own tasks only. Docker's client fails on a line whose task it can't
+// inspect, so such lines are left out, unless the task may be newer than this manager's store.
 bool ServiceLogFeed::may_show(const TaskLine& line, bool is_live) const {
   const store::View* store = context_.control.store();
   const store::Row<model::Task> task = store ? store->task(line.task) : nullptr;
@@ -285,7 +288,8 @@ void ServiceLogFeed::print(TaskLine line, std::string* bytes) {
                           format_.prefix(line.time, line.details) + line.text);
 }
 
-// Clients choose between frames and raw bytes by `spec`, whatever older tasks had.
+// The format follows `spec`, even for older tasks with another TTY setting: clients read `spec` to
+// decide whether to expect frames.
 asio::awaitable<Result<Response>> send_cluster_logs(Context& context, const Request& request,
                                                     Exchange& exchange, LogSubject subject,
                                                     store::Row<model::ServiceSpec> spec) {

@@ -46,7 +46,7 @@ class TaskLineDecoder {
 
  private:
   std::string bytes_;
-  size_t taken_ = 0;  // of bytes_
+  size_t taken_ = 0;  // how much of bytes_ is decoded
 };
 
 }  // namespace skep::api

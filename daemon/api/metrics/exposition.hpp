@@ -16,8 +16,8 @@ namespace skep::api {
 
 class MetricLabels {
  public:
-  // These labels and one more, unless `value` is empty. A byte that isn't printable ASCII becomes
-  // '?', because one bad byte would make Prometheus reject the whole scrape.
+  // Returns a copy with one more label, unless `value` is empty. A byte that isn't printable ASCII
+  // becomes '?', because one bad byte would make Prometheus reject the whole scrape.
   MetricLabels with(std::string_view name, std::string_view value) const;
   const std::string& text() const { return text_; }
 

@@ -19,8 +19,8 @@ namespace skep::api {
 
 // --- the cluster
 //
-// What the leader says about the cluster. All of it follows from the store, so a new leader goes on
-// with the same values. No series belongs to a single task.
+// The metrics that only the leader reports. They come from the store, so a new leader continues
+// with the same values. There are no series for single tasks.
 
 namespace {
 
@@ -42,7 +42,7 @@ void add_member_metrics(Exposition& out, const model::Node& node) {
 
 struct TaskTroubles {
   size_t pending = 0;
-  model::WallTime failure;  // the last
+  model::WallTime failure;  // when a task last failed
 };
 
 void add_service_metrics(Exposition& out, const store::View& store, const model::Service& service,
@@ -148,7 +148,7 @@ void add_container_metrics(Exposition& out, const ContainerRows& containers, mod
 
 // --- the node
 //
-// What each node says about itself: the daemon, its manager, its drivers, networks and containers.
+// The metrics that each node reports about its daemon, manager, drivers, networks and containers.
 
 namespace {
 

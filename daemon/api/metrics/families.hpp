@@ -42,7 +42,8 @@ std::vector<NodeReadings::Driver> read_drivers(Context& context);
 
 // This node's own series.
 void add_node_metrics(Exposition& out, const NodeReadings& node);
-// Nodes, services and tasks. For the leader only, so that sums over all nodes are right.
+// Adds the series of nodes, services and tasks. Only the leader may report them, or a sum over all
+// nodes would count them several times.
 void add_cluster_metrics(Exposition& out, const store::View& store);
 // The running containers, under cAdvisor's names. Reads their cgroups.
 void add_container_metrics(Exposition& out, const ContainerRows& containers, model::WallTime now);

@@ -9,7 +9,7 @@ namespace skep::api {
 namespace {
 
 constexpr uint16_t kMetricsPort = 9323;  // Docker's
-// Each connection may hold the text of one scrape.
+// Few connections are allowed, because each may keep the text of a whole scrape in memory.
 constexpr transport::SlotLimits kScraperSlots{32, 8, 2, std::chrono::milliseconds(10'000)};
 
 }  // namespace

@@ -1,7 +1,8 @@
 // The port for Prometheus: plain HTTP without a login, and only the two routes of the metrics.
 //
-// Anybody may connect, so connections are few, and an old one makes room for a new one. Runs on the
-// loop. ApiServer::stop() closes the connections; stop the loop before the listener is destroyed.
+// Anybody may connect, so connections are limited, and a new connection evicts an old one. Runs on
+// the loop. ApiServer::stop() closes the connections; stop the loop before the listener is
+// destroyed.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -27,7 +28,7 @@ class MetricsListener {
   ApiServer& server_;
   const Dispatcher routes_{kMetricsRoutes};
   transport::ConnectionSlots slots_;
-  size_t serving_ = 0;  // also evicted connections whose scrape hasn't ended
+  size_t serving_ = 0;  // includes evicted connections whose scrape still runs
   TcpListener port_;
 };
 

@@ -21,8 +21,8 @@ struct Records {
   UsageHistory usage;
   base::Durations loop_lag;
   netcheck::Traffic traffic;   // the balancer's last answer
-  base::MonoTime traffic_due;  // it isn't asked again before
-  // One scrape of each path at a time, so that a stranger can't occupy the threads.
+  base::MonoTime traffic_due;  // the balancer isn't asked again before this time
+  // One scrape of each path at a time, so that an anonymous client can't occupy the threads.
   async::NameLocks scrapes;
 };
 

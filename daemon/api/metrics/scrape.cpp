@@ -1,7 +1,7 @@
 // GET /metrics and GET /metrics/cadvisor. The loop copies the figures, and a thread writes the text.
 //
-// A scrape matters most when something is broken. So it needs no leader, and leaves out what a
-// driver doesn't tell in time.
+// A scrape matters most when something is broken. So it needs no leader, and leaves out metrics
+// that a driver doesn't deliver in time.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/metrics/families.hpp"
 #include "daemon/base/async/within.hpp"
@@ -11,8 +11,8 @@ namespace skep::api {
 namespace {
 
 constexpr std::chrono::seconds kBalancerWaitMax{3};
-// A balancer changes nothing while it counts its flows. So its answer is reused for this many times
-// as long as it took.
+// A balancer can't apply changes while it counts its flows. So its answer is cached for this
+// multiple of the time that the call took.
 constexpr int kBalancerRest = 50;
 
 asio::awaitable<void> refresh_traffic(Context& context) {

@@ -1,5 +1,5 @@
-// The logins of the web page. Expired passes are ignored at once, and dropped when the next one is
-// issued.
+// The logins of the web page. Expired codes, tokens and tickets are refused at once, and deleted
+// when the next secret is issued.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/page/logins.hpp"
 

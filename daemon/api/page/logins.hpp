@@ -23,10 +23,11 @@ struct Login {
   std::string id;  // the hash of its token; empty until the code is used
   model::Principal principal;
   model::WallTime expires;
-  // The users whose removal ends it: the link's maker and its user. The value is the time of the
-  // user's creation, so a new user of the same name inherits nothing.
+  // The login ends if one of these users is removed: the user who made the link, and the user it is
+  // for. The value is the time of the user's creation, so a new user of the same name inherits
+  // nothing.
   std::map<std::string, int64_t> users;
-  std::string node;  // the manager's id, which it loses when it leaves its cluster
+  std::string node;  // this manager's id, so that leaving the cluster ends the login
 };
 
 enum class PassKind : uint8_t { code, token, ticket };
@@ -41,8 +42,8 @@ struct Pass {
 
 class Logins {
  public:
-  // Codes for one name, tokens for one name, and tickets of one login. A further one replaces the
-  // one that expires first.
+  // The most codes of one user, tokens of one user, or tickets of one login. At the limit, a new
+  // secret replaces the one that expires first.
   static constexpr size_t kPassesMax = 64;
 
   // Returns a new secret for `pass`. Errors: internal, without a random source.
@@ -50,13 +51,13 @@ class Logins {
   // Errors: unauthenticated if the secret is unknown, of another kind or expired, or if it is the
   // ticket of a login that has ended.
   Result<Pass> find(PassKind kind, std::string_view secret, model::WallTime now) const;
-  // The same, and the secret is used up.
+  // Like find(), but also deletes the secret, so that it works only once.
   Result<Pass> take(PassKind kind, std::string_view secret, model::WallTime now);
 
   // Null if that login has ended. Valid until the next change.
   const Login* login(const std::string& id, model::WallTime now) const;
   void end(const std::string& id) { passes_.erase(id); }
-  // Whether anything valid depends on a user.
+  // Whether any unexpired secret depends on a user of the cluster.
   bool names_users(model::WallTime now) const;
 
   // The logins as JSON. Codes and tickets aren't saved, so a used one can't come back.

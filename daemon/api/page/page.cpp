@@ -27,7 +27,8 @@ constexpr std::chrono::seconds kPageStrangerMax{20};  // to load the files and l
 constexpr transport::SlotLimits kPageStrangerSlots{128, 64, 8, std::chrono::milliseconds(2000)};
 constexpr transport::SlotLimits kPageLoginSlots{512, 256, 16, std::nullopt};
 
-// A link with a lower role has its maker's name, but must not use up the maker's connections.
+// The key under which a login's connections are counted. It includes the role: a link with a lower
+// role has its maker's name, but must not use up the maker's connections.
 std::string quota_of(const model::Principal& who) {
   return who.name + " " + std::string(model::role_name(who.role));
 }
@@ -38,7 +39,7 @@ Result<std::string> read_small_file(const std::string& path) {
   return file->read(0, kPageFileBytesMax);
 }
 
-// Blocks. Without a root, the context asks for no client certificate.
+// Blocks on the disk. The context gets no root certificate, so it asks for no client certificate.
 Result<transport::TlsContext> load_page_certificate(const base::UiSection& settings) {
   transport::NodeCredentials own;
   SKEP_TRY_ASSIGN(own.certificate_pem, read_small_file(settings.certificate));
@@ -59,7 +60,7 @@ class Page::Gate final : public Router {
     return page_.admit(client_, request, target);
   }
 
-  // The terminal creates style elements, so those must be allowed.
+  // The page's terminal creates style elements, so the policy must allow inline styles.
   std::map<std::string, std::string> response_fields() const override {
     return {{"Content-Security-Policy",
              "default-src 'none'; script-src 'self'; style-src 'self' 'unsafe-inline'; "
@@ -305,7 +306,7 @@ asio::awaitable<void> Page::keep_closing() {
 
 asio::awaitable<void> Page::keep_confirming() {
   while (server_) {
-    // check_login() reports a failure that lasts.
+    // An error is ignored here. If it persists, check_login() reports it.
     if (logins_.names_users(options_.now())) std::ignore = co_await confirm_users();
     co_await async::sleep_for(kUsersConfirmPeriod);
   }

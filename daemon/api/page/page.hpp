@@ -35,12 +35,12 @@ extern const Routes kOpenPageRoutes;
 
 class Page {
  public:
-  // Borrows all four. `api` has the routes that a login may call.
+  // Borrows all arguments. `api` has the routes that a login may call.
   Page(asio::io_context& loop, manager::Control& control, const Options& options,
        const Router& api);
 
   // Turns the page on if it was on before a restart; a failure of that is only logged. Borrows
-  // `server`. Errors: invalid, if the settings are.
+  // `server`. Errors: invalid, for wrong settings.
   asio::awaitable<Status> start(ApiServer& server, base::UiSection settings);
   // Closes the port and all connections, and keeps the logins. Idempotent.
   void stop();
@@ -48,15 +48,15 @@ class Page {
   bool is_on() const { return listener_.is_open(); }
   // Opens the port unless it is open, and reads the certificate again. Requires: start().
   asio::awaitable<Status> turn_on();
-  // Closes it, and ends all logins.
+  // Closes the port, and ends all logins.
   asio::awaitable<Status> turn_off();
   // "http://127.0.0.1:7537"
   std::string url() const;
 
   // Call commit() after adding or ending a login.
   Logins& logins() { return logins_; }
-  // Closes the connections of ended logins, and saves the others. If the disk is full, they last only
-  // until a restart. Fails if an ended login could come back then.
+  // Closes the connections of ended logins, and saves the remaining logins. If the disk is full,
+  // they last only until a restart. Fails if a restart could bring an ended login back.
   asio::awaitable<Status> commit();
 
   // Catches up with the leader, so that this manager knows of every removed user.
@@ -73,7 +73,7 @@ class Page {
   struct Client {
     Stream& stream;
     std::string source;
-    std::string login;  // its id; empty: a stranger
+    std::string login;  // the login's id; empty if the client isn't logged in
     base::MonoTime since;
     std::optional<transport::ConnectionSlots::Id> slot;
   };
@@ -82,7 +82,8 @@ class Page {
   asio::awaitable<void> serve(asio::ip::tcp::socket socket, std::string source);
   Result<const Route*> admit(Client& client, Request& request, std::string_view target);
   Status check_site(const Request& request) const;
-  // Makes `client` a connection of `login`, or with null, a stranger's. Closes it if there are too many.
+  // Counts `client` as a connection of `login`, or as anonymous if `login` is null. Closes the
+  // connection if that exceeds a limit.
   Status assign(Client& client, const Login* login);
   void release(Client& client);
   void close_unwanted();
@@ -99,7 +100,7 @@ class Page {
   ApiServer* server_ = nullptr;  // from start() until stop()
   base::UiSection settings_;
   asio::ip::tcp::endpoint endpoint_;
-  std::vector<std::string> hosts_;  // links have the first
+  std::vector<std::string> hosts_;  // the accepted host names; links use the first
   transport::TlsContext tls_;       // null: plain HTTP
   TcpListener listener_;
   Logins logins_;

@@ -53,7 +53,7 @@ asio::awaitable<Result<Response>> send_page_file(Context&, const Request& reques
   co_return response;
 }
 
-// Makes `login` that of the user `name`, with no higher role than before.
+// Assigns `login` to the user `name`. Its role can only stay or become lower.
 Status bind_to_user(Login& login, const model::Cluster& cluster, const std::string& name) {
   const auto user = std::ranges::find(cluster.users, name, &model::User::name);
   if (user == cluster.users.end()) return fail(ErrorKind::not_found, "user " + name + " not found");
@@ -62,9 +62,11 @@ Status bind_to_user(Login& login, const model::Cluster& cluster, const std::stri
   return {};
 }
 
-// Starts with the rights of the link's maker. Each step can only lower them.
+// Builds the login that a new link grants. It starts with the rights of the user who makes the
+// link, and each step can only lower them.
 Result<Login> login_for_link(const Context& context, const Request& request) {
-  // A login could otherwise renew itself for ever. Through a tunnel, we can't tell whether one asks.
+  // A login could otherwise renew itself for ever. A forwarded request is refused too, because it
+  // may have come from a login on another manager.
   if (!request.login.empty() || request.forwarded) {
     return fail(ErrorKind::denied, "a link can't be made from the page or through another node");
   }
@@ -153,7 +155,7 @@ asio::awaitable<Result<Response>> log_out_of_page(Context& context, const Reques
   co_return Response::empty(204);
 }
 
-// Fills in `request`.
+// Builds in `request` the request that the ticket stands for, and returns its route.
 Result<const Route*> admit_ticket(const Page& page, const Pass& ticket, Request& request) {
   // No HTTP parser has seen this target, and it may become part of a request to another node.
   if (std::ranges::any_of(ticket.target, [](unsigned char c) { return c <= ' ' || c > '~'; })) {
@@ -178,7 +180,8 @@ asio::awaitable<Result<Response>> create_ticket(Context& context, const Request&
   co_return Response::json(json_text(answer));
 }
 
-// A response as messages: one of text with its status, and then its body.
+// Sends a response over a WebSocket: a text message with the status, then the body in binary
+// messages.
 class SocketExchange final : public StreamExchange {
  public:
   explicit SocketExchange(WebSocket& socket) : StreamExchange(socket), socket_(socket) {}

@@ -21,7 +21,8 @@ namespace skep::api {
 namespace {
 
 constexpr size_t kIdPrefixMin = 6;
-constexpr JsonBounds kInspectBounds{.values = 400'000};  // twice the parts of an assignment
+// Twice as many values as a task's assignment may have.
+constexpr JsonBounds kInspectBounds{.values = 400'000};
 
 bool may_be_container_id(std::string_view reference) {
   return reference.size() >= kIdPrefixMin &&
@@ -37,13 +38,15 @@ tl::unexpected<Error> faulty_answer(model::NodeId node) {
           " is faulty: its answer isn't about this container; see its log, or remove the node");
 }
 
-// Go ignores the case of a key, and also folds letters beyond ASCII.
+// Keys beyond ASCII aren't trusted: Go's JSON parser folds case, and may match such a key to "Id"
+// or another checked field.
 bool is_ascii_key(std::string_view key) {
   return std::ranges::all_of(key, [](unsigned char byte) { return byte < 0x80; });
 }
 
-// Clients put an answer's Id, Name or Image into their next request, so with a false one a worker
-// would choose that request's target. Only the node knows the image, but an id can't be pulled.
+// Checks the Id, Name and Image in a node's answer. Clients put them into their next request, so a
+// worker that lies could choose that request's target. Only the node knows the image, so Image must
+// be an image id, which can't be pulled.
 Status check_answered_names(const model::Task& task, AnswerAbout about, std::string_view body) {
   const nlohmann::json answer = parse_json(body, kInspectBounds);
   bool honest = answer.is_object();
@@ -64,8 +67,9 @@ Status check_answered_names(const model::Task& task, AnswerAbout about, std::str
   return faulty_answer(task.node);
 }
 
-// An exec's inspection with the ids that this manager can confirm. An unknown container isn't an
-// error: its task may just have been removed, and the client still needs the exit code.
+// Replaces the ids in a node's description of an exec by ids that this manager has confirmed. An
+// unknown container isn't an error: its task may just have been removed, and the client still needs
+// the exit code.
 Result<std::string> with_confirmed_ids(const store::View& store, const std::string& exec,
                                        std::string_view body) {
   const model::NodeId node = agent::node_of_exec(exec);
@@ -86,7 +90,7 @@ Result<std::string> with_confirmed_ids(const store::View& store, const std::stri
   return answer.dump();
 }
 
-// "web.2", or for a global service "agent.NODE" with a node's id or name.
+// Finds the task for "web.2", or for a global service "agent.NODE" with a node's id or name.
 Result<store::Row<model::Task>> task_in_slot(const store::View& store, std::string_view reference) {
   store::Row<model::Task> best;
   const auto [service, word] = split_slot_name(store, reference);
@@ -110,7 +114,7 @@ Result<store::Row<model::Task>> task_in_slot(const store::View& store, std::stri
   return best;
 }
 
-// `path` is "/containers/NAME" or "/containers/NAME/...".
+// Replaces NAME with `id` in `path`, which is "/containers/NAME" or "/containers/NAME/...".
 std::string with_container_id(std::string_view path, const std::string& id) {
   size_t end = 0;
   for (int segment = 0; segment < 2; ++segment) {
@@ -120,7 +124,8 @@ std::string with_container_id(std::string_view path, const std::string& id) {
 }
 
 // `docker inspect TASK` asks for a container first, and scripts expect a task's members in the
-// answer. So it has both. Go ignores case and would take the task's ID for the container's Id.
+// answer. So the answer has the fields of both. The task's ID is left out: Go ignores case, and
+// would take it for the container's Id.
 asio::awaitable<Result<Response>> inspect_with_task(Context& context, const Request& request,
                                                     store::Row<model::Task> task,
                                                     std::string path) {
@@ -130,10 +135,11 @@ asio::awaitable<Result<Response>> inspect_with_task(Context& context, const Requ
   nlohmann::ordered_json members = parse_json<nlohmann::ordered_json>(
       docker_json::task_to_json(TaskViews(*store, request.principal.role).of(*present)));
   members.erase("ID");
-  members["Status"].emplace("Err", "");  // in this answer, a template fails on a missing member
+  members["Status"].emplace("Err", "");  // a client's --format template fails on a missing field
   const Result<std::string> body =
       co_await fetch_from_node(context, request, task->node, "GET", path, kInspectBytesMax);
-  // Only after a 404 does the client go on to ask for the task, which matters most on a dead node.
+  // Report any failure as 404. Only then does the client go on to inspect the task, which matters
+  // most when the node is down.
   if (!body) co_return fail(ErrorKind::not_found, body.error().message);
   SKEP_CO_TRY(check_answered_names(*task, AnswerAbout::container, *body));
   co_return Response::json(body->substr(0, body->rfind('}')) + "," + members.dump().substr(1));
@@ -154,7 +160,8 @@ asio::awaitable<Result<store::Row<model::Task>>> locate_container(Context& conte
   co_return task;
 }
 
-// The role deploy could name a plain container "web.1", and get the execs that are meant for the task.
+// Refuses a name that fits both a container and a task. Otherwise the role deploy could name a
+// plain container "web.1", and get the execs that are meant for the task.
 asio::awaitable<Status> check_no_task_has_name(Context& context, const store::View& rows,
                                                const agent::Container& plain) {
   store::Row<model::Task> task;
@@ -182,7 +189,8 @@ Result<store::Row<model::Task>> find_container_task(const store::View& store,
   const bool is_whole_id = found && found->id.str() == reference;
   if (!is_whole_id && may_be_container_id(reference)) {
     store.each_task([&](const store::Row<model::Task>& task) {
-      // A node can report any id, so the true one decides. It is too slow to compute for all.
+      // A node can report any container id, so a match is confirmed with the id computed from the
+      // task's. Computing that for every task would be too slow.
       const auto& container = task->status.container;
       if (!container || !container->container_id.starts_with(reference)) return;
       if (!agent::container_id_of(task->id).starts_with(reference)) return;

@@ -18,9 +18,9 @@
 
 namespace skep::api {
 
-// The placed task whose container `reference` names, or null. Of a slot's tasks, that is the running
-// one, or else the last that ran. May walk all tasks, so it belongs in a LargeRead. Errors: invalid
-// if it fits several.
+// The placed task whose container `reference` names, or null. Of a slot's tasks, that is the
+// running one, or else the last that ran. May walk all tasks, so it belongs in a LargeRead. Errors:
+// invalid if `reference` fits several tasks.
 Result<store::Row<model::Task>> find_container_task(const store::View& store,
                                                     std::string_view reference);
 

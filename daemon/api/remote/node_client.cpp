@@ -1,4 +1,5 @@
-// HTTP/1.1 on a tunnel, one request each. Beast only parses.
+// The HTTP/1.1 client with which a manager asks a node, one request for each tunnel. Beast only
+// parses.
 //
 // A worker may be compromised, so its answer is input like any other. Its header and its chunk
 // lines are limited, and a redirect is refused: some clients would repeat the request, with their
@@ -35,7 +36,7 @@ constexpr std::chrono::milliseconds kAskingInterval{8};  // longer than a handsh
 constexpr size_t kReplyLinesMax = 16 * 1024;             // bytes of a header, or of a chunk's line
 constexpr size_t kReplyHeldMax = 256 * 1024;             // bytes of a small body, or of a frame
 
-// "node web-1"
+// The node as messages name it: "node web-1".
 std::string node_noun(const Context& context, model::NodeId node) {
   const store::View* store = context.control.store();
   const store::Row<model::Node> row = store ? store->node(node) : nullptr;
@@ -129,7 +130,8 @@ asio::awaitable<Status> TunnelReply::send(Context& context, const Request& asker
   co_return broken(fmt::format("it answered with the status {}", status()));
 }
 
-// A node that answers early closes the tunnel, which ends this without an error.
+// Forwards the client's body in chunks. A node that answers early closes the tunnel, which is no
+// error.
 asio::awaitable<Status> TunnelReply::send_chunks(Exchange& source) {
   while (true) {
     SKEP_CO_TRY_ASSIGN(const std::optional<std::string> piece, co_await source.read_body());
@@ -238,7 +240,8 @@ asio::awaitable<void> relay_output(TunnelReply& reply, Exchange& exchange) {
   }
 }
 
-// The node ends the output. Until then, input that it no longer takes is dropped.
+// Forwards the client's input to the node. Once the node stops taking input, the rest is dropped;
+// the session lasts until the node ends its output.
 asio::awaitable<void> relay_input(transport::Tunnel& tunnel, Exchange& exchange) {
   Status written;
   while (const std::optional<std::string> bytes = co_await exchange.read_raw()) {

@@ -51,20 +51,22 @@ asio::awaitable<Result<std::unique_ptr<NodeReply>>> ask_node(Context& context, c
                                                              model::NodeId node,
                                                              NodeRequest request);
 
-// The whole body of the answer to a request without a body, within another 15 s. Errors: those of
-// ask_node() and of NodeReply; too_large beyond `bytes_max`.
+// Sends a request without a body, and returns the whole body of the answer. That body may take
+// another 15 s after the header. Errors: those of ask_node() and of NodeReply; too_large beyond
+// `bytes_max`.
 asio::awaitable<Result<std::string>> fetch_from_node(Context& context, const Request& asker,
                                                      model::NodeId node, std::string method,
                                                      std::string target, size_t bytes_max);
 
 // Errors: too_large if one request may not ask `count` nodes. `instead` tells the user what to do.
 Status may_ask_nodes(size_t count, const std::string& instead);
-// Waits until a request that began at `begun` may ask its node number `index`. The first few don't
-// wait. Many handshakes at once would hold up the loop.
+// Paces a request that asks many nodes, because many TLS handshakes at once would stall the loop.
+// Waits until node number `index` is due, counted from `begun`. The first few nodes are due at
+// once.
 asio::awaitable<void> wait_to_ask(base::MonoTime begun, size_t index);
 
-// Runs `step` for each index below `count`, many at a time. After 20 s it cancels those that run and
-// skips the rest. No step runs once this has returned. Requires: it isn't cancelled.
+// Runs `step` for each index below `count`, many at a time. After 20 s it cancels the running steps
+// and skips the rest. No step runs once this has returned. Requires: it isn't cancelled.
 asio::awaitable<void> for_many_nodes(Context& context, size_t count,
                                      std::function<asio::awaitable<void>(size_t)> step);
 
@@ -72,10 +74,10 @@ constexpr size_t kInspectBytesMax = 4 << 20;  // as large as a spec may be
 using BodyCheck = std::function<Status(std::string_view)>;
 
 // Has `node` answer `request` at `path` (escaped, without version and query), and passes the answer
-// on: whole, streamed, or hijacked in both directions. Waits as long as the client and the node live.
-// A streamed body is passed on as it arrives. Of the node's header only the content type and
-// kPathStatField are kept. Errors: those of ask_node() and of Exchange::read_body().
-// With `check`, the answer is held, up to kInspectBytesMax, and a successful one must pass it.
+// on: whole, streamed, or hijacked in both directions. Waits as long as the client and the node
+// live. A streamed body is passed on as it arrives. Of the node's header only the content type and
+// kPathStatField are kept. Errors: those of ask_node() and of Exchange::read_body(). With `check`,
+// the answer is buffered, up to kInspectBytesMax, and a successful answer must pass the check.
 asio::awaitable<Result<Response>> relay_to_node(Context& context, const Request& request,
                                                 model::NodeId node, std::string path,
                                                 Exchange& exchange, BodyCheck check);

@@ -1,4 +1,4 @@
-// HTTP/1.1 on one stream. Beast is used only to parse and print.
+// Serves HTTP/1.1 on one stream. Beast is used only to parse and print.
 //
 // A request is routed and its permission is checked as soon as its header is complete. Only then is
 // the body read: completely (up to the route's limit) before the handler runs, or for an archive, by
@@ -34,13 +34,14 @@ namespace beast = boost::beast;
 namespace http = beast::http;
 using boost::system::error_code;
 
-// Same as Go's servers. dockerode puts a service's whole spec into the request line of an update.
+// The same limit as in Go's servers. dockerode puts a service's whole spec into the request line of
+// an update.
 constexpr uint32_t kHeaderMax = 1024 * 1024;
-// For the header and for the body of the role `read`, which a task that faces the internet may have
-// on a thousand connections.
+// The limit of a header, and of a body, for the role `read`. It is small because a task that faces
+// the internet may have this role, and a thousand connections.
 constexpr uint32_t kReaderBytesMax = 64 * 1024;
 constexpr size_t kFieldMax = 60 * 1024;  // per header field stored by Beast
-// The wait for a request's first byte. Long, because a close can cross a request on its way.
+// How long an idle connection stays open. It is long, because closing can race with a new request.
 constexpr std::chrono::minutes kIdleMax{10};
 
 // Beast stores a header field's length in 16 bits, and for a longer field it throws where we can't
@@ -127,7 +128,8 @@ class HttpConnection final : public Connection, public StreamExchange {
   enum class Part : uint8_t { header, piece_of_body, body };
   asio::awaitable<error_code> read_part(Parser& parser, Part part);
   asio::awaitable<Status> read_whole_body(Parser& parser, uint64_t bytes_max);
-  // An HTTP/1.0 client reads until the connection closes. An unread body hides the next request.
+  // Whether the connection can serve another request. It can't for HTTP/1.0, whose clients read
+  // until it closes, or if an unread body precedes the next request.
   bool keeps_alive() const { return keep_alive_ && parser_->is_done(); }
   asio::awaitable<bool> refuse(Error error);
   asio::awaitable<bool> send(Response response);

@@ -19,7 +19,8 @@ namespace skep::api {
 namespace {
 
 constexpr size_t kAuditBytesMax = 32 * 1024;  // journald splits a line at 48 KiB
-// Of a query's value, so that no value pushes another off the line. Only a path can be longer.
+// The most bytes of one value in an audit line, so that no value pushes another off the line. Only
+// the value of `path` may be longer.
 constexpr size_t kAuditedValueMax = 256;
 constexpr const char* kAuditedQueries[] = {
     "force",
@@ -156,8 +157,9 @@ bool waits_for_leader(const Route& route, const manager::Control& control) {
   return true;
 }
 
-// A handler may take milliseconds before it first waits, and a user has hundreds of connections. So
-// those of a lesser role begin one by one.
+// Lets the requests of a role below admin start one at a time, with other work between them. A
+// handler may run for milliseconds before it first waits, and a user may have hundreds of
+// connections.
 asio::awaitable<void> wait_for_turn(Context& context, Role role) {
   const std::string name(model::role_name(role));
   const async::NameLocks::Held turn = co_await context.role_turns.hold(name);
@@ -209,15 +211,16 @@ std::string created_id(const Response& response) {
   return "";
 }
 
-// Without repeated slashes, which could push the object's name beyond the end of the line.
+// The request's path without repeated slashes, which could push the object's name off the audit
+// line.
 std::string audited_path(const Request& request) {
   std::string path;
   for (const std::string_view segment : split(request.path)) path += "/" + std::string(segment);
   return path;
 }
 
-// "POST 200 /services/web/update rollback=previous". Bodies can hold secrets, and so can the query,
-// into which dockerode copies the body.
+// The audit line, such as "POST 200 /services/web/update rollback=previous". It has only selected
+// values: a body can contain secrets, and so can the query, into which dockerode copies the body.
 std::string audit_text(const Request& request, const Response& response) {
   std::string text = request.method + " " +
                      (response.already_sent ? "stream" : std::to_string(response.status)) + " ";
@@ -229,7 +232,8 @@ std::string audit_text(const Request& request, const Response& response) {
   return text;
 }
 
-// The same as an event. Its actor is the object that the path names, or else the new one.
+// Publishes an audited request as an event. Its actor is the object that the path names, or else
+// the object that was created.
 void record_audit_event(EventLog& events, const Request& request, const Response& response) {
   model::Labels attributes;
   const auto add = [&](const std::string& name, std::string_view value) {
@@ -329,8 +333,8 @@ asio::awaitable<Response> run_handler(const Route& route, Context& context, cons
   if (route.method == "GET" || (route.needs == Role::read && response.audited.empty()))
     co_return response;
   audit(request, audit_text(request, response));
-  // A forwarded request has its event on the manager. Dragging a terminal's window would displace all
-  // others, and so would a reader's links.
+  // Some requests get no event. A forwarded request already has one on the manager. Terminal
+  // resizes and requests of the role `read` could be so many that they displace all other events.
   if (response.status < 300 && request.principal.role != Role::read && !request.forwarded &&
       !route.pattern.ends_with("/resize")) {
     record_audit_event(context.events, request, response);

@@ -26,9 +26,9 @@ class Router {
 
 class Dispatcher final : public Router {
  public:
-  // The whole API.
+  // Serves all routes of the API.
   Dispatcher();
-  // Only `routes`, for clients without a login. They can't name another node.
+  // Serves only `routes`, for clients without a login. Their requests can't name another node.
   explicit Dispatcher(std::span<const Route> routes);
 
   Result<const Route*> admit(Request& request, std::string_view target) const override;

@@ -1,4 +1,4 @@
-// The accept loop, and the connections that it has made.
+// The API server: accepts connections on Unix sockets and tunnels, and closes them when it stops.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/server/server.hpp"
 
@@ -65,7 +65,7 @@ class TunnelStream final : public Stream {
 using Protocol = asio::local::stream_protocol;
 using boost::system::error_code;
 
-// For each socket, so that tasks can't lock out an administrator.
+// The limit applies to each socket separately, so that tasks can't lock out an administrator.
 constexpr size_t kConnectionsMax = 1024;
 
 // "uid:1000": the account of the process that connected.
@@ -136,7 +136,7 @@ asio::awaitable<void> ApiServer::Impl::accept(Listener& listener) {
                                             asio::redirect_error(asio::use_awaitable, error));
     if (stopped) co_return;
     if (error) {
-      // Out of descriptors, usually: without the pause this would spin.
+      // The usual cause is a lack of descriptors. Without the pause this loop would spin.
       asio::steady_timer pause(loop, std::chrono::milliseconds(100));
       co_await pause.async_wait(asio::redirect_error(asio::use_awaitable, error));
       continue;
@@ -174,7 +174,8 @@ ApiServer::ApiServer(asio::io_context& loop, manager::Control& control, agent::N
   impl_->recorders.start(record_usage(impl_->context));
   impl_->recorders.start(record_loop_lag(impl_->context));
   control.serve_tunnels([this](transport::OwnedTunnel tunnel, model::Principal principal) {
-    // The two sockets and the TCP ports together can't take more than four fifths of this.
+    // The two sockets and the TCP ports can use only four fifths of this limit, so tunnels always
+    // have room.
     if (impl_->connections.size() >= 5 * kConnectionsMax) return;  // closes it
     async::spawn(impl_->loop.get_executor(),
                  impl_->serve(std::make_unique<TunnelStream>(std::move(tunnel)),

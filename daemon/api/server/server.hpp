@@ -46,10 +46,10 @@ class ApiServer {
   // Serves one stream until it ends or stop() is called. The caller has authenticated `principal`,
   // and limits the number of such streams.
   asio::awaitable<void> serve(std::unique_ptr<Stream> stream, model::Principal principal);
-  // The same with other routes than the API's. `router` must live until this returns.
+  // Like the overload above, with the routes of `router`, which must live until this returns.
   asio::awaitable<void> serve(std::unique_ptr<Stream> stream, model::Principal principal,
                               const Router& router);
-  // Page::start() of page/page.hpp. Call it before serving anything else.
+  // Starts the web page's server (page/page.hpp). Call it before serving anything else.
   asio::awaitable<Status> start_page(const base::UiSection& settings);
   // Idempotent. Call on the loop's thread.
   void stop();

@@ -1,4 +1,4 @@
-// The accept loop, and the socket options of every connection.
+// Accepts TCP connections for the API, and sets their socket options.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/server/tcp_listener.hpp"
 
@@ -17,8 +17,8 @@ namespace {
 
 using boost::system::error_code;
 
-// Notices a vanished machine after a minute. Unlike watch_for_loss(), it lets a client stop
-// reading, as `docker logs | less` does.
+// Turns on TCP keep-alive, which detects a vanished client after a minute. Unlike watch_for_loss(),
+// it lets a client stop reading, as `docker logs | less` does.
 bool keep_alive(asio::ip::tcp::socket& socket) {
   const auto set = [&](int level, int name, int value) {
     return ::setsockopt(socket.native_handle(), level, name, &value, sizeof value) == 0;
@@ -68,7 +68,7 @@ asio::awaitable<void> TcpListener::accept() {
     error_code error;
     co_await acceptor_.async_accept(socket, peer, asio::redirect_error(asio::use_awaitable, error));
     if (error == asio::error::operation_aborted || !is_open()) co_return;
-    // Out of descriptors, usually: without the pause this would spin.
+    // The usual cause of an error is a lack of descriptors. Without the pause this loop would spin.
     if (error) co_await async::sleep_for(std::chrono::milliseconds(100));
     if (!error && keep_alive(socket)) {
       async::spawn(acceptor_.get_executor(), serve_(std::move(socket), peer.address().to_string()));

@@ -1,5 +1,5 @@
-// The API's TLS listener. One timer enforces everything that ends a connection from outside. It reads
-// the store instead of following events, so it also notices a restored snapshot, a demotion and a lost
+// The API's TLS listener. One timer closes all connections that are no longer allowed. It reads the
+// store instead of following events, so it also notices a restored snapshot, a demotion and a lost
 // log.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/server/tls_listener.hpp"
@@ -28,15 +28,15 @@ constexpr std::chrono::seconds kStrangerMax{20};  // for a handshake, catching u
 constexpr transport::SlotLimits kStrangerSlots{256, 64, 8, std::chrono::milliseconds(2000)};
 constexpr transport::SlotLimits kUserSlots{1024, 256, 16, std::nullopt};
 
-// Null if there is none.
+// The user whose certificate has this digest, or null.
 const model::User* user_with(const store::Row<model::Cluster>& cluster, const std::string& digest) {
   if (!cluster) return nullptr;
   const auto found = std::ranges::find(cluster->users, digest, &model::User::certificate_digest);
   return found == cluster->users.end() ? nullptr : &*found;
 }
 
-// Answers any request with `error`, without parsing it. Go's clients drop an answer that arrives
-// before they have asked.
+// Answers any request with `error`, without parsing it. It waits for the request's first byte,
+// because Go's clients drop an answer that arrives before they have asked.
 asio::awaitable<void> turn_away(Stream& stream, Error error) {
   char first = 0;
   if (co_await stream.read_some(asio::buffer(&first, 1)) == 0) co_return;

@@ -27,8 +27,9 @@
 
 namespace skep::api {
 
-// Where users reach this node. Its certificate has all of these names, and a new user's context
-// gets the first. Errors: precondition without `api.listen`, invalid if that is no address.
+// The addresses at which users reach this node. The listener's certificate names them all, and a
+// new user's context gets the first. Errors: precondition without `api.listen`, invalid if that is
+// no address.
 Result<std::vector<transport::HostPort>> listener_addresses(const Options& options,
                                                             const manager::Control& control);
 
@@ -46,7 +47,7 @@ class TlsListener {
  private:
   struct Client {
     base::MonoTime since;
-    std::string certificate_digest;  // empty until it is known to be a user's
+    std::string certificate_digest;  // empty until the client is identified as a user
   };
 
   asio::awaitable<void> serve(asio::ip::tcp::socket socket, std::string source);
@@ -68,7 +69,7 @@ class TlsListener {
   std::map<Stream*, Client> clients_;
   base::MonoTime caught_up_at_;  // the store has every removal from before this time
   transport::TlsContext context_;
-  std::string context_made_for_;  // its root and its names
+  std::string context_made_for_;  // the root and the host names that context_ was made for
 };
 
 }  // namespace skep::api

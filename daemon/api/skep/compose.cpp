@@ -14,7 +14,7 @@
 namespace skep::api {
 namespace {
 
-// About as much as the command reads from one file.
+// About the size that the `skep` command accepts for one Compose file.
 constexpr uint64_t kComposeBytesMax = 1 << 20;
 
 Result<compose::LoadOptions> parse_compose_request(const std::string& body) {

@@ -1,4 +1,4 @@
-// skep's own endpoints for the images that the managers hold.
+// skep's own endpoints for the images that the managers store.
 //
 //   GET    /skep/v1/images               [{"Name", "Digest", "Size", "Architecture", "PushedAt",
 //                                          "Replaced", "Copies", "Managers"}..]
@@ -6,7 +6,8 @@
 //   DELETE /skep/v1/images/NAME?force=
 //
 // POST takes this node's image NAME. With `load`, the body is an archive that is loaded first.
-// Changes need the role admin: they decide what a name means, also for a privileged container.
+// Changes need the role admin: they decide which image a name stands for, also for a privileged
+// container.
 // SPDX-License-Identifier: Apache-2.0
 #include <algorithm>
 #include <nlohmann/json.hpp>
@@ -38,8 +39,8 @@ asio::awaitable<Result<Response>> list_held_images(Context& context, const Reque
   co_return Response::json(json_text(list));
 }
 
-// Returns the id of the archive's image: the one of this name, or else its only one. The archive's
-// own names are not applied: the user has asked for only one.
+// Loads the archive in the request's body. Returns the id of its image called `name`, or else of
+// its only image. The names in the archive aren't applied, because the user asked only for `name`.
 asio::awaitable<Result<std::string>> load_pushed_image(Context& context, Exchange& exchange,
                                                        std::string name) {
   const drivers::Source body = [&exchange] { return exchange.read_body(); };

@@ -20,7 +20,7 @@
 #include "sdk/os/json.hpp"
 
 namespace skep::netcheck {
-// An unknown word reads as the first.
+// An unknown name is parsed as the first state in the list.
 NLOHMANN_JSON_SERIALIZE_ENUM(Finding::State, {{Finding::State::unchecked, "unchecked"},
                                               {Finding::State::present, "present"},
                                               {Finding::State::repaired, "repaired"},
@@ -37,9 +37,9 @@ namespace {
 // node's view of the networks with the store.
 //
 // A node whose view contradicts the store is told to open a new session, which begins with the full
-// state. Nothing is written to the log.
-// The store is read before the nodes are asked and after they have answered. Only a topic that
-// stayed the same, and that the node had to follow both times, can contradict.
+// state. Nothing is written to the log. The store is read before the nodes are asked and after they
+// have answered. A difference counts only for a topic that didn't change between the two reads, and
+// that the node had to follow at both.
 
 using netcheck::Finding;
 
@@ -70,7 +70,8 @@ std::set<endpoints::Topic> topics_of_tasks(const store::View& store, model::Node
   return topics;
 }
 
-// Clients print a node's text as it is, so it must not forge lines or control the terminal.
+// Parses a node's report and escapes its texts. Clients print them unchanged, so a node could
+// otherwise forge lines or control the terminal.
 Status read_report(const std::string& text, netcheck::NodeReport& into) {
   std::vector<Finding> findings;
   netcheck::ViewDigests views;
@@ -112,7 +113,8 @@ asio::awaitable<Result<std::string>> post_to_node(ClusterCheck& check, model::No
   return fetch_from_node(check.context, check.asker, node, "POST", target, kReportBytesMax);
 }
 
-// The node's name has a column of its own.
+// Adds a finding that the node wasn't checked. The node's name is cut off `why`, because the output
+// has a column for it.
 void note_unchecked(netcheck::NodeReport& report, const std::string& why) {
   const std::string noun = "node " + report.name + ": ";
   report.findings.push_back(
@@ -137,7 +139,8 @@ asio::awaitable<void> repair_view(ClusterCheck& check, NodeCheck& node) {
   if (!done) note_unchecked(node.report, "it can't be repaired: " + done.error().message);
 }
 
-// Every node follows the directory and the ingress topic.
+// Adds a finding for each topic in which the node's view differs from the store. A node must follow
+// the directory, the ingress network and the networks of its own tasks.
 void compare_views(const store::View& store, const netcheck::StoreDigests& digests,
                    NodeCheck& node) {
   const std::set<endpoints::Topic> own_now = topics_of_tasks(store, node.report.node);
@@ -166,9 +169,10 @@ asio::awaitable<Status> read_fresh_store(Context& context,
   co_return co_await read.run(run);
 }
 
-// {"id", "name", "findings": [FINDING..]}, and "views": {TOPIC: DIGEST} if it has any. FINDING is
-// {"network", "text", "state": a Finding::State, "age_ms"}, with "peer" and "encrypted" if it has a
-// peer. "tables" lists the balancer's, if it has any: [{"name", "used", "capacity"?, "evicted"?}].
+// Prints a report as {"id", "name", "findings": [FINDING..]}, and "views": {TOPIC: DIGEST} if it
+// has any. FINDING is {"network", "text", "state": a Finding::State, "age_ms"}, with "peer" and
+// "encrypted" if it has a peer. "tables" lists the balancer's, if it has any: [{"name", "used",
+// "capacity"?, "evicted"?}].
 std::string report_to_json(const netcheck::NodeReport& report) {
   nlohmann::json json = {{"id", report.node ? report.node.str() : ""},
                          {"name", report.name},
@@ -227,8 +231,8 @@ asio::awaitable<Result<netcheck::Reports>> check_nodes(Context& context, const R
   const auto repair_one = [&](size_t at) { return repair_view(check, *wrong[at]); };
   co_await for_many_nodes(context, wrong.size(), repair_one);
   netcheck::Reports reports;
-  // A node that answers neither probes nor this manager is off, which says nothing of its ports. A
-  // trace keeps the finding, because its connection fails either way.
+  // Drop findings about a peer that answers neither probes nor this manager: it is off, so its
+  // ports aren't at fault. A trace keeps such findings, because its connection fails either way.
   const auto is_off = [&](const Finding& one) {
     return nodes.empty() && one.peer && !check.answered.contains(one.peer);
   };
@@ -253,7 +257,7 @@ namespace {
 // A check or a trace derives all endpoints from the store, at about 1 KB for each task.
 constexpr size_t kTasksDerivedMax = 200'000;
 
-// `nodes` is how many would be asked.
+// Refuses a check or a trace that would be too large. `nodes` is the number of nodes to ask.
 Status may_diagnose(const Context& context, size_t nodes) {
   const std::string instead = "check one worker with `skep --node NAME net check`";
   SKEP_TRY(need_store(context));

@@ -25,7 +25,7 @@ struct TraceRequest {
 struct Trace {
   enum class Outcome : uint8_t {
     arrives,    // at a task
-    leaves,     // the cluster's networks
+    leaves,     // the connection leaves the cluster's networks
     fails,      // the last step says why
     uncertain,  // it should arrive or leave, but a node on the way has drift or wasn't checked
   };
@@ -37,7 +37,7 @@ struct Trace {
   // The node at which the connection enters a network, and the nodes of the tasks that it may lead to.
   model::NodeId entry{};
   std::set<model::NodeId> exits{};
-  bool encrypted = false;  // that network
+  bool encrypted = false;  // whether the entered network is encrypted
 };
 
 // Errors: not_found for an unknown FROM; invalid for an ambiguous one, and for a malformed TO.

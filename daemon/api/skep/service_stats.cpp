@@ -3,9 +3,9 @@
 //
 //   {"Services": {"web": {"Nodes": 2, "Tasks": 3, "NanoCPUs": ...}}, "Missing": ["node ... is down"]}
 //
-// A node answers with the value of "Services" alone. Traffic counts from each task's start.
-// With `service=NAME`, which may be repeated, only those services' nodes are asked. It is a filter, so
-// a client that polls outlasts the removal of one.
+// A node answers with the value of "Services" alone. Traffic counts from each task's start. With
+// `service=NAME`, which may be repeated, only those services' nodes are asked. An unknown name is
+// no error, so a client can keep polling after a service was removed.
 // SPDX-License-Identifier: Apache-2.0
 #include <algorithm>
 #include <array>

@@ -47,7 +47,8 @@ nlohmann::json change_json(const char* kind, const std::string& name, const char
   return {{"Kind", kind}, {"Name", name}, {"Action", action}};
 }
 
-// For people: the ids of new objects are a draft's, and never come to exist.
+// Replaces network ids by names and clears the ids of files, for display. A preview's new objects
+// have ids that will never exist.
 model::ServiceSpec without_ids(const store::View& view, model::ServiceSpec spec) {
   for (model::NetworkAttachment& attachment : spec.task.networks) {
     const auto id = model::NetworkId::parse(attachment.target);
@@ -61,7 +62,8 @@ model::ServiceSpec without_ids(const store::View& view, model::ServiceSpec spec)
   return spec;
 }
 
-// An earlier update may be unfinished although it has replaced all tasks.
+// Whether any wanted task needs replacing. An unfinished update doesn't imply that: it may already
+// have replaced all tasks.
 bool has_outdated_tasks(const store::View& view, const model::Service& service) {
   update::Match match(view, service);
   bool found = false;
@@ -71,7 +73,7 @@ bool has_outdated_tasks(const store::View& view, const model::Service& service) 
   return found;
 }
 
-// `before` is null for a new service.
+// Describes what the deploy does to one service. `before` is null for a new service.
 nlohmann::json service_change(const store::View& draft, const model::Service* before,
                               const model::Service& after) {
   if (!before) return change_json("service", after.name, "create");
@@ -97,8 +99,9 @@ nlohmann::json service_change(const store::View& draft, const model::Service* be
   return json;
 }
 
-// A service must not start without its data by surprise. Docker's client turns ./data into a bind of the
-// nodes' folder. Ours makes a volume of it if the client has no files there.
+// Warns of data that is no longer mounted, and refuses to replace a bind by an empty project
+// volume. That can happen because Docker's client turns ./data into a bind, while skep's makes a
+// volume of it if the user has no files there.
 Status check_left_data(const model::ContainerSpec& before, const model::ContainerSpec& after,
                        std::vector<std::string>& warnings) {
   for (const model::Mount& old : before.mounts) {
@@ -118,7 +121,8 @@ Status check_left_data(const model::ContainerSpec& before, const model::Containe
   return {};
 }
 
-// Whether both write to one volume at the same path, as a service does before and after it is renamed.
+// Whether both services write to one volume at the same path, as a service does before and after it
+// is renamed.
 bool has_same_data(const model::ServiceSpec& one, const model::ServiceSpec& other) {
   for (const model::Mount& a : one.task.container.mounts) {
     for (const model::Mount& b : other.task.container.mounts) {
@@ -130,7 +134,8 @@ bool has_same_data(const model::ServiceSpec& one, const model::ServiceSpec& othe
   return false;
 }
 
-// Keeps what a file can't know of a running service, and the whole spec if it means the same.
+// Completes `spec` with what a Compose file can't know about the running service, such as its
+// replica count. Keeps the stored spec if the new one means the same.
 Status settle_in_stack(const store::View& store, const docker_json::StackDeploy& deploy,
                        const model::ServiceSpec* before, model::ServiceSpec& spec,
                        std::vector<std::string>& warnings) {
@@ -189,8 +194,8 @@ Result<StackPreview> preview_change(const store::View& store, const model::Princ
   return StackPreview{std::move(change), json_text(json), !draft.empty()};
 }
 
-// The images of `deploy` have been looked up, which gave `warnings`. Errors: denied (a changed service
-// needs an administrator), and those of core/planner/stack_requests.hpp.
+// Previews a deploy whose images have been looked up. `warnings` come from those lookups. Errors:
+// denied (a changed service needs an administrator), and those of core/planner/stack_requests.hpp.
 Result<StackPreview> preview_deploy(const store::View& store, const model::Principal& principal,
                                     docker_json::StackDeploy deploy,
                                     std::vector<std::string> warnings) {
@@ -224,21 +229,24 @@ Result<StackPreview> preview_deploy(const store::View& store, const model::Princ
 
 // --- handlers
 
-// A body has the stack's unchanged files too, in base64.
+// The limit is large because a deploy also carries the stack's unchanged configs and secrets, in
+// base64.
 constexpr uint64_t kDeployBytesMax = 16 << 20;
 constexpr size_t kLookupsAtOnce = 8;
 
 // The images of one deploy that a registry must be asked for.
 struct TagLookups {
   struct Tag {
-    std::vector<std::pair<model::TaskSpec*, store::Row<model::ServiceSpec>>> users;  // new, present
+    // Each service's new template and present spec.
+    std::vector<std::pair<model::TaskSpec*, store::Row<model::ServiceSpec>>> users;
     Result<agent::RemoteImage> found;
   };
   std::map<std::pair<std::string, std::string>, Tag> tags;  // by image and login
   decltype(tags)::iterator next;
 };
 
-// Shares `lookups`, because the request may be cancelled first.
+// Looks up tags until none is left. It shares `lookups`, because the request may be cancelled
+// first.
 asio::awaitable<void> look_up_tags(agent::Images& images, std::shared_ptr<TagLookups> lookups) {
   while (lookups->next != lookups->tags.end()) {
     const auto tag = lookups->next++;
@@ -247,8 +255,8 @@ asio::awaitable<void> look_up_tags(agent::Images& images, std::shared_ptr<TagLoo
   }
 }
 
-// A platform that the user chose wins over the image's. The same digest keeps its platforms, which
-// Docker may have listed otherwise.
+// Pins the task's image to `found`. A platform that the user chose wins over the image's. An
+// unchanged digest keeps its stored platforms, which Docker's client may have listed differently.
 void pin_for_stack(model::TaskSpec& task, const agent::RemoteImage& found,
                    const model::ServiceSpec* before) {
   if (before && before->task.container.image.ends_with("@" + found.digest) &&
@@ -349,7 +357,7 @@ asio::awaitable<Result<Response>> deploy_stack(Context& context, const Request& 
   co_return co_await switch_stack(context, request, plan);
 }
 
-// 0 if the query lacks it.
+// The revision number in the query parameter `key`, or 0 if there is none.
 Result<uint64_t> queried_revision(const Request& request, const std::string& key) {
   SKEP_TRY_ASSIGN(const std::optional<int64_t> number, request.query_number(key));
   if (number.value_or(1) < 1) return fail(ErrorKind::invalid, "revisions are counted from 1");

@@ -31,7 +31,7 @@ asio::awaitable<Result<Response>> list_users(Context& context, const Request&, E
   co_return Response::json(list.dump());
 }
 
-// Fills in `added`, and returns the answer for the client.
+// Issues a new user's key and certificate. Fills in `added`, and returns the response's body.
 Result<std::string> issue_user(const Context& context, const Request& request,
                                planner::NewUser& added) {
   SKEP_TRY_ASSIGN(const store::View* store, need_store(context));

@@ -26,7 +26,7 @@ namespace {
 
 using CopyAction = agent::VolumeCopy::Action;
 
-// What all copies have in common.
+// Parses the query parameters that all kinds of copy have.
 Result<agent::VolumeCopy> asked_copy(CopyAction action, const Request& request,
                                      Exchange& exchange) {
   using enum agent::VolumeUsers;
@@ -60,7 +60,7 @@ asio::awaitable<Result<Response>> read_volume(Context& context, const Request& r
   copy.progress = [&](agent::VolumeSize size) {
     return note({{"Bytes", size.bytes}, {"Files", size.files}});
   };
-  // The request's own line comes at its end, which the client can put off.
+  // Audit now: the usual audit line is written when the request ends, which the client can delay.
   if (Action == CopyAction::backup) audit(request, "copies from volume " + copy.volume.name);
   if (!co_await exchange.begin_stream(200, kMultiplexed)) co_return Response::sent();
   const Status done = co_await context.copies.run(std::move(copy));

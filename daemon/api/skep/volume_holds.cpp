@@ -1,16 +1,16 @@
-// skep's own endpoints for holds (core/planner/volume_holds.hpp), below /skep/v1.
+// skep's own endpoints for volume leases (core/planner/volume_holds.hpp), below /skep/v1.
 //
 //   POST   /volume-holds?volume=&volume=&node=&purpose=&stop=&write=     {"ID"}
-//   POST   /volume-holds/ID/keep         hijacked: any input renews it, and the input's end ends it
-//   GET    /volume-holds/ID              {"Node", "Obstacle"}; the copy may begin without an obstacle
-//   DELETE /volume-holds/ID?moved-to=    fails if it has expired
-//   GET    /volumes/NAME/move?from=&to=  {"From", "Volumes"}: what a move must hold and copy
-//   GET    /volume-homes?volume=         [{"Volume", "Node", "Hostname", "User"}]: where slots have their
-//                                        local volumes. "User" is "db.1", or "" if no service mounts it now
-//   POST   /volume-homes                 {"Service", "Slot", "Volume", "Hostname"}: records one beforehand
+//   POST   /volume-holds/ID/keep         hijacked: input renews the lease, and EOF ends it
+//   GET    /volume-holds/ID              {"Node", "Obstacle"}; copy once "Obstacle" is empty
+//   DELETE /volume-holds/ID?moved-to=    fails if the lease has expired
+//   GET    /volumes/NAME/move?from=&to=  {"From", "Volumes"}: what a move must lease and copy
+//   GET    /volume-homes?volume=         [{"Volume", "Node", "Hostname", "User"}]: the nodes of slots'
+//                                        local volumes. "User" is "db.1", or "" if nothing mounts it
+//   POST   /volume-homes                 {"Service", "Slot", "Volume", "Hostname"}: sets a volume node
 //
-// Nodes go by their ids. With `lost` in place of `from`, a move is from the node that is down or removed
-// and on which a slot has the volume. The value of `lost` is its host name, or empty for any.
+// Nodes are named by their ids. With `lost` in place of `from`, the volume moves from its volume
+// node that is down or removed. The value of `lost` is that node's host name, or empty for any.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/planner/volume_holds.hpp"
 
@@ -28,7 +28,7 @@
 namespace skep::api {
 namespace {
 
-// None if the query lacks it.
+// The node id in the query parameter `name`, or an empty id if there is none.
 Result<model::NodeId> queried_node(const Request& request, const std::string& name) {
   const std::string_view text = request.query_value(name);
   if (text.empty()) return model::NodeId();
@@ -58,7 +58,8 @@ asio::awaitable<Result<Response>> create_hold(Context& context, const Request& r
       .about("volume", std::string(request.query_value("volume")));
 }
 
-// An open connection is not enough: a client that is suspended would keep the tasks stopped for ever.
+// Renews the volume lease whenever the client sends something. An open connection alone doesn't
+// renew it: a suspended client would keep the tasks stopped for ever.
 asio::awaitable<Result<Response>> keep_hold(Context& context, const Request& request,
                                             Exchange& exchange) {
   manager::HoldVolumes renewal;

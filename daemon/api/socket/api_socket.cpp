@@ -1,4 +1,5 @@
-// skepd's side of handover.hpp. It uses blocking calls: nothing else runs at the start and the end.
+// Opens the API socket, or takes it over from skep-socket (handover.hpp). The calls block, which is
+// harmless while skepd starts or stops.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/socket/api_socket.hpp"
 
@@ -22,7 +23,8 @@ namespace skep::api {
 namespace {
 
 constexpr int kKeeperWaitSeconds = 2;
-// A keeper may be exiting, or may refuse a connection whose request it hasn't seen yet.
+// The handover is retried, because skep-socket may be exiting, or may refuse a connection before it
+// has seen the request.
 constexpr int kHandoverAttempts = 3;
 constexpr std::chrono::seconds kKeeperCheckPeriod{1};
 
@@ -32,7 +34,8 @@ bool closes_within(const Descriptor& link, int seconds) {
   return poll(&closed, 1, seconds * 1000) > 0;
 }
 
-// None if the process at the other end is not a keeper.
+// Asks for the listening socket. Returns no descriptor if the other end of `link` isn't
+// skep-socket.
 Descriptor ask_for_listener(const Descriptor& link) {
   if (!peer_is_same_user(link.get()) ||
       !base::send_on_link(link.get(), std::string(kHandoverRequest)))
@@ -41,7 +44,7 @@ Descriptor ask_for_listener(const Descriptor& link) {
   return answer ? std::move(answer->socket) : Descriptor();
 }
 
-// Returns the link to the new keeper.
+// Starts skep-socket, and returns the connection to it.
 Result<Descriptor> spawn_keeper(const ApiSocket::Settings& settings, int listener) {
   SKEP_TRY_ASSIGN(os::SocketPair link, os::socket_pair(SOCK_STREAM));
   const base::CompanionOptions keeper{.program = settings.keeper,

@@ -15,7 +15,7 @@
 
 namespace skep::api {
 
-// Valid HTTP, so that a running daemon answers it with an error.
+// This request is valid HTTP, so that a running skepd answers it with an error.
 inline constexpr std::string_view kHandoverRequest = "POST /skep/v1/socket HTTP/1.0\r\n\r\n";
 
 // Whether the other end of `connection` belongs to this process's user. Both sides check it.

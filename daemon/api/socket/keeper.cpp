@@ -63,16 +63,17 @@ bool is_mounted(const fs::path& file) {
   return false;
 }
 
-// If the client has left, there is nobody to tell.
+// Answers with 503. A failed send is ignored, because it means that the client has left.
 void refuse(Descriptor client) {
   send(client.get(), kRefusal.data(), kRefusal.size(), MSG_NOSIGNAL | MSG_DONTWAIT);
 }
 
-// Root in a container is this user too, but its task may have the role `read` only.
+// Whether the client is in our PID namespace. The user id isn't enough: root in a container has the
+// same id, though its task may have only the role `read`.
 bool peer_is_outside_containers(const Descriptor& client) {
   ucred peer{};
   socklen_t size = sizeof peer;
-  std::error_code unreadable;  // then they aren't equivalent
+  std::error_code unreadable;  // an error makes equivalent() return false
   return getsockopt(client.get(), SOL_SOCKET, SO_PEERCRED, &peer, &size) == 0 &&
          fs::equivalent("/proc/" + std::to_string(peer.pid) + "/ns/pid", "/proc/self/ns/pid",
                         unreadable);
@@ -114,7 +115,8 @@ Descriptor stand_in() {
   return link;
 }
 
-// A skepd that is stopping waits for its link to close, so that comes after the file's removal.
+// Keeps the socket until it is no longer needed. The link closes only after the file is removed,
+// because a stopping skepd waits for the link.
 void keep(const fs::path& file, const std::string& identity) {
   Descriptor link(base::kCompanionLink);
   while (true) {

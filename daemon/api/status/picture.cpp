@@ -17,7 +17,7 @@ namespace {
 constexpr size_t kProblemsShownMax = 200;
 constexpr size_t kTasksWatchedMax = 50'000;  // 10 MB for each page that connects
 
-// `words` are in the order of the enumerators.
+// The name of an enum's value. The names are in the order of the enumerators.
 template <class Enum, class Words = std::initializer_list<std::string_view>>
 std::string_view word_for(Enum value, const Words& words) {
   const auto index = static_cast<size_t>(value);
@@ -136,7 +136,7 @@ std::set<store::IdOf<T>> changed_rows(const Picture* before, const Picture& afte
   return ids;
 }
 
-// `,"NAME":{ID:row}`, or nothing without ids.
+// Prints the rows as the field `,"NAME":{ID:row}`. Returns "" if `ids` is empty.
 template <class Id>
 std::string rows_member(const std::string& name, const Picture& picture, const std::set<Id>& ids) {
   std::string text;
@@ -166,7 +166,8 @@ bool has_too_many_tasks(const store::View& view) {
   return count > kTasksWatchedMax;
 }
 
-// Shares the other rows with `view`. So a picture keeps no old tasks alive, and the loop can free it.
+// A view that shares all rows of `view` but the tasks. It keeps no old tasks alive, so freeing it
+// is cheap enough for the loop.
 std::shared_ptr<const store::View> without_tasks(const store::View& view) {
   store::State state;
   store::each_noun([&]<class T>() {

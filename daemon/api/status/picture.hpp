@@ -1,4 +1,4 @@
-// A *picture* is the cluster at one moment, as a watcher sees it: short rows, and the status.
+// A snapshot of the cluster at one moment, as a watcher sees it: short rows, and the status.
 //
 // Rows are immutable, so two pictures are compared by their rows' addresses, and only what differs is
 // printed. A picture holds nothing that the role `read` may not see. Everything here walks whole

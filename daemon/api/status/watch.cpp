@@ -1,11 +1,12 @@
 // GET /skep/v1/status, and GET /skep/v1/watch, which streams the cluster's changes.
 //
-// All watchers share one feed, which exists only while one is connected. It takes a picture when the
-// store has changed, and prints the difference once. So ten pages cost little more than one. It rests
-// for a multiple of the time that this took, so a large, busy cluster is shown later instead of slowing
-// its manager down. A watcher that falls behind gets everything again, and holds no old state.
+// All watchers share one feed, which exists only while a watcher is connected. It takes a picture
+// when the store has changed, and prints the difference once. So ten open web pages cost little
+// more than one. The feed pauses for a multiple of the time that this took, so a large, busy
+// cluster is shown later instead of slowing its manager down. A watcher that falls behind gets
+// everything again, and holds no old state.
 //
-// Both work without a leader, since that is when they matter most.
+// Both routes work without a leader, since that is when they matter most.
 // SPDX-License-Identifier: Apache-2.0
 #include <deque>
 #include <nlohmann/json.hpp>
@@ -34,8 +35,8 @@ namespace {
 //
 // What only a node knows about its health: its drivers, disks and networks.
 //
-// These change too often for the store, so a manager asks for them, and only when they are wanted.
-// All of it runs on the loop. A worker may lie, so its answer is bounded and checked.
+// Node health changes too often for the store, so a manager asks the nodes, and only when a client
+// wants it. All of it runs on the loop. A worker may lie, so its answer is bounded and checked.
 
 using NodeVitals = std::map<model::NodeId, status::Vitals>;
 
@@ -80,8 +81,8 @@ asio::awaitable<Result<Response>> own_vitals(Context& context, const Request&, E
   co_return Response::json(json_text(json));
 }
 
-// Asks the nodes that are ready, for 20 s at most. In a large cluster it asks only the managers, and
-// without a leader none. Errors: those of need_store(). Requires: it isn't cancelled.
+// Asks the ready nodes for their health, for 20 s at most. In a large cluster it asks only the
+// managers, and without a leader none. Errors: those of need_store(). Requires: it isn't cancelled.
 // A `role` above read can use the tunnels that are kept back from readers.
 asio::awaitable<Result<NodeVitals>> gather_vitals(Context& context, Role role) {
   NodeVitals all;
@@ -119,20 +120,23 @@ struct ClusterFeed {
   std::deque<std::string> lines;           // the last differences, which lead to `picture`
   uint64_t lines_made = 0;
   NodeVitals vitals;
-  // A picture is due when the store's index or the leader is no longer this, or at this time.
+  // The store's index and the leader at the last snapshot. The next snapshot is due when either
+  // changes, or at `due_at`.
   std::pair<uint64_t, model::NodeId> pictured;
   base::MonoTime due_at;
 };
 
 namespace {
 
-constexpr long kWatchersMax = 64;  // each may hold a line with everything
+constexpr long kWatchersMax = 64;  // each may buffer a whole snapshot as text
 constexpr size_t kFeedLinesKept = 16;
 constexpr model::Nanoseconds kFeedRestMin = std::chrono::milliseconds(100);
 constexpr int kFeedRestFactor = 4;
-constexpr std::chrono::seconds kPictureAgeMax{10};  // some problems come with time alone
+// Some problems appear without a change in the store.
+constexpr std::chrono::seconds kPictureAgeMax{10};
 constexpr std::chrono::seconds kWatchSilenceMax{5};
-// Asking a node takes a TLS handshake.
+// The pause between two rounds of asking for node health. It grows with the cluster, because each
+// node costs a TLS handshake.
 constexpr std::chrono::seconds kVitalsRestMin{15};
 constexpr std::chrono::milliseconds kVitalsRestPerNode{200};
 
@@ -195,7 +199,8 @@ asio::awaitable<void> repeat_while_watched(Context& context, std::weak_ptr<Clust
   }
 }
 
-// The line with everything. Sets `lines_seen` to the number of differences that it includes.
+// Prints the whole newest snapshot as one line. Sets `lines_seen` to the number of differences that
+// it includes.
 asio::awaitable<Result<std::string>> whole_picture(Context& context, ClusterFeed& feed,
                                                    std::optional<uint64_t>& lines_seen) {
   LargeRead read = co_await LargeRead::begin(context);
@@ -209,7 +214,7 @@ asio::awaitable<Result<std::string>> whole_picture(Context& context, ClusterFeed
   co_return line;
 }
 
-// Ends when the client leaves or the feed fails.
+// Streams the feed to one watcher, until the client leaves or the feed fails.
 asio::awaitable<Status> send_feed(Context& context, ClusterFeed& feed, Exchange& exchange) {
   while (feed.state && !feed.picture) co_await feed.changed.changed();
   std::optional<uint64_t> seen;
@@ -229,7 +234,8 @@ asio::awaitable<Status> send_feed(Context& context, ClusterFeed& feed, Exchange&
 asio::awaitable<Result<Response>> watch_cluster(Context& context, const Request& request,
                                                 Exchange& exchange) {
   SKEP_CO_TRY(need_store(context));
-  // A task that may only read must not keep the pages out, nor a reader's pages an administrator's.
+  // Lesser clients get only a part of the limit. So tasks with the role `read` can't lock out the
+  // web page, and read-only logins can't lock out an administrator.
   const long quarters = request.principal.role != Role::read ? 4 : request.login.empty() ? 2 : 3;
   if (context.feed.use_count() >= kWatchersMax / 4 * quarters)
     co_return fail(ErrorKind::unavailable, "too many clients are watching this manager");

@@ -49,7 +49,7 @@ struct ContainerCgroup {
   std::string folder(const std::string& controller) const {
     return mounts + (is_v2 ? "" : "/" + controller) + path;
   }
-  // `name` begins with its controller: "memory.stat".
+  // Reads a file of the cgroup. `name` begins with its controller: "memory.stat".
   std::string text(const std::string& name) const {
     return os::read_or_empty(folder(name.substr(0, name.find('.'))) + "/" + name);
   }

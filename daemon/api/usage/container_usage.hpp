@@ -46,7 +46,8 @@ struct ContainerUsage {
   // By interface, with Docker's names ("rx_bytes"). Empty on the host's network.
   std::map<std::string, Counters> networks;
 
-  // Without the page cache that the kernel would drop first, as Docker's clients show it.
+  // The memory in use without the page cache that the kernel would drop first, as Docker's clients
+  // show it.
   uint64_t active_memory_bytes() const;
 };
 
@@ -57,8 +58,8 @@ enum class UsageDetail : uint8_t {
   all,
 };
 
-// Both return nullopt if the container has no process, or no cgroup of its own. `root` is put before
-// each path; tests set it.
+// Both functions return nullopt if the container has no process, or no cgroup of its own. `root` is
+// put before each path; tests set it.
 std::optional<ContainerUsage> read_container_usage(const agent::Container& container,
                                                    UsageDetail detail = UsageDetail::all,
                                                    const std::string& root = "");

@@ -1,4 +1,4 @@
-// Runs ps and parses its table. A ps that hangs is killed, and nobody waits for it.
+// Runs ps and parses its table. A ps that hangs is killed, and reaped in the background.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/usage/process_table.hpp"
 

@@ -19,11 +19,12 @@ struct ProcessTable {
   std::vector<std::vector<std::string>> rows;  // the last column has the rest of its line
 };
 
-// Pure. Errors: invalid, with the first line, if that has no column PID.
+// Parses the output of ps, and keeps the rows of `pids`. Pure. Errors: invalid, if there is no
+// column PID.
 Result<ProcessTable> select_processes(const std::string& ps_output, const std::set<int64_t>& pids);
 
-// Runs ps for these processes. `arguments` are split at spaces. Blocks for 10 s at most.
-// Errors: as above; internal if ps can't be started; deadline; too_large.
+// Runs ps for these processes. `arguments` are split at spaces. Blocks for 10 s at most. Errors:
+// those of select_processes(); internal if ps can't be started; deadline; too_large.
 Result<ProcessTable> list_processes(const std::string& arguments, const std::set<int64_t>& pids);
 
 }  // namespace skep::api

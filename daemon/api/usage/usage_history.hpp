@@ -21,7 +21,8 @@ class UsageHistory {
  public:
   static constexpr std::chrono::seconds kStep{10};
   static constexpr uint32_t kSteps = 360;
-  static constexpr size_t kServicesMax = 1000;  // beyond it, the one that ended first is forgotten
+  // Above this, the longest-ended service is forgotten.
+  static constexpr size_t kServicesMax = 1000;
 
   struct Reading {
     std::string container;
@@ -38,7 +39,8 @@ class UsageHistory {
   // Takes the readings of all running tasks; `now` is monotonic. Call it about once a step. The first
   // call gives no sample, because CPU time needs two readings.
   void record(const std::vector<Reading>& readings, model::Nanoseconds now);
-  // Oldest first, without the steps in which the service had no task. "" stands for all services.
+  // The service's samples, oldest first, without the steps in which the service had no task. ""
+  // stands for all services.
   std::deque<Sample> samples(const std::string& service) const;
 
  private:

@@ -72,7 +72,7 @@ Json list_or_null(const std::vector<std::string>& values) {
   return values.empty() ? Json(nullptr) : Json(values);
 }
 
-// The options that the user gave. skep adds its own, and an interface's default name.
+// The driver options that the user gave, without skep's own options and the default interface name.
 Json driver_options_json(const Container& container, const agent::ContainerNetwork& network) {
   Json options;
   if (!container.plain) return options;
@@ -171,7 +171,7 @@ Json ports_json(const Container& c) {
   return list;
 }
 
-// Docker writes a set as an object.
+// Builds an object with these keys, which is how Docker writes a set.
 Json keys_json(const std::vector<std::string>& keys, const Json& value) {
   std::map<std::string, Json> members;  // a Json would compare each key with all earlier ones
   for (const std::string& key : keys) members.emplace(key, value);
@@ -227,7 +227,7 @@ Json state_json(const Container& c) {
 
 Json config_json(const Container& c) {
   const std::string hostname = c.spec.hostname.empty() ? c.id.substr(0, 12) : c.spec.hostname;
-  // The runtime adds this one. A copy of the container must get its own.
+  // Hide the HOSTNAME that the runtime adds. A container created from this config must get its own.
   std::vector<std::string> env = c.env;
   const std::string added = "HOSTNAME=" + hostname;
   if (std::ranges::count(c.spec.env, added) == 0) std::erase(env, added);
@@ -263,7 +263,7 @@ Json config_json(const Container& c) {
   return json;
 }
 
-// As `docker run --security-opt` spells them.
+// The privileges, as `docker run --security-opt` spells them.
 std::vector<std::string> security_options(const model::Privileges& privileges) {
   std::vector<std::string> options;
   if (privileges.seccomp == model::SeccompMode::unconfined) {

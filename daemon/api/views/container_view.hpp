@@ -13,13 +13,13 @@ namespace skep::api {
 std::string_view container_state(const agent::Container& container);
 // "starting", "healthy", "unhealthy", or "none" without a check.
 std::string_view container_health(const agent::Container& container);
-// The label "com.docker.swarm." + `name` of a task's container, or "". Always "" for a plain one,
-// whose user or image can set any label.
+// The label "com.docker.swarm." + `name` of a task's container, or "". Always "" for a standalone
+// container, whose user or image can set any label.
 inline std::string task_label(const agent::Container& container, const std::string& name) {
   const auto found = container.labels.find("com.docker.swarm." + name);
   return container.plain || found == container.labels.end() ? "" : found->second;
 }
-// One row of the list.
+// One row of the list of containers.
 std::string summary_to_json(const agent::Container& container, model::WallTime now);
 std::string container_to_json(const agent::Container& container);
 

@@ -1,4 +1,4 @@
-// An image as JSON. A label that is no text is left out.
+// Prints images and their removal as Docker's JSON. A label whose value isn't a string is left out.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/views/image_view.hpp"
 

@@ -12,7 +12,7 @@
 namespace skep::api {
 
 model::Labels image_labels(const agent::Image& image);
-// One row of the list.
+// One row of the list of images.
 nlohmann::ordered_json image_summary(const agent::Image& image);
 // Appends to the list that `rmi` and `image prune` print.
 void add_removal(const agent::ImageRemoval& removal, nlohmann::ordered_json& list);

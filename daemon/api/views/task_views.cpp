@@ -52,7 +52,7 @@ std::map<model::Port, std::string> warnings_by_port(const store::View& store) {
 // Adds a sentence for each volume that the slot left behind when it moved with this task.
 void add_move_warnings(const store::View& store, const model::Task& task, std::string& error) {
   for (const store::Row<model::VolumeClaim>& claim : store::slot_claims(store, task)) {
-    // A node that has joined again says itself whether it lacks the volume.
+    // No warning if the node rejoined under the same host name: it reports a missing volume itself.
     if (claim->moved_task == task.id && claim->former_hostname != claim->hostname)
       model::append_item(error, "; ", model::move_warning(*claim));
   }
@@ -87,7 +87,8 @@ docker_json::TaskView TaskViews::of(const model::Task& task) {
   const bool serves = task.status.state == model::TaskState::running && task.wanted();
   const auto service = store_.service(task.service);
   if (service && service->job) {
-    // The task of an earlier run is about to go. Its spec version is as good as that run's number.
+    // A task of an earlier run will be removed soon. Until then, its spec version stands in for the
+    // run's number.
     view.job_iteration = std::min(task.spec_version, service->job->iteration);
   }
   if (task.ended()) view.task.status.host_ports.clear();  // also if the managers ended it

@@ -31,7 +31,7 @@ class TaskViews {
   docker_json::TaskView of(const model::Task& task);
 
  private:
-  // The warning about the first of the task's and the service's ports that has one, or "".
+  // The first warning about any port of the task or its service, or "".
   std::string port_warning(const model::Task& task, const model::Service& service);
 
   const store::View& store_;

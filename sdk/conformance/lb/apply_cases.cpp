@@ -1,4 +1,5 @@
-// apply: how a scope moves from one generation to the next, and what it refuses.
+// Conformance cases for a balancer's apply: how a scope moves from one generation to the next, and
+// which requests are refused.
 // SPDX-License-Identifier: Apache-2.0
 #include <fmt/format.h>
 

@@ -1,4 +1,5 @@
-// A scope's lifecycle: attach an endpoint, apply a full state, read, and remove everything.
+// The lifecycle of a balancer's scope, for the generic cases: attach an endpoint, apply a full
+// state, read, and remove everything.
 //
 // Kernel state may or may not outlive the driver. Either way the host sends the full state after a
 // restart, so these cases do too.

@@ -1,4 +1,5 @@
-// Scopes: independent, checked, released, and adopted after a restart.
+// Conformance cases for a balancer's scopes: they are independent, and can be checked, released,
+// and adopted after a restart.
 // SPDX-License-Identifier: Apache-2.0
 #include <fmt/format.h>
 

@@ -1,4 +1,5 @@
-// Both testbeds use the subnet 10.214.0.0/24. A MAC is 02:42 and the address, as in a cluster.
+// Builds the two networks on which balancers are tested. Both use the subnet 10.214.0.0/24. A MAC
+// is 02:42 and the address, as in a cluster.
 // SPDX-License-Identifier: Apache-2.0
 #include "sdk/conformance/lb/testbed.hpp"
 
@@ -9,7 +10,7 @@
 namespace skep::conformance {
 namespace {
 
-// Numbers within the subnet.
+// Host numbers within the subnet.
 constexpr int kGatewayHost = 1;
 constexpr int kVipHost = 2;
 constexpr int kClientHost = 10;

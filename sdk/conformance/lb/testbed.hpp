@@ -31,7 +31,7 @@ struct Testbed {
   json service;                 // with `backends` in their order
 };
 
-// Both require wiring_possible(). `capabilities` are the driver's.
+// Both functions require wiring_possible(). `capabilities` are the driver's.
 Result<Testbed> virtual_ip_testbed(const Run& run, const json& capabilities);
 Result<Testbed> published_port_testbed(const Run& run, const json& capabilities);
 

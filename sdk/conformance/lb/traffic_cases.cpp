@@ -1,4 +1,5 @@
-// Connections through a balancer: which backend they reach, and which changes they survive.
+// Conformance cases for connections through a balancer: which backend they reach, and which changes
+// they survive.
 //
 // Each case is written once and runs on both testbeds (testbed.hpp), as lb.vip.* and lb.port.*,
 // with TCP and UDP if the driver supports them. Those about who reaches a port exist as lb.port.*
@@ -86,7 +87,7 @@ class TrafficRun {
     return check_held_flows();
   }
 
-  // Like a host, removes the backend first.
+  // Tests the operation cut. Like a host, it first removes the backend from the service.
   Status cut() {
     SKEP_TRY(hold_flows());
     run_.when("the first backend was removed and cut");

@@ -1,5 +1,5 @@
-// Networks and endpoints: creation is idempotent, conflicts are rejected, traffic flows, drift is
-// reported, and removal is complete.
+// Conformance cases for networks and endpoints: creation is idempotent, conflicts are rejected,
+// traffic flows, drift is reported, and removal is complete.
 // SPDX-License-Identifier: Apache-2.0
 #include <fmt/format.h>
 #include <net/if.h>

@@ -1,4 +1,5 @@
-// A global network across two nodes, each with an instance of the driver and one endpoint.
+// Conformance cases for a global network across two nodes, each with an instance of the driver and
+// one endpoint.
 //
 // The near node is the case's own namespace. The far one is the neighbour on its uplink, and its
 // driver runs in a helper process in both modes. Every case begins with a network that works, and
@@ -101,7 +102,7 @@ Status only_nodes_may_send(Run& run, GlobalNode& near, GlobalNode& far) {
   return check_reached(run, far, near);
 }
 
-// A refusal also shows that ARP was answered.
+// A connection to a virtual IP must be refused. The refusal also shows that ARP was answered.
 Status virtual_ips_refuse(Run& run, GlobalNode& near, GlobalNode&) {
   const std::string vip = host_address(near.net.create, 100);
   const auto refuses = [&](std::chrono::milliseconds patience) {

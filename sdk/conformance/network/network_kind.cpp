@@ -39,7 +39,7 @@ std::string host_cidr(const json& create, size_t host) {
   return host_address(create, host) + subnet.substr(subnet.find('/'));
 }
 
-// A full set of one entry for each of a global network's sets.
+// The steps that fill each numbered set of a global network with one entry.
 std::vector<Step> global_steps() {
   const auto full_set = [](const Object& object, json entry, size_t host) {
     entry["address"] = host_address(object.memory.at("create"), host);

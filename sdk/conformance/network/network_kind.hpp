@@ -32,7 +32,7 @@ const host::Operation& network(std::string_view name);
 // Skips the case unless it has a network of its own.
 Status network_possible(Run& run);
 
-// Whether it has the operations that only global drivers have.
+// Whether the driver has the operations that only global drivers have.
 bool is_global(const Driver& driver);
 
 // A case's network, as the host would record it.
@@ -73,7 +73,7 @@ Result<Endpoint> attach(Run& run, Driver& driver, const Net& net, const std::str
                         size_t first_host = 2);
 json join_request(const Net& net, const Endpoint& endpoint);
 json named(const Net& net, const Endpoint& endpoint);
-// leave and endpoint_remove for each, then remove.
+// Calls leave and endpoint_remove for each endpoint, and then removes the network.
 Status take_away(Run& run, Driver& driver, const Net& net, const std::vector<Endpoint>& endpoints);
 
 // Kills the driver with SIGKILL, restarts it, and restores these objects.

@@ -1,5 +1,6 @@
-// A socket stays in the namespace where it was created, whichever thread uses it. So each socket is
-// created by a thread inside the namespace and used from outside.
+// Inspects the kernel's network state for the cases. A socket stays in the namespace where it was
+// created, whichever thread uses it. So each socket is created by a thread inside the namespace and
+// used from outside.
 // SPDX-License-Identifier: Apache-2.0
 #include "sdk/conformance/network/probe.hpp"
 

@@ -1,4 +1,4 @@
-// Traffic, addresses and leftovers across a driver crash.
+// Conformance cases for traffic, addresses and leftovers across a driver crash.
 // SPDX-License-Identifier: Apache-2.0
 #include <fmt/format.h>
 

@@ -1,4 +1,5 @@
-// Every wait also watches the client's socket, so a refusal or a reset ends it at once.
+// Test connections between network namespaces. Every wait also watches the client's socket, so a
+// refusal or a reset ends it at once.
 // SPDX-License-Identifier: Apache-2.0
 #include "sdk/conformance/network/traffic.hpp"
 

@@ -1,4 +1,5 @@
-// A program starts in the namespace of the thread that starts it.
+// Sets up the links around a driver by running `ip`. A program starts in the namespace of the
+// thread that starts it.
 // SPDX-License-Identifier: Apache-2.0
 #include "sdk/conformance/network/wiring.hpp"
 
@@ -69,7 +70,8 @@ Result<Station> connect_neighbour(const Run& run) {
   return Station{netns, kNeighbourAddress};
 }
 
-// One thread starts all helpers (sdk/host/spawner.hpp), and it stays in the node's namespace.
+// A wrapper program is needed, because one thread starts all helpers (sdk/host/spawner.hpp), and
+// that thread stays in the node's namespace.
 Result<std::string> host_program_in(Run& run, const std::string& netns) {
   std::string path = netns + "-host";
   std::ofstream(path) << fmt::format("#!/bin/sh\nexec nsenter --net={} {} \"$@\"\n",

@@ -1,4 +1,5 @@
-// Cluster volumes: the controller's calls, staging, epochs, fences, growth and snapshots.
+// Conformance cases for cluster volumes: the controller's calls, staging, epochs, fences, growth
+// and snapshots.
 //
 // The kit has one machine. It is the controller and the user, and it fences itself. The other node
 // is only a name, the profile's "volume": {"other_node": ..}.
@@ -38,7 +39,7 @@ Result<std::string> put_to_use(VolumeUse& use) {
   return published.text("path");
 }
 
-// Takes the volume from the node, brings it back, finds kWritten, and removes it.
+// Detaches the volume and attaches it again, checks that it still has kWritten, and removes it.
 Status ends_intact(Run& run, VolumeUse& use) {
   SKEP_TRY(run.ok(use.unpublish("c1", {})));
   SKEP_TRY(use.check_unmounted());
@@ -131,7 +132,7 @@ Status second_node(Run& run) {
   return ends_intact(run, use);
 }
 
-// Whether a new file, and all before it, reaches the storage.
+// Whether a new file, and all earlier writes, reach the storage.
 bool write_lands(const std::string& folder) {
   const Descriptor file(
       open((folder + "/kit-probe").c_str(), O_WRONLY | O_CREAT | O_CLOEXEC, 0600));

@@ -1,5 +1,5 @@
-// Publish and unpublish in every situation: the same holder, another holder, an unknown volume, the
-// last holder leaving, and holders that the sharing mode forbids.
+// Conformance cases for publish and unpublish in every situation: the same holder, another holder,
+// an unknown volume, the last holder leaving, and holders that the sharing mode forbids.
 // SPDX-License-Identifier: Apache-2.0
 #include <fmt/format.h>
 

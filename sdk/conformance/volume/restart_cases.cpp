@@ -1,4 +1,4 @@
-// Volumes that are in use across a driver restart.
+// Conformance cases for volumes that are in use across a driver restart.
 // SPDX-License-Identifier: Apache-2.0
 #include <fmt/format.h>
 
@@ -60,7 +60,7 @@ Status data_stays_until_removed(Run& run) {
                   "it has the data of the one that was removed", empty);
 }
 
-// A held volume isn't removed, even if the driver knows the holder only from restore.
+// A volume in use isn't removed, even if the driver knows the holder only from restore.
 Status restored_holders(Run& run) {
   SKEP_TRY_ASSIGN(VolumeUse use, VolumeUse::create(run));
   SKEP_TRY(use.check_folder(use.publish("c1", {})));

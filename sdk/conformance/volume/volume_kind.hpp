@@ -33,7 +33,8 @@ class VolumeUse {
  public:
   // Starts a driver and creates a volume.
   static Result<VolumeUse> create(Run& run, const std::string& suffix = "0");
-  // The same for a cluster volume. Skips the case unless the driver has those, and `operation`.
+  // Like create(), for a cluster volume. Skips the case unless the driver supports cluster volumes
+  // and `operation`.
   static Result<VolumeUse> create_in_cluster(Run& run, std::string_view operation);
   // For a volume that `request` has created.
   VolumeUse(Run& run, Driver& driver, const json& request, json handle)
@@ -53,7 +54,7 @@ class VolumeUse {
   json next_epoch();
   // Attaches a cluster volume if needed, and stages it. Returns the call that failed, if any.
   std::optional<Outcome> bring();
-  // Unstages and detaches it, likewise.
+  // Unstages and detaches a cluster volume. Returns the call that failed, if any.
   std::optional<Outcome> release();
 
   Outcome publish(const std::string& holder, const std::vector<std::string>& others,

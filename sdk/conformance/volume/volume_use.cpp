@@ -1,4 +1,5 @@
-// Implements a holder's actions with driver calls and files.
+// Implements VolumeUse: what a host and a container do with a volume, as driver calls and file
+// accesses.
 // SPDX-License-Identifier: Apache-2.0
 #include "sdk/conformance/volume/volume_kind.hpp"
 

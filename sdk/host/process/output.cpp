@@ -1,4 +1,5 @@
-// Coordinates writers. A thread that waits for the socket holds `writing_`, never the lock.
+// Lets the helper's threads share the socket to the host. A thread that waits for the socket holds
+// `writing_`, never the lock.
 // SPDX-License-Identifier: Apache-2.0
 #include "sdk/host/process/output.hpp"
 

@@ -12,7 +12,7 @@
 namespace skep::api::test {
 namespace {
 
-// Opening a route to a role takes an entry here. All other routes must be for `admin`.
+// The routes that the roles `read` and `deploy` may call. All other routes must need `admin`.
 constexpr char kOpenToRead[] = R"(
   GET:/_ping GET:/version GET:/info GET:/events GET:/swarm GET:/nodes GET:/nodes/{id}
   GET:/services GET:/services/{id} GET:/services/{id}/logs GET:/tasks GET:/tasks/{id} GET:/tasks/{id}/logs
@@ -142,7 +142,7 @@ struct RolesWorld : ApiWorld {
     return response.body.find(text) != std::string::npos;
   }
 
-  // Whether the request is refused to `deploy`. It never is to `admin`.
+  // Whether the request is refused to `deploy`. Also checks that `admin` isn't refused.
   bool needs_admin(const std::string& path, const std::string& body) {
     principal.role = Role::admin;
     CHECK_FALSE(is_refused(ask("POST", path, body)));
@@ -214,7 +214,7 @@ TEST_CASE("deploy can't reach beyond its containers through a stack either") {
   CHECK(needs_admin("", R"("Mounts":[{"Type":"bind","Source":"/","Target":"/t"}],)"));
 }
 
-// The stored template was kept with its grants, so removing the label revoked nothing.
+// Regression: the stored template was kept with its rights, so removing the label revoked nothing.
 TEST_CASE("an update that changes only a label gives or takes what the label grants") {
   RolesWorld world;
   const bool before = GENERATE(true, false);
@@ -234,7 +234,8 @@ TEST_CASE("an update that changes only a label gives or takes what the label gra
   CHECK(world.cluster.updated_service.task.container.privileged == !before);
 }
 
-// Without a header, the first line of ps came back in the error: any process of the node.
+// Regression: with options that drop ps's header, the error quoted a line about any process of the
+// node.
 TEST_CASE("only admin gives options to ps") {
   RolesWorld world;
   world.principal.role = Role::deploy;

@@ -1,4 +1,4 @@
-// Fakes for the parts that the volume handlers don't use, and the call into the dispatcher.
+// Implements ApiWorld: fakes for the parts of a node, and the call into the dispatcher.
 // SPDX-License-Identifier: Apache-2.0
 #include "tests/unit/api/api_world.hpp"
 

@@ -67,7 +67,7 @@ class ApiWorld {
 
   // `target` is as in the request line: "/v1.47/volumes?filters=...".
   Response ask(const std::string& method, const std::string& target, const std::string& body = "");
-  // The same with a filter in JSON, which is escaped here.
+  // Like ask(), with a filter in JSON, which is escaped here.
   Response ask_filtered(const std::string& method, const std::string& path,
                         const std::string& filters);
   // Sends these bytes over a socket and reads until EOF. If the read fails instead, appends the
@@ -87,7 +87,7 @@ class ApiWorld {
   std::vector<model::Network> cluster_networks;  // as the agent was told
   // Every exec prints this and exits without reading its input.
   std::string exec_output;
-  // ... unless its start is refused with this.
+  // If set, starting an exec fails with this error.
   std::optional<Error> exec_refusal;
 
  private:
@@ -96,7 +96,8 @@ class ApiWorld {
   std::unique_ptr<Node> node_;
 };
 
-// "409 remove data: volume is in use - [...]", or "200" and the whole body.
+// The status and the error's message, as in "409 remove data: volume is in use". A success has its
+// whole body instead.
 std::string told(const Response& response);
 
 }  // namespace skep::api::test

@@ -1,4 +1,4 @@
-// Specs are returned as sent: empty members stay empty and absent ones stay absent.
+// Tests that specs are returned as sent: empty members stay empty and absent ones stay absent.
 // SPDX-License-Identifier: Apache-2.0
 #include <catch2/catch.hpp>
 #include <nlohmann/json.hpp>

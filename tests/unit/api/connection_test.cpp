@@ -1,5 +1,5 @@
-// A connection with unread client data ends with EOF, not a reset. A request that is forbidden
-// or stalls isn't waited for.
+// Tests how connections end. A connection with unread client data ends with EOF, not a reset. A
+// request that is forbidden or stalls isn't waited for.
 // SPDX-License-Identifier: Apache-2.0
 #include <boost/asio/read.hpp>
 #include <boost/asio/write.hpp>

@@ -1,4 +1,4 @@
-// The grammar of constraints and what they match.
+// Tests the grammar of constraints and what they match.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/model/constraint.hpp"
 

@@ -1,4 +1,4 @@
-// Detach keys are found however the input is cut, and no other byte is lost.
+// Tests that detach keys are found however the input is cut, and no other byte is lost.
 // SPDX-License-Identifier: Apache-2.0
 #include <catch2/catch.hpp>
 

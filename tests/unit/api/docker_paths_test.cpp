@@ -1,4 +1,4 @@
-// Tests what binds of Docker's socket and data folder get.
+// Tests which of skep's paths replace Docker's socket and data folder in a bind mount.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/model/docker_paths.hpp"
 

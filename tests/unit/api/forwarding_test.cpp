@@ -1,5 +1,5 @@
-// Requests that a manager forwards to a node: which ones, what arrives there, and what comes back.
-// The node is a script.
+// Tests the requests that a manager forwards to a node: which ones, what arrives there, and what
+// comes back. The node is a script.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/remote/forwarding.hpp"
 
@@ -58,7 +58,8 @@ struct ForwardingWorld : ApiWorld {
     return task;
   }
 
-  // After a hijack it reads all input before it goes on.
+  // Plays the node: sends `reply`, then `late_reply`. After a hijack it reads all input between the
+  // two.
   asio::awaitable<void> play_node(transport::OwnedTunnel tunnel) {
     Result<std::optional<std::string>> piece = co_await tunnel->read();
     received += piece.value().value_or("");
@@ -71,7 +72,7 @@ struct ForwardingWorld : ApiWorld {
     if (written && !breaks_off) tunnel->end_output();
   }
 
-  // The status and the body.
+  // Sends a request, and returns the status and the body of the response.
   std::string send(const std::string& line, const std::string& rest = "\r\n") {
     const std::string answer = ask_over_socket(line + " HTTP/1.1\r\n" + rest);
     return answer.substr(9, 4) + answer.substr(answer.find("\r\n\r\n") + 4);

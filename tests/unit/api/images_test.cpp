@@ -66,7 +66,7 @@ TEST_CASE("another tag whose lookup failed is taken, without the last image's pl
   CHECK(world.stored().placement->platforms.empty());
 }
 
-// As `docker stack deploy --resolve-image=changed` sends it.
+// This is what `docker stack deploy --resolve-image=changed` sends.
 TEST_CASE("the recorded digest without its platforms is no change") {
   PinnedWorld world;
   world.update(kPinned);

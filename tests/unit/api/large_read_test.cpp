@@ -1,4 +1,4 @@
-// Large answers: what they show, and what a client that doesn't read costs.
+// Tests long lists: which state they show, and what a client that doesn't read them costs.
 // SPDX-License-Identifier: Apache-2.0
 #include <sys/socket.h>
 
@@ -99,7 +99,7 @@ TEST_CASE("when all turns are taken, a client that doesn't read is cut off and c
   CHECK(std::ranges::any_of(stalled, is_cut_off));
 }
 
-// Regression: the time limit began again with each piece, so slow clients kept all turns.
+// Regression: the time limit began again with each piece, so slow clients kept all permits.
 TEST_CASE("when all turns are taken, a client that reads slowly is cut off too") {
   BusyWorld world;
   std::vector<Client> slow;
@@ -117,7 +117,7 @@ TEST_CASE("when all turns are taken, a client that reads slowly is cut off too")
     });
     world.loop().run_for(std::chrono::seconds(1));
   }
-  // Nobody has read to the end, and nobody has paused for 3 s.
+  // The late client is served, although no slow client has finished or paused for 3 s at a time.
   CHECK(late.available() > 0);
 }
 

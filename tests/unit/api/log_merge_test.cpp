@@ -1,4 +1,5 @@
-// The records in which nodes send logs, and the merge: order, back pressure, failures, cancellation.
+// Tests the records in which nodes send logs, and the merge: order, back pressure, failures,
+// cancellation.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/logs/log_merge.hpp"
 
@@ -151,7 +152,7 @@ TEST_CASE("history is merged by time, however late a source answers") {
   CHECK(world.is_done);
 }
 
-// moby 38640, 31399.
+// Docker had this bug: moby 38640, 31399.
 TEST_CASE("a silent source, or none at all, doesn't hold the stream") {
   MergeWorld none(0);
   none.settle();
@@ -164,7 +165,7 @@ TEST_CASE("a silent source, or none at all, doesn't hold the stream") {
   CHECK_FALSE(world.is_done);
 }
 
-// moby 37336.
+// Docker had this bug: moby 37336.
 TEST_CASE("a source that fails is named, and the others go on") {
   MergeWorld world(2);
   world.play(0, {1, MergeWorld::kFailure});

@@ -11,7 +11,7 @@ using namespace skep;
 
 namespace {
 
-// The highest id begins with an f.
+// An id with this beginning, padded with zeros. No valid id begins with a letter above f.
 template <class Id>
 Id id(const std::string& beginning) {
   std::string text = beginning;

@@ -1,4 +1,4 @@
-// JSON member names are case-insensitive, as in Docker. Keys of user maps are preserved.
+// Tests that JSON member names are case-insensitive, as in Docker. Keys of user maps are preserved.
 // SPDX-License-Identifier: Apache-2.0
 #include <catch2/catch.hpp>
 #include <string>

@@ -1,4 +1,5 @@
-// Global services and jobs as clients see them: specs, counts, and the tasks that they wait for.
+// Tests global services and jobs as clients see them: specs, counts, and the tasks that they wait
+// for.
 // SPDX-License-Identifier: Apache-2.0
 #include <catch2/catch.hpp>
 #include <nlohmann/json.hpp>

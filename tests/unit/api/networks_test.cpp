@@ -1,4 +1,4 @@
-// Networks and published ports as Docker's clients see them, on managers and on workers.
+// Tests networks and published ports as Docker's clients see them, on managers and on workers.
 // SPDX-License-Identifier: Apache-2.0
 #include <catch2/catch.hpp>
 #include <nlohmann/json.hpp>
@@ -242,7 +242,7 @@ TEST_CASE("services and tasks show allocated as well as requested values") {
   CHECK(task["NetworksAttachments"][0]["Addresses"][0] == "10.0.1.3/24");
 }
 
-// Prometheus took each of them for a target on the task's node.
+// Regression: Prometheus took each such port for a target on the task's node.
 TEST_CASE("a task's status doesn't list the ports of the routing mesh") {
   CHECK(ClusterWorld().get("/tasks/6")["Status"]["PortStatus"] == Json::object());
 }

@@ -1,4 +1,5 @@
-// Tests the requests that create and update a plain container, and a service's labels for the same.
+// Tests the requests that create and update a plain container, and the labels that give a service
+// the same settings.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/docker_json/plain_container.hpp"
 

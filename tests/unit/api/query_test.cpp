@@ -1,4 +1,4 @@
-// Query parameters in every form that clients send them.
+// Tests query parameters in every form that clients send them.
 // SPDX-License-Identifier: Apache-2.0
 #include <catch2/catch.hpp>
 #include <nlohmann/json.hpp>

@@ -1,4 +1,5 @@
-// What a manager refuses: deploys that would harm data, and reads that a cluster is too large for.
+// Tests what a manager refuses: deploys that would harm data, and reads that a cluster is too large
+// for.
 // SPDX-License-Identifier: Apache-2.0
 #include <catch2/catch.hpp>
 

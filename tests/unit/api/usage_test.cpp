@@ -1,4 +1,5 @@
-// Reads usage from copies of the kernel's files, for both versions of cgroups, and cuts ps's output.
+// Tests reading usage from copies of the kernel's files, for both versions of cgroups, and parsing
+// the output of ps.
 // SPDX-License-Identifier: Apache-2.0
 #include <stdlib.h>
 

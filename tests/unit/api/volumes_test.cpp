@@ -242,7 +242,7 @@ TEST_CASE("prune continues after a failed removal and reports the volume and rea
   world.volumes.refusals.emplace("remove b2",
                                  Error{ErrorKind::busy, "remove b2: somebody reads it"});
   world.volumes.refusals.emplace("remove a1", Error{ErrorKind::conflict, "remove a1: no"});
-  // One comes into use and one is removed at the last moment. Neither is an error.
+  // One volume comes into use and one is removed at the last moment. Neither is an error.
   world.volumes.while_removed = [&](const std::string& name) {
     if (name == "c3") world.volumes.volumes[name].holders = {"c0ffee"};
     if (name == "d4") world.volumes.volumes.erase(name);

@@ -1,4 +1,5 @@
-// A helper dies with its host, by two mechanisms, but not with one of the host's threads.
+// Tests that a helper process dies with its host, by two mechanisms, but not with one of the host's
+// threads.
 // SPDX-License-Identifier: Apache-2.0
 #include <fcntl.h>
 #include <poll.h>
@@ -59,7 +60,7 @@ struct Bare {
     hello.path = file->path();
     hello.identity = skep::host::read_note(*file).value();
     send(FrameKind::hello, {}, to_body(hello));
-    // Its first frame: ready.
+    // Wait for the helper's first frame, `ready`.
     std::array<char, 8> byte{};
     REQUIRE(recv(sockets[0], byte.data(), byte.size(), 0) == 8);
   }
@@ -75,7 +76,7 @@ struct Bare {
     send(FrameKind::call, SKEP_TEST_CRASHES, "\"hang\"",
          static_cast<int32_t>(offsetof(skep_test_crashes, misbehave)));
   }
-  // Waits for it to exit.
+  // Waits for the helper to exit.
   siginfo_t end() {
     siginfo_t info{};
     pollfd waiting{child->pidfd, POLLIN, 0};

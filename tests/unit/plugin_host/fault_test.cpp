@@ -189,7 +189,7 @@ TEST_CASE("a driver that closes the host's socket is lost with the next frame") 
     driver.begin(CRASHES(echo), "1");
     driver.turn_until([&] { return driver.is_lost; }, milliseconds(50));
   }
-  // It exits by itself, unless the host times out first.
+  // The helper exits by itself, unless the host times out first.
   CHECK((driver.how_lost() == "exited with code 3" ||
          driver.how == "closed its connection to its host and was killed"));
   CHECK_FALSE(driver.ends.contains(stuck));

@@ -51,7 +51,7 @@ class HelperDriver : public host::HelperEvents {
     if (!identity) FAIL(identity.error().message);
     spawn(*file, *identity, plugin, std::move(options));
   }
-  // The same, without reading the driver's note.
+  // Starts the helper with a given identity, without reading the driver's note.
   HelperDriver(const std::string& plugin, const host::PluginIdentity& identity) {
     Result<host::CheckedFile> file = host::CheckedFile::open(fake_plugin(plugin), std::nullopt);
     if (!file) FAIL(file.error().message);

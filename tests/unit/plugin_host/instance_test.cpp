@@ -151,7 +151,8 @@ TEST_CASE("a library's refusal has a code word") {
   const std::string undefined = refusal("fake-undefined");
   CHECK(undefined.rfind("missing_symbol: ", 0) == 0);
   CHECK(undefined.find("skep_test_nobody_has_this") != std::string::npos);
-  // The note alone rejects this one. With a different host, load does the rejecting.
+  // read_note() already rejects this driver. Below, Instance::load() must reject a driver for an
+  // older host.
   CHECK(refusal("fake-new-host").rfind("host_too_old: ", 0) == 0);
   Result<CheckedFile> file = CheckedFile::open(fake_plugin("fake-behaviour"), std::nullopt);
   REQUIRE(file);

@@ -94,7 +94,8 @@ TEST_CASE("frames from many threads stay intact and keep per-thread order") {
   close(sockets[1]);
 }
 
-// The notice used to be dropped like any other line if the backlog was full, and its count with it.
+// Regression: with a full backlog, the notice about dropped lines was itself dropped, with its
+// count.
 TEST_CASE("log lines that the host doesn't read in time are dropped and counted") {
   std::array<int, 2> sockets{};
   REQUIRE(socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, sockets.data()) == 0);

@@ -1,4 +1,4 @@
-// The pool of threads that in-process drivers are called on.
+// Tests the pool of threads that in-process drivers are called on.
 // SPDX-License-Identifier: Apache-2.0
 #include "sdk/host/worker_pool.hpp"
 

@@ -1,4 +1,4 @@
-// The schemas (documents) and the catalog (tables) must describe the same operations.
+// Tests that the schemas (documents) and the catalog (tables) describe the same operations.
 // SPDX-License-Identifier: Apache-2.0
 #include "sdk/host/catalog.hpp"
 

@@ -1,4 +1,4 @@
-// The schema files themselves: complete, described, and the same in the program as on disk.
+// Tests that the schema files are complete, described, and the same in the program as on disk.
 // SPDX-License-Identifier: Apache-2.0
 #include "sdk/schema/schemas.hpp"
 

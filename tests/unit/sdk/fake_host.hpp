@@ -112,7 +112,7 @@ class FakeHost {
   const skep_instance* instance_;
 };
 
-// The same, for a driver class compiled into the test.
+// A FakeHost for a driver class compiled into the test.
 template <class D>
 class HostOf : public FakeHost {
  public:

@@ -233,7 +233,7 @@ class Call {
       fail_operation(host_, op, code, message, detail);
     }
   }
-  // The same for an operation that has no Call.
+  // Fails an operation that has no Call.
   static void fail_operation(const skep_host* host, skep_op* op, skep_status code,
                              std::string_view message, const json& detail = nullptr) noexcept {
     std::string document;
@@ -383,7 +383,7 @@ inline void take_out_nulls(json& value) {
   }
 }
 
-// The same for a request, whose opaque members stay as they are.
+// Removes a request's null fields, except inside the fields that belong to the driver.
 inline void take_out_absent(json& request) {
   for (auto member = request.begin(); member != request.end();) {
     const std::string& name = member.key();

@@ -4,7 +4,7 @@
 // skep/volume.h specifies each operation. Its structs and methods are in volume_operations.hpp,
 // which is generated from it.
 //
-// This layer tracks the holders that the host last reported and refuses to remove a held volume
+// This layer tracks the holders that the host last reported and refuses to remove a volume in use
 // (SKEP_E_BUSY, naming a holder). It also rejects unsupported sharing modes (SKEP_E_UNIMPLEMENTED),
 // pages the list, and treats removing something that doesn't exist as success. The driver itself
 // must ensure that create returns the same reply for the same arguments and SKEP_E_EXISTS for
