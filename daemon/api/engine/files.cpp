@@ -42,15 +42,6 @@ Result<List> select_files(const store::View& store, const Request& request) {
 }
 
 template <class File>
-asio::awaitable<Result<Response>> list_files(Context& context, const Request& request,
-                                             Exchange& exchange) {
-  LargeRead read = co_await LargeRead::begin(context);
-  SKEP_CO_TRY_ASSIGN(const store::View* store, read.store());
-  const auto select = [&] { return select_files<File>(*store, request); };
-  co_return co_await read.send(exchange, select);
-}
-
-template <class File>
 asio::awaitable<Result<Response>> inspect_file(Context& context, const Request& request,
                                                Exchange&) {
   SKEP_CO_TRY_ASSIGN(const store::Row<File> file, file_in_path<File>(context, request));
@@ -90,7 +81,7 @@ asio::awaitable<Result<Response>> remove_file(Context& context, const Request& r
 
 // clang-format off
 #define SKEP_FILE_ROUTES(Type, noun)                                                             \
-  {"GET", "/" noun "s", &list_files<model::Type>, Role::read, Fresh::required},                  \
+  {"GET", "/" noun "s", &list_route<select_files<model::Type>>, Role::read, Fresh::required},    \
   {"POST", "/" noun "s/create", &create_file<model::Type>, Role::deploy},                        \
   {"GET", "/" noun "s/{id}", &inspect_file<model::Type>, Role::read, Fresh::required},           \
   {"POST", "/" noun "s/{id}/update", &update_file<model::Type>, Role::deploy, Fresh::required},  \

@@ -82,14 +82,6 @@ Result<List> select_services(const store::View& store, const Request& request) {
                  });
 }
 
-asio::awaitable<Result<Response>> list_services(Context& context, const Request& request,
-                                                Exchange& exchange) {
-  LargeRead read = co_await LargeRead::begin(context);
-  SKEP_CO_TRY_ASSIGN(const store::View* store, read.store());
-  const auto select = [&] { return select_services(*store, request); };
-  co_return co_await read.send(exchange, select);
-}
-
 asio::awaitable<Result<Response>> inspect_service(Context& context, const Request& request,
                                                   Exchange&) {
   SKEP_CO_TRY_ASSIGN(const store::View* store, need_store(context));
@@ -196,7 +188,7 @@ asio::awaitable<Result<Response>> remove_service(Context& context, const Request
 
 const Routes kServiceRoutes = {
     {"POST", "/services/create", &create_service, Role::deploy},
-    {"GET", "/services", &list_services, Role::read, Fresh::required},
+    {"GET", "/services", &list_route<select_services>, Role::read, Fresh::required},
     {"GET", "/services/{id}", &inspect_service, Role::read, Fresh::required},
     {"POST", "/services/{id}/update", &update_service, Role::deploy, Fresh::required},
     {"DELETE", "/services/{id}", &remove_service, Role::deploy, Fresh::required},

@@ -199,14 +199,6 @@ Result<List> select_tasks(const store::View& store, const Request& request) {
   });
 }
 
-asio::awaitable<Result<Response>> list_tasks(Context& context, const Request& request,
-                                             Exchange& exchange) {
-  LargeRead read = co_await LargeRead::begin(context);
-  SKEP_CO_TRY_ASSIGN(const store::View* store, read.store());
-  const auto select = [&] { return select_tasks(*store, request); };
-  co_return co_await read.send(exchange, select);
-}
-
 asio::awaitable<Result<Response>> inspect_task(Context& context, const Request& request,
                                                Exchange&) {
   SKEP_CO_TRY_ASSIGN(const store::View* store, need_store(context));
@@ -219,7 +211,7 @@ asio::awaitable<Result<Response>> inspect_task(Context& context, const Request& 
 }  // namespace
 
 const Routes kTaskRoutes = {
-    {"GET", "/tasks", &list_tasks, Role::read, Fresh::required},
+    {"GET", "/tasks", &list_route<select_tasks>, Role::read, Fresh::required},
     {"GET", "/tasks/{id}", &inspect_task, Role::read, Fresh::required},
 };
 

@@ -58,6 +58,13 @@ struct Context {
 using Handler = asio::awaitable<Result<Response>> (*)(Context& context, const Request& request,
                                                       Exchange& exchange);
 
+// The handler that answers with the list that `Select` takes from the store.
+template <LargeRead::Select Select>
+asio::awaitable<Result<Response>> list_route(Context& context, const Request& request,
+                                             Exchange& exchange) {
+  return LargeRead::send_selected(context, request, exchange, Select);
+}
+
 // Whether a manager's store must hold everything that any manager has acknowledged before the
 // handler runs. Catching up costs a round trip to the leader, and a quorum.
 enum class Fresh : uint8_t {

@@ -154,6 +154,14 @@ asio::awaitable<Result<Response>> LargeRead::send(Exchange& exchange,
   co_return Response::sent();
 }
 
+asio::awaitable<Result<Response>> LargeRead::send_selected(Context& context, const Request& request,
+                                                           Exchange& exchange, Select select) {
+  LargeRead read = co_await begin(context);
+  SKEP_CO_TRY_ASSIGN(const auto* view, read.store());
+  const auto select_rows = [&] { return select(*view, request); };
+  co_return co_await read.send(exchange, select_rows);
+}
+
 asio::awaitable<void> LargeRead::wait_out_stall() {
   for (const auto end = stalled_ + kStallMax; stalled_ < end;) {
     co_await async::sleep_for(kStallStep);

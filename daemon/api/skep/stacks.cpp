@@ -388,17 +388,11 @@ std::string revision_json(const store::Row<model::StackRevision>& revision) {
   return json_text(json);
 }
 
-asio::awaitable<Result<Response>> stack_history(Context& context, const Request& request,
-                                                Exchange& exchange) {
-  LargeRead read = co_await LargeRead::begin(context);
-  SKEP_CO_TRY_ASSIGN(const store::View* store, read.store());
-  const auto select = [&]() -> Result<List> {
-    const std::string name(request.parameter("name"));
-    planner::Stack stack = planner::read_stack(*store, name);
-    if (stack.services.empty()) return fail(ErrorKind::not_found, "stack " + name + " not found");
-    return list_of(std::move(stack.revisions), &revision_json);
-  };
-  co_return co_await read.send(exchange, select);
+Result<List> select_revisions(const store::View& store, const Request& request) {
+  const std::string& name = request.parameter("name");
+  planner::Stack stack = planner::read_stack(store, name);
+  if (stack.services.empty()) return fail(ErrorKind::not_found, "stack " + name + " not found");
+  return list_of(std::move(stack.revisions), &revision_json);
 }
 
 }  // namespace
@@ -407,7 +401,8 @@ const Routes kStackRoutes = {
     {"POST", "/skep/v1/stacks/{name}/deploy", &deploy_stack, Role::deploy, Fresh::required,
      kDeployBytesMax},
     {"POST", "/skep/v1/stacks/{name}/rollback", &roll_back_stack, Role::deploy, Fresh::required},
-    {"GET", "/skep/v1/stacks/{name}/history", &stack_history, Role::read, Fresh::required},
+    {"GET", "/skep/v1/stacks/{name}/history", &list_route<select_revisions>, Role::read,
+     Fresh::required},
 };
 
 }  // namespace skep::api
