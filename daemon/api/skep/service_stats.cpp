@@ -43,9 +43,42 @@ constexpr size_t kAllAskedMax = 16;
 
 using HistoryRows = std::vector<std::array<uint64_t, 3>>;
 
-struct HistorySum {
-  std::map<uint64_t, std::pair<uint64_t, uint64_t>> by_age;  // CPU and memory
-  std::map<model::NodeId, std::string> missing;              // each with the reason
+using HistorySums = std::map<uint64_t, std::pair<uint64_t, uint64_t>>;  // CPU and memory, by age
+
+// Asks several nodes for statistics, and notes which of them gave none.
+struct StatsPoll {
+  // Returns a reason for each node whose statistics are missing.
+  asio::awaitable<std::vector<std::string>> ask_all(const std::vector<model::NodeId>& nodes) {
+    for (const model::NodeId node : nodes)
+      missing[node] = "node " + node.str() + ": no answer in time";
+    const auto ask_one = [&](size_t at) { return ask(nodes[at]); };
+    co_await for_many_nodes(context, nodes.size(), ask_one);
+    std::vector<std::string> reasons;
+    for (const auto& entry : missing) reasons.push_back(entry.second);
+    co_return reasons;
+  }
+
+  asio::awaitable<void> ask(model::NodeId node) {
+    const Result<std::string> body =
+        co_await fetch_from_node(context, request, node, "GET", target, bytes_max);
+    if (!body) {
+      missing[node] = body.error().message;
+      co_return;
+    }
+    try {
+      add(parse_json(*body));
+      missing.erase(node);
+    } catch (const nlohmann::json::exception&) {
+      missing[node] = "node " + node.str() + ": its statistics are malformed";
+    }
+  }
+
+  Context& context;
+  const Request& request;
+  std::string target;
+  size_t bytes_max;
+  std::function<void(const nlohmann::json&)> add;  // takes one answer; throws if it is malformed
+  std::map<model::NodeId, std::string> missing{};
 };
 
 asio::awaitable<Result<Response>> own_history(Context& context, const Request& request, Exchange&) {
@@ -77,38 +110,18 @@ std::vector<model::NodeId> recent_nodes(const store::View& store, model::Service
   return {nodes.begin(), nodes.end()};
 }
 
-asio::awaitable<void> add_history(Context& context, const Request& request, model::NodeId node,
-                                  std::string target, HistorySum& sum) {
-  const Result<std::string> body =
-      co_await fetch_from_node(context, request, node, "GET", target, kHistoryBytesMax);
-  if (!body) {
-    sum.missing[node] = body.error().message;
-    co_return;
-  }
-  try {
-    for (const auto& [age, cpu, memory] : parse_json(*body).get<HistoryRows>()) {
-      if (age >= UsageHistory::kSteps) continue;
-      sum.by_age[age].first += cpu;
-      sum.by_age[age].second += memory;
-    }
-    sum.missing.erase(node);
-  } catch (const nlohmann::json::exception&) {
-    sum.missing[node] = "node " + node.str() + ": its history is malformed";
-  }
-}
-
-std::string history_text(const HistorySum& sum, model::WallTime now) {
+std::string history_text(const HistorySums& sums, const std::vector<std::string>& missing,
+                         model::WallTime now) {
   const int64_t last_step = model::Nanoseconds(now.unix_ns) / UsageHistory::kStep;
   nlohmann::json json;
   for (int64_t age = UsageHistory::kSteps - 1; age >= 0; --age) {
-    const auto found = sum.by_age.find(age);
-    const bool known = found != sum.by_age.end();
+    const auto found = sums.find(age);
+    const bool known = found != sums.end();
     json["Times"].push_back((last_step - age) * UsageHistory::kStep.count());
     json["NanoCPUs"].push_back(known ? nlohmann::json(found->second.first) : nlohmann::json());
     json["MemoryBytes"].push_back(known ? nlohmann::json(found->second.second) : nlohmann::json());
   }
-  json["Missing"] = nlohmann::json::array();
-  for (const auto& missing : sum.missing) json["Missing"].push_back(missing.second);
+  json["Missing"] = missing;
   return json_text(json);
 }
 
@@ -130,11 +143,17 @@ asio::awaitable<Result<Response>> sum_history(Context& context, const Request& r
     return may_ask_nodes(nodes.size(), "use the nodes' metrics");
   };
   SKEP_CO_TRY(co_await read.run(choose_nodes));
-  HistorySum sum;
-  for (const model::NodeId id : nodes) sum.missing[id] = "node " + id.str() + ": no answer in time";
-  const auto ask = [&](size_t at) { return add_history(context, request, nodes[at], target, sum); };
-  co_await for_many_nodes(context, nodes.size(), ask);
-  co_return Response::json(history_text(sum, now));
+  HistorySums sums;
+  const auto add = [&sums](const nlohmann::json& answer) {
+    for (const auto& [age, cpu, memory] : answer.get<HistoryRows>()) {
+      if (age >= UsageHistory::kSteps) continue;
+      sums[age].first += cpu;
+      sums[age].second += memory;
+    }
+  };
+  StatsPoll stats{context, request, target, kHistoryBytesMax, add};
+  const std::vector<std::string> missing = co_await stats.ask_all(nodes);
+  co_return Response::json(history_text(sums, missing, now));
 }
 
 // --- present usage
@@ -188,37 +207,6 @@ asio::awaitable<Result<Response>> measure_services(Context& context, const Reque
   co_return Response::json(json_text(json));
 }
 
-struct ClusterStats {
-  ServiceSums services;
-  std::map<model::NodeId, std::string> missing;  // each with the reason
-};
-
-// Returns false if `body` is malformed.
-bool add_node_stats(const std::string& body, ServiceSums& sums) {
-  try {
-    for (const auto& [service, counters] : parse_json(body).get<ServiceSums>()) {
-      ContainerUsage::Counters& sum = sums[service];
-      for (const auto& [name, count] : counters) sum[name] += count;
-    }
-  } catch (const nlohmann::json::exception&) {
-    return false;
-  }
-  return true;
-}
-
-asio::awaitable<void> ask_node_stats(Context& context, const Request& request, model::NodeId node,
-                                     ClusterStats& stats) {
-  const Result<std::string> body = co_await fetch_from_node(
-      context, request, node, "GET", "/skep/v1/stats/node", kNodeStatsBytesMax);
-  if (!body) {
-    stats.missing[node] = body.error().message;
-  } else if (add_node_stats(*body, stats.services)) {
-    stats.missing.erase(node);
-  } else {
-    stats.missing[node] = "node " + node.str() + ": its statistics are malformed";
-  }
-}
-
 asio::awaitable<Result<Response>> sum_services(Context& context, const Request& request,
                                                Exchange&) {
   std::set<model::NodeId> chosen;
@@ -240,17 +228,18 @@ asio::awaitable<Result<Response>> sum_services(Context& context, const Request& 
   };
   SKEP_CO_TRY(co_await read.run(choose_nodes));
   const std::vector<model::NodeId> nodes(chosen.begin(), chosen.end());
-  ClusterStats stats;
-  for (const model::NodeId node : nodes)
-    stats.missing[node] = "node " + node.str() + ": no answer in time";
-  const auto ask = [&](size_t at) { return ask_node_stats(context, request, nodes[at], stats); };
-  co_await for_many_nodes(context, nodes.size(), ask);
+  ServiceSums services;
+  const auto add = [&services](const nlohmann::json& answer) {
+    for (const auto& [service, counters] : answer.get<ServiceSums>()) {
+      ContainerUsage::Counters& sum = services[service];
+      for (const auto& [name, count] : counters) sum[name] += count;
+    }
+  };
+  StatsPoll stats{context, request, "/skep/v1/stats/node", kNodeStatsBytesMax, add};
+  const std::vector<std::string> missing = co_await stats.ask_all(nodes);
   if (!names.empty())  // the sums of other services are partial
-    std::erase_if(stats.services, [&](const auto& sums) { return !names.contains(sums.first); });
-  nlohmann::json json;
-  json["Services"] = stats.services;
-  json["Missing"] = nlohmann::json::array();
-  for (const auto& missing : stats.missing) json["Missing"].push_back(missing.second);
+    std::erase_if(services, [&](const auto& sums) { return !names.contains(sums.first); });
+  const nlohmann::json json = {{"Services", services}, {"Missing", missing}};
   co_return Response::json(json_text(json));
 }
 
