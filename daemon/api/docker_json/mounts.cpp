@@ -170,8 +170,7 @@ std::string volume_to_json(const VolumeView& volume) {
 
 Result<VolumeCreate> parse_volume_create(std::string_view text) {
   SKEP_TRY_ASSIGN(const Json json, parse_document(text));
-  VolumeCreate request;
-  SKEP_TRY(Codec<VolumeCreate>::parse(json, request, Path{}));
+  SKEP_TRY_ASSIGN(VolumeCreate request, parse_body<VolumeCreate>(json));
   if (const Json* spec = find_member(json, "ClusterVolumeSpec")) {
     request.cluster = {request.name, request.driver, request.options, request.labels};
     SKEP_TRY(parse_cluster_spec(*spec, *request.cluster, {nullptr, "ClusterVolumeSpec"}));

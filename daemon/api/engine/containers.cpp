@@ -43,47 +43,40 @@ bool in_port_range(const std::string& port, const std::string& range) {
 // `named` is the name filter, compiled once for all containers.
 bool listed(const Filters& filters, const std::function<bool(std::string_view)>& named,
             const agent::Container& container) {
+  const auto is_ancestor = [&](const std::string& wanted) { return same_image(container, wanted); };
+  const auto exited_with = [&](const std::string& wanted) {
+    return container.state == agent::ContainerState::exited &&
+           std::to_string(container.exit_code) == wanted;
+  };
+  const auto is_on = [&](const std::string& wanted) {
+    return std::ranges::any_of(container.networks, [&](const agent::ContainerNetwork& network) {
+      return network.name == wanted || network.network_id == wanted;
+    });
+  };
+  const auto mounts = [&](const std::string& wanted) {
+    return std::ranges::any_of(container.mounts, [&](const agent::ContainerMount& mount) {
+      return mount.name == wanted || mount.target == wanted;
+    });
+  };
+  const auto publishes = [&](const std::string& wanted) {
+    return std::ranges::any_of(container.host_ports, [&](const model::PortConfig& port) {
+      return in_port_range(model::port_text(port.on_node()), wanted);
+    });
+  };
+  const auto exposes = [&](const std::string& wanted) {
+    return std::ranges::any_of(container.exposed_ports, [&](const std::string& port) {
+      return in_port_range(port, wanted);
+    });
+  };
   return filters.allows_prefix("id", container.id) &&
          // A name matches with or without the leading slash that Docker shows.
          (named("/" + container.name) || named(container.name)) &&
          filters.allows_label("label", container.labels) &&
          filters.allows_equal("status", container_state(container)) &&
-         filters.allows("ancestor",
-                        [&](const std::string& wanted) { return same_image(container, wanted); }) &&
-         filters.allows("exited",
-                        [&](const std::string& wanted) {
-                          return container.state == agent::ContainerState::exited &&
-                                 std::to_string(container.exit_code) == wanted;
-                        }) &&
-         filters.allows("network",
-                        [&](const std::string& wanted) {
-                          return std::any_of(container.networks.begin(), container.networks.end(),
-                                             [&](const agent::ContainerNetwork& network) {
-                                               return network.name == wanted ||
-                                                      network.network_id == wanted;
-                                             });
-                        }) &&
-         filters.allows("volume",
-                        [&](const std::string& wanted) {
-                          return std::any_of(container.mounts.begin(), container.mounts.end(),
-                                             [&](const agent::ContainerMount& mount) {
-                                               return mount.name == wanted ||
-                                                      mount.target == wanted;
-                                             });
-                        }) &&
          filters.allows_equal("health", container_health(container)) &&
-         filters.allows("publish",
-                        [&](const std::string& wanted) {
-                          return std::ranges::any_of(
-                              container.host_ports, [&](const model::PortConfig& port) {
-                                return in_port_range(model::port_text(port.on_node()), wanted);
-                              });
-                        }) &&
-         filters.allows("expose", [&](const std::string& wanted) {
-           return std::ranges::any_of(container.exposed_ports, [&](const std::string& port) {
-             return in_port_range(port, wanted);
-           });
-         });
+         filters.allows("ancestor", is_ancestor) && filters.allows("exited", exited_with) &&
+         filters.allows("network", is_on) && filters.allows("volume", mounts) &&
+         filters.allows("publish", publishes) && filters.allows("expose", exposes);
 }
 
 // before=X and since=X: created earlier or later than container X.

@@ -92,12 +92,9 @@ asio::awaitable<Json> volumes_with_usage(Context& context) {
 asio::awaitable<Result<Response>> disk_usage(Context& context, const Request& request, Exchange&) {
   const std::set<std::string> known = {"build-cache", "container", "image", "volume"};
   std::set<std::string> types;
-  for (const auto& parameter : request.query) {
-    if (parameter.first != "type") continue;
-    if (!known.contains(parameter.second)) {
-      co_return fail(ErrorKind::invalid, "unknown object type: " + parameter.second);
-    }
-    types.insert(parameter.second);
+  for (const std::string& type : request.query_values("type")) {
+    if (!known.contains(type)) co_return fail(ErrorKind::invalid, "unknown object type: " + type);
+    types.insert(type);
   }
   if (types.empty()) types = known;
   std::vector<agent::Image> images;

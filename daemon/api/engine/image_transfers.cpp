@@ -4,6 +4,8 @@
 // role admin: they decide which image a name stands for on this node, also for a privileged service
 // that restarts. A push, like a pull, answers 200 at once and reports a failure in its stream.
 // SPDX-License-Identifier: Apache-2.0
+#include <fmt/core.h>
+
 #include <nlohmann/json.hpp>
 
 #include "core/model/image_reference.hpp"
@@ -74,14 +76,10 @@ asio::awaitable<Result<Response>> load_images(Context& context, const Request& r
 asio::awaitable<Result<Response>> save_images(Context& context, const Request& request,
                                               Exchange& exchange) {
   SKEP_CO_TRY(refuse_platform(request));
-  std::vector<std::string> given;
-  if (request.parameters.contains("name")) given.push_back(request.parameter("name"));
-  for (const auto& parameter : request.query) {
-    if (parameter.first == "names") given.push_back(parameter.second);
-  }
-  if (given.empty() || given.size() > kSavedNamesMax) {
-    co_return fail(ErrorKind::invalid, "name 1 to " + std::to_string(kSavedNamesMax) + " images");
-  }
+  std::vector<std::string> given = request.query_values("names");
+  if (request.parameters.contains("name")) given.insert(given.begin(), request.parameter("name"));
+  if (given.empty() || given.size() > kSavedNamesMax)
+    co_return fail(ErrorKind::invalid, fmt::format("name 1 to {} images", kSavedNamesMax));
   std::vector<std::string> wanted;
   for (const std::string& text : given) {
     std::vector<std::string> names;
@@ -147,8 +145,9 @@ asio::awaitable<Status> push_tag(Context& context, const std::string& full,
   name.digest = manifest.digest;
   SKEP_CO_TRY(co_await content.tag(manifest.digest, name.full(), drivers::Keep::no));
   context.images.publish("push", model::familiar_image_name(full));
-  lines.add(json_line(Json{{"status", tag + ": digest: " + manifest.digest +
-                                          " size: " + std::to_string(manifest.size)}}));
+  const std::string status =
+      fmt::format("{}: digest: {} size: {}", tag, manifest.digest, manifest.size);
+  lines.add(json_line(Json{{"status", status}}));
   const Json summary = {{"Tag", tag}, {"Digest", manifest.digest}, {"Size", manifest.size}};
   lines.add(json_line(Json{{"progressDetail", Json::object()}, {"aux", summary}}));
   co_return Status();

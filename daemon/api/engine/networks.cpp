@@ -5,6 +5,8 @@
 // creates and removes bridges of its own. Cluster networks need a manager; the leader decides whether
 // a name or a subnet is free and whether a network is in use. A network lists this node's containers only.
 // SPDX-License-Identifier: Apache-2.0
+#include <fmt/core.h>
+
 #include <algorithm>
 #include <set>
 
@@ -122,10 +124,7 @@ Result<List> select_networks(const NetworkSources& sources, const Request& reque
            !filters.allows_prefix("id", network.id) ||
            !filters.allows_label("label", network.labels) ||
            !filters.allows_equal("scope", network.scope) || !named(network.name) ||
-           !filters.allows("type",
-                           [&](const std::string& wanted) {
-                             return wanted == (predefined(network) ? "builtin" : "custom");
-                           }) ||
+           !filters.allows_equal("type", predefined(network) ? "builtin" : "custom") ||
            (dangling && *dangling != unused(network));
   });
   return list_of(std::move(views), &docker_json::network_to_json);
@@ -153,23 +152,17 @@ Result<NetworkView> pick_view(const NetworkSources& sources, const std::string& 
   if (!scope.empty()) {
     std::erase_if(views, [&](const NetworkView& network) { return network.scope != scope; });
   }
-  const auto pick = [&](auto fits) -> const NetworkView* {
-    const auto first = std::find_if(views.begin(), views.end(), fits);
-    return first == views.end() ? nullptr : &*first;
-  };
-  if (const auto* exact = pick([&](const NetworkView& n) { return n.id == reference; })) {
-    return *exact;
+  for (const auto key : {&NetworkView::id, &NetworkView::name}) {
+    const auto exact = std::ranges::find(views, reference, key);
+    if (exact != views.end()) return *exact;
   }
-  if (const auto* named = pick([&](const NetworkView& n) { return n.name == reference; })) {
-    return *named;
+  std::erase_if(views, [&](const NetworkView& view) { return !view.id.starts_with(reference); });
+  if (views.size() > 1) {
+    return fail(ErrorKind::invalid,
+                fmt::format("network {} is ambiguous ({} matches found on prefix)", reference,
+                            views.size()));
   }
-  const auto prefixed = [&](const NetworkView& n) { return n.id.starts_with(reference); };
-  const auto matches = std::count_if(views.begin(), views.end(), prefixed);
-  if (matches > 1) {
-    return fail(ErrorKind::invalid, "network " + reference + " is ambiguous (" +
-                                        std::to_string(matches) + " matches found on prefix)");
-  }
-  if (matches == 1) return *pick(prefixed);
+  if (views.size() == 1) return views.front();
   return fail(ErrorKind::not_found, "network " + reference + " not found");
 }
 

@@ -12,17 +12,13 @@
 namespace skep::api {
 namespace {
 
-std::string_view role_name(model::NodeRole role) {
-  return role == model::NodeRole::manager ? "manager" : "worker";
-}
-
 bool listed(const Filters& filters, const model::Node& node) {
-  const std::string id = node.id.str();
-  return filters.allows_prefix("id", id) &&
+  return filters.allows_prefix("id", node.id.str()) &&
          filters.allows_prefix("name", node.description.hostname) &&
          filters.allows_label("label", node.description.engine_labels) &&
          filters.allows_label("node.label", node.spec.labels) &&
-         filters.allows_equal("role", role_name(node.role)) &&
+         filters.allows_equal("role",
+                              node.role == model::NodeRole::manager ? "manager" : "worker") &&
          // Every node is accepted, since it joined with a token.
          filters.allows_equal("membership", "accepted");
 }

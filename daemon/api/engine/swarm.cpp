@@ -66,9 +66,7 @@ asio::awaitable<Result<Response>> leave(Context& context, const Request& request
 asio::awaitable<Result<Response>> inspect_swarm(Context& context, const Request& request,
                                                 Exchange&) {
   SKEP_CO_TRY_ASSIGN(const store::View* store, need_store(context));
-  docker_json::SwarmView view;
-  view.cluster = *store->cluster();
-  view.trust = trust_view(context);
+  docker_json::SwarmView view{*store->cluster(), trust_view(context)};
   if (request.principal.role != Role::admin) {  // a join token lets anybody add a node
     view.cluster.worker_token.clear();
     view.cluster.manager_token.clear();

@@ -87,9 +87,7 @@ Json swarm_section(const Context& context) {
   swarm["Managers"] = managers;
   swarm["NodeLease"] =
       dispatcher::timing_of(*store->cluster(), store->node_count()).lease().count();
-  docker_json::SwarmView view;
-  view.cluster = *store->cluster();
-  view.trust = trust_view(context);
+  const docker_json::SwarmView view{*store->cluster(), trust_view(context)};
   swarm["Cluster"] = parse_json<Json>(docker_json::cluster_info_to_json(view));
   return swarm;
 }

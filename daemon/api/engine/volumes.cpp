@@ -214,11 +214,7 @@ asio::awaitable<Result<Response>> create_volume(Context& context, const Request&
     }
   }
   if (asked.cluster) co_return co_await create_cluster_volume(context, *asked.cluster);
-  agent::VolumeSpec wish;
-  wish.name = std::move(asked.name);
-  wish.driver = std::move(asked.driver);
-  wish.options = std::move(asked.options);
-  wish.labels = std::move(asked.labels);
+  agent::VolumeSpec wish{asked.name, asked.driver, asked.options, asked.labels};
   SKEP_CO_TRY_ASSIGN(const agent::Volume volume, co_await context.volumes.create(std::move(wish)));
   co_return Response::json(docker_json::volume_to_json(view_of(volume, request)), 201);
 }
@@ -296,12 +292,10 @@ Result<bool> takes_named(const Filters& filters, const Request& request) {
     return fail(ErrorKind::invalid,
                 "invalid filter 'all=[" + joined(given) + "]': only one value is expected");
   }
-  for (const std::string_view yes : {"1", "t", "T", "true", "TRUE", "True"}) {
-    if (given.front() == yes) return true;
-  }
-  for (const std::string_view no : {"0", "f", "F", "false", "FALSE", "False"}) {
-    if (given.front() == no) return false;
-  }
+  const std::vector<std::string> yes = {"1", "t", "T", "true", "TRUE", "True"};
+  const std::vector<std::string> no = {"0", "f", "F", "false", "FALSE", "False"};
+  if (std::ranges::count(yes, given.front()) > 0) return true;
+  if (std::ranges::count(no, given.front()) > 0) return false;
   return fail(ErrorKind::invalid, "invalid filter 'all': strconv.ParseBool: parsing \"" +
                                       given.front() + "\": invalid syntax");
 }

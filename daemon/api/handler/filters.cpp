@@ -139,9 +139,8 @@ Result<Filters::Matcher> Filters::pattern(std::string_view name) const {
 Result<std::optional<bool>> Filters::truth(std::string_view name) const {
   const std::vector<std::string>& given = values(name);
   if (given.empty()) return std::optional<bool>();
-  const auto says = [&](const char* digit, const char* word) {
-    return std::any_of(given.begin(), given.end(),
-                       [&](const std::string& text) { return text == digit || text == word; });
+  const auto says = [&](const std::string& digit, const std::string& text) {
+    return std::ranges::count(given, digit) + std::ranges::count(given, text) > 0;
   };
   const bool yes = says("1", "true");
   if (yes == says("0", "false")) {

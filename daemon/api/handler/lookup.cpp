@@ -2,6 +2,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/handler/lookup.hpp"
 
+#include <fmt/core.h>
+
 #include <algorithm>
 #include <optional>
 #include <set>
@@ -42,9 +44,9 @@ Result<store::Row<T>> choose(std::string_view noun, std::string_view reference, 
   const std::string what = std::string(noun) + " " + std::string(reference);
   if (matches == 1) return prefixed;
   if (matches == 0) return fail(ErrorKind::not_found, what + " not found");
-  const std::string count = (matches > kMatchesCountedMax ? "more than " : "") +
-                            std::to_string(std::min(matches, kMatchesCountedMax));
-  return fail(ErrorKind::invalid, what + " is ambiguous (" + count + " matches found)");
+  return fail(ErrorKind::invalid, fmt::format("{} is ambiguous ({}{} matches found)", what,
+                                              matches > kMatchesCountedMax ? "more than " : "",
+                                              std::min(matches, kMatchesCountedMax)));
 }
 
 template <class T>

@@ -17,6 +17,14 @@ std::string_view Request::query_value(std::string_view name) const {
   return {};
 }
 
+std::vector<std::string> Request::query_values(std::string_view name) const {
+  std::vector<std::string> values;
+  for (const auto& [key, value] : query) {
+    if (key == name) values.push_back(value);
+  }
+  return values;
+}
+
 bool Request::query_flag(std::string_view name) const {
   constexpr std::string_view kSpace = " \t\r\n";
   std::string_view value = query_value(name);
@@ -36,30 +44,19 @@ Result<std::optional<int64_t>> Request::query_number(std::string_view name) cons
 }
 
 Response Response::json(std::string body, int status) {
-  Response response;
-  response.status = status;
-  response.body = std::move(body);
-  return response;
+  return {.status = status, .body = std::move(body)};
 }
 
 Response Response::text(std::string body) {
-  Response response;
-  response.content_type = "text/plain; charset=utf-8";
-  response.body = std::move(body);
-  return response;
+  return {.content_type = "text/plain; charset=utf-8", .body = std::move(body)};
 }
 
 Response Response::empty(int status) {
-  Response response;
-  response.status = status;
-  response.content_type.clear();
-  return response;
+  return {.status = status, .content_type = ""};
 }
 
 Response Response::sent() {
-  Response response;
-  response.already_sent = true;
-  return response;
+  return {.already_sent = true};
 }
 
 Response Response::about(std::string name, std::string value) && {

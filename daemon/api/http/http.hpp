@@ -45,6 +45,7 @@ struct Request {
 
   // The first value of the query parameter `name`, or "".
   std::string_view query_value(std::string_view name) const;
+  std::vector<std::string> query_values(std::string_view name) const;
   // Parses a boolean as Docker does: "", 0, false, no and none are false, the rest is true.
   bool query_flag(std::string_view name) const;
   // Returns nullopt if absent or empty, and `invalid` if not an integer. Clients send -1 for "no

@@ -48,10 +48,7 @@ void LogMerge::Queue::go_live() {
 void LogMerge::add(model::TaskId task, model::NodeId node, Source source) {
   Queue& queue = queues_.emplace_back(*this);
   queue.live_ = history_ended_;
-  TaskLine problem;
-  problem.kind = TaskLine::Kind::problem;
-  problem.task = task;
-  problem.node = node;
+  TaskLine problem{.kind = TaskLine::Kind::problem, .task = task, .node = node};
   sources_.start(run_source(queue, std::move(problem), std::move(source)));
 }
 
@@ -75,13 +72,11 @@ std::optional<TaskLine> LogMerge::take() {
       oldest = &queue;
     }
   }
-  TaskLine line;
   if (!oldest) {
     if (std::exchange(history_ended_, true)) return std::nullopt;
-    line.kind = TaskLine::Kind::history_end;
-    return line;
+    return TaskLine{.kind = TaskLine::Kind::history_end};
   }
-  line = std::move(oldest->lines_.front());
+  TaskLine line = std::move(oldest->lines_.front());
   oldest->lines_.pop_front();
   oldest->bytes_ -= queued_bytes(line);
   oldest->emptied_.notify();

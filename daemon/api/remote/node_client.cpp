@@ -343,9 +343,7 @@ asio::awaitable<Result<Response>> relay_to_node(Context& context, const Request&
     co_await exchange.until_first_ends(relay_output(reply, exchange),
                                        relay_input(reply.tunnel(), exchange));
   } else if (check || reply.is_small()) {
-    Response response;
-    response.status = reply.status();
-    response.content_type = type;
+    Response response{.status = reply.status(), .content_type = type};
     SKEP_CO_TRY_ASSIGN(response.body, co_await reply.read_all(kInspectBytesMax));
     if (check && response.status < 400) SKEP_CO_TRY(check(response.body));
     co_return response;

@@ -131,7 +131,6 @@ class HttpConnection final : public Connection, public StreamExchange {
   // Whether the connection can serve another request. It can't for HTTP/1.0, whose clients read
   // until it closes, or if an unread body precedes the next request.
   bool keeps_alive() const { return keep_alive_ && parser_->is_done(); }
-  asio::awaitable<bool> refuse(Error error);
   asio::awaitable<bool> send(Response response);
   std::string head_text(http::response<http::empty_body>& message) const;
 
@@ -190,7 +189,7 @@ asio::awaitable<bool> HttpConnection::serve_one() {
   is_head_ = keep_alive_ = expects_continue_ = streaming_ = hijacked_ = false;
   const error_code failure = co_await read_part(parser, Part::header);
   if (failure == http::error::end_of_stream) co_return false;
-  if (failure) co_return co_await refuse(parse_error(failure, header_max_));
+  if (failure) co_return co_await send(error_response(parse_error(failure, header_max_)));
   http::request<http::string_body>& message = parser.get();
   http_version_ = message.version();
   upgrade_ = beast::iequals(message[http::field::upgrade], "tcp");
@@ -214,7 +213,7 @@ asio::awaitable<bool> HttpConnection::serve_one() {
     const uint64_t role_max = request.principal.role == Role::read ? kReaderBytesMax : UINT64_MAX;
     admitted = co_await read_whole_body(parser, std::min(role_max, (*route)->body_max));
   }
-  if (!admitted) co_return co_await refuse(admitted.error());
+  if (!admitted) co_return co_await send(error_response(admitted.error()));
 
   if (parser.registry_auth) request.registry_auth = login_of(std::move(*parser.registry_auth));
   request.body = std::exchange(message.body(), std::string());
@@ -288,11 +287,6 @@ asio::awaitable<Result<std::optional<std::string>>> HttpConnection::read_body() 
   std::string& body = parser_->get().body();
   if (!body.empty()) piece = std::exchange(body, std::string());
   co_return piece;
-}
-
-asio::awaitable<bool> HttpConnection::refuse(Error error) {
-  Response response = error_response(error);
-  co_return co_await send(std::move(response));
 }
 
 // Returns false if the connection must be closed.

@@ -117,13 +117,6 @@ Status parse_query(std::string_view text, Request& request) {
   return {};
 }
 
-bool is_parameter(std::string_view segment) {
-  return segment.starts_with('{');
-}
-bool is_greedy(std::string_view segment) {
-  return segment.ends_with("...}");
-}
-
 // Fills `parameters` if the segments match the pattern.
 bool fits(const std::vector<std::string_view>& pattern, const std::vector<std::string>& segments,
           std::map<std::string, std::string>& parameters) {
@@ -131,11 +124,11 @@ bool fits(const std::vector<std::string_view>& pattern, const std::vector<std::s
   if (segments.size() < pattern.size()) return false;
   size_t at = 0;
   for (const std::string_view wanted : pattern) {
-    if (!is_parameter(wanted)) {
+    if (!wanted.starts_with('{')) {
       if (at == segments.size() || segments[at++] != wanted) return false;
       continue;
     }
-    const bool greedy = is_greedy(wanted);
+    const bool greedy = wanted.ends_with("...}");
     const std::string name(wanted.substr(1, wanted.size() - (greedy ? 5 : 2)));
     const size_t take = greedy ? segments.size() - pattern.size() + 1 : 1;
     std::string value;
@@ -146,15 +139,8 @@ bool fits(const std::vector<std::string_view>& pattern, const std::vector<std::s
 }
 
 bool waits_for_leader(const Route& route, const manager::Control& control) {
-  switch (route.fresh) {
-    case Fresh::no:
-      return false;
-    case Fresh::required:
-      return true;
-    case Fresh::preferred:
-      return control.store() && !control.leader().none();
-  }
-  return true;
+  if (route.fresh == Fresh::preferred) return control.store() && !control.leader().none();
+  return route.fresh == Fresh::required;
 }
 
 // Lets the requests of a role below admin start one at a time, with other work between them. A

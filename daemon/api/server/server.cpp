@@ -20,6 +20,7 @@
 #include "daemon/api/page/page.hpp"
 #include "daemon/api/server/connection.hpp"
 #include "daemon/api/server/routing.hpp"
+#include "daemon/api/socket/handover.hpp"
 #include "daemon/base/async/coroutine_group.hpp"
 #include "daemon/base/async/spawn.hpp"
 #include "daemon/transport/tunnel.hpp"
@@ -70,11 +71,8 @@ constexpr size_t kConnectionsMax = 1024;
 
 // "uid:1000": the account of the process that connected.
 std::string peer_name(Protocol::socket& socket) {
-  ucred peer{};
-  socklen_t size = sizeof peer;
-  if (::getsockopt(socket.native_handle(), SOL_SOCKET, SO_PEERCRED, &peer, &size) != 0)
-    return "uid:unknown";
-  return "uid:" + std::to_string(peer.uid);
+  const std::optional<ucred> peer = peer_credentials(socket.native_handle());
+  return peer ? "uid:" + std::to_string(peer->uid) : "uid:unknown";
 }
 
 // The API's routes, for requests that arrive through a tunnel.

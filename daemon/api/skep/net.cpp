@@ -7,6 +7,8 @@
 //
 // OUTCOME is "arrives", "leaves", "fails" or "uncertain".
 // SPDX-License-Identifier: Apache-2.0
+#include <fmt/core.h>
+
 #include <nlohmann/json.hpp>
 #include <string>
 
@@ -263,8 +265,8 @@ Status may_diagnose(const Context& context, size_t nodes) {
   SKEP_TRY(need_store(context));
   if (context.control.store()->task_count() <= kTasksDerivedMax)
     return may_ask_nodes(nodes, instead);
-  return fail(ErrorKind::too_large, "this works in a cluster of at most " +
-                                        std::to_string(kTasksDerivedMax) + " tasks; " + instead);
+  return fail(ErrorKind::too_large, fmt::format("this works in a cluster of at most {} tasks; {}",
+                                                kTasksDerivedMax, instead));
 }
 
 asio::awaitable<Result<Response>> net_audit(Context& context, const Request& request, Exchange&) {

@@ -218,8 +218,8 @@ asio::awaitable<Result<Response>> sum_services(Context& context, const Request& 
     if (has_begun && task->wanted() && !task->ended()) chosen.insert(task->node);
   };
   const auto choose_nodes = [&]() -> Status {
-    for (const auto& [key, name] : request.query) {
-      if (key != "service" || !names.insert(name).second) continue;
+    for (const std::string& name : request.query_values("service")) {
+      if (!names.insert(name).second) continue;
       if (const auto service = store->service_by_name(name))
         store->each_task_of_service(service->id, choose);
     }

@@ -46,9 +46,7 @@ Result<model::VolumeHold> named_hold(const Context& context, const Request& requ
 asio::awaitable<Result<Response>> create_hold(Context& context, const Request& request, Exchange&) {
   SKEP_CO_TRY(need_store(context));
   manager::HoldVolumes write;
-  for (const auto& [name, value] : request.query) {
-    if (name == "volume") write.hold.volumes.push_back(value);
-  }
+  write.hold.volumes = request.query_values("volume");
   SKEP_CO_TRY_ASSIGN(write.hold.node, queried_node(request, "node"));
   write.hold.purpose = request.query_value("purpose");
   write.hold.stops_users = request.query_flag("stop");

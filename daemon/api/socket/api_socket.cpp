@@ -3,6 +3,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/socket/api_socket.hpp"
 
+#include <fmt/core.h>
 #include <grp.h>
 #include <poll.h>
 #include <sys/stat.h>
@@ -73,9 +74,9 @@ ApiSocket::~ApiSocket() {
 Status ApiSocket::open() {
   const std::string& path = settings_.path;
   if (path.size() >= sizeof(sockaddr_un::sun_path)) {
-    return fail(ErrorKind::invalid, "the socket path " + path + " is " +
-                                        std::to_string(path.size()) +
-                                        " bytes long, Unix allows 107");
+    return fail(
+        ErrorKind::invalid,
+        fmt::format("the socket path {} is {} bytes long, Unix allows 107", path, path.size()));
   }
   SKEP_TRY(take_over_or_create());
   // A file that was taken over may have a group that the configuration no longer names.

@@ -11,6 +11,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include <optional>
 #include <string_view>
 
 namespace skep::api {
@@ -18,12 +19,18 @@ namespace skep::api {
 // This request is valid HTTP, so that a running skepd answers it with an error.
 inline constexpr std::string_view kHandoverRequest = "POST /skep/v1/socket HTTP/1.0\r\n\r\n";
 
-// Whether the other end of `connection` belongs to this process's user. Both sides check it.
-inline bool peer_is_same_user(int connection) {
+// The process and the account at the other end of a Unix socket.
+inline std::optional<ucred> peer_credentials(int connection) {
   ucred peer{};
   socklen_t size = sizeof peer;
-  return getsockopt(connection, SOL_SOCKET, SO_PEERCRED, &peer, &size) == 0 &&
-         peer.uid == geteuid();
+  if (getsockopt(connection, SOL_SOCKET, SO_PEERCRED, &peer, &size) != 0) return std::nullopt;
+  return peer;
+}
+
+// Whether the other end of `connection` belongs to this process's user. Both sides check it.
+inline bool peer_is_same_user(int connection) {
+  const std::optional<ucred> peer = peer_credentials(connection);
+  return peer && peer->uid == geteuid();
 }
 
 }  // namespace skep::api

@@ -71,12 +71,10 @@ void refuse(Descriptor client) {
 // Whether the client is in our PID namespace. The user id isn't enough: root in a container has the
 // same id, though its task may have only the role `read`.
 bool peer_is_outside_containers(const Descriptor& client) {
-  ucred peer{};
-  socklen_t size = sizeof peer;
+  const std::optional<ucred> peer = peer_credentials(client.get());
   std::error_code unreadable;  // an error makes equivalent() return false
-  return getsockopt(client.get(), SOL_SOCKET, SO_PEERCRED, &peer, &size) == 0 &&
-         fs::equivalent("/proc/" + std::to_string(peer.pid) + "/ns/pid", "/proc/self/ns/pid",
-                        unreadable);
+  return peer && fs::equivalent("/proc/" + std::to_string(peer->pid) + "/ns/pid",
+                                "/proc/self/ns/pid", unreadable);
 }
 
 // Reads what `client` has sent. True if it is a skepd, and now has the listening socket.

@@ -3,6 +3,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/views/container_view.hpp"
 
+#include <fmt/core.h>
+
 #include <algorithm>
 #include <cstdlib>
 #include <nlohmann/json.hpp>
@@ -60,8 +62,9 @@ std::string status_words(const Container& c, model::WallTime now) {
     case ContainerState::paused:
       return "Up " + age_in_words(now - c.started_at) + " (Paused)";
     case ContainerState::exited:
-      return (in_stage(c, agent::PlainStage::restarting) ? "Restarting (" : "Exited (") +
-             std::to_string(c.exit_code) + ") " + age_in_words(now - c.finished_at) + " ago";
+      return fmt::format("{} ({}) {} ago",
+                         in_stage(c, agent::PlainStage::restarting) ? "Restarting" : "Exited",
+                         c.exit_code, age_in_words(now - c.finished_at));
     case ContainerState::dead:
       return "Dead";
   }

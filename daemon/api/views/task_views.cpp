@@ -2,6 +2,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/views/task_views.hpp"
 
+#include <fmt/core.h>
+
 #include <algorithm>
 #include <vector>
 
@@ -26,7 +28,7 @@ std::string node_list(std::vector<std::string> names) {
   const size_t named = std::min(names.size(), kNamedNodesMax);
   std::string text;
   for (size_t i = 0; i < named; ++i) text += (i == 0 ? "" : ", ") + names[i];
-  if (named < names.size()) text += " and " + std::to_string(names.size() - named) + " more";
+  if (named < names.size()) text += fmt::format(" and {} more", names.size() - named);
   return text;
 }
 
