@@ -93,11 +93,8 @@ TEST_CASE("no spelling of a path gets past its permission") {
 
 // A manager with one object of each kind. "SECRET" is wherever `read` must not look. The service
 // `web` and the container `c1` have a volume with options, but only in the service's previous spec.
-struct RolesWorld : ApiWorld {
+struct RolesWorld : ManagerWorld {
   RolesWorld() {
-    cluster.membership.state = manager::LocalState::active;
-    cluster.membership.is_manager = true;
-    cluster.leader.bits = {1, 1};
     model::ServiceSpec plain{.name = "web"};
     plain.task.container.image = "app";
     plain.task.container.env = {"A=SECRET"};
@@ -121,18 +118,11 @@ struct RolesWorld : ApiWorld {
     draft.put(model::Config{.id = {{7, 7}}, .spec = {.name = "site", .data = "SECRET"}});
     cluster.store.apply(1, draft.transaction({1}));
     volumes.add("data").options = {{"o", "password=SECRET"}};
-    add_container("c1").spec = previous.task.container;
+    agent::Container& first = add_container("c1");
+    first.spec = previous.task.container;
+    first.env = {"A=SECRET"};
     add_container("plain");
     add_container("hosted").networks = {{.name = "host"}};
-  }
-
-  agent::Container& add_container(const std::string& id) {
-    const auto made = std::make_shared<agent::Container>();
-    made->id = id;
-    made->state = agent::ContainerState::running;
-    made->env = {"A=SECRET"};
-    containers.push_back(made);
-    return *made;
   }
 
   bool shows(Role role, const std::string& path, const std::string& text) {
@@ -219,7 +209,7 @@ TEST_CASE("an update that changes only a label gives or takes what the label gra
   RolesWorld world;
   const bool before = GENERATE(true, false);
   model::ServiceSpec spec{.name = "web"};
-  spec.task.container.image = "app@sha256:" + std::string(64, 'a');
+  spec.task.container.image = kPinnedApp;
   spec.task.container.privileged = before;
   model::Service service = *world.cluster.store.service_by_name("web");
   service.spec_version = 3;
@@ -272,13 +262,11 @@ TEST_CASE("deploy can neither create nor start a plain container that reaches be
 
 TEST_CASE("a plain container can't pose as a task by its labels") {
   ApiWorld world;
-  auto container = std::make_shared<agent::Container>();
-  container->state = agent::ContainerState::running;
-  container->labels["com.docker.swarm.task.id"] = "t1";
-  world.containers.push_back(container);
+  agent::Container& container = world.add_container("c1");
+  container.labels["com.docker.swarm.task.id"] = "t1";
   const std::string tasks = R"({"is-task":["true"]})";
   CHECK(world.ask_filtered("GET", "/containers/json", tasks).body != "[]");
-  container->plain = std::make_shared<const agent::PlainRecord>();
+  container.plain = std::make_shared<const agent::PlainRecord>();
   CHECK(world.ask_filtered("GET", "/containers/json", tasks).body == "[]");
 }
 

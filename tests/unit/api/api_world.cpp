@@ -4,18 +4,18 @@
 
 #include <boost/asio/buffer.hpp>
 #include <boost/asio/co_spawn.hpp>
-#include <boost/asio/detached.hpp>
 #include <boost/asio/error.hpp>
 #include <boost/asio/local/connect_pair.hpp>
 #include <boost/asio/read.hpp>
 #include <boost/asio/write.hpp>
-#include <cstdio>
 #include <exception>
 #include <nlohmann/json.hpp>
 #include <optional>
 
+#include "core/model/words.hpp"
 #include "daemon/api/page/page.hpp"
 #include "daemon/api/server/connection.hpp"
+#include "tests/unit/store/rows.hpp"
 
 namespace skep::api::test {
 namespace {
@@ -244,25 +244,6 @@ class FakeNetworks final : public agent::Networks {
   const ApiWorld& world_;
 };
 
-// An unused Exchange for non-streaming responses.
-class NoExchange final : public Exchange {
- public:
-  asio::awaitable<bool> begin_stream(int, std::string) override { co_return false; }
-  asio::awaitable<bool> write(std::string) override { co_return false; }
-  void abort() override {}
-  asio::awaitable<Result<std::optional<std::string>>> read_body() override {
-    co_return std::nullopt;
-  }
-  void set_header(std::string, std::string) override {}
-  asio::awaitable<bool> hijack(std::string) override { co_return false; }
-  asio::awaitable<std::optional<std::string>> read_raw() override { co_return std::nullopt; }
-  asio::awaitable<bool> write_raw(std::string) override { co_return false; }
-  asio::awaitable<bool> until_gone(asio::awaitable<void>) override { co_return false; }
-  asio::awaitable<void> until_first_ends(asio::awaitable<void>, asio::awaitable<void>) override {
-    co_return;
-  }
-};
-
 template <class T>
 T run(boost::asio::io_context& loop, asio::awaitable<T> body) {
   std::optional<T> result;
@@ -315,9 +296,7 @@ Result<agent::Volume> FakeVolumes::find(std::string_view name) const {
 asio::awaitable<Result<agent::Volume>> FakeVolumes::create(agent::VolumeSpec wish) {
   calls.push_back("create " + wish.name);
   wishes.push_back(wish);
-  if (const auto refusal = refusals.find(calls.back()); refusal != refusals.end()) {
-    co_return fail(refusal->second);
-  }
+  if (refusals.contains(calls.back())) co_return fail(refusals.at(calls.back()));
   agent::Volume& made = add(wish.name, wish.labels);
   made.options = wish.options;
   co_return made;
@@ -326,9 +305,7 @@ asio::awaitable<Result<agent::Volume>> FakeVolumes::create(agent::VolumeSpec wis
 asio::awaitable<Status> FakeVolumes::remove(std::string name, bool force) {
   calls.push_back("remove " + name + (force ? " by force" : ""));
   if (while_removed) while_removed(name);
-  if (const auto refusal = refusals.find(calls.back()); refusal != refusals.end()) {
-    co_return fail(refusal->second);
-  }
+  if (refusals.contains(calls.back())) co_return fail(refusals.at(calls.back()));
   const Result<agent::Volume> there = find(name);
   if (!there && force) co_return Status();
   if (!there) co_return fail(there.error());
@@ -343,9 +320,7 @@ asio::awaitable<Status> FakeVolumes::remove(std::string name, bool force) {
 asio::awaitable<Result<int64_t>> FakeVolumes::usage(std::string name) {
   calls.push_back("usage " + name);
   if (while_counted) while_counted(name);
-  if (const auto refusal = refusals.find(calls.back()); refusal != refusals.end()) {
-    co_return fail(refusal->second);
-  }
+  if (refusals.contains(calls.back())) co_return fail(refusals.at(calls.back()));
   co_return bytes[name];
 }
 
@@ -385,6 +360,22 @@ struct ApiWorld::Node {
 ApiWorld::ApiWorld() : node_(std::make_unique<Node>(loop_, *this)) {}
 ApiWorld::~ApiWorld() = default;
 
+void ApiWorld::change(const std::function<void(store::Draft&)>& edit) {
+  skep::test::apply(cluster.store, skep::test::at(0), edit);
+}
+
+agent::Container& ApiWorld::add_container(const std::string& name) {
+  const auto made = std::make_shared<agent::Container>();
+  made->id = made->name = name;
+  made->state = agent::ContainerState::running;
+  containers.push_back(made);
+  return *made;
+}
+
+nlohmann::json ApiWorld::get(const std::string& target) {
+  return nlohmann::json::parse(ask("GET", target).body);
+}
+
 Response ApiWorld::ask(const std::string& method, const std::string& target,
                        const std::string& body) {
   Request request;
@@ -399,22 +390,13 @@ Response ApiWorld::ask(const std::string& method, const std::string& target,
 Response ApiWorld::ask_filtered(const std::string& method, const std::string& path,
                                 const std::string& filters) {
   std::string escaped;
-  for (const char c : filters) {
-    char text[4];
-    std::snprintf(text, sizeof text, "%%%02X", static_cast<unsigned>(static_cast<uint8_t>(c)));
-    escaped += text;
-  }
+  for (const char c : filters) escaped += "%" + model::to_hex(&c, 1);
   return ask(method, path + "?filters=" + escaped);
 }
 
 std::string ApiWorld::ask_over_socket(const std::string& bytes) {
   using Socket = asio::local::stream_protocol::socket;
-  Socket client(loop_);
-  Socket server(loop_);
-  asio::local::connect_pair(client, server);
-  const std::unique_ptr<Connection> connection = Connection::make(
-      Stream::over(std::move(server)), principal, node_->dispatcher, node_->context);
-  asio::co_spawn(loop_, connection->run(), asio::detached);
+  Socket client = connect();
   // The server may close before everything is sent.
   asio::async_write(client, asio::buffer(bytes), [&](const boost::system::error_code&, size_t) {
     boost::system::error_code gone;
@@ -447,6 +429,30 @@ std::vector<std::string> ApiWorld::events() const {
     lines.push_back(line + " " + event->scope);
   }
   return lines;
+}
+
+ManagerWorld::ManagerWorld() {
+  cluster.membership.state = manager::LocalState::active;
+  cluster.membership.is_manager = true;
+  cluster.leader.bits = {1, 1};
+}
+
+void ManagerWorld::start_with(model::ServiceSpec web, const model::ClusterSpec& settings) {
+  web.name = "web";
+  change([&](store::Draft& draft) {
+    const model::Service row = skep::test::service(1, web.name);
+    draft.put(model::Cluster{.id = {{1, 1}}, .spec = settings});
+    draft.put_spec({row.id, 1}, web);
+    draft.put(row);
+  });
+}
+
+std::string ManagerWorld::update_web(const std::string& image, const std::string& in_task,
+                                     const std::string& in_container,
+                                     const std::string& in_service) {
+  return told(ask("POST", "/services/web/update?version=1",
+                  R"({"Name":"web",)" + in_service + R"("TaskTemplate":{)" + in_task +
+                      R"("ContainerSpec":{)" + in_container + R"("Image":")" + image + R"("}}})"));
 }
 
 std::string told(const Response& response) {

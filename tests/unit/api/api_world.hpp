@@ -11,10 +11,12 @@
 #include <functional>
 #include <map>
 #include <memory>
+#include <nlohmann/json_fwd.hpp>
 #include <optional>
 #include <string>
 #include <vector>
 
+#include "core/store/draft.hpp"
 #include "core/store/store.hpp"
 #include "daemon/api/server/routing.hpp"
 #include "daemon/drivers/driver_set.hpp"
@@ -58,12 +60,41 @@ struct FakeCluster {
   std::function<Result<transport::OwnedTunnel>(model::NodeId)> open_tunnel;
 };
 
+// An Exchange whose client has left. Tests override the calls that they need.
+class NoExchange : public Exchange {
+ public:
+  asio::awaitable<bool> begin_stream(int, std::string) override { co_return false; }
+  asio::awaitable<bool> write(std::string) override { co_return false; }
+  void abort() override {}
+  asio::awaitable<Result<std::optional<std::string>>> read_body() override {
+    co_return std::nullopt;
+  }
+  void set_header(std::string, std::string) override {}
+  asio::awaitable<bool> hijack(std::string) override { co_return false; }
+  asio::awaitable<std::optional<std::string>> read_raw() override { co_return std::nullopt; }
+  asio::awaitable<bool> write_raw(std::string) override { co_return false; }
+  asio::awaitable<bool> until_gone(asio::awaitable<void>) override { co_return false; }
+  asio::awaitable<void> until_first_ends(asio::awaitable<void>, asio::awaitable<void>) override {
+    co_return;
+  }
+};
+
+inline const std::string kPinnedApp = "app@sha256:" + std::string(64, 'a');
+
 class ApiWorld {
  public:
   ApiWorld();
   ~ApiWorld();
   ApiWorld(const ApiWorld&) = delete;
   ApiWorld& operator=(const ApiWorld&) = delete;
+
+  // Applies what `edit` does to a draft, as the store's next entry.
+  void change(const std::function<void(store::Draft&)>& edit);
+  // Adds a running container whose id and name are `name`.
+  agent::Container& add_container(const std::string& name);
+
+  // The parsed body of the response to a GET.
+  nlohmann::json get(const std::string& target);
 
   // `target` is as in the request line: "/v1.47/volumes?filters=...".
   Response ask(const std::string& method, const std::string& target, const std::string& body = "");
@@ -94,6 +125,20 @@ class ApiWorld {
   struct Node;
   boost::asio::io_context loop_{1};
   std::unique_ptr<Node> node_;
+};
+
+// The same API on a manager that knows a leader.
+struct ManagerWorld : ApiWorld {
+  ManagerWorld();
+
+  // Stores the cluster and the service "web". As the store's first entry, both get version 1.
+  void start_with(model::ServiceSpec web, const model::ClusterSpec& settings = {});
+  // Updates "web" from version 1, and returns told(). The other arguments are further JSON fields
+  // of the task template, the container and the service, each with a trailing comma.
+  std::string update_web(const std::string& image, const std::string& in_task = "",
+                         const std::string& in_container = "", const std::string& in_service = "");
+  // The task template that the last update wrote.
+  const model::TaskSpec& stored() const { return cluster.updated_service.task; }
 };
 
 // The status and the error's message, as in "409 remove data: volume is in use". A success has its

@@ -5,7 +5,9 @@
 
 #include <catch2/catch.hpp>
 #include <nlohmann/json.hpp>
+#include <string>
 
+#include "core/model/base64.hpp"
 #include "daemon/api/docker_json/tables.hpp"
 
 namespace skep::docker_json {
@@ -148,7 +150,7 @@ TEST_CASE("empty values of unimplemented features are accepted") {
       "EndpointSpec":{"Ports":null},"Mode":{"Global":null}})"));
 }
 
-TEST_CASE("a setting that would be ignored is rejected by name") {
+TEST_CASE("settings that skep honours aren't rejected") {
   const auto refusal = [](const std::string& task) {
     const auto spec = parse_service_spec(R"({"TaskTemplate":)" + task + "}");
     return spec ? std::string() : spec.error().message;
@@ -309,6 +311,220 @@ TEST_CASE("a node spec without role or availability is refused") {
   CHECK_FALSE(parse_node_spec(R"({"Role":"worker"})"));
   CHECK_FALSE(parse_node_spec(R"({"Role":"","Availability":"drain"})"));
   CHECK_FALSE(parse_node_spec(R"({"Role":"worker","Availability":"away"})"));
+}
+
+// --- fields as they were given
+//
+// Tests that specs are returned as sent: empty members stay empty and absent ones stay absent.
+
+UnorderedJson shown_after(const std::string& sent) {
+  const model::ServiceSpec spec = parsed(sent);
+  const std::string shown = value_text(spec);
+  CHECK(parsed(shown) == spec);
+  return UnorderedJson::parse(shown);
+}
+
+TEST_CASE("a health check keeps every setting, and an empty one is none") {
+  const auto spec_with = [](const std::string& check) {
+    return R"({"TaskTemplate":{"ContainerSpec":{"Healthcheck":)" + check + "}}}";
+  };
+  const std::string all = R"({"Test":["CMD","x"],"Interval":1,"Timeout":2,"StartPeriod":3,)"
+                          R"("StartInterval":4,"Retries":5})";
+  for (const std::string& check : {all, std::string("{}")}) {
+    UnorderedJson shown = shown_after(spec_with(check));
+    CHECK(shown["TaskTemplate"]["ContainerSpec"]["Healthcheck"].dump() ==
+          UnorderedJson::parse(check).dump());
+    const model::ServiceSpec spec = parse_service_spec(spec_with(check)).value();
+    CHECK(spec.task.container.health_check.has_value() == (check == all));
+  }
+}
+
+TEST_CASE("a service sent with all members empty is returned with all of them") {
+  const std::string sent = R"({"Name":"web","Labels":{},
+      "TaskTemplate":{
+        "ContainerSpec":{"Image":"httpd","Labels":{},"Command":[],"Args":[],"Hostname":"","Env":[],
+          "Dir":"","User":"","Groups":[],"Init":false,"StopSignal":"","TTY":false,
+          "OpenStdin":false,"ReadOnly":false,"StopGracePeriod":0,"Hosts":[],
+          "DNSConfig":{"Nameservers":[],"Search":[],"Options":[]},"Isolation":"","Sysctls":{},
+          "CapabilityAdd":[],"CapabilityDrop":[],"Ulimits":[],"OomScoreAdj":0,
+          "Mounts":[
+            {"Type":"volume","Source":"","Target":"/a","ReadOnly":false,"Consistency":"",
+              "VolumeOptions":{"NoCopy":false,"Labels":{},"DriverConfig":{"Name":"","Options":{}}}},
+            {"Type":"tmpfs","Target":"/b","TmpfsOptions":{"SizeBytes":0,"Mode":0}},
+            {"Type":"bind","Source":"/c","Target":"/c","BindOptions":{"Propagation":""}}]},
+        "Resources":{"Limits":{"NanoCPUs":0,"MemoryBytes":0,"Pids":0},
+          "Reservations":{"NanoCPUs":0,"MemoryBytes":0}},
+        "RestartPolicy":{"Condition":"any","Delay":0,"MaxAttempts":0,"Window":0},
+        "Placement":{"Constraints":[],"Preferences":[],"MaxReplicas":0,"Platforms":[]},
+        "LogDriver":{"Name":"","Options":{}},"ForceUpdate":0,"Runtime":""},
+      "Mode":{"Replicated":{"Replicas":0}},
+      "UpdateConfig":{"Parallelism":0,"Delay":0,"FailureAction":"pause","Monitor":0,
+        "MaxFailureRatio":0,"Order":"stop-first"},
+      "RollbackConfig":{"Parallelism":0,"Delay":0,"FailureAction":"pause","Monitor":0,
+        "MaxFailureRatio":0,"Order":"stop-first"},
+      "EndpointSpec":{"Mode":"vip"}})";
+  CHECK(shown_after(sent) == UnorderedJson::parse(sent));
+}
+
+TEST_CASE("reordered mounts keep their members") {
+  const std::string logs = R"({"Type":"volume","Source":"l","Target":"/logs","ReadOnly":false})";
+  const std::string certs = R"({"Type":"volume","Source":"c","Target":"/certs","ReadOnly":true})";
+  const auto spec = [](const std::string& mounts) {
+    return parse_service_spec(R"({"TaskTemplate":{"ContainerSpec":{"Image":"httpd","Mounts":[)" +
+                              mounts + "]}}}")
+        .value();
+  };
+  model::ServiceSpec sent = spec(logs + "," + certs);
+  const model::ServiceSpec sorted = spec(certs + "," + logs);
+  reorder_mounts(sent, sorted.task.container.mounts);
+  CHECK(sent == sorted);
+}
+
+TEST_CASE("members omitted from a service stay omitted") {
+  const std::string sent = R"({"Name":"web","Labels":{},
+      "TaskTemplate":{"ContainerSpec":{"Image":"httpd"},"ForceUpdate":0,
+        "RestartPolicy":{"Condition":"none","MaxAttempts":3}},
+      "Mode":{"Replicated":{"Replicas":1}},
+      "UpdateConfig":{"Parallelism":2,"FailureAction":"pause","MaxFailureRatio":0,
+        "Order":"start-first"}})";
+  CHECK(shown_after(sent) == UnorderedJson::parse(sent));
+  CHECK(shown_after(R"({"TaskTemplate":{"Resources":{}}})")["TaskTemplate"]["Resources"] ==
+        UnorderedJson::object());
+}
+
+TEST_CASE("an object that holds only empty members is returned with them") {
+  const UnorderedJson shown =
+      shown_after(R"({"TaskTemplate":{"ContainerSpec":{"Privileges":{"NoNewPrivileges":false}}}})");
+  CHECK(shown["TaskTemplate"]["ContainerSpec"]["Privileges"].at("NoNewPrivileges") == false);
+}
+
+TEST_CASE("keys and strings are escaped, and invalid UTF-8 is replaced") {
+  const model::Labels labels = {{"a\"b", "c\\\n\x01{"}, {"null", "\xc3\xa4\xff"}};
+  CHECK(value_text(labels) ==
+        "{\"a\\\"b\":\"c\\\\\\n\\u0001{\",\"null\":\"\xc3\xa4\xef\xbf\xbd\"}");
+}
+
+TEST_CASE("an empty member is shown under Docker's name, however it was spelled") {
+  const UnorderedJson shown = shown_after(R"({"tasktemplate":{"restartpolicy":{"window":0}}})");
+  CHECK(shown["TaskTemplate"]["RestartPolicy"]["Window"] == 0);
+}
+
+TEST_CASE("an update without Parallelism changes all tasks at once, as with Docker") {
+  CHECK(parse_service_spec(R"({"UpdateConfig":{"Order":"start-first"}})")->update->parallelism ==
+        0);
+  CHECK_FALSE(parse_service_spec("{}")->update);
+}
+
+TEST_CASE("requested defaults are shown where the client gave no value") {
+  const auto spec = parse_service_spec(R"({"UpdateConfig":{},"RollbackConfig":{"Monitor":0}})");
+  const UnorderedJson shown = UnorderedJson::parse(value_text(with_defaults(spec.value())));
+  CHECK(shown["UpdateConfig"]["Monitor"] == 5'000'000'000);
+  CHECK(shown["RollbackConfig"]["Monitor"] == 5'000'000'000);
+}
+
+TEST_CASE("a label without a value is shown, and adding or removing it is a change") {
+  const char* with = R"({"TaskTemplate":{"ContainerSpec":{"Labels":{"edge":""}}}})";
+  CHECK(shown_after(with)["TaskTemplate"]["ContainerSpec"]["Labels"] ==
+        UnorderedJson{{"edge", ""}});
+  const model::TaskSpec labelled = parse_service_spec(with)->task;
+  const model::TaskSpec plain = parse_service_spec("{}")->task;
+  const std::string path = "TaskTemplate.ContainerSpec.Labels";
+  CHECK(first_template_difference(plain, labelled) == path);
+  CHECK(first_template_difference(labelled, plain) == path);
+}
+
+// --- the case of field names
+//
+// Tests that JSON member names are case-insensitive, as in Docker. Keys of user maps are preserved.
+
+std::string spec_refusal(const std::string& text) {
+  const Result<model::ServiceSpec> spec = parse_service_spec(text);
+  return spec ? "" : spec.error().message;
+}
+
+TEST_CASE("replicas and rollback order are read in docker-py's spelling") {
+  const model::ServiceSpec spec =
+      parsed(R"({"Mode":{"replicated":{"Replicas":5}},"RollbackConfig":{"order":"start-first"}})");
+  CHECK(spec.mode == model::Mode(model::Replicated{5}));
+  CHECK(spec.rollback->order == model::UpdateOrder::start_first);
+}
+
+TEST_CASE("every level of a service spec is case-insensitive") {
+  const model::ServiceSpec spec = parsed(R"({"name":"web","tasktemplate":{
+      "containerspec":{"IMAGE":"httpd","mounts":[{"type":"TMPFS","target":"/t",
+        "tmpfsoptions":{"sizebytes":5}}]},
+      "resources":{"limits":{"nanocpus":7}},
+      "placement":{"preferences":[{"spread":{"spreaddescriptor":"node.labels.zone"}}]}}})");
+  CHECK(spec.name == "web");
+  CHECK(spec.task.container.image == "httpd");
+  REQUIRE(spec.task.container.mounts.size() == 1);
+  CHECK(spec.task.container.mounts[0].type == model::MountType::tmpfs);
+  CHECK(spec.task.container.mounts[0].tmpfs->size_bytes == 5);
+  CHECK(spec.task.limits->nano_cpus == 7);
+  CHECK(spec.task.placement->spread_over == std::vector<std::string>{"node.labels.zone"});
+}
+
+TEST_CASE("the last of two spellings of a member wins") {
+  CHECK(parsed(R"({"Name":"a","name":"b"})").name == "b");
+  CHECK(parsed(R"({"name":"b","Name":"a"})").name == "a");
+  CHECK(parsed(R"({"Mode":{"Global":{},"global":null}})").mode == model::Mode());
+  CHECK(parsed(R"({"Mode":{"global":null,"Global":{}}})").mode == model::Mode(model::Global()));
+}
+
+TEST_CASE("the keys of labels, options and sysctls stay as they are") {
+  const model::ServiceSpec spec = parsed(R"({"labels":{"A":"1","a":"2"},"TaskTemplate":{
+      "LogDriver":{"OPTIONS":{"max-size":"1m"}},
+      "ContainerSpec":{"Sysctls":{"Net.X":"1","net.x":"2"}}}})");
+  CHECK(spec.labels == model::Labels{{"A", "1"}, {"a", "2"}});
+  CHECK(spec.task.container.sysctls.size() == 2);
+  CHECK(spec.task.log_driver->options.contains("max-size"));
+}
+
+TEST_CASE("unimplemented features are rejected in any spelling") {
+  for (const char* text :
+       {R"({"endpointspec":{"ports":[{"protocol":"Sctp"}]}})",
+        R"({"tasktemplate":{"ContainerSpec":{"mounts":[{"type":"image"}]}}})",
+        R"({"tasktemplate":{"ContainerSpec":{"mounts":[{"imageoptions":{"x":1}}]}}})"}) {
+    INFO(text);
+    CHECK(spec_refusal(text).starts_with("not implemented yet: "));
+  }
+  CHECK(parse_swarm_init(R"({"spec":{"caconfig":{"signingcacert":"x"}}})").error().message ==
+        "not implemented yet: Spec.CAConfig.SigningCACert");
+  CHECK(parse_volume_create(R"({"clustervolumespec":{"secrets":[{}]}})").error().kind ==
+        ErrorKind::unimplemented);
+}
+
+TEST_CASE("swarm and node bodies are case-insensitive") {
+  const Result<model::NodeSpec> node =
+      parse_node_spec(R"({"role":"Manager","availability":"DRAIN"})");
+  REQUIRE(node);
+  CHECK(node->role == model::NodeRole::manager);
+  CHECK(node->availability == model::NodeAvailability::drain);
+  CHECK(parse_unlock_key(R"({"unlockKey":"SWMKEY-1-k"})") == "SWMKEY-1-k");
+  CHECK(parse_signing_root(R"({"caConfig":{"signingCAKey":"k"}})").value().key_pem == "k");
+  CHECK(parse_swarm_join(R"({"jointoken":"t","remoteaddrs":["a"]})").value().token == "t");
+  CHECK(parse_volume_create(R"({"name":"data","driveropts":{"Type":"nfs"}})").value().options ==
+        std::map<std::string, std::string>{{"Type", "nfs"}});
+}
+
+TEST_CASE("exec bodies are case-insensitive and optional") {
+  const Result<ExecCreate> create =
+      parse_exec_create(R"({"cmd":["sh"],"attachStdout":true,"consolesize":[24,80]})");
+  REQUIRE(create);
+  CHECK(create->command == std::vector<std::string>{"sh"});
+  CHECK(create->attach_stdout);
+  CHECK(create->console == ConsoleSize{24, 80});
+  CHECK(parse_exec_create("").value() == ExecCreate{});
+  CHECK(parse_exec_create(R"({"Cmd":"sh"})").error().message == "Cmd: expected a list, got string");
+  CHECK(parse_exec_start(R"({"detach":true,"ConsoleSize":[0]})").value() == ExecStart{true, {}});
+}
+
+TEST_CASE("a registry login is case-insensitive, and an invalid one is rejected") {
+  const std::string header = model::to_base64(R"({"Username":"u","password":"p","email":null})");
+  CHECK(parse_registry_login(header).value() == RegistryLogin{"u", "p", "", ""});
+  CHECK(parse_registry_login("e30=").value() == RegistryLogin{});
+  CHECK_FALSE(parse_registry_login("%%%"));
+  CHECK_FALSE(parse_registry_login(model::to_base64("[]")));
 }
 
 }  // namespace

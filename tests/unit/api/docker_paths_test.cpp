@@ -12,7 +12,7 @@ namespace {
 
 model::ServiceSpec service_binding(const std::string& source) {
   model::ServiceSpec spec{.name = "web"};
-  spec.task.container.image = "app@sha256:" + std::string(64, 'a');
+  spec.task.container.image = kPinnedApp;
   spec.task.container.mounts = {{.type = model::MountType::bind, .source = source, .target = "/t"}};
   return spec;
 }
@@ -61,42 +61,23 @@ TEST_CASE("only a bind of /run that holds the socket's mount point is split") {
   CHECK_FALSE(is_around("/srv", "/var/run", "/var/run/docker.sock"));
 }
 
-// A manager with one service that binds the socket.
-struct SocketWorld : ApiWorld {
-  explicit SocketWorld(const model::ServiceSpec& spec) {
-    cluster.membership.state = manager::LocalState::active;
-    cluster.membership.is_manager = true;
-    cluster.leader.bits = {1, 1};
-    store::Draft draft(cluster.store);
-    draft.put(model::Cluster{.id = {{1, 1}}});
-    const model::Service service{.id = {{5, 5}}, .name = spec.name};
-    draft.put_spec({service.id, 1}, spec);
-    draft.put(service);
-    cluster.store.apply(1, draft.transaction({1}));
-  }
-
-  // The arguments are further members of the service and of its task template.
-  std::string update(const std::string& service, const std::string& task = "") {
-    return told(
-        ask("POST", "/services/web/update?version=1",
-            R"({"Name":"web",)" + service + R"("TaskTemplate":{)" + task +
-                R"("ContainerSpec":{"Image":"app@sha256:)" + std::string(64, 'a') +
-                R"(","Mounts":[{"Type":"bind","Source":"/run/docker.sock","Target":"/t"}]}}})"));
-  }
-  const model::ServiceSpec& stored() const { return cluster.updated_service; }
-};
-
 TEST_CASE("the label skep.api changes the template, and has two values") {
-  model::ServiceSpec spec = service_binding("/run/docker.sock");
-  SocketWorld world(spec);
-  CHECK(world.update("") == R"(200 {"Warnings":null})");
-  CHECK((world.stored().task == spec.task));
-  world.update(R"("Labels":{"skep.api":"host"},)");
-  CHECK(world.stored().task.binds_host_paths);
-  world.update(R"("Labels":{"skep.api":"read"},)");
-  CHECK_FALSE(world.stored().task.binds_host_paths);
-  CHECK(world.stored().task.reads_api_only);
-  CHECK(world.update(R"("Labels":{"skep.api":"Docker"},)") ==
+  const model::ServiceSpec spec = service_binding("/run/docker.sock");
+  ManagerWorld world;
+  world.start_with(spec);
+  const auto update = [&](const std::string& fields) {
+    return world.update_web(
+        kPinnedApp, "", R"("Mounts":[{"Type":"bind","Source":"/run/docker.sock","Target":"/t"}],)",
+        fields);
+  };
+  CHECK(update("") == R"(200 {"Warnings":null})");
+  CHECK((world.stored() == spec.task));
+  update(R"("Labels":{"skep.api":"host"},)");
+  CHECK(world.stored().binds_host_paths);
+  update(R"("Labels":{"skep.api":"read"},)");
+  CHECK_FALSE(world.stored().binds_host_paths);
+  CHECK(world.stored().reads_api_only);
+  CHECK(update(R"("Labels":{"skep.api":"Docker"},)") ==
         "400 Labels: label 'skep.api' is 'Docker'; expected host or read");
 }
 

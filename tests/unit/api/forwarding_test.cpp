@@ -32,7 +32,7 @@ struct ForwardingWorld : ApiWorld {
   ForwardingWorld() {
     cluster.membership.is_manager = true;
     cluster.membership.node = {{3, 1}};
-    skep::test::apply(cluster.store, skep::test::at(1), [&](store::Draft& draft) {
+    change([&](store::Draft& draft) {
       draft.put(model::Cluster{.id = {{1, 1}}});
       draft.put(skep::test::node(1, "", "one"));
       draft.put(skep::test::node(2, "", "two"));
@@ -107,8 +107,7 @@ TEST_CASE_METHOD(ForwardingWorld,
   twin.id = running.id;
   ++twin.id.bits.low;
   twin.status.container->container_id = container;
-  skep::test::apply(cluster.store, skep::test::at(2),
-                    [&](store::Draft& draft) { draft.put(twin); });
+  change([&](store::Draft& draft) { draft.put(twin); });
   CHECK(found(container) == running.id);
   CHECK_THAT(send("GET /tasks/" + twin.id.str()), Catch::Contains(agent::container_id_of(twin.id)));
   CHECK(send("GET /containers/" + running.id.str().substr(0, 8) + "/json")
@@ -198,7 +197,7 @@ asio::awaitable<void> play_log(transport::OwnedTunnel tunnel, model::TaskId task
 TEST_CASE_METHOD(ForwardingWorld, "a stalled reader of a service's logs holds few lines a node") {
   constexpr int kNodes = 200, kLines = 30;
   std::map<model::NodeId, model::TaskId> tasks;
-  skep::test::apply(cluster.store, skep::test::at(2), [&](store::Draft& draft) {
+  change([&](store::Draft& draft) {
     for (uint64_t number = 2; number < kNodes + 2; ++number) {
       model::Task task = task_on_two(number, model::TaskState::failed);
       task.node = {{3, number}};

@@ -10,38 +10,20 @@ namespace skep::api::test {
 namespace {
 
 const std::string kPinned = "app:latest@sha256:" + std::string(64, 'a');
+constexpr char kOldPlatforms[] =
+    R"("Placement":{"Platforms":[{"Architecture":"amd64","OS":"linux"}]},)";
 
 // A manager whose service "web" is pinned. Anonymous lookups fail.
-struct PinnedWorld : ApiWorld {
+struct PinnedWorld : ManagerWorld {
   explicit PinnedWorld(const std::string& login = "") {
-    cluster.membership.state = manager::LocalState::active;
-    cluster.membership.is_manager = true;
-    cluster.leader.bits = {1, 1};
-    store::Draft draft(cluster.store);
-    model::Cluster row;
-    row.id.bits = {1, 1};
-    draft.put(row);
-    model::Service service;
-    service.id.bits = {5, 5};
-    service.name = spec.name = "web";
-    service.spec_version = 1;
     spec.task.container.image = kPinned;
     spec.task.placement.emplace().platforms = {{.architecture = "amd64", .os = "linux"}};
     spec.task.registry_auth = model::to_base64(login);
-    draft.put_spec({service.id, 1}, spec);
-    draft.put(service);
-    cluster.store.apply(1, draft.transaction({1}));
-  }
-
-  std::string update(const std::string& image, const std::string& more = "") {
-    return told(ask("POST", "/services/web/update?version=1",
-                    R"({"Name":"web","TaskTemplate":{"ContainerSpec":{"Image":")" + image + "\"}" +
-                        more + "}}"));
+    start_with(spec);
   }
   void fail_lookup(const std::string& image) {
     REQUIRE(ask("GET", "/distribution/" + image + "/json").status == 403);
   }
-  const model::TaskSpec& stored() const { return cluster.updated_service.task; }
 
   model::ServiceSpec spec;
 };
@@ -49,19 +31,17 @@ struct PinnedWorld : ApiWorld {
 TEST_CASE("a redeploy whose lookup failed keeps the digest and warns, but only that redeploy") {
   PinnedWorld world;
   world.fail_lookup("docker.io/library/app");
-  CHECK_THAT(world.update("app:latest"),
+  CHECK_THAT(world.update_web("app:latest"),
              Catch::Contains("(denied), so the service keeps its digest"));
   CHECK(world.stored() == world.spec.task);
-  CHECK(world.update("app:latest") == R"(200 {"Warnings":null})");
+  CHECK(world.update_web("app:latest") == R"(200 {"Warnings":null})");
   CHECK(world.stored().container.image == "app:latest");
 }
 
 TEST_CASE("another tag whose lookup failed is taken, without the last image's platforms") {
   PinnedWorld world;
   world.fail_lookup("app:late");
-  CHECK_THAT(world.update("app:late",
-                          R"(,"Placement":{"Platforms":[{"Architecture":"amd64","OS":"linux"}]})"),
-             Catch::Contains("no digest is recorded"));
+  CHECK_THAT(world.update_web("app:late", kOldPlatforms), Catch::Contains("no digest is recorded"));
   CHECK(world.stored().container.image == "app:late");
   CHECK(world.stored().placement->platforms.empty());
 }
@@ -69,30 +49,29 @@ TEST_CASE("another tag whose lookup failed is taken, without the last image's pl
 // This is what `docker stack deploy --resolve-image=changed` sends.
 TEST_CASE("the recorded digest without its platforms is no change") {
   PinnedWorld world;
-  world.update(kPinned);
+  world.update_web(kPinned);
   CHECK(world.stored() == world.spec.task);
 }
 
 TEST_CASE("a lookup that was denied to the client is repeated with the service's login") {
   PinnedWorld world(R"({"username":"u"})");
   world.fail_lookup("app:latest");
-  CHECK(world.update("app:latest") == R"(200 {"Warnings":null})");
+  CHECK(world.update_web("app:latest") == R"(200 {"Warnings":null})");
   CHECK(world.stored().container.image == "app:latest@sha256:" + std::string(64, 'b'));
   CHECK(world.stored().placement->platforms.at(0).architecture == "arm64");
 }
 
-TEST_CASE("so is a lookup of an image that its registry hides from strangers") {
+TEST_CASE("a lookup of an image that its registry hides is repeated with the service's login") {
   PinnedWorld world(R"({"username":"u"})");
   REQUIRE(world.ask("GET", "/distribution/hidden:1/json").status == 404);
-  world.update("hidden:1");
+  world.update_web("hidden:1");
   CHECK(world.stored().container.image == "hidden:1@sha256:" + std::string(64, 'b'));
 }
 
 TEST_CASE("a new digest whose platforms are unknown doesn't inherit the last image's") {
   PinnedWorld world;
   REQUIRE(world.ask("GET", "/distribution/anywhere/json").status == 200);
-  world.update("anywhere@sha256:" + std::string(64, 'c'),
-               R"(,"Placement":{"Platforms":[{"Architecture":"amd64","OS":"linux"}]})");
+  world.update_web("anywhere@sha256:" + std::string(64, 'c'), kOldPlatforms);
   CHECK(world.stored().placement->platforms.empty());
 }
 

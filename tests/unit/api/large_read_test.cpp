@@ -15,18 +15,12 @@ namespace {
 using Client = asio::local::stream_protocol::socket;
 
 // A manager with one service. The list of its tasks is several times as long as a socket's buffer.
-struct BusyWorld : ApiWorld {
+struct BusyWorld : ManagerWorld {
   static constexpr uint64_t kTasks = 1500;
 
   BusyWorld() {
-    cluster.membership.state = manager::LocalState::active;
-    cluster.membership.is_manager = true;
-    skep::test::apply(cluster.store, skep::test::at(0), [](store::Draft& draft) {
-      model::Cluster row;
-      row.id = {{1, 1}};
-      draft.put(row);
-      draft.put_spec({skep::test::service(1, "web").id, 1}, skep::test::spec("web", 600));
-      draft.put(skep::test::service(1, "web"));
+    start_with(skep::test::spec("web", 600));
+    change([](store::Draft& draft) {
       for (uint64_t i = 1; i <= kTasks; ++i) draft.put(skep::test::task(i, 1, i));
     });
   }
@@ -34,7 +28,7 @@ struct BusyWorld : ApiWorld {
   // Returns a pointer that expires when the last reader has let go of the tasks.
   std::weak_ptr<const model::Task> remove_tasks() {
     const std::weak_ptr<const model::Task> one = cluster.store.task(skep::test::task(1, 1, 1).id);
-    skep::test::apply(cluster.store, skep::test::at(1), [](store::Draft& draft) {
+    change([](store::Draft& draft) {
       for (uint64_t i = 1; i <= kTasks; ++i) draft.erase(skep::test::task(i, 1, i).id);
     });
     return one;
@@ -123,7 +117,7 @@ TEST_CASE("when all turns are taken, a client that reads slowly is cut off too")
 
 TEST_CASE("the matches of a short id prefix aren't all counted") {
   BusyWorld world;
-  skep::test::apply(world.cluster.store, skep::test::at(1), [](store::Draft& draft) {
+  world.change([](store::Draft& draft) {
     for (uint64_t i = 1; i <= 200; ++i)
       draft.put(skep::test::node(i, "", "node" + std::to_string(i)));
   });

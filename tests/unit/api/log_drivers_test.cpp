@@ -54,33 +54,16 @@ TEST_CASE("the address of a log server has Docker's forms and default ports") {
 }
 
 // A manager with one service, in a cluster whose default log driver is syslog.
-struct SyslogWorld : ApiWorld {
+struct SyslogWorld : ManagerWorld {
   SyslogWorld() {
-    cluster.membership.state = manager::LocalState::active;
-    cluster.membership.is_manager = true;
-    cluster.leader.bits = {1, 1};
-    store::Draft draft(cluster.store);
-    model::Cluster row{.id = {{1, 1}}};
-    row.spec.default_log_driver = "syslog";
-    row.spec.default_log_options = {{"tag", "x"}};
-    draft.put(row);
-    model::ServiceSpec spec{.name = "web"};
-    spec.task.container.image = image;
-    const model::Service service{.id = {{5, 5}}, .name = spec.name};
-    draft.put_spec({service.id, 1}, spec);
-    draft.put(service);
-    cluster.store.apply(1, draft.transaction({1}));
+    model::ServiceSpec spec;
+    spec.task.container.image = kPinnedApp;
+    start_with(spec, {.default_log_driver = "syslog", .default_log_options = {{"tag", "x"}}});
   }
 
-  // `task` has further members of the task template.
-  std::string update(const std::string& task) {
-    return told(ask("POST", "/services/web/update?version=1",
-                    R"({"Name":"web","TaskTemplate":{)" + task + R"("ContainerSpec":{"Image":")" +
-                        image + R"("}}})"));
-  }
-  model::LogDriver driver() const { return model::log_driver_of(cluster.updated_service.task); }
-
-  const std::string image = "app@sha256:" + std::string(64, 'a');
+  // `task` has further fields of the task template.
+  std::string update(const std::string& task) { return update_web(kPinnedApp, task); }
+  model::LogDriver driver() const { return model::log_driver_of(stored()); }
 };
 
 TEST_CASE("a service takes the cluster's log driver when its tasks are replaced anyway") {

@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "daemon/base/async/spawn.hpp"
+#include "tests/unit/api/api_world.hpp"
 
 namespace skep::api::test {
 namespace {
@@ -53,7 +54,7 @@ TEST_CASE("a node can't make a manager buffer much, or forge a line's details") 
 }
 
 // Sources that the test feeds by hand, and a client that it can stall or send away.
-class MergeWorld final : public LogFeed, public Exchange {
+class MergeWorld final : public LogFeed, public NoExchange {
  public:
   static constexpr int64_t kLive = -1, kEnd = -2, kFailure = -3;
 
@@ -99,18 +100,6 @@ class MergeWorld final : public LogFeed, public Exchange {
     using namespace asio::experimental::awaitable_operators;
     const auto first = co_await (std::move(work) || departure());
     co_return first.index() == 0;
-  }
-  asio::awaitable<bool> begin_stream(int, std::string) override { co_return false; }
-  void abort() override {}
-  asio::awaitable<Result<std::optional<std::string>>> read_body() override {
-    co_return std::nullopt;
-  }
-  void set_header(std::string, std::string) override {}
-  asio::awaitable<bool> hijack(std::string) override { co_return false; }
-  asio::awaitable<std::optional<std::string>> read_raw() override { co_return std::nullopt; }
-  asio::awaitable<bool> write_raw(std::string) override { co_return false; }
-  asio::awaitable<void> until_first_ends(asio::awaitable<void>, asio::awaitable<void>) override {
-    co_return;
   }
 
   std::vector<std::deque<int64_t>> scripts;  // the steps that each source has yet to take

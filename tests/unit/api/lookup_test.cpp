@@ -29,14 +29,9 @@ store::Store cluster() {
     node.description.hostname = hostname;
     draft.put(node);
   }
-  model::Service service;
-  service.id = id<model::ServiceId>("e1");
-  service.name = "Web";
+  const model::Service service{.id = id<model::ServiceId>("e1"), .name = "Web"};
   draft.put(service);
-  model::Task task;
-  task.id = id<model::TaskId>("d1");
-  task.service = service.id;
-  task.service_name = service.name;
+  model::Task task{.id = id<model::TaskId>("d1"), .service = service.id, .service_name = "Web"};
   task.slot = 3;
   draft.put(task);
   store.apply(1, draft.transaction({1}));

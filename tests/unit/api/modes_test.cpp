@@ -16,10 +16,8 @@ using model::TaskState;
 
 // A manager with the service "web" at spec version 2. Nodes 1 and 2 are ready, 3 is drained and 4
 // is down.
-struct ModeWorld : ApiWorld {
+struct ModeWorld : ManagerWorld {
   explicit ModeWorld(model::Mode mode) {
-    cluster.membership.state = manager::LocalState::active;
-    cluster.membership.is_manager = true;
     change([&](store::Draft& draft) {
       draft.put(model::Cluster{.id = {{1, 1}}});
       for (uint64_t i = 1; i <= 4; ++i) {
@@ -38,9 +36,6 @@ struct ModeWorld : ApiWorld {
     });
   }
 
-  void change(const std::function<void(store::Draft&)>& edit) {
-    skep::test::apply(cluster.store, skep::test::at(0), edit);
-  }
   static model::NodeId node(uint64_t number) { return skep::test::node(number, "", "").id; }
 
   void add(model::Slot slot, TaskState desired, TaskState state, uint64_t spec_version = 2) {
@@ -57,9 +52,6 @@ struct ModeWorld : ApiWorld {
     });
   }
 
-  nlohmann::json get(const std::string& target) {
-    return nlohmann::json::parse(ask("GET", target).body);
-  }
   nlohmann::json list(const std::string& path, const std::string& filters) {
     return nlohmann::json::parse(ask_filtered("GET", path, filters).body);
   }

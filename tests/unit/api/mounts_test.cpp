@@ -18,11 +18,7 @@ using model::MountType;
 using OrderedJson = nlohmann::ordered_json;
 
 Mount mount_of(MountType type, const std::string& source, const std::string& target) {
-  Mount mount;
-  mount.type = type;
-  mount.source = source;
-  mount.target = target;
-  return mount;
+  return {.type = type, .source = source, .target = target};
 }
 
 std::string mount_refusal(const Mount& mount) {
@@ -227,12 +223,11 @@ TEST_CASE("mount keywords may be upper case, and the default type is bind") {
 }
 
 TEST_CASE("volume inspect, list and create documents match Docker's") {
-  docker_json::VolumeView view;
-  view.name = "data";
-  view.driver = "local";
-  view.mountpoint = "/v/data";
-  view.scope = "local";
-  view.labels = {{"a", "b"}};
+  const docker_json::VolumeView view{.name = "data",
+                                     .driver = "local",
+                                     .mountpoint = "/v/data",
+                                     .scope = "local",
+                                     .labels = {{"a", "b"}}};
   const OrderedJson shown = OrderedJson::parse(docker_json::volume_to_json(view));
   CHECK(shown["Name"] == "data");
   CHECK(shown["Options"] == OrderedJson::object());

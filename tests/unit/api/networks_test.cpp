@@ -32,15 +32,10 @@ model::Network overlay(char digit, const std::string& name) {
 
 // A manager with the networks ingress, used, idle and spare. The service web is on `used`,
 // publishes a port that the allocator chose, and has one running task.
-struct ClusterWorld : ApiWorld {
+struct ClusterWorld : ManagerWorld {
   ClusterWorld() {
-    cluster.membership.state = manager::LocalState::active;
-    cluster.membership.is_manager = true;
-    cluster.leader = id_of_digit<model::NodeId>('1');
     store::Draft draft(cluster.store);
-    model::Cluster row;
-    row.id = id_of_digit<model::ClusterId>('1');
-    draft.put(row);
+    draft.put(model::Cluster{.id = {{1, 1}}});
     const model::Network used = overlay('2', "used");
     for (const auto& network :
          {overlay('1', "ingress"), used, overlay('3', "idle"), overlay('4', "spare")}) {
@@ -49,7 +44,6 @@ struct ClusterWorld : ApiWorld {
     model::Service service;
     service.id = id_of_digit<model::ServiceId>('5');
     service.name = spec.name = "web";
-    service.spec_version = 1;
     service.ports = {{"", model::PortProtocol::tcp, 80, 30000}};
     service.virtual_ips = {{used.id, model::Cidr::parse("10.0.1.2/24").value()}};
     spec.task.container.image = "httpd:latest";
@@ -68,9 +62,7 @@ struct ClusterWorld : ApiWorld {
 
   template <class Row>
   void put(const Row& row) {
-    store::Draft draft(cluster.store);
-    draft.put(row);
-    cluster.store.apply(cluster.store.applied_index() + 1, draft.transaction({1}));
+    change([&](store::Draft& draft) { draft.put(row); });
   }
 
   void put_node(char digit, model::NodeState state, model::Port held) {
@@ -81,8 +73,6 @@ struct ClusterWorld : ApiWorld {
     node.description.ports_in_use = {held};
     put(node);
   }
-
-  Json get(const std::string& target) { return Json::parse(ask("GET", target).body); }
 
   model::ServiceSpec spec;
   model::Task task;
@@ -144,15 +134,11 @@ TEST_CASE("a worker shows the cluster's networks with its own containers, but ca
   world.cluster.membership.state = manager::LocalState::active;
   world.networks.push_back({"b", "bridge", "bridge", "", "", {}});
   world.cluster_networks = {overlay('2', "used")};
-  auto container = std::make_shared<agent::Container>();
-  container->id = "c";
-  container->networks = {
+  world.add_container("c").networks = {
       {"bridge", "b", "e0", "172.17.0.2", 16, "", ""},
       {"used", world.cluster_networks[0].id.str(), "e1", "10.0.1.3", 24, "", ""}};
-  world.containers.push_back(container);
   CHECK(network_names(world.ask("GET", "/networks")) == "bridge used");
-  CHECK(Json::parse(world.ask("GET", "/networks/22").body)["Containers"]["c"]["IPv4Address"] ==
-        "10.0.1.3/24");
+  CHECK(world.get("/networks/22")["Containers"]["c"]["IPv4Address"] == "10.0.1.3/24");
   for (const Response& answer : {world.ask("POST", "/networks/create", R"({"Driver":"overlay"})"),
                                  world.ask("DELETE", "/networks/used")}) {
     CHECK(told(answer).starts_with("503 This node is not a swarm manager."));
@@ -216,16 +202,13 @@ TEST_CASE("a spec's networks and ports come back as they were sent") {
 TEST_CASE("an update that names its network keeps the template, and local networks are refused") {
   ClusterWorld world;
   const auto update = [&](const std::string& network) {
-    return world.ask("POST", "/services/web/update?version=1",
-                     R"({"Name":"web","TaskTemplate":{"ContainerSpec":{"Image":"httpd"},)"
-                     R"("Networks":[{"Target":")" +
-                         network + R"("}]}})");
+    return world.update_web("httpd", R"("Networks":[{"Target":")" + network + R"("}],)");
   };
-  CHECK(update("used").status == 200);
-  CHECK(world.cluster.updated_service.task == world.spec.task);
-  CHECK(told(update("nope")) == "404 network nope not found");
-  CHECK(update("none").status == 403);
-  CHECK(update("bridge").status == 200);
+  CHECK(update("used").starts_with("200"));
+  CHECK(world.stored() == world.spec.task);
+  CHECK(update("nope") == "404 network nope not found");
+  CHECK(update("none").starts_with("403"));
+  CHECK(update("bridge").starts_with("200"));
   CHECK(world.cluster.updated_service.task.networks.at(0).target == "bridge");
   // Docker's client compares this id with the spec's for --network-rm.
   CHECK(world.get("/networks/host?scope=swarm")["Id"] == "host");

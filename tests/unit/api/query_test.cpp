@@ -3,6 +3,7 @@
 #include <catch2/catch.hpp>
 #include <nlohmann/json.hpp>
 
+#include "daemon/api/handler/filters.hpp"
 #include "daemon/api/handler/time_query.hpp"
 #include "tests/unit/api/api_world.hpp"
 
@@ -13,15 +14,6 @@ Request with(const char* name, const char* value) {
   Request request;
   request.query.emplace_back(name, value);
   return request;
-}
-
-void add_container(ApiWorld& world, const std::string& name, agent::ContainerState state,
-                   bool is_task) {
-  agent::Container container;
-  container.id = container.name = name;
-  container.state = state;
-  if (is_task) container.labels["com.docker.swarm.task.id"] = "t";
-  world.containers.push_back(std::make_shared<const agent::Container>(container));
 }
 
 TEST_CASE("a query boolean is true unless it is a case-insensitive false value") {
@@ -38,9 +30,9 @@ TEST_CASE("a query boolean is true unless it is a case-insensitive false value")
 
 TEST_CASE("a limit of -1, as docker-py sends it, means unlimited") {
   ApiWorld world;
-  add_container(world, "a", agent::ContainerState::running, true);
-  add_container(world, "b", agent::ContainerState::running, false);
-  add_container(world, "c", agent::ContainerState::exited, false);
+  world.add_container("a").labels["com.docker.swarm.task.id"] = "t";
+  world.add_container("b");
+  world.add_container("c").state = agent::ContainerState::exited;
   const auto count = [&](const std::string& query) {
     const Response answer = world.ask("GET", "/containers/json?" + query);
     INFO(answer.body);
@@ -58,8 +50,8 @@ TEST_CASE("a limit of -1, as docker-py sends it, means unlimited") {
 
 TEST_CASE("filters come as lists and as objects, and their booleans are checked") {
   ApiWorld world;
-  add_container(world, "a", agent::ContainerState::running, true);
-  add_container(world, "b", agent::ContainerState::running, false);
+  world.add_container("a").labels["com.docker.swarm.task.id"] = "t";
+  world.add_container("b");
   const auto listed = [&](const char* filters) {
     const Response answer = world.ask_filtered("GET", "/containers/json", filters);
     return answer.status == 200 ? std::to_string(nlohmann::json::parse(answer.body).size())
@@ -95,6 +87,51 @@ TEST_CASE("times may be whole, fractional or negative seconds, dates or duration
   CHECK(at("1m") == 40'000'000'000);
   CHECK_FALSE(time_query(with("since", "soon"), "since", now));
   CHECK_FALSE(time_query(with("since", "1000000h1000000h1000000h"), "since", now));
+}
+
+// --- filters
+//
+// Tests which objects a `filters` parameter matches.
+
+Filters label_filters(const char* json) {
+  Request request;
+  request.query.emplace_back("filters", json);
+  return Filters::parse(request, {"label"}).value();
+}
+
+TEST_CASE("all label filters must match, so a second one narrows a prune") {
+  const model::Labels one{{"a", "1"}};
+  const model::Labels both{{"a", "1"}, {"b", ""}};
+  const Filters wanted = label_filters(R"({"label":{"a=1":true,"b":true}})");
+  CHECK_FALSE(wanted.allows_label("label", {}));
+  CHECK_FALSE(wanted.allows_label("label", one));
+  CHECK(wanted.allows_label("label", both));
+  CHECK_FALSE(label_filters(R"({"label":["a=2"]})").allows_label("label", both));
+  CHECK(label_filters("{}").allows_label("label", {}));
+}
+
+TEST_CASE("name filters for containers and networks are regular expressions, as for volumes") {
+  ApiWorld world;
+  for (const char* name : {"web.1.x", "web.2.y", "myweb.1.z"}) {
+    world.add_container(name);
+    world.networks.push_back({name, name, "bridge", "", "", {}});
+  }
+  const auto count = [&](const char* path, const char* names) {
+    const Response answer =
+        world.ask_filtered("GET", path, std::string(R"({"name":)") + names + "}");
+    REQUIRE(answer.status == 200);
+    return nlohmann::json::parse(answer.body).size();
+  };
+  for (const char* path : {"/containers/json", "/networks"}) {
+    CHECK(count(path, R"(["web"])") == 3);
+    CHECK(count(path, R"(["^web"])") == 2);
+    CHECK(count(path, R"(["^web\\.1", "\\.z$"])") == 2);
+    CHECK(count(path, R"(["web("])") == 0);
+  }
+  // A container's name matches with or without Docker's leading slash.
+  CHECK(count("/containers/json", R"(["/web"])") == 2);
+  CHECK(count("/containers/json", R"(["^/web.1.x$"])") == 1);
+  CHECK(count("/containers/json", R"(["/myweb.1.z"])") == 1);
 }
 
 }  // namespace

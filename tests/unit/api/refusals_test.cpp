@@ -12,20 +12,14 @@ namespace skep::api::test {
 namespace {
 
 // A leader that counts how often it asks a node. None answers.
-struct RefusingWorld : ApiWorld {
+struct RefusingWorld : ManagerWorld {
   RefusingWorld() {
-    cluster.membership.state = manager::LocalState::active;
-    cluster.membership.is_manager = true;
     cluster.leader = skep::test::node(1, "", "").id;
     cluster.open_tunnel = [this](model::NodeId) -> Result<transport::OwnedTunnel> {
       ++asked;
       return fail(ErrorKind::unavailable, "no answer");
     };
     change([](store::Draft& draft) { draft.put(model::Cluster{.id = {{1, 1}}}); });
-  }
-
-  void change(const std::function<void(store::Draft&)>& edit) {
-    skep::test::apply(cluster.store, skep::test::at(0), edit);
   }
 
   // A service of the stack "app". Its tasks run on one node each, up to one node over the limit.
@@ -36,7 +30,6 @@ struct RefusingWorld : ApiWorld {
       spec.labels[model::kStackLabel] = "app";
       spec.task.container.mounts = mounts;
       model::Service service = skep::test::service(++services, name);
-      service.spec_version = 1;
       draft.put_spec({service.id, 1}, spec);
       draft.put(service);
       for (uint64_t slot = 1; slot <= tasks; ++slot) {

@@ -196,24 +196,18 @@ TEST_CASE("prune removes named volumes for older API versions") {
 
 TEST_CASE("prune needs all labels to match, both to select and to spare a volume") {
   ApiWorld world;
-  const auto fill = [&] {
-    world.volumes.volumes.clear();
+  const auto pruned_by = [&](const std::string& filters) {
     world.volumes.add("plain");
     world.volumes.add("tmp", {{"tmp", ""}});
     world.volumes.add("team", {{"tmp", ""}, {"team", "a"}});
+    return pruned(world, filters);
   };
-  fill();
-  CHECK(pruned(world, R"({"all":["1"],"label":["tmp","team=a"]})") == Names{"team"});
-  fill();
-  CHECK(pruned(world, R"({"all":["1"],"label":["tmp"]})") == Names{"team", "tmp"});
-  fill();
-  CHECK(pruned(world, R"({"all":["1"],"label!":["tmp","team=a"]})") == Names{"plain", "tmp"});
-  fill();
-  CHECK(pruned(world, R"({"all":["1"],"label!":["tmp"]})") == Names{"plain"});
-  fill();
-  CHECK(pruned(world, R"({"all":["1"],"label":["tmp"],"label!":["team"]})") == Names{"tmp"});
-  fill();
-  CHECK(pruned(world, R"({"label":["tmp"]})").empty());
+  CHECK(pruned_by(R"({"all":["1"],"label":["tmp","team=a"]})") == Names{"team"});
+  CHECK(pruned_by(R"({"all":["1"],"label":["tmp"]})") == Names{"team", "tmp"});
+  CHECK(pruned_by(R"({"all":["1"],"label!":["tmp","team=a"]})") == Names{"plain", "tmp"});
+  CHECK(pruned_by(R"({"all":["1"],"label!":["tmp"]})") == Names{"plain"});
+  CHECK(pruned_by(R"({"all":["1"],"label":["tmp"],"label!":["team"]})") == Names{"tmp"});
+  CHECK(pruned_by(R"({"label":["tmp"]})").empty());
 }
 
 TEST_CASE("an invalid prune removes nothing") {
@@ -256,10 +250,7 @@ TEST_CASE("prune continues after a failed removal and reports the volume and rea
 
 TEST_CASE("a volume of unknown size counts as zero bytes, is removed, and is reported") {
   ApiWorld world;
-  world.volumes.add("a1", kAnonymous);
-  world.volumes.add("b2", kAnonymous);
-  world.volumes.add("c3", kAnonymous);
-  world.volumes.add("d4", kAnonymous);
+  for (const char* name : {"a1", "b2", "c3", "d4"}) world.volumes.add(name, kAnonymous);
   world.volumes.bytes = {{"a1", 5}, {"b2", 7}, {"c3", 11}, {"d4", -1}};
   world.volumes.refusals.emplace("usage b2", Error{ErrorKind::deadline, "no answer in 30 s"});
   world.volumes.refusals.emplace("usage c3", Error{ErrorKind::unimplemented, "it can't count"});
