@@ -5,18 +5,18 @@ find_package(Boost 1.81 REQUIRED)
 find_package(fmt REQUIRED)
 
 skep_library(skep_plugin_host_lib
-  SOURCES catalog.cpp checked_file.cpp helper.cpp instance.cpp note.cpp printed_lines.cpp spawner.cpp
+  SOURCES catalog.cpp checked_file.cpp helper.cpp instance.cpp note.cpp spawner.cpp
     utf8.cpp wire.cpp worker_pool.cpp
   LINK skep_os skep_sdk skep_model Boost::headers Threads::Threads
   PRIVATE_LINK OpenSSL::Crypto fmt::fmt ${CMAKE_DL_LIBS})
 # The helper needs none of these. In one unit with the rest, they would make it load OpenSSL.
-set_source_files_properties(helper.cpp note.cpp printed_lines.cpp spawner.cpp worker_pool.cpp
+set_source_files_properties(helper.cpp note.cpp spawner.cpp worker_pool.cpp
   PROPERTIES UNITY_GROUP hosts)
 
 # The helper is kept small: our code is linked in, and it uses neither OpenSSL nor fmt. libstdc++ stays shared on
 # purpose: an exception that escapes a driver can be caught only by the copy that threw it.
 skep_library(skep_plugin_process
-  SOURCES process/leave.cpp process/link.cpp process/output.cpp process/server.cpp process/threads.cpp
+  SOURCES process/link.cpp process/output.cpp process/server.cpp process/threads.cpp
   LINK skep_plugin_host_lib)
 add_executable(skep-plugin-host process/main.cpp)
 target_link_libraries(skep-plugin-host PRIVATE skep_plugin_process)

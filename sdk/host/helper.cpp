@@ -18,13 +18,13 @@
 
 #include <array>
 #include <cerrno>
+#include <chrono>
 #include <csignal>
 #include <cstring>
 #include <span>
 #include <unordered_map>
 #include <utility>
 
-#include "sdk/host/printed_lines.hpp"
 #include "sdk/host/spawner.hpp"
 #include "sdk/host/utf8.hpp"
 #include "sdk/host/wire.hpp"
@@ -52,6 +52,76 @@ std::string how_it_ended(const siginfo_t& info) {
 }
 
 }  // namespace
+
+// Splits a process's output into lines and rate-limits them for the log.
+//
+// The process is never blocked: excess output is read and counted. A driver that hangs on its own
+// standard error would be very hard to diagnose.
+class PrintedLines {
+ public:
+  // Lines are delivered to `events` through printed().
+  explicit PrintedLines(HelperEvents& events) : events_(events) {}
+
+  // Consumes a chunk of output, which may begin and end mid-line.
+  void take(std::string_view piece) {
+    while (!piece.empty()) {
+      const size_t end = piece.find('\n');
+      const std::string_view part = piece.substr(0, end);
+      // A longer line is truncated: the remainder would be useless without its beginning.
+      begun_.append(part.substr(0, kLogLineMax - std::min(begun_.size(), kLogLineMax)));
+      if (end == std::string_view::npos) return;
+      print(std::exchange(begun_, {}));
+      piece.remove_prefix(end + 1);
+    }
+  }
+
+  // Marks the end of the output and flushes an unterminated last line.
+  void end() {
+    if (!begun_.empty()) print(std::exchange(begun_, {}));
+    report_dropped() {
+      if (dropped_ == 0) return;
+      events_.printed("(" + std::to_string(std::exchange(dropped_, 0)) +
+                      " further lines were dropped: it printed more than " +
+                      std::to_string(kLinesPerSecondMax) + " in a second)");
+    }
+  }
+
+ private:
+  static constexpr uint32_t kLinesPerSecondMax = 1000;
+
+  void print(std::string_view line) {
+    const auto now = std::chrono::steady_clock::now();
+    if (now - second_begin_ >= std::chrono::seconds(1)) {
+      report_dropped() {
+        if (dropped_ == 0) return;
+        events_.printed("(" + std::to_string(std::exchange(dropped_, 0)) +
+                        " further lines were dropped: it printed more than " +
+                        std::to_string(kLinesPerSecondMax) + " in a second)");
+      }
+
+      second_begin_ = now;
+      in_second_ = 0;
+    }
+    if (++in_second_ > kLinesPerSecondMax) {
+      ++dropped_;
+    } else {
+      events_.printed(readable(line, kLogLineMax));
+    }
+  }
+
+  void report_dropped() {
+    if (dropped_ == 0) return;
+    events_.printed("(" + std::to_string(std::exchange(dropped_, 0)) +
+                    " further lines were dropped: it printed more than " +
+                    std::to_string(kLinesPerSecondMax) + " in a second)");
+  }
+
+  HelperEvents& events_;
+  std::string begun_;  // the current, incomplete line
+  std::chrono::steady_clock::time_point second_begin_{};
+  uint32_t in_second_ = 0;
+  uint64_t dropped_ = 0;
+};
 
 struct Helper::Parts {
   enum class Mark : uint32_t { socket, printed, process, alarm };

@@ -5,7 +5,7 @@
 // a terminal. Otherwise it ends the session.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/handler/process_streams.hpp"
-#include "daemon/api/http/framing.hpp"
+#include "daemon/api/http/http.hpp"
 
 namespace skep::api {
 namespace {

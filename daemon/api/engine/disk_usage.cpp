@@ -10,7 +10,6 @@
 #include "daemon/api/handler/context.hpp"
 #include "daemon/api/handler/filters.hpp"
 #include "daemon/api/handler/json_text.hpp"
-#include "daemon/api/handler/time_query.hpp"
 #include "daemon/api/views/container_view.hpp"
 #include "daemon/api/views/image_view.hpp"
 #include "sdk/os/json.hpp"

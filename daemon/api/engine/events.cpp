@@ -8,7 +8,6 @@
 #include "daemon/api/handler/context.hpp"
 #include "daemon/api/handler/filters.hpp"
 #include "daemon/api/handler/json_text.hpp"
-#include "daemon/api/handler/time_query.hpp"
 #include "daemon/api/remote/node_client.hpp"
 #include "daemon/base/async/coroutine_group.hpp"
 #include "daemon/base/async/sleep.hpp"

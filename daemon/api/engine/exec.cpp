@@ -12,7 +12,7 @@
 #include "daemon/api/handler/context.hpp"
 #include "daemon/api/handler/json_text.hpp"
 #include "daemon/api/handler/process_streams.hpp"
-#include "daemon/api/http/framing.hpp"
+#include "daemon/api/http/http.hpp"
 #include "daemon/api/views/container_view.hpp"
 
 namespace skep::api {

@@ -20,7 +20,6 @@
 #include "daemon/api/handler/filters.hpp"
 #include "daemon/api/handler/lookup.hpp"
 #include "daemon/api/handler/subnet_rights.hpp"
-#include "daemon/api/handler/time_query.hpp"
 #include "daemon/base/log.hpp"
 
 namespace skep::api {

@@ -21,7 +21,6 @@
 #include "daemon/api/handler/filters.hpp"
 #include "daemon/api/handler/json_text.hpp"
 #include "daemon/api/handler/process_streams.hpp"
-#include "daemon/api/handler/time_query.hpp"
 
 namespace skep::api {
 namespace {

@@ -7,6 +7,7 @@
 
 #include <string_view>
 
+#include "core/model/validate.hpp"
 #include "core/store/view.hpp"
 #include "daemon/api/docker_json/docker_json.hpp"
 #include "daemon/api/handler/context.hpp"
@@ -29,5 +30,21 @@ docker_json::NodeView node_view(model::NodeId leader, const model::Node& node);
 // The service as the API shows it, without what `role` may not see.
 docker_json::ServiceView service_view(const store::View& store, const model::Service& service,
                                       Role role);
+
+struct SlotName {
+  store::Row<model::Service> service;  // null: no service's name stands before a dot
+  std::string_view slot;
+};
+
+// Splits a name such as "web.2" or "agent.NODE" into a service and a slot. Names of services and of
+// nodes may both have dots, so the longest name of a service wins. The result refers to `name`.
+inline SlotName split_slot_name(const store::View& store, std::string_view name) {
+  for (size_t dot = name.rfind('.', model::kNameLengthMax); dot != name.npos && dot > 0;
+       dot = name.rfind('.', dot - 1)) {
+    if (auto service = store.service_by_name(name.substr(0, dot)))
+      return {std::move(service), name.substr(dot + 1)};
+  }
+  return {};
+}
 
 }  // namespace skep::api

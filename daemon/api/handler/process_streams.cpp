@@ -9,7 +9,7 @@
 
 #include "core/model/networks.hpp"
 #include "core/model/roles.hpp"
-#include "daemon/api/http/framing.hpp"
+#include "daemon/api/http/http.hpp"
 #include "daemon/base/async/signal.hpp"
 
 namespace skep::api {

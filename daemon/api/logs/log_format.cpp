@@ -8,8 +8,8 @@
 
 #include "core/model/time_text.hpp"
 #include "core/model/words.hpp"
-#include "daemon/api/handler/time_query.hpp"
-#include "daemon/api/http/framing.hpp"
+#include "daemon/api/handler/filters.hpp"
+#include "daemon/api/http/http.hpp"
 
 namespace skep::api {
 namespace {

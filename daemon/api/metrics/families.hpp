@@ -5,14 +5,22 @@
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
+#include "core/images/removal.hpp"
+#include "daemon/api/handler/context.hpp"
 #include "daemon/api/metrics/exposition.hpp"
-#include "daemon/api/usage/disks.hpp"
 #include "daemon/drivers/driver_set.hpp"
 #include "daemon/drivers/plugin_metrics.hpp"
 
 namespace skep::api {
 
 using ContainerRows = std::vector<std::shared_ptr<const agent::Container>>;
+
+// How full this node's disks are: "data" holds skepd's data directory, and "images" the runtime's
+// images. They are often the same disk.
+using Disks = std::map<std::string, images::DiskSpace>;
+
+// Leaves out a disk that can't be measured, as when the runtime doesn't answer within a second.
+asio::awaitable<Disks> measure_disks(Context& context);
 
 // What a scrape copies from the loop.
 struct NodeReadings {

@@ -3,6 +3,8 @@
 // A scrape matters most when something is broken. So it needs no leader, and leaves out metrics
 // that a driver doesn't deliver in time.
 // SPDX-License-Identifier: Apache-2.0
+#include <filesystem>
+
 #include "daemon/api/metrics/families.hpp"
 #include "daemon/base/async/within.hpp"
 #include "daemon/drivers/plugin.hpp"
@@ -84,5 +86,23 @@ const Routes kMetricsRoutes = {
     {"GET", "/metrics", &scrape_node, Role::read},
     {"GET", "/metrics/cadvisor", &scrape_containers, Role::read},
 };
+
+// As in `df`, the blocks that are reserved for root are neither used nor free.
+asio::awaitable<Disks> measure_disks(Context& context) {
+  constexpr std::chrono::seconds kRuntimeWaitMax{1};
+  Disks disks;
+  std::filesystem::space_info data{};
+  const auto measure = [&data, folder = context.options.data_dir] {
+    data = std::filesystem::space(folder);
+    return Status();
+  };
+  if (co_await context.kernel_reads.run(measure)) {
+    disks["data"] = {static_cast<int64_t>(data.capacity - data.free),
+                     static_cast<int64_t>(data.available)};
+  }
+  const auto space = co_await async::within(kRuntimeWaitMax, context.images.content().space());
+  if (space && *space) disks["images"] = **space;
+  co_return disks;
+}
 
 }  // namespace skep::api

@@ -12,7 +12,6 @@
 #include "daemon/agent/identity_text.hpp"
 #include "daemon/api/docker_json/same_word.hpp"
 #include "daemon/api/handler/lookup.hpp"
-#include "daemon/api/handler/slot_name.hpp"
 #include "daemon/api/remote/node_client.hpp"
 #include "daemon/api/views/task_views.hpp"
 #include "sdk/os/json.hpp"

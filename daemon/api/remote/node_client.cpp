@@ -21,7 +21,7 @@
 
 #include "core/model/limits.hpp"
 #include "core/model/printable.hpp"
-#include "daemon/api/http/framing.hpp"
+#include "daemon/api/http/http.hpp"
 #include "daemon/base/async/coroutine_group.hpp"
 #include "sdk/os/json.hpp"
 

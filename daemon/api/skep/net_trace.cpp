@@ -14,7 +14,6 @@
 #include "core/model/words.hpp"
 #include "daemon/agent/networks/cluster/translate.hpp"
 #include "daemon/api/handler/lookup.hpp"
-#include "daemon/api/handler/slot_name.hpp"
 #include "daemon/dns/name_table.hpp"
 #include "daemon/netcheck/view_digest.hpp"
 

@@ -19,7 +19,7 @@
 #include "daemon/api/docker_json/docker_json.hpp"
 #include "daemon/api/handler/context.hpp"
 #include "daemon/api/handler/json_text.hpp"
-#include "daemon/api/http/framing.hpp"
+#include "daemon/api/http/http.hpp"
 
 namespace skep::api {
 namespace {

@@ -8,8 +8,8 @@
 #include <unistd.h>
 
 #include <cerrno>
+#include <cstdio>
 
-#include "sdk/host/process/leave.hpp"
 #include "sdk/host/process/threads.hpp"
 
 namespace skep::host {
@@ -177,6 +177,15 @@ void Output::flush() {
     work_.notify_one();
   }
   free_.wait(lock, [this] { return !writing_ && flushed_ == queued_; });
+}
+
+void leave(int error) {
+  constexpr int kExitHostGone = 0;
+  constexpr int kExitCutOff = 3;
+  if (error != EBADF && error != ENOTSOCK) _exit(kExitHostGone);
+  std::fputs("skep-plugin-host: the driver has closed descriptor 3, which is not its own\n",
+             stderr);
+  _exit(kExitCutOff);
 }
 
 }  // namespace skep::host

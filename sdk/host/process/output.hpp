@@ -66,4 +66,9 @@ class Output {
   std::chrono::steady_clock::time_point figures_next_{};
 };
 
+// Exits immediately, regardless of other threads. `error` is the socket's errno, or 0 at EOF. If
+// the socket was closed within this process, that is the driver's fault and is reported on standard
+// error.
+[[noreturn]] void leave(int error);
+
 }  // namespace skep::host

@@ -10,7 +10,7 @@
 #include <cstdio>
 #include <utility>
 
-#include "sdk/host/process/leave.hpp"
+#include "sdk/host/process/output.hpp"
 #include "sdk/host/process/threads.hpp"
 
 namespace skep::host {

@@ -11,7 +11,7 @@
 #include <nlohmann/json.hpp>
 
 #include "daemon/agent/identity_text.hpp"
-#include "daemon/api/http/framing.hpp"
+#include "daemon/api/http/http.hpp"
 #include "daemon/api/logs/task_line.hpp"
 #include "daemon/base/async/spawn.hpp"
 #include "tests/unit/api/api_world.hpp"

@@ -4,7 +4,6 @@
 #include <nlohmann/json.hpp>
 
 #include "daemon/api/handler/filters.hpp"
-#include "daemon/api/handler/time_query.hpp"
 #include "tests/unit/api/api_world.hpp"
 
 namespace skep::api::test {
