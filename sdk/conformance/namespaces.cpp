@@ -4,50 +4,24 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "sdk/conformance/namespaces.hpp"
 
-#include <fcntl.h>
-#include <fmt/format.h>
 #include <linux/capability.h>
-#include <linux/magic.h>
-#include <net/if.h>
-#include <sched.h>
-#include <sys/ioctl.h>
 #include <sys/mount.h>
-#include <sys/socket.h>
-#include <sys/statfs.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
-#include <cerrno>
-#include <cstring>
 #include <filesystem>
 #include <thread>
 
+#include "sdk/os/fail.hpp"
+#include "sdk/os/namespaces.hpp"
+
 namespace skep::conformance {
 namespace {
-
-constexpr const char* kOwnNamespace = "/proc/thread-self/ns/net";
-
-Error errno_error(const std::string& what) {
-  const ErrorKind kind = errno == EPERM ? ErrorKind::denied : ErrorKind::internal;
-  return Error{kind, fmt::format("{}: {}", what, std::strerror(errno))};
-}
 
 Status in_thread(const std::function<Status()>& work) {
   Status status;
   std::thread([&] { status = work(); }).join();
   return status;
-}
-
-Status raise_loopback() {
-  const int any = socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0);
-  ifreq request{};
-  std::memcpy(request.ifr_name, "lo", sizeof "lo");
-  request.ifr_flags = IFF_UP;
-  const bool raised = any >= 0 && ioctl(any, SIOCSIFFLAGS, &request) == 0;
-  const Error reason = errno_error("raising loopback in a network namespace");
-  if (any >= 0) close(any);
-  if (!raised) return fail(reason);
-  return {};
 }
 
 // Whether this process may change its network. Also true if its capabilities can't be read.
@@ -62,18 +36,12 @@ bool may_change_network() {
 }  // namespace
 
 Status make_netns(const std::string& path) {
-  struct statfs about {};
-  if (statfs(path.c_str(), &about) == 0 && about.f_type == NSFS_MAGIC) return {};
+  if (os::is_namespace(path)) return {};
   std::error_code error;
   std::filesystem::create_directories(std::filesystem::path(path).parent_path(), error);
-  const int file = open(path.c_str(), O_RDONLY | O_CREAT | O_CLOEXEC, 0600);
-  if (file < 0) return fail(errno_error(path));
-  close(file);
   return in_thread([&]() -> Status {
-    if (unshare(CLONE_NEWNET) != 0) return fail(errno_error("a network namespace"));
-    if (mount(kOwnNamespace, path.c_str(), nullptr, MS_BIND, nullptr) != 0) {
-      return fail(errno_error("binding a network namespace to " + path));
-    }
+    SKEP_TRY(os::enter_new_namespace());
+    SKEP_TRY(os::mount_namespace(path));
     return {};
   });
 }
@@ -85,23 +53,18 @@ void remove_netns(const std::string& path) {
 
 Status inside_netns(const std::string& path, const std::function<Status()>& work) {
   return in_thread([&]() -> Status {
-    const int there = open(path.c_str(), O_RDONLY | O_CLOEXEC);
-    if (there < 0) return fail(errno_error(path));
-    const int entered = setns(there, CLONE_NEWNET);
-    const Error reason = errno_error("entering " + path);
-    close(there);
-    if (entered != 0) return fail(reason);
+    SKEP_TRY(os::enter_namespace(path));
     return work();
   });
 }
 
 Result<Network> leave_network() {
-  if (unshare(CLONE_NEWNET) == 0) {
-    SKEP_TRY(raise_loopback());
+  const os::Result<> entered = os::enter_new_namespace();
+  if (entered) {
+    SKEP_TRY(os::raise_loopback());
     return Network::own;
   }
-  const Error reason = errno_error("a network namespace for the driver");
-  if (may_change_network()) return fail(reason);
+  if (may_change_network()) return fail(entered.error());
   return Network::given;
 }
 

@@ -5,7 +5,7 @@ find_package(Boost 1.81 REQUIRED)
 find_package(fmt REQUIRED)
 
 skep_library(skep_plugin_host_lib
-  SOURCES catalog.cpp checked_file.cpp helper.cpp instance.cpp note.cpp spawner.cpp
+  SOURCES catalog.cpp helper.cpp instance.cpp note.cpp spawner.cpp
     utf8.cpp wire.cpp worker_pool.cpp
   LINK skep_os skep_sdk skep_model Boost::headers Threads::Threads
   PRIVATE_LINK OpenSSL::Crypto fmt::fmt ${CMAKE_DL_LIBS})

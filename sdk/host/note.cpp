@@ -258,7 +258,7 @@ Result<CheckedFile> CheckedFile::open(const std::string& path,
                 fmt::format("not_a_file: {} can't be opened ({}); check the path of the plugin",
                             path, errno_text(number)));
   }
-  CheckedFile file(path, descriptor);
+  const Descriptor original(descriptor);
   struct stat status {};
   if (fstat(descriptor, &status) != 0 || !S_ISREG(status.st_mode) ||
       static_cast<uint64_t>(status.st_size) > kFileSizeMax) {
@@ -269,8 +269,7 @@ Result<CheckedFile> CheckedFile::open(const std::string& path,
   SKEP_TRY(check_rights(status, path, false));
   SKEP_TRY(check_folders(path));
   SKEP_TRY_ASSIGN(const int copy, sealed_copy(descriptor, path));
-  CheckedFile sealed(path, copy);
-  sealed.by_descriptor_ = by == LoadBy::descriptor;
+  CheckedFile sealed(path, copy, by);
   if (!sha256) return sealed;
   SKEP_TRY_ASSIGN(const std::string found, sha256_of(copy));
   std::string wanted = *sha256;

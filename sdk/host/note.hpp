@@ -18,6 +18,7 @@
 #include <vector>
 
 #include "core/model/result.hpp"
+#include "sdk/os/descriptor.hpp"
 
 namespace skep::host {
 
@@ -41,6 +42,7 @@ struct PluginIdentity {
 };
 
 // A file that passed the checks, held open so that what was checked is what gets loaded.
+// All but open() is inline, so that the helper process links neither OpenSSL nor the ELF reader.
 class CheckedFile {
  public:
   // The argument to dlopen: the open descriptor, or the path itself, so that a debugger finds
@@ -55,23 +57,24 @@ class CheckedFile {
 
   // Wraps a file that another process has checked. Takes ownership of `descriptor`. `path` is for
   // messages; with LoadBy::path it is also passed to dlopen, so that a debugger finds the symbols.
-  static CheckedFile adopt(std::string path, int descriptor, LoadBy by);
+  static CheckedFile adopt(std::string path, int descriptor, LoadBy by) {
+    return CheckedFile(std::move(path), descriptor, by);
+  }
 
-  CheckedFile(CheckedFile&& other) noexcept;
-  CheckedFile& operator=(CheckedFile&& other) noexcept;
-  ~CheckedFile();
-
-  int descriptor() const { return descriptor_; }
+  int descriptor() const { return file_.get(); }
   const std::string& path() const { return path_; }
   // The path to pass to dlopen. Valid while this object lives.
-  std::string load_path() const;
+  std::string load_path() const {
+    return by_ == LoadBy::path ? path_ : "/proc/self/fd/" + std::to_string(file_.get());
+  }
 
  private:
-  CheckedFile(std::string path, int descriptor);
+  CheckedFile(std::string path, int descriptor, LoadBy by)
+      : path_(std::move(path)), file_(descriptor), by_(by) {}
 
   std::string path_;
-  int descriptor_ = -1;
-  bool by_descriptor_ = false;  // dlopen gets the descriptor's name, not the path
+  Descriptor file_;
+  LoadBy by_;
 };
 
 // One component of a plugin's path: the file or a parent directory.

@@ -29,7 +29,7 @@ skep_fuzzer(frame frame_fuzz.cpp
   LINK skep_pki skep_rpc_proto skep_raft_proto skep_raft skep_codec skep_model)
 # Inspection of a plugin file before it is loaded.
 skep_fuzzer(note note_fuzz.cpp
-  FILES sdk/host/checked_file.cpp sdk/host/elf_facts.cpp sdk/host/note.cpp
+  FILES sdk/host/elf_facts.cpp sdk/host/note.cpp
   LINK skep_sdk skep_model fmt::fmt OpenSSL::Crypto PkgConfig::SKEP_LIBELF)
 # The protocol between a helper process and its host.
 skep_fuzzer(wire wire_fuzz.cpp
