@@ -10,6 +10,7 @@
 #include "daemon/api/usage/container_usage.hpp"
 #include "daemon/api/usage/process_table.hpp"
 #include "daemon/api/usage/usage_history.hpp"
+#include "tests/unit/temporary_folder.hpp"
 
 namespace skep::api::test {
 namespace {
@@ -17,17 +18,16 @@ namespace {
 // The container c0ffee, whose first process is 7.
 struct KernelFiles {
   KernelFiles() {
-    REQUIRE(mkdtemp(root.data()) != nullptr);
     container.id = "c0ffee";
     container.pid = 7;
   }
-  ~KernelFiles() { std::filesystem::remove_all(root); }
   void put(const std::string& path, const std::string& text) const {
     std::filesystem::create_directories(std::filesystem::path(root + path).parent_path());
     std::ofstream(root + path) << text;
   }
 
-  std::string root = (std::filesystem::temp_directory_path() / "skep-usage-XXXXXX").string();
+  const testing::TemporaryFolder folder;
+  const std::string root = folder.path();
   agent::Container container;
 };
 

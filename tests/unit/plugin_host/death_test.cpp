@@ -3,7 +3,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include <fcntl.h>
 #include <poll.h>
-#include <spawn.h>
 #include <sys/socket.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -16,6 +15,7 @@
 
 #include "sdk/host/spawner.hpp"
 #include "sdk/host/wire.hpp"
+#include "sdk/os/process.hpp"
 #include "tests/unit/plugin_host/helper_driver.hpp"
 
 namespace {
@@ -65,11 +65,7 @@ struct Bare {
     REQUIRE(recv(sockets[0], byte.data(), byte.size(), 0) == 8);
   }
   void send(FrameKind kind, std::string_view interface, std::string_view rest, int32_t code = 0) {
-    FrameHead head;
-    head.kind = kind;
-    head.number = 1;
-    head.code = code;
-    FramePieces pieces(head, interface, {}, rest);
+    FramePieces pieces(FrameHead{.kind = kind, .code = code, .number = 1}, interface, {}, rest);
     REQUIRE(pieces.send_some(sockets[0]) == FramePieces::Sent::all);
   }
   void hang() {
@@ -136,16 +132,9 @@ TEST_CASE("killing a host kills its helper, even a hanging one") {
     INFO(way);
     std::array<int, 2> output{};
     REQUIRE(pipe2(output.data(), O_CLOEXEC) == 0);
-    posix_spawn_file_actions_t actions;
-    posix_spawn_file_actions_init(&actions);
-    posix_spawn_file_actions_adddup2(&actions, output[1], 1);
-    std::string program = SKEP_TEST_SMALL_HOST;
-    std::string plugin = fake_plugin("fake-crashes");
-    std::string argument = way;
-    std::array<char*, 4> arguments = {program.data(), plugin.data(), argument.data(), nullptr};
-    pid_t host = 0;
-    REQUIRE(posix_spawn(&host, program.c_str(), &actions, nullptr, arguments.data(), environ) == 0);
-    posix_spawn_file_actions_destroy(&actions);
+    skep::os::Child host = skep::os::must(
+        skep::os::spawn({.arguments = {SKEP_TEST_SMALL_HOST, fake_plugin("fake-crashes"), way},
+                         .output = output[1]}));
     close(output[1]);
     std::array<char, 32> text{};
     pollfd waiting{output[0], POLLIN, 0};
@@ -154,10 +143,8 @@ TEST_CASE("killing a host kills its helper, even a hanging one") {
     close(output[0]);
     const pid_t helper = std::stoi(text.data());
     CHECK(is_there(helper));
-    kill(host, SIGKILL);
-    waitpid(host, nullptr, 0);
-    const auto until = std::chrono::steady_clock::now() + skep::test::kPatience;
-    while (is_there(helper) && std::chrono::steady_clock::now() < until) poll(nullptr, 0, 1);
-    CHECK_FALSE(is_there(helper));
+    host.kill();
+    host.wait();
+    CHECK(skep::test::settled([&] { return !is_there(helper); }));
   }
 }

@@ -11,54 +11,46 @@
 namespace {
 
 using skep::test::End;
-using skep::test::HelperDriver;
+using skep::test::ReadyDriver;
 using std::chrono::milliseconds;
 using std::chrono::steady_clock;
 
 struct Row {
   const char* way;
   const char* end;  // how the call ends: what lost() or the error says
-  bool lost;
 };
 
 // Faults that kill the process, and what lost() reports.
 const Row deadly[] = {
-    {"throw_in_thread", "killed by signal 6 (Aborted)", true},
-    {"abort", "killed by signal 6 (Aborted)", true},
-    {"null_write", "killed by signal 11 (Segmentation fault)", true},
-    {"stack_overflow", "killed by signal 11 (Segmentation fault)", true},
-    {"exit", "exited with code 0", true},
-    {"garbage", "broke the protocol with its host and was killed", true},
-    {"gigabyte", "broke the protocol with its host and was killed", true},
-    {"forge", "broke the protocol with its host and was killed", true},
-    {"forge_status", "broke the protocol with its host and was killed", true},
-    {"forge_ready", "broke the protocol with its host and was killed", true},
-    {"forge_log", "broke the protocol with its host and was killed", true},
-    {"fork", "killed by signal 6 (Aborted)", true},
+    {"throw_in_thread", "killed by signal 6 (Aborted)"},
+    {"abort", "killed by signal 6 (Aborted)"},
+    {"null_write", "killed by signal 11 (Segmentation fault)"},
+    {"stack_overflow", "killed by signal 11 (Segmentation fault)"},
+    {"exit", "exited with code 0"},
+    {"garbage", "broke the protocol with its host and was killed"},
+    {"gigabyte", "broke the protocol with its host and was killed"},
+    {"forge", "broke the protocol with its host and was killed"},
+    {"forge_status", "broke the protocol with its host and was killed"},
+    {"forge_ready", "broke the protocol with its host and was killed"},
+    {"forge_log", "broke the protocol with its host and was killed"},
+    {"fork", "killed by signal 6 (Aborted)"},
 };
 
 // Faults that the host turns into errors and survives.
 const Row survived[] = {
-    {"throw", "the driver threw an exception: over the wall", false},
-    {"throw_int", "the driver threw something that is not a std::exception", false},
+    {"throw", "the driver threw an exception: over the wall"},
+    {"throw_int", "the driver threw something that is not a std::exception"},
 #ifndef SKEP_SANITIZED
-    {"memory_bomb", "the driver threw an exception: std::bad_alloc", false},
+    {"memory_bomb", "the driver threw an exception: std::bad_alloc"},
 #endif
-    {"bad_utf8", "the driver gave a reply that is not UTF-8", false},
-    {"too_much", "the driver gave a reply of 67108865 bytes, over the limit of 67108864", false},
-    {"end_nonsense", "the driver completed with status 77, which is not a final status (what?)",
-     false},
-    {"return_nonsense", "the driver returned status 77, which is not a valid status", false},
+    {"bad_utf8", "the driver gave a reply that is not UTF-8"},
+    {"too_much", "the driver gave a reply of 67108865 bytes, over the limit of 67108864"},
+    {"end_nonsense", "the driver completed with status 77, which is not a final status (what?)"},
+    {"return_nonsense", "the driver returned status 77, which is not a valid status"},
 };
 
 std::string quoted(const char* way) {
   return "\"" + std::string(way) + "\"";
-}
-
-skep::host::HelperOptions with_memory(int64_t bytes) {
-  skep::host::HelperOptions options;
-  options.limits.address_space_bytes = bytes;
-  return options;
 }
 
 }  // namespace
@@ -66,16 +58,14 @@ skep::host::HelperOptions with_memory(int64_t bytes) {
 TEST_CASE("a driver's exit is detected in time, and the next helper serves") {
   for (const Row& row : deadly) {
     INFO(row.way);
-    HelperDriver driver("fake-crashes");
-    driver.until_ready();
+    ReadyDriver driver("fake-crashes");
     const auto start = steady_clock::now();
     const End end = driver.misbehave(row.way);
     CHECK(end.status == SKEP_E_PLUGIN_LOST);
     CHECK(driver.how_lost() == row.end);
     // 10 ms is the goal, which ./dev bench plugin_call measures; a test machine may be busy.
     CHECK(driver.lost_at - start < milliseconds(3000));
-    HelperDriver next("fake-crashes");
-    next.until_ready();
+    ReadyDriver next("fake-crashes");
     CHECK(next.lives());
   }
 }
@@ -91,8 +81,7 @@ TEST_CASE("faults have the same outcome for every kind of driver") {
           interface.operations[turn % interface.operations.size()];
       const Row& row = deadly[turn % std::size(deadly)];
       INFO(interface.id << " " << operation.name << ": " << row.way);
-      HelperDriver driver("fake-crashes");
-      driver.until_ready();
+      ReadyDriver driver("fake-crashes");
       const Row& gentle = survived[turn % std::size(survived)];
       const End end = driver.end_of(driver.begin(operation, quoted(gentle.way), "key"));
       CHECK(end.error == gentle.end);
@@ -102,8 +91,7 @@ TEST_CASE("faults have the same outcome for every kind of driver") {
       CHECK(driver.how_lost() == row.end);
       CHECK_FALSE(driver.ends.contains(hung));
     }
-    HelperDriver spinning("fake-crashes");
-    spinning.until_ready();
+    ReadyDriver spinning("fake-crashes");
     spinning.begin(interface.operations.front(), quoted("spin"), "key");
     spinning.begin(interface.operations.back(), quoted("hang"), "another");
     CHECK(spinning.lives());
@@ -115,8 +103,7 @@ TEST_CASE("faults have the same outcome for every kind of driver") {
 TEST_CASE("a recoverable fault becomes the call's error, and the helper keeps serving") {
   for (const Row& row : survived) {
     INFO(row.way);
-    HelperDriver driver("fake-crashes", with_memory(int64_t{512} << 20));
-    driver.until_ready();
+    ReadyDriver driver("fake-crashes", {.limits = {.address_space_bytes = 512 << 20}});
     const End end = driver.misbehave(row.way);
     CHECK(end.status == SKEP_E_INTERNAL);
     CHECK(end.error == row.end);
@@ -133,8 +120,7 @@ TEST_CASE("a helper's memory has a limit") {
 #endif
 
 TEST_CASE("an invalid completion is detected in the helper and logged") {
-  HelperDriver driver("fake-crashes");
-  driver.until_ready();
+  ReadyDriver driver("fake-crashes");
   CHECK(driver.misbehave("twice").reply == "\"first\"");
   CHECK(driver.turn_until([&] { return driver.told("operation 1 was completed more than once"); }));
   CHECK(driver.misbehave("after_return").status == SKEP_E_BUSY);
@@ -151,8 +137,7 @@ TEST_CASE("an invalid completion is detected in the helper and logged") {
 TEST_CASE("a call that hangs or spins blocks no other, and a kill ends it") {
   for (const char* way : {"hang", "spin"}) {
     INFO(way);
-    HelperDriver driver("fake-crashes");
-    driver.until_ready();
+    ReadyDriver driver("fake-crashes");
     const uint64_t stuck = driver.begin(CRASHES(misbehave), "\"" + std::string(way) + "\"");
     CHECK(driver.lives());
     CHECK_FALSE(driver.ends.contains(stuck));
@@ -162,8 +147,7 @@ TEST_CASE("a call that hangs or spins blocks no other, and a kill ends it") {
 }
 
 TEST_CASE("with every thread hung in the driver, calls queue and control frames get through") {
-  HelperDriver driver("fake-crashes");
-  driver.until_ready();
+  ReadyDriver driver("fake-crashes");
   const uint64_t stream = driver.begin(CRASHES(misbehave), "\"emit_without_end\"");
   REQUIRE(driver.turn_until([&] { return driver.item_count > 0; }));
   // 32 run at most: the stream, 31 of these, and the others queue.
@@ -180,8 +164,7 @@ TEST_CASE("with every thread hung in the driver, calls queue and control frames 
 }
 
 TEST_CASE("a driver that closes the host's socket is lost with the next frame") {
-  HelperDriver driver("fake-crashes");
-  driver.until_ready();
+  ReadyDriver driver("fake-crashes");
   const uint64_t stuck = driver.begin(CRASHES(misbehave), "\"close_socket\"");
   // A read in progress continues until data arrives, so one call may not be enough.
   const auto until = steady_clock::now() + skep::test::kPatience;
@@ -199,8 +182,7 @@ TEST_CASE("a driver that closes the host's socket is lost with the next frame") 
 }
 
 TEST_CASE("a driver that prints endlessly is throttled and keeps serving") {
-  HelperDriver driver("fake-crashes");
-  driver.until_ready();
+  ReadyDriver driver("fake-crashes");
   driver.begin(CRASHES(misbehave), "\"print_without_end\"");
   REQUIRE(driver.turn_until([&] { return driver.printed_count > 1000; }));
   CHECK(driver.lives());
@@ -212,8 +194,7 @@ TEST_CASE("a driver that prints endlessly is throttled and keeps serving") {
 }
 
 TEST_CASE("a driver that logs endlessly keeps serving") {
-  HelperDriver driver("fake-crashes");
-  driver.until_ready();
+  ReadyDriver driver("fake-crashes");
   for (int count = 0; count < 3; ++count) {
     driver.begin(CRASHES(misbehave), "\"log_without_end\"");
   }

@@ -23,12 +23,10 @@ namespace skep::test {
 
 inline host::Operation slot(std::string_view interface, std::string_view name, size_t offset,
                             host::Effect effect = host::Effect::changes) {
-  host::Operation operation;
-  operation.interface = interface;
-  operation.name = name;
-  operation.offset = static_cast<uint32_t>(offset);
-  operation.effect = effect;
-  return operation;
+  return {.interface = interface,
+          .name = name,
+          .offset = static_cast<uint32_t>(offset),
+          .effect = effect};
 }
 #define BEHAVIOUR(field) \
   ::skep::test::slot(SKEP_TEST_BEHAVIOUR, #field, offsetof(skep_test_behaviour, field))
@@ -40,6 +38,14 @@ constexpr std::chrono::milliseconds kPatience{60'000};
 #else
 constexpr std::chrono::milliseconds kPatience{10'000};
 #endif
+
+// Polls until `state` is true or the timeout. A helper that dies slowly is reaped, and its
+// descriptors are closed, only later.
+inline bool settled(const std::function<bool()>& state) {
+  const auto until = std::chrono::steady_clock::now() + kPatience;
+  while (!state() && std::chrono::steady_clock::now() < until) poll(nullptr, 0, 1);
+  return state();
+}
 
 class HelperDriver : public host::HelperEvents {
  public:
@@ -177,6 +183,14 @@ class HelperDriver : public host::HelperEvents {
   size_t item_count = 0;
   size_t log_count = 0;
   size_t printed_count = 0;
+};
+
+// A helper whose driver is loaded and takes calls.
+struct ReadyDriver : HelperDriver {
+  explicit ReadyDriver(const std::string& plugin, host::HelperOptions options = {})
+      : HelperDriver(plugin, std::move(options)) {
+    until_ready();
+  }
 };
 
 }  // namespace skep::test

@@ -2,7 +2,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "sdk/host/helper.hpp"
 
-#include <dirent.h>
 #include <sys/stat.h>
 
 #include <array>
@@ -11,50 +10,34 @@
 #include <filesystem>
 #include <fstream>
 #include <set>
-#include <sstream>
 
 #include "sdk/host/spawner.hpp"
+#include "sdk/os/files.hpp"
 #include "tests/unit/plugin_host/helper_driver.hpp"
+#include "tests/unit/temporary_folder.hpp"
 
 namespace {
 
 using skep::host::Effect;
+using skep::os::read_or_empty;
 using skep::test::End;
 using skep::test::fake_plugin;
 using skep::test::HelperDriver;
+using skep::test::ReadyDriver;
+using skep::test::settled;
 using std::chrono::milliseconds;
-
-std::string file_text(const std::string& path) {
-  std::ifstream file(path);
-  std::stringstream text;
-  text << file.rdbuf();
-  return text.str();
-}
 
 // Includes zombies, and the children of all threads.
 bool has_children() {
-  bool any = false;
-  DIR* tasks = opendir("/proc/self/task");
-  while (const dirent* task = readdir(tasks)) {
-    any = any || !file_text("/proc/self/task/" + std::string(task->d_name) + "/children").empty();
+  for (const auto& task : std::filesystem::directory_iterator("/proc/self/task")) {
+    if (!read_or_empty(task.path() / "children").empty()) return true;
   }
-  closedir(tasks);
-  return any;
-}
-
-// The spawner reaps slow-dying helpers later, and then closes their descriptors.
-bool settled(const std::function<bool()>& state) {
-  const auto until = std::chrono::steady_clock::now() + skep::test::kPatience;
-  while (!state() && std::chrono::steady_clock::now() < until) poll(nullptr, 0, 1);
-  return state();
+  return false;
 }
 
 size_t open_descriptors() {
-  size_t count = 0;
-  DIR* folder = opendir("/proc/self/fd");
-  while (readdir(folder) != nullptr) ++count;
-  closedir(folder);
-  return count;
+  return static_cast<size_t>(
+      std::distance(std::filesystem::directory_iterator("/proc/self/fd"), {}));
 }
 
 // Whether the text occurs anywhere in the process's own memory.
@@ -82,8 +65,7 @@ bool holds(pid_t process, const std::string& text) {
 }  // namespace
 
 TEST_CASE("a helper lists its driver's operations and replies both inline and later") {
-  HelperDriver driver("fake-behaviour");
-  driver.until_ready();
+  ReadyDriver driver("fake-behaviour");
   std::set<std::string> names;
   for (const auto* operation : driver.present) names.emplace(operation->name);
   CHECK(names == std::set<std::string>{"configure", "probe"});
@@ -100,8 +82,7 @@ TEST_CASE("a helper lists its driver's operations and replies both inline and la
 }
 
 TEST_CASE("documents of every size arrive whole, both ways") {
-  HelperDriver driver("fake-crashes");
-  driver.until_ready();
+  ReadyDriver driver("fake-crashes");
   for (const size_t size : {size_t{0}, size_t{1}, size_t{65536}, size_t{SKEP_REQUEST_MAX}}) {
     const std::string document(size, 'd');
     CHECK(driver.end_of(driver.begin(CRASHES(echo), document)).reply == document);
@@ -112,8 +93,7 @@ TEST_CASE("documents of every size arrive whole, both ways") {
 }
 
 TEST_CASE("a helper wipes a request and its secrets after the call") {
-  HelperDriver driver("fake-crashes");
-  driver.until_ready();
+  ReadyDriver driver("fake-crashes");
   const std::string secret = "secret-" + std::to_string(getpid());
   CHECK(holds(driver.helper->pid(), "fake-crashes"));  // the search works
   // One size fits the usual buffer and one doesn't. The secret is far from both ends, which a copy
@@ -128,8 +108,7 @@ TEST_CASE("a helper wipes a request and its secrets after the call") {
 }
 
 TEST_CASE("many concurrent calls all complete, although the socket takes only some at a time") {
-  HelperDriver driver("fake-crashes");
-  driver.until_ready();
+  ReadyDriver driver("fake-crashes");
   const std::string document(10'000, 'd');
   constexpr uint64_t kCount = 500;
   for (uint64_t number = 0; number < kCount; ++number) driver.begin(CRASHES(echo), document);
@@ -138,8 +117,7 @@ TEST_CASE("many concurrent calls all complete, although the socket takes only so
 }
 
 TEST_CASE("calls with one key run serially and in order, and others overlap") {
-  HelperDriver driver("fake-behaviour");
-  driver.until_ready();
+  ReadyDriver driver("fake-behaviour");
   for (int count = 0; count < 4; ++count) driver.begin(BEHAVIOUR(sleeps), "", "k");
   REQUIRE(driver.turn_until([&] { return driver.ends.size() == 4; }));
   CHECK(driver.ends[4].reply == "1");  // at most one was inside
@@ -156,8 +134,7 @@ TEST_CASE("calls with one key run serially and in order, and others overlap") {
 }
 
 TEST_CASE("32 calls run at a time, and the rest queue") {
-  HelperDriver driver("fake-behaviour");
-  driver.until_ready();
+  ReadyDriver driver("fake-behaviour");
   constexpr uint64_t kCount = 80;
   for (uint64_t number = 0; number < kCount; ++number) {
     driver.begin(BEHAVIOUR(sleeps), "32", "k" + std::to_string(number));
@@ -167,8 +144,7 @@ TEST_CASE("32 calls run at a time, and the rest queue") {
 }
 
 TEST_CASE("a hundred calls of one key keep their order") {
-  HelperDriver driver("fake-behaviour");
-  driver.until_ready();
+  ReadyDriver driver("fake-behaviour");
   std::string wanted;
   for (int count = 0; count < 100; ++count) {
     const std::string letter(1, static_cast<char>('a' + count % 26));
@@ -179,8 +155,7 @@ TEST_CASE("a hundred calls of one key keep their order") {
 }
 
 TEST_CASE("a stream's items arrive in order and before its completion") {
-  HelperDriver driver("fake-behaviour");
-  driver.until_ready();
+  ReadyDriver driver("fake-behaviour");
   CHECK(driver.end_of(driver.begin(BEHAVIOUR(items), "{}")).reply == "\"end\"");
   REQUIRE(driver.items.size() == 100);
   CHECK(driver.items.front() == "1 {\"n\":0}");
@@ -188,8 +163,7 @@ TEST_CASE("a stream's items arrive in order and before its completion") {
 }
 
 TEST_CASE("a stream is paused after 256 unread items and resumes when they are read") {
-  HelperDriver driver("fake-crashes");
-  driver.until_ready();
+  ReadyDriver driver("fake-crashes");
   driver.begin(CRASHES(misbehave), "\"emit_until_pause\"");
   // The host isn't polled, so nothing is read.
   const auto until = std::chrono::steady_clock::now() + milliseconds(100);
@@ -207,8 +181,7 @@ TEST_CASE("a stream is paused after 256 unread items and resumes when they are r
 }
 
 TEST_CASE("cancellation reaches the driver, and skips a call that hasn't started") {
-  HelperDriver driver("fake-behaviour");
-  driver.until_ready();
+  ReadyDriver driver("fake-behaviour");
   const uint64_t waiting = driver.hand_over(BEHAVIOUR(until_cancelled), "{}", BEHAVIOUR(echo));
   CHECK_FALSE(driver.ends.contains(waiting));
   driver.helper->cancel(waiting);
@@ -223,8 +196,7 @@ TEST_CASE("cancellation reaches the driver, and skips a call that hasn't started
 }
 
 TEST_CASE("log lines carry operation and level, and a level change applies at once") {
-  HelperDriver driver("fake-crashes");
-  driver.until_ready();
+  ReadyDriver driver("fake-crashes");
   CHECK(driver.misbehave("log").reply == "1");
   CHECK(driver.log == std::vector<std::string>{"1/2 a warning", "0/3 loud ?"});
   driver.helper->set_log_level(SKEP_LOG_DEBUG);
@@ -233,8 +205,7 @@ TEST_CASE("log lines carry operation and level, and a level change applies at on
 }
 
 TEST_CASE("metrics arrive aggregated, and output arrives line by line") {
-  HelperDriver driver("fake-crashes");
-  driver.until_ready();
+  ReadyDriver driver("fake-crashes");
   driver.misbehave("count");
   const std::map<std::string, int64_t> wanted = {{"turns", 5}, {"level.now", -4}};
   CHECK(driver.turn_until([&] { return driver.figures == wanted; }));
@@ -245,20 +216,17 @@ TEST_CASE("metrics arrive aggregated, and output arrives line by line") {
 }
 
 TEST_CASE("a helper has five descriptors, limits, and the name of its plugin") {
-  skep::host::HelperOptions options;
-  options.limits.open_files = 77;
-  options.limits.address_space_bytes = int64_t{300} << 20;
-  HelperDriver driver("fake-crashes", options);
-  driver.until_ready();
+  ReadyDriver driver("fake-crashes",
+                     {.limits = {.address_space_bytes = 300 << 20, .open_files = 77}});
   CHECK(driver.misbehave("look_around").reply == "0 1 2 3c 4c ");
   const std::string process = "/proc/" + std::to_string(driver.helper->pid());
-  const std::string limits = file_text(process + "/limits");
+  const std::string limits = read_or_empty(process + "/limits");
   CHECK(limits.find("Max open files            77 ") != std::string::npos);
 #ifndef SKEP_SANITIZED
   CHECK(limits.find("Max address space         314572800 ") != std::string::npos);
 #endif
   CHECK(limits.find("Max core file size        0 ") != std::string::npos);
-  CHECK(file_text(process + "/comm") == "skep:fake-crash\n");
+  CHECK(read_or_empty(process + "/comm") == "skep:fake-crash\n");
 }
 
 TEST_CASE("a helper starts with the lowest allowed limits and serves concurrent calls") {
@@ -266,8 +234,7 @@ TEST_CASE("a helper starts with the lowest allowed limits and serves concurrent 
   skep::host::HelperOptions options;
   options.limits.open_files = skep::host::kOpenFilesMin;
   options.limits.address_space_bytes = skep::host::kAddressSpaceMin;
-  HelperDriver driver(plugin, options);
-  driver.until_ready();
+  ReadyDriver driver(plugin, options);
   if (std::string(plugin) == "fake-behaviour") {  // the other one has no slow call
     for (const char* key : {"a", "b", "c", "d", "e", "f", "g", "h"}) {
       driver.begin(BEHAVIOUR(sleeps), "", key);
@@ -278,8 +245,7 @@ TEST_CASE("a helper starts with the lowest allowed limits and serves concurrent 
 }
 
 TEST_CASE("a stopped helper destroys its instance and exits cleanly") {
-  HelperDriver driver("fake-behaviour");
-  driver.until_ready();
+  ReadyDriver driver("fake-behaviour");
   driver.begin(BEHAVIOUR(until_cancelled), "{}");
   driver.helper->end();
   CHECK(driver.how_lost() == "exited with code 0");
@@ -290,8 +256,7 @@ TEST_CASE("a stopped helper destroys its instance and exits cleanly") {
 }
 
 TEST_CASE("an instance is not destroyed while its driver's cancel hook is still running") {
-  HelperDriver driver("fake-crashes");
-  driver.until_ready();
+  ReadyDriver driver("fake-crashes");
   const uint64_t number = driver.hand_over(CRASHES(misbehave), "\"slow_cancel\"", CRASHES(echo));
   driver.helper->cancel(number);
   CHECK(driver.end_of(number).error == "slowly");
@@ -301,8 +266,7 @@ TEST_CASE("an instance is not destroyed while its driver's cancel hook is still 
 }
 
 TEST_CASE("a helper stopped twice destroys its instance once, completely") {
-  HelperDriver driver("fake-crashes");
-  driver.until_ready();
+  ReadyDriver driver("fake-crashes");
   const uint64_t number = driver.hand_over(CRASHES(misbehave), "\"slow_cancel\"", CRASHES(echo));
   driver.helper->end();
   driver.helper->end();
@@ -326,11 +290,10 @@ TEST_CASE("a pinned library is mapped from its sealed copy, or from its path for
   const auto hash = skep::host::sha256_of(file->descriptor());
   REQUIRE(hash);
   for (const bool debug : {false, true}) {
-    skep::host::HelperOptions options;
-    options.debug = debug;
-    HelperDriver driver("fake-behaviour", options, *hash);
+    HelperDriver driver("fake-behaviour", {.debug = debug}, *hash);
     driver.until_ready();
-    const std::string maps = file_text("/proc/" + std::to_string(driver.helper->pid()) + "/maps");
+    const std::string maps =
+        read_or_empty("/proc/" + std::to_string(driver.helper->pid()) + "/maps");
     CHECK((maps.find("/memfd:skep-plugin") != std::string::npos) == !debug);
     CHECK((maps.find(fake_plugin("fake-behaviour")) != std::string::npos) == debug);
   }
@@ -338,20 +301,15 @@ TEST_CASE("a pinned library is mapped from its sealed copy, or from its path for
 
 TEST_CASE("a helper enters its cgroup before it maps the library") {
   // A plain folder with a cgroup.procs file is enough to check what is written.
-  std::string folder = "/tmp/skep-plugin-host-XXXXXX";
-  REQUIRE(mkdtemp(folder.data()) != nullptr);
-  std::ofstream(folder + "/cgroup.procs").close();
-  skep::host::HelperOptions options;
-  options.limits.cgroup = folder;
-  HelperDriver("fake-behaviour", options).until_ready();
-  CHECK(file_text(folder + "/cgroup.procs") == "0");
-  std::filesystem::remove_all(folder);
+  const skep::testing::TemporaryFolder folder;
+  std::ofstream(folder.file("cgroup.procs")).close();
+  const ReadyDriver driver("fake-behaviour", {.limits = {.cgroup = folder.path()}});
+  CHECK(read_or_empty(folder.file("cgroup.procs")) == "0");
 }
 
 TEST_CASE("an unusable cgroup and a missing program are reported") {
-  skep::host::HelperOptions options;
-  options.limits.cgroup = "/no/such/cgroup";
-  HelperDriver driver("fake-behaviour", options);
+  HelperDriver driver("fake-behaviour",
+                      skep::host::HelperOptions{.limits = {.cgroup = "/no/such/cgroup"}});
   driver.how_lost();
   REQUIRE(driver.refusal);
   CHECK(driver.refusal->message ==

@@ -60,11 +60,7 @@ TEST_CASE("frames from many threads stay intact and keep per-thread order") {
       const std::string line(static_cast<size_t>(20'000 + 9'000 * talker), 'l');
       for (int turn = 1; turn <= kTurns; ++turn) {
         output.log(talker, turn, line);
-        FrameHead head;
-        head.kind = FrameKind::item;
-        head.number = talker;
-        head.code = turn;
-        output.send(head, {}, "item");
+        output.send({.kind = FrameKind::item, .code = turn, .number = talker}, {}, "item");
         output.figure("turns", 1, false);
       }
     });
@@ -72,10 +68,7 @@ TEST_CASE("frames from many threads stay intact and keep per-thread order") {
   std::thread last([&] {
     for (std::thread& thread : threads) thread.join();
     output.flush();
-    FrameHead head;
-    head.kind = FrameKind::reply;
-    head.number = 99;
-    output.send(head, {}, {});
+    output.send({.kind = FrameKind::reply, .number = 99}, {}, {});
   });
   const std::vector<FrameHead> heads = read_until(sockets[1], 99);
   last.join();
@@ -104,10 +97,7 @@ TEST_CASE("log lines that the host doesn't read in time are dropped and counted"
   for (size_t i = 0; i < kLines; ++i) output.log(1, SKEP_LOG_INFO, "line");
   std::thread last([&] {
     output.flush();
-    FrameHead head;
-    head.kind = FrameKind::reply;
-    head.number = 99;
-    output.send(head, {}, {});
+    output.send({.kind = FrameKind::reply, .number = 99}, {}, {});
   });
   std::vector<std::string> lines;
   read_until(sockets[1], 99, &lines);

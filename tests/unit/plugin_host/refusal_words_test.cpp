@@ -10,6 +10,7 @@
 #include <string_view>
 
 #include "sdk/host/note.hpp"
+#include "sdk/os/files.hpp"
 
 namespace {
 
@@ -19,9 +20,7 @@ using Words = std::set<std::string>;
 const fs::path sources = SKEP_TEST_SOURCES;
 
 std::string text_of(const fs::path& path) {
-  std::ifstream in(path);
-  REQUIRE(in.good());
-  return std::string(std::istreambuf_iterator<char>(in), {});
+  return skep::os::must(skep::os::read_file(path));
 }
 
 // Each "two_words" of `text` between `before` and `after`.

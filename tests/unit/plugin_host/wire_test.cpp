@@ -13,10 +13,7 @@ using namespace skep::host;
 
 std::string frame_bytes(FrameKind kind, std::string_view first, std::string_view second,
                         std::string_view rest) {
-  FrameHead head;
-  head.kind = kind;
-  head.number = 7;
-  head.value = -1;
+  const FrameHead head{.kind = kind, .number = 7, .value = -1};
   return FramePieces(head, first, second, rest).left();
 }
 
@@ -66,10 +63,7 @@ TEST_CASE("a frame with a wrong size or sender is invalid") {
   CHECK(read(frame_bytes(FrameKind::cancel, {}, {}, "x"), Side::host, 100) == broken);
   CHECK(read(frame_bytes(FrameKind::item, {}, {}, std::string(kItemMax + 1, 'x')), Side::helper,
              100) == broken);
-  FrameHead head;
-  head.kind = FrameKind::reply;
-  head.size = 10;
-  head.second = 11;
+  FrameHead head{.size = 10, .kind = FrameKind::reply, .second = 11};
   CHECK_FALSE(is_sound(head, Side::helper));
   head.second = UINT32_MAX;
   head.first = UINT16_MAX;

@@ -35,38 +35,21 @@ TEST_CASE("the schemas match the catalog's interfaces, in order") {
   CHECK(published == wanted);
 }
 
-TEST_CASE("a schema has the operations of its table, in the table's order") {
-  for (const Interface& interface : skep::host::interfaces()) {
-    INFO(interface.id);
-    const ordered_json file = ordered_json::parse(skep::schema::schema_of(interface.id));
-    std::vector<std::string> published;
-    for (const auto& [name, operation] : file.at("operations").items()) published.push_back(name);
-    std::vector<std::string> wanted;
-    for (const Operation& operation : interface.operations) wanted.emplace_back(operation.name);
-    CHECK(published == wanted);
-  }
-}
-
-TEST_CASE("the member that names an operation's object is required") {
+TEST_CASE(
+    "a schema has its table's operations in order, requires their keys, and has streams' items") {
   for (const Interface& interface : skep::host::interfaces()) {
     const ordered_json file = ordered_json::parse(skep::schema::schema_of(interface.id));
-    for (const Operation& operation : interface.operations) {
-      if (operation.key.empty()) continue;
-      INFO(interface.id << " " << operation.name);
-      const auto members = required_members(
-          file, file.at("operations").at(std::string(operation.name)).at("request"));
-      CHECK(std::find(members.begin(), members.end(), operation.key) != members.end());
-    }
-  }
-}
-
-TEST_CASE("streams, and only streams, have items") {
-  for (const Interface& interface : skep::host::interfaces()) {
-    const ordered_json file = ordered_json::parse(skep::schema::schema_of(interface.id));
+    REQUIRE(file.at("operations").size() == interface.operations.size());
+    auto published = file.at("operations").begin();
     for (const Operation& operation : interface.operations) {
       INFO(interface.id << " " << operation.name);
-      CHECK(file.at("operations").at(std::string(operation.name)).contains("item") ==
-            (operation.effect == Effect::streams));
+      CHECK(published.key() == std::string(operation.name));
+      CHECK(published->contains("item") == (operation.effect == Effect::streams));
+      if (!operation.key.empty()) {
+        const auto fields = required_members(file, published->at("request"));
+        CHECK(std::count(fields.begin(), fields.end(), operation.key) > 0);
+      }
+      ++published;
     }
   }
 }

@@ -33,9 +33,18 @@ const std::string id(64, 'a');
 const std::string exec_id(64, 'b');
 const std::string digest = "sha256:" + std::string(64, 'c');
 
-skep::drivers::ContainerRequest full_container() {
+skep::drivers::ContainerRequest small_container() {
   skep::drivers::ContainerRequest request;
   request.id = id;
+  request.spec.image = digest;
+  request.netns = "/run/skep/netns/t";
+  request.cgroup_parent = "/skep/node1";
+  request.log_dir = "/var/lib/skep/logs/x";
+  return request;
+}
+
+skep::drivers::ContainerRequest full_container() {
+  skep::drivers::ContainerRequest request = small_container();
   request.spec.image = "docker.io/library/httpd:2.4";
   request.spec.command = {"httpd", "-X"};
   request.spec.args = {"-v"};
@@ -52,8 +61,6 @@ skep::drivers::ContainerRequest full_container() {
   request.spec.sysctls = {{"net.ipv4.ip_forward", "1"}};
   request.spec.ulimits = {{"nofile", 1024, -1}};
   request.spec.oom_score_adj = -500;
-  request.netns = "/run/skep/netns/t";
-  request.cgroup_parent = "/skep/node1";
   request.limits.nano_cpus = 500'000'000;
   request.limits.memory_bytes = 1 << 20;
   request.limits.pids = 100;
@@ -66,19 +73,8 @@ skep::drivers::ContainerRequest full_container() {
   memory.target = "/tmp";
   request.mounts = {bind, memory};
   request.spec.labels = {{"a", "b"}};
-  request.log_dir = "/var/lib/skep/logs/x";
   request.log_max_bytes = 1 << 20;
   request.log_max_files = 3;
-  return request;
-}
-
-skep::drivers::ContainerRequest small_container() {
-  skep::drivers::ContainerRequest request;
-  request.id = id;
-  request.spec.image = digest;
-  request.netns = "/run/skep/netns/t";
-  request.cgroup_parent = "/skep/node1";
-  request.log_dir = "/var/lib/skep/logs/x";
   return request;
 }
 
@@ -256,9 +252,7 @@ TEST_CASE("the daemon's network requests match the schemas") {
   Recording driver(nlohmann::json{{"encryption", true}});
   NetworkDriver network(driver.plugin());
   driver.ok(network.is_global());
-  skep::drivers::NetworkRequest small;
-  small.network = "n1";
-  small.name = "bridge";
+  const skep::drivers::NetworkRequest small{.network = "n1", .name = "bridge"};
   driver.ok(network.create(small));
   skep::drivers::NetworkRequest full = small;
   full.subnet = "10.1.0.0/24";
@@ -275,10 +269,7 @@ TEST_CASE("the daemon's network requests match the schemas") {
   endpoint.address = "10.1.0.2/24";
   endpoint.mac = "02:42:0a:01:00:02";
   driver.ok(network.endpoint_create(endpoint));
-  skep::drivers::JoinRequest join;
-  join.network = "n1";
-  join.endpoint = "e1";
-  join.netns = "/run/skep/netns/t";
+  skep::drivers::JoinRequest join{.network = "n1", .endpoint = "e1", .netns = "/run/skep/netns/t"};
   driver.ok(network.join(join));
   join.default_route = false;
   join.isolated = join.router = join.peers_only = true;

@@ -1,6 +1,7 @@
 // Tests that the schema files are complete, described, and the same in the program as on disk.
 // SPDX-License-Identifier: Apache-2.0
 #include "sdk/schema/schemas.hpp"
+#include "sdk/os/files.hpp"
 
 #include <algorithm>
 #include <catch2/catch.hpp>
@@ -43,19 +44,12 @@ void look_at_members(const json& schema, const json& definitions, const std::str
   }
 }
 
-std::string content(const std::filesystem::path& path) {
-  std::ifstream file(path);
-  std::ostringstream text;
-  text << file.rdbuf();
-  return text.str();
-}
-
 }  // namespace
 
 TEST_CASE("every schema file is embedded byte for byte") {
   std::set<std::string> on_disk;
   for (const auto& entry : std::filesystem::directory_iterator(SKEP_SCHEMA_DIR)) {
-    if (entry.path().extension() == ".json") on_disk.insert(content(entry.path()));
+    if (entry.path().extension() == ".json") on_disk.insert(skep::os::read_or_empty(entry.path()));
   }
   std::set<std::string> inside;
   for (const Schema& schema : schemas()) inside.insert(std::string(schema.text));
@@ -77,8 +71,7 @@ TEST_CASE("every member is described and every operation says what it does") {
     CHECK(file.at("$schema") == "http://json-schema.org/draft-07/schema#");
     std::vector<std::string> undescribed;
     look_at_members(file, file.at("definitions"), "", undescribed);
-    CHECK(undescribed.empty());
-    if (!undescribed.empty()) CHECK(undescribed.front() == "");
+    CHECK(undescribed == std::vector<std::string>());
     for (const auto& [name, operation] : file.at("operations").items()) {
       INFO(name);
       CHECK_FALSE(operation.value("summary", "").empty());

@@ -8,7 +8,7 @@ target_include_directories(sdk_c_header PUBLIC ${CMAKE_SOURCE_DIR})
 set_target_properties(sdk_c_header PROPERTIES DISABLE_PRECOMPILE_HEADERS ON)
 add_executable(sdk_test c_driver_test.cpp wrapper_test.cpp volume_test.cpp lb_test.cpp network_test.cpp)
 target_link_libraries(sdk_test PRIVATE skep::sdk nlohmann_json::nlohmann_json skep_test_main
-  sdk_c_header ${CMAKE_DL_LIBS})
+  sdk_c_header skep_model ${CMAKE_DL_LIBS})
 target_compile_definitions(sdk_test PRIVATE SKEP_TEST_VOLUME_DIR_C="$<TARGET_FILE:volume-dir-c>")
 add_dependencies(sdk_test volume-dir-c)
 target_include_directories(sdk_test PRIVATE ${CMAKE_SOURCE_DIR})

@@ -9,6 +9,7 @@
 
 #include "tests/unit/sdk/c_header.h"
 #include "tests/unit/sdk/fake_host.hpp"
+#include "tests/unit/temporary_folder.hpp"
 
 namespace skep::sdk::test {
 namespace {
@@ -21,25 +22,20 @@ const skep_plugin& plugin() {
   return *reinterpret_cast<const skep_plugin* (*)()>(dlsym(library, "skep_plugin_query"))();
 }
 
-struct Folder {
-  Folder() {
-    std::string pattern = fs::temp_directory_path() / "skep-volumes-XXXXXX";
-    REQUIRE(mkdtemp(pattern.data()) != nullptr);
-    path = pattern;
+// The example driver, configured on an empty folder, with the volume "v".
+struct ExampleInC {
+  ExampleInC() {
+    REQUIRE(host.configure(json::object(), folder.path()).status == SKEP_OK);
+    REQUIRE(host.volume(&skep_volume_1::create, {{"volume", "v"}}).status == SKEP_OK);
   }
-  ~Folder() { fs::remove_all(path); }
-  Folder(const Folder&) = delete;
-  Folder& operator=(const Folder&) = delete;
-  std::string path;
+
+  const testing::TemporaryFolder folder;
+  FakeHost host{plugin().create};
 };
 
 }  // namespace
 
-TEST_CASE("in C, a name containing NUL is refused, not truncated") {
-  const Folder folder;
-  FakeHost host(plugin().create);
-  REQUIRE(host.configure(json::object(), folder.path).status == SKEP_OK);
-  REQUIRE(host.volume(&skep_volume_1::create, {{"volume", "v"}}).status == SKEP_OK);
+TEST_CASE_METHOD(ExampleInC, "in C, a name containing NUL is refused, not truncated") {
   const skep_call remove = host.table<skep_volume_1>(SKEP_VOLUME_1).remove;
   const std::string byte("{\"volume\":\"v\0x\"}", 16);
   for (const std::string& request : {std::string(R"({"volume":"v\u0000x"})"), byte}) {
@@ -47,19 +43,15 @@ TEST_CASE("in C, a name containing NUL is refused, not truncated") {
     CHECK(refused.status == SKEP_E_INVALID);
     CHECK(refused.error.find("without NUL") != std::string::npos);
   }
-  CHECK(fs::exists(folder.path + "/v"));
+  CHECK(fs::exists(folder.path() + "/v"));
   // An escaped backslash makes it literal text.
   CHECK(host.call(remove, R"({"volume":"v","x":"\\u0000 \\"})").status == SKEP_OK);
-  CHECK_FALSE(fs::exists(folder.path + "/v"));
+  CHECK_FALSE(fs::exists(folder.path() + "/v"));
 }
 
-TEST_CASE("in C, a stray file is not a volume and hides none") {
-  const Folder folder;
-  FakeHost host(plugin().create);
-  REQUIRE(host.configure(json::object(), folder.path).status == SKEP_OK);
-  REQUIRE(host.volume(&skep_volume_1::create, {{"volume", "v"}}).status == SKEP_OK);
-  std::ofstream(folder.path + "/notes") << "of the operator";
-  fs::create_directory(folder.path + "/lost+found");
+TEST_CASE_METHOD(ExampleInC, "in C, another file in the folder is not a volume and hides none") {
+  std::ofstream(folder.path() + "/notes") << "of the operator";
+  fs::create_directory(folder.path() + "/lost+found");
   const Outcome listed = host.volume(&skep_volume_1::list);
   INFO(listed.error);
   REQUIRE(listed.status == SKEP_OK);
@@ -68,13 +60,9 @@ TEST_CASE("in C, a stray file is not a volume and hides none") {
   CHECK(host.volume(&skep_volume_1::get, {{"volume", "notes"}}).status == SKEP_E_NOTFOUND);
 }
 
-TEST_CASE("in C, usage stops on cancellation and at its deadline") {
-  const Folder folder;
-  FakeHost host(plugin().create);
-  REQUIRE(host.configure(json::object(), folder.path).status == SKEP_OK);
-  REQUIRE(host.volume(&skep_volume_1::create, {{"volume", "v"}}).status == SKEP_OK);
+TEST_CASE_METHOD(ExampleInC, "in C, usage stops on cancellation and at its deadline") {
   for (int file = 0; file < 100; ++file) {
-    std::ofstream(folder.path + "/v/data/" + std::to_string(file)) << "x";
+    std::ofstream(folder.path() + "/v/data/" + std::to_string(file)) << "x";
   }
   const auto counted = [&] { return host.volume(&skep_volume_1::usage, {{"volume", "v"}}); };
   host.checks_until_cancelled = 50;

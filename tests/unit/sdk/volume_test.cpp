@@ -10,6 +10,7 @@
 
 #include "skep/cpp/volume.hpp"
 #include "tests/unit/sdk/fake_host.hpp"
+#include "tests/unit/temporary_folder.hpp"
 
 namespace skep::sdk::test {
 namespace {
@@ -110,14 +111,11 @@ TEST_CASE("removing a missing volume succeeds") {
 
 TEST_CASE("create refuses unknown options and sharing modes") {
   Volumes host;
-  const auto option =
-      host.volume(&skep_volume_1::create, {{"volume", "v"}, {"options", {{"odd", "1"}}}});
+  const auto option = host.make("v", {{"options", {{"odd", "1"}}}});
   CHECK(option.status == SKEP_E_INVALID);
   CHECK(option.error == "there is no option \"odd\"");
-  CHECK(host.volume(&skep_volume_1::create, {{"volume", "v"}, {"sharing", "onewriter"}}).status ==
-        SKEP_E_UNIMPLEMENTED);
-  CHECK(host.volume(&skep_volume_1::create, {{"volume", "v"}, {"sharing", "none"}}).status ==
-        SKEP_OK);
+  CHECK(host.make("v", {{"sharing", "onewriter"}}).status == SKEP_E_UNIMPLEMENTED);
+  CHECK(host.make("v", {{"sharing", "none"}}).status == SKEP_OK);
   CHECK(host.base(&skep_base_1::capabilities).reply ==
         json{{"scope", "local"}, {"sharing", {"all", "none"}}});
 }
@@ -148,8 +146,8 @@ TEST_CASE("paging lists each remaining volume exactly once while others come and
 }
 
 TEST_CASE("usage counts the files of a folder, each once") {
-  const std::filesystem::path folder =
-      std::filesystem::temp_directory_path() / ("skep-usage-" + std::to_string(getpid()));
+  const testing::TemporaryFolder temporary;
+  const fs::path folder = temporary.path();
   std::filesystem::create_directories(folder / "below");
   Volumes host;
   host.driver().path = folder;
@@ -165,12 +163,11 @@ TEST_CASE("usage counts the files of a folder, each once") {
   CHECK(full >= empty + (1 << 20));
   std::filesystem::create_hard_link(folder / "below/file", folder / "again");
   CHECK(used() == full);
-  std::filesystem::remove_all(folder);
 }
 
 TEST_CASE("usage stops on cancellation and at its deadline") {
-  std::string root = fs::temp_directory_path() / "skep-usage-XXXXXX";
-  REQUIRE(mkdtemp(root.data()) != nullptr);
+  const testing::TemporaryFolder temporary;
+  const std::string& root = temporary.path();
   for (int file = 0; file < 100; ++file) std::ofstream(root + "/" + std::to_string(file)) << "x";
   Volumes host;
   host.driver().path = root;
@@ -187,12 +184,11 @@ TEST_CASE("usage stops on cancellation and at its deadline") {
   host.deadline = std::numeric_limits<int64_t>::max();
   CHECK(counted().status == SKEP_OK);
   CHECK(folder_usage(root).used_bytes > 0);  // outside of any operation
-  fs::remove_all(root);
 }
 
 TEST_CASE("usage counts every folder with few descriptors and reports unreadable ones") {
-  std::string root = fs::temp_directory_path() / "skep-usage-XXXXXX";
-  REQUIRE(mkdtemp(root.data()) != nullptr);
+  const testing::TemporaryFolder temporary;
+  const std::string& root = temporary.path();
   std::string folder = root;
   int64_t wanted = 0;
   for (int depth = 0; depth < 50; ++depth) {
@@ -227,7 +223,6 @@ TEST_CASE("usage counts every folder with few descriptors and reports unreadable
   }
   REQUIRE(setrlimit(RLIMIT_NOFILE, &usual) == 0);
   CHECK(thrown);
-  fs::remove_all(root);
 }
 
 TEST_CASE("a name that could escape the driver's folder is refused") {
