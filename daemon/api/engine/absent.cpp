@@ -7,8 +7,6 @@
 namespace skep::api {
 namespace {
 
-using Answer = asio::awaitable<Result<Response>>;
-
 Answer not_yet(Context&, const Request& request, Exchange&) {
   co_return fail(ErrorKind::unimplemented,
                  "not implemented yet: " + request.method + " " + request.path);

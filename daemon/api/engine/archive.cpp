@@ -37,8 +37,8 @@ std::string path_stat_text(const drivers::FileFacts& facts) {
 }
 
 // Adds the query's path to `wanted` and runs the copy. The copy stops if the client disconnects.
-asio::awaitable<Result<Response>> run_copy(Context& context, const Request& request,
-                                           Exchange& exchange, agent::FileCopy wanted) {
+Answer run_copy(Context& context, const Request& request, Exchange& exchange,
+                agent::FileCopy wanted) {
   SKEP_CO_TRY_ASSIGN(const auto container, context.containers.find(request.parameter("id")));
   SKEP_CO_TRY(may_enter(context, request, *container, "copying files of"));
   wanted.path = request.query_value("path");
@@ -55,8 +55,7 @@ asio::awaitable<Result<Response>> run_copy(Context& context, const Request& requ
   co_return Response::empty(200);
 }
 
-asio::awaitable<Result<Response>> get_archive(Context& context, const Request& request,
-                                              Exchange& exchange) {
+Answer get_archive(Context& context, const Request& request, Exchange& exchange) {
   agent::FileCopy wanted;
   wanted.on_facts = [&exchange](const drivers::FileFacts& facts) {
     exchange.set_header(kPathStatField, path_stat_text(facts));
@@ -69,8 +68,7 @@ asio::awaitable<Result<Response>> get_archive(Context& context, const Request& r
   return run_copy(context, request, exchange, std::move(wanted));
 }
 
-asio::awaitable<Result<Response>> put_archive(Context& context, const Request& request,
-                                              Exchange& exchange) {
+Answer put_archive(Context& context, const Request& request, Exchange& exchange) {
   agent::FileCopy wanted;
   wanted.source = [&exchange] { return exchange.read_body(); };
   wanted.rules.as_user = request.query_flag("copyUIDGID");

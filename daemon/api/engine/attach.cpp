@@ -47,8 +47,7 @@ asio::awaitable<Status> send_past_output(Context& context, const std::string& id
                                  });
 }
 
-asio::awaitable<Result<Response>> attach_container(Context& context, const Request& request,
-                                                   Exchange& exchange) {
+Answer attach_container(Context& context, const Request& request, Exchange& exchange) {
   SKEP_CO_TRY_ASSIGN(const auto container, context.containers.find(request.parameter("id")));
   SKEP_CO_TRY(may_enter(context, request, *container, "attaching to"));
   SKEP_CO_TRY_ASSIGN(const StreamRules rules, attach_rules(request, *container));
@@ -78,8 +77,7 @@ asio::awaitable<Result<Response>> attach_container(Context& context, const Reque
   co_return Response::sent();
 }
 
-asio::awaitable<Result<Response>> resize_container(Context& context, const Request& request,
-                                                   Exchange&) {
+Answer resize_container(Context& context, const Request& request, Exchange&) {
   SKEP_CO_TRY_ASSIGN(const auto container, context.containers.find(request.parameter("id")));
   SKEP_CO_TRY_ASSIGN(const auto size, terminal_size_query(request));
   SKEP_CO_TRY(co_await context.access.resize(container->id, size.first, size.second));

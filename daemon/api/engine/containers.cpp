@@ -17,8 +17,6 @@
 namespace skep::api {
 namespace {
 
-using Row = std::shared_ptr<const agent::Container>;
-
 bool same_image(const agent::Container& container, const std::string& wanted) {
   const std::string& image = container.image;
   return image == wanted || container.image_id == wanted ||
@@ -80,55 +78,58 @@ bool listed(const Filters& filters, const std::function<bool(std::string_view)>&
 }
 
 // before=X and since=X: created earlier or later than container X.
-Status keep_by_age(const Context& context, const Filters& filters, std::vector<Row>& rows) {
+Status keep_by_age(const Context& context, const Filters& filters, ContainerRows& rows) {
   for (const std::string& reference : filters.values("before")) {
-    SKEP_TRY_ASSIGN(const Row other, context.containers.find(reference));
-    std::erase_if(rows, [&](const Row& row) { return row->created_at >= other->created_at; });
+    SKEP_TRY_ASSIGN(const ContainerRow other, context.containers.find(reference));
+    std::erase_if(rows,
+                  [&](const ContainerRow& row) { return row->created_at >= other->created_at; });
   }
   for (const std::string& reference : filters.values("since")) {
-    SKEP_TRY_ASSIGN(const Row other, context.containers.find(reference));
-    std::erase_if(rows, [&](const Row& row) { return row->created_at <= other->created_at; });
+    SKEP_TRY_ASSIGN(const ContainerRow other, context.containers.find(reference));
+    std::erase_if(rows,
+                  [&](const ContainerRow& row) { return row->created_at <= other->created_at; });
   }
   return {};
 }
 
-Result<List> select_containers(std::vector<Row> rows, const Filters& filters,
-                               const Request& request, model::WallTime now) {
+Result<List> select_containers(ContainerRows rows, const Filters& filters, const Request& request,
+                               model::WallTime now) {
   SKEP_TRY_ASSIGN(const std::optional<bool> is_task, filters.truth("is-task"));
   SKEP_TRY_ASSIGN(const std::optional<int64_t> asked, request.query_number("limit"));
   const size_t limit = asked && *asked > 0 ? static_cast<size_t>(*asked) : 0;  // 0: none
   const bool all =
       request.query_flag("all") || filters.has("status") || filters.has("exited") || limit > 0;
   SKEP_TRY_ASSIGN(const Filters::Matcher named, filters.pattern("name"));
-  std::erase_if(rows, [&](const Row& row) {
+  std::erase_if(rows, [&](const ContainerRow& row) {
     const std::string_view state = container_state(*row);
     return (!all && state != "running" && state != "paused" && state != "restarting") ||
            (is_task && *is_task == task_label(*row, "task.id").empty()) ||
            !listed(filters, named, *row);
   });
-  std::stable_sort(rows.begin(), rows.end(),
-                   [](const Row& a, const Row& b) { return a->created_at > b->created_at; });
+  std::stable_sort(rows.begin(), rows.end(), [](const ContainerRow& a, const ContainerRow& b) {
+    return a->created_at > b->created_at;
+  });
   if (limit > 0 && rows.size() > limit) rows.resize(limit);
-  return list_of(std::move(rows), [now](const Row& row) { return summary_to_json(*row, now); });
+  return list_of(std::move(rows),
+                 [now](const ContainerRow& row) { return summary_to_json(*row, now); });
 }
 
-asio::awaitable<Result<Response>> list_containers(Context& context, const Request& request,
-                                                  Exchange& exchange) {
+Answer list_containers(Context& context, const Request& request, Exchange& exchange) {
   SKEP_CO_TRY_ASSIGN(const Filters filters,
                      Filters::parse(request, {"ancestor", "before", "exited", "expose", "health",
                                               "id", "is-task", "isolation", "label", "name",
                                               "network", "publish", "since", "status", "volume"}));
   LargeRead read = co_await LargeRead::begin(context);
-  std::vector<Row> rows = context.containers.list();
+  ContainerRows rows = context.containers.list();
   SKEP_CO_TRY(keep_by_age(context, filters, rows));
   const model::WallTime now = context.options.now();
   const auto select = [&] { return select_containers(std::move(rows), filters, request, now); };
   co_return co_await read.send(exchange, select);
 }
 
-asio::awaitable<Result<Response>> inspect_container(Context& context, const Request& request,
-                                                    Exchange&) {
-  SKEP_CO_TRY_ASSIGN(const Row container, context.containers.find(request.parameter("id")));
+Answer inspect_container(Context& context, const Request& request, Exchange&) {
+  SKEP_CO_TRY_ASSIGN(const ContainerRow container,
+                     context.containers.find(request.parameter("id")));
   agent::Container shown = *container;
   if (request.principal.role == Role::read) shown.env.clear();
   if (request.principal.role == Role::read && shown.plain) {
@@ -153,9 +154,9 @@ asio::awaitable<void> send_logs(Context& context, const std::string& id,
   if (!read) co_await exchange.write(format.failure(read.error().message));
 }
 
-asio::awaitable<Result<Response>> logs(Context& context, const Request& request,
-                                       Exchange& exchange) {
-  SKEP_CO_TRY_ASSIGN(const Row container, context.containers.find(request.parameter("id")));
+Answer logs(Context& context, const Request& request, Exchange& exchange) {
+  SKEP_CO_TRY_ASSIGN(const ContainerRow container,
+                     context.containers.find(request.parameter("id")));
   SKEP_CO_TRY_ASSIGN(const agent::LogQuery query, parse_log_query(request, context.options.now()));
   SKEP_CO_TRY(check_keeps_logs(*container));
   const LogFormat format(request, container->spec);
@@ -174,9 +175,9 @@ asio::awaitable<void> send_exit(Context& context, const std::string& id,
   co_await exchange.write(json_line(json));
 }
 
-asio::awaitable<Result<Response>> wait(Context& context, const Request& request,
-                                       Exchange& exchange) {
-  SKEP_CO_TRY_ASSIGN(const Row container, context.containers.find(request.parameter("id")));
+Answer wait(Context& context, const Request& request, Exchange& exchange) {
+  SKEP_CO_TRY_ASSIGN(const ContainerRow container,
+                     context.containers.find(request.parameter("id")));
   const std::string_view text = request.query_value("condition");
   agent::WaitCondition condition = agent::WaitCondition::not_running;
   if (text == "next-exit") {

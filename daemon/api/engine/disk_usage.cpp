@@ -18,7 +18,6 @@ namespace skep::api {
 namespace {
 
 using Json = nlohmann::ordered_json;
-using ContainerRows = std::vector<std::shared_ptr<const agent::Container>>;
 
 // Whether the runtime driver has left out the labels because of their size.
 bool has_unknown_labels(const agent::Image& image) {
@@ -88,7 +87,7 @@ asio::awaitable<Json> volumes_with_usage(Context& context) {
   co_return rows;
 }
 
-asio::awaitable<Result<Response>> disk_usage(Context& context, const Request& request, Exchange&) {
+Answer disk_usage(Context& context, const Request& request, Exchange&) {
   const std::set<std::string> known = {"build-cache", "container", "image", "volume"};
   std::set<std::string> types;
   for (const std::string& type : request.query_values("type")) {
@@ -139,8 +138,7 @@ asio::awaitable<Result<Response>> disk_usage(Context& context, const Request& re
 }
 
 // As in Docker, an image is dangling here if it has no tag, whatever its digests.
-asio::awaitable<Result<Response>> prune_images(Context& context, const Request& request,
-                                               Exchange&) {
+Answer prune_images(Context& context, const Request& request, Exchange&) {
   SKEP_CO_TRY_ASSIGN(const Filters filters,
                      Filters::parse(request, {"dangling", "label", "label!", "until"}));
   SKEP_CO_TRY_ASSIGN(const std::optional<bool> dangling, filters.truth("dangling"));
@@ -181,7 +179,7 @@ asio::awaitable<Result<Response>> prune_images(Context& context, const Request& 
   co_return Response::json(json_line(json));
 }
 
-asio::awaitable<Result<Response>> prune_build_cache(Context&, const Request&, Exchange&) {
+Answer prune_build_cache(Context&, const Request&, Exchange&) {
   co_return Response::json(R"({"CachesDeleted":[],"SpaceReclaimed":0})");
 }
 

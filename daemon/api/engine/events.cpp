@@ -158,8 +158,7 @@ asio::awaitable<void> follow(EventLog::Reader& reader, const Filters& filters,
   }
 }
 
-asio::awaitable<Result<Response>> events(Context& context, const Request& request,
-                                         Exchange& exchange) {
+Answer events(Context& context, const Request& request, Exchange& exchange) {
   SKEP_CO_TRY_ASSIGN(const Filters filters, Filters::parse(request, {"event", "label", "scope",
                                                                      "type", SKEP_EVENT_TYPES}));
   const model::WallTime now = context.options.now();

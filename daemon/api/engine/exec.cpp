@@ -51,7 +51,7 @@ Status may_exec(const Context& context, const Request& request, const agent::Exe
   return may_enter(context, request, *container, "an exec in");
 }
 
-asio::awaitable<Result<Response>> create_exec(Context& context, const Request& request, Exchange&) {
+Answer create_exec(Context& context, const Request& request, Exchange&) {
   SKEP_CO_TRY_ASSIGN(const auto container, context.containers.find(request.parameter("id")));
   SKEP_CO_TRY_ASSIGN(agent::ExecConfig config, parse_config(request));
   if (container->state != agent::ContainerState::running) {
@@ -67,8 +67,7 @@ asio::awaitable<Result<Response>> create_exec(Context& context, const Request& r
   co_return Response::json(Json{{"Id", id}}.dump(), 201).about("user", config.user);
 }
 
-asio::awaitable<Result<Response>> start(Context& context, const Request& request,
-                                        Exchange& exchange) {
+Answer start(Context& context, const Request& request, Exchange& exchange) {
   const std::string id = request.parameter("id");
   SKEP_CO_TRY_ASSIGN(const docker_json::ExecStart asked,
                      docker_json::parse_exec_start(request.body));
@@ -105,15 +104,14 @@ asio::awaitable<Result<Response>> start(Context& context, const Request& request
   co_return Response::sent();
 }
 
-asio::awaitable<Result<Response>> resize(Context& context, const Request& request, Exchange&) {
+Answer resize(Context& context, const Request& request, Exchange&) {
   SKEP_CO_TRY_ASSIGN(const auto size, terminal_size_query(request));
   SKEP_CO_TRY(
       co_await context.containers.exec_resize(request.parameter("id"), size.first, size.second));
   co_return Response::empty(200);
 }
 
-asio::awaitable<Result<Response>> inspect_exec(Context& context, const Request& request,
-                                               Exchange&) {
+Answer inspect_exec(Context& context, const Request& request, Exchange&) {
   const std::string& id = request.parameter("id");
   SKEP_CO_TRY_ASSIGN(const agent::ExecState state, context.containers.exec_inspect(id));
   const agent::ExecConfig& config = state.config;

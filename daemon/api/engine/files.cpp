@@ -42,14 +42,13 @@ Result<List> select_files(const store::View& store, const Request& request) {
 }
 
 template <class File>
-asio::awaitable<Result<Response>> inspect_file(Context& context, const Request& request,
-                                               Exchange&) {
+Answer inspect_file(Context& context, const Request& request, Exchange&) {
   SKEP_CO_TRY_ASSIGN(const store::Row<File> file, file_in_path<File>(context, request));
   co_return Response::json(file_json(*file, request.principal.role));
 }
 
 template <class File>
-asio::awaitable<Result<Response>> create_file(Context& context, const Request& request, Exchange&) {
+Answer create_file(Context& context, const Request& request, Exchange&) {
   SKEP_CO_TRY(need_store(context));
   manager::CreateFile<File> create;
   SKEP_CO_TRY_ASSIGN(create.spec, docker_json::parse_file_spec(request.body));
@@ -59,7 +58,7 @@ asio::awaitable<Result<Response>> create_file(Context& context, const Request& r
 }
 
 template <class File>
-asio::awaitable<Result<Response>> update_file(Context& context, const Request& request, Exchange&) {
+Answer update_file(Context& context, const Request& request, Exchange&) {
   SKEP_CO_TRY_ASSIGN(const store::Row<File> file, file_in_path<File>(context, request));
   manager::UpdateFile<File> update;
   update.id = file->id;
@@ -70,7 +69,7 @@ asio::awaitable<Result<Response>> update_file(Context& context, const Request& r
 }
 
 template <class File>
-asio::awaitable<Result<Response>> remove_file(Context& context, const Request& request, Exchange&) {
+Answer remove_file(Context& context, const Request& request, Exchange&) {
   SKEP_CO_TRY_ASSIGN(const store::Row<File> file, file_in_path<File>(context, request));
   const manager::RemoveFile<File> remove{file->id};
   SKEP_CO_TRY(co_await context.control.write(remove));

@@ -42,8 +42,7 @@ asio::awaitable<Result<std::vector<std::string>>> tags_of(Context& context,
   co_return tags;
 }
 
-asio::awaitable<Result<Response>> load_images(Context& context, const Request& request,
-                                              Exchange& exchange) {
+Answer load_images(Context& context, const Request& request, Exchange& exchange) {
   SKEP_CO_TRY(refuse_platform(request));
   bool sending = true;
   const drivers::Source body = [&]() -> asio::awaitable<Result<std::optional<std::string>>> {
@@ -73,8 +72,7 @@ asio::awaitable<Result<Response>> load_images(Context& context, const Request& r
 }
 
 // As in Docker, a repository without a tag stands for all its tags.
-asio::awaitable<Result<Response>> save_images(Context& context, const Request& request,
-                                              Exchange& exchange) {
+Answer save_images(Context& context, const Request& request, Exchange& exchange) {
   SKEP_CO_TRY(refuse_platform(request));
   std::vector<std::string> given = request.query_values("names");
   if (request.parameters.contains("name")) given.insert(given.begin(), request.parameter("name"));
@@ -118,7 +116,7 @@ Result<model::ImageReference> tagged(std::string_view repository, const Request&
   return model::parse_image_reference(name.full());
 }
 
-asio::awaitable<Result<Response>> tag_image(Context& context, const Request& request, Exchange&) {
+Answer tag_image(Context& context, const Request& request, Exchange&) {
   SKEP_CO_TRY_ASSIGN(const model::ImageReference name,
                      tagged(request.query_value("repo"), request));
   SKEP_CO_TRY_ASSIGN(const agent::Image image,
@@ -164,8 +162,7 @@ asio::awaitable<void> push_tags(Context& context, const std::vector<std::string>
 }
 
 // If the request names no tag, all tags of the repository are pushed.
-asio::awaitable<Result<Response>> push_image(Context& context, const Request& request,
-                                             Exchange& exchange) {
+Answer push_image(Context& context, const Request& request, Exchange& exchange) {
   SKEP_CO_TRY(refuse_platform(request));
   SKEP_CO_TRY_ASSIGN(const model::ImageReference name, tagged(request.parameter("name"), request));
   SKEP_CO_TRY_ASSIGN(const std::optional<agent::RegistryAuth> auth,

@@ -54,8 +54,7 @@ asio::awaitable<Result<std::optional<model::WallTime>>> made_at(Context& context
   co_return time;
 }
 
-asio::awaitable<Result<Response>> list_images(Context& context, const Request& request,
-                                              Exchange& exchange) {
+Answer list_images(Context& context, const Request& request, Exchange& exchange) {
   SKEP_CO_TRY_ASSIGN(
       const Filters filters,
       Filters::parse(request, {"dangling", "label", "reference", "before", "since"}));
@@ -82,8 +81,7 @@ asio::awaitable<Result<Response>> list_images(Context& context, const Request& r
   co_return co_await read.send(exchange, select);
 }
 
-asio::awaitable<Result<Response>> inspect_image(Context& context, const Request& request,
-                                                Exchange&) {
+Answer inspect_image(Context& context, const Request& request, Exchange&) {
   SKEP_CO_TRY_ASSIGN(const agent::Image image,
                      co_await context.images.find(request.parameter("name")));
   // An image may have 100 000 labels or ports, and parsing those in order takes quadratic time.
@@ -156,8 +154,7 @@ asio::awaitable<void> pull_image(Context& context, const model::ImageReference& 
   lines.end(Status());
 }
 
-asio::awaitable<Result<Response>> create_image(Context& context, const Request& request,
-                                               Exchange& exchange) {
+Answer create_image(Context& context, const Request& request, Exchange& exchange) {
   SKEP_CO_TRY(can_be_pulled(request));
   SKEP_CO_TRY_ASSIGN(const std::string reference, reference_of(request));
   SKEP_CO_TRY_ASSIGN(const model::ImageReference name, model::parse_image_reference(reference));
@@ -169,8 +166,7 @@ asio::awaitable<Result<Response>> create_image(Context& context, const Request& 
   co_return Response::sent();
 }
 
-asio::awaitable<Result<Response>> remove_image(Context& context, const Request& request,
-                                               Exchange&) {
+Answer remove_image(Context& context, const Request& request, Exchange&) {
   SKEP_CO_TRY_ASSIGN(
       const agent::ImageRemoval removal,
       co_await context.images.remove(request.parameter("name"), request.query_flag("force")));
@@ -179,8 +175,7 @@ asio::awaitable<Result<Response>> remove_image(Context& context, const Request& 
   co_return Response::json(json_text(json));
 }
 
-asio::awaitable<Result<Response>> resolve_image(Context& context, const Request& request,
-                                                Exchange&) {
+Answer resolve_image(Context& context, const Request& request, Exchange&) {
   const std::string name = request.parameter("name");
   // As for a service, a login that can't be read counts as none.
   const std::optional<agent::RegistryAuth> auth =
@@ -208,7 +203,7 @@ asio::awaitable<Result<Response>> resolve_image(Context& context, const Request&
 }
 
 // The body is the same JSON that the header X-Registry-Auth carries in base64.
-asio::awaitable<Result<Response>> check_login(Context& context, const Request& request, Exchange&) {
+Answer check_login(Context& context, const Request& request, Exchange&) {
   const auto auth = parse_registry_auth(model::to_base64(request.body));
   if (!auth && auth.error().kind != ErrorKind::invalid) co_return fail(auth.error());
   if (!auth || !*auth) {

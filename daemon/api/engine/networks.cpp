@@ -58,7 +58,7 @@ struct NetworkSources {
   const store::View* snapshot;       // null except on a manager
   std::vector<model::Network> sent;  // the agent's list, used if there is no snapshot
   std::vector<agent::Networks::Local> local;
-  std::vector<std::shared_ptr<const agent::Container>> containers;
+  ContainerRows containers;
 };
 
 std::vector<NetworkView> all_networks(const NetworkSources& sources) {
@@ -129,8 +129,7 @@ Result<List> select_networks(const NetworkSources& sources, const Request& reque
   return list_of(std::move(views), &docker_json::network_to_json);
 }
 
-asio::awaitable<Result<Response>> list_networks(Context& context, const Request& request,
-                                                Exchange& exchange) {
+Answer list_networks(Context& context, const Request& request, Exchange& exchange) {
   LargeRead read = co_await LargeRead::begin(context);
   const NetworkSources sources(context, read);
   const auto select = [&] { return select_networks(sources, request); };
@@ -179,8 +178,7 @@ asio::awaitable<Result<NetworkView>> find_view(Context& context, std::string ref
   co_return view;
 }
 
-asio::awaitable<Result<Response>> inspect_network(Context& context, const Request& request,
-                                                  Exchange&) {
+Answer inspect_network(Context& context, const Request& request, Exchange&) {
   SKEP_CO_TRY_ASSIGN(const NetworkView view, co_await find_view(context, request.parameter("id"),
                                                                 request.query_value("scope")));
   co_return Response::json(docker_json::network_to_json(view));
@@ -220,8 +218,7 @@ Response network_created(const std::string& id, const std::string& warning) {
   return Response::json(docker_json::created_network_to_json(id, warning), 201);
 }
 
-asio::awaitable<Result<Response>> create_network(Context& context, const Request& request,
-                                                 Exchange&) {
+Answer create_network(Context& context, const Request& request, Exchange&) {
   SKEP_CO_TRY_ASSIGN(docker_json::NetworkCreate asked,
                      docker_json::parse_network_create(request.body));
   if (asked.ingress)
@@ -259,8 +256,7 @@ asio::awaitable<Status> remove_view(Context& context, const NetworkView& view) {
   co_return Status();
 }
 
-asio::awaitable<Result<Response>> remove_network(Context& context, const Request& request,
-                                                 Exchange&) {
+Answer remove_network(Context& context, const Request& request, Exchange&) {
   SKEP_CO_TRY_ASSIGN(const NetworkView view,
                      co_await find_view(context, request.parameter("id"), ""));
   if (predefined(view)) {
@@ -299,8 +295,7 @@ asio::awaitable<Result<std::vector<NetworkView>>> prunable_networks(Context& con
   co_return networks;
 }
 
-asio::awaitable<Result<Response>> prune_networks(Context& context, const Request& request,
-                                                 Exchange&) {
+Answer prune_networks(Context& context, const Request& request, Exchange&) {
   SKEP_CO_TRY_ASSIGN(const std::vector<NetworkView> networks,
                      co_await prunable_networks(context, request));
   std::vector<std::string> names;
@@ -365,8 +360,7 @@ asio::awaitable<Result<std::string>> edit_networks(Context& context, const Reque
   co_return id;
 }
 
-asio::awaitable<Result<Response>> connect_network(Context& context, const Request& request,
-                                                  Exchange&) {
+Answer connect_network(Context& context, const Request& request, Exchange&) {
   SKEP_CO_TRY_ASSIGN(docker_json::NetworkConnect asked,
                      docker_json::parse_network_connect(request.body));
   SKEP_CO_TRY_ASSIGN(const NetworkView view,
@@ -387,8 +381,7 @@ asio::awaitable<Result<Response>> connect_network(Context& context, const Reques
   co_return Response::empty(200).about("container", id);
 }
 
-asio::awaitable<Result<Response>> disconnect_network(Context& context, const Request& request,
-                                                     Exchange&) {
+Answer disconnect_network(Context& context, const Request& request, Exchange&) {
   SKEP_CO_TRY_ASSIGN(const docker_json::NetworkConnect asked,
                      docker_json::parse_network_connect(request.body));
   Result<NetworkView> view = co_await find_view(context, request.parameter("id"), "");

@@ -35,8 +35,7 @@ Result<List> select_nodes(const store::View& store, model::NodeId leader, const 
   });
 }
 
-asio::awaitable<Result<Response>> list_nodes(Context& context, const Request& request,
-                                             Exchange& exchange) {
+Answer list_nodes(Context& context, const Request& request, Exchange& exchange) {
   LargeRead read = co_await LargeRead::begin(context);
   SKEP_CO_TRY_ASSIGN(const store::View* store, read.store());
   const model::NodeId leader = context.control.leader();
@@ -44,15 +43,14 @@ asio::awaitable<Result<Response>> list_nodes(Context& context, const Request& re
   co_return co_await read.send(exchange, select);
 }
 
-asio::awaitable<Result<Response>> inspect_node(Context& context, const Request& request,
-                                               Exchange&) {
+Answer inspect_node(Context& context, const Request& request, Exchange&) {
   SKEP_CO_TRY_ASSIGN(const store::View* store, need_store(context));
   SKEP_CO_TRY_ASSIGN(const store::Row<model::Node> node,
                      find_node(*store, request.parameter("id")));
   co_return Response::json(docker_json::node_to_json(node_view(context.control.leader(), *node)));
 }
 
-asio::awaitable<Result<Response>> update_node(Context& context, const Request& request, Exchange&) {
+Answer update_node(Context& context, const Request& request, Exchange&) {
   SKEP_CO_TRY_ASSIGN(const store::View* store, need_store(context));
   SKEP_CO_TRY_ASSIGN(const uint64_t version, need_version(request));
   SKEP_CO_TRY_ASSIGN(const model::NodeSpec spec, docker_json::parse_node_spec(request.body));
@@ -68,7 +66,7 @@ asio::awaitable<Result<Response>> update_node(Context& context, const Request& r
   co_return Response::json(json_line(answer));
 }
 
-asio::awaitable<Result<Response>> remove_node(Context& context, const Request& request, Exchange&) {
+Answer remove_node(Context& context, const Request& request, Exchange&) {
   SKEP_CO_TRY_ASSIGN(const store::View* store, need_store(context));
   SKEP_CO_TRY_ASSIGN(const store::Row<model::Node> node,
                      find_node(*store, request.parameter("id")));

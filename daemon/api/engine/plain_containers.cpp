@@ -25,7 +25,6 @@
 namespace skep::api {
 namespace {
 
-using ContainerRow = std::shared_ptr<const agent::Container>;
 using agent::PlainContainer;
 
 Result<std::string> signal_query(const Request& request) {
@@ -114,8 +113,7 @@ Status without_404(Status status) {
   return fail(ErrorKind::invalid, status.error().message);
 }
 
-asio::awaitable<Result<Response>> create_plain(Context& context, const Request& request,
-                                               Exchange&) {
+Answer create_plain(Context& context, const Request& request, Exchange&) {
   SKEP_CO_TRY_ASSIGN(agent::PlainRequest asked, docker_json::parse_container_create(request.body));
   asked.name = request.query_value("name");
   SKEP_CO_TRY(without_404(add_volumes_from(context, asked)));
@@ -145,7 +143,7 @@ asio::awaitable<Result<Response>> create_plain(Context& context, const Request& 
   co_return Response::json(json_text(answer), 201).about("image", image);
 }
 
-asio::awaitable<Result<Response>> start_plain(Context& context, const Request& request, Exchange&) {
+Answer start_plain(Context& context, const Request& request, Exchange&) {
   if (!request.query_value("checkpoint").empty())
     co_return fail(ErrorKind::unimplemented, "not implemented yet: checkpoint");
   SKEP_CO_TRY_ASSIGN(PlainContainer* const owner, plain_owner(context, request));
@@ -153,8 +151,7 @@ asio::awaitable<Result<Response>> start_plain(Context& context, const Request& r
   co_return Response::empty(started ? 204 : 304);
 }
 
-asio::awaitable<Result<Response>> restart_plain(Context& context, const Request& request,
-                                                Exchange&) {
+Answer restart_plain(Context& context, const Request& request, Exchange&) {
   SKEP_CO_TRY_ASSIGN(PlainContainer* const owner, plain_owner(context, request));
   SKEP_CO_TRY_ASSIGN(const PlainContainer::Stop how, stop_query(request));
   SKEP_CO_TRY(co_await owner->restart(how));
@@ -169,8 +166,7 @@ asio::awaitable<Result<bool>> stop_row(Context& context, ContainerRow row,
   co_return co_await owner->stop(how);
 }
 
-asio::awaitable<Result<Response>> stop_container(Context& context, const Request& request,
-                                                 Exchange&) {
+Answer stop_container(Context& context, const Request& request, Exchange&) {
   SKEP_CO_TRY_ASSIGN(const ContainerRow row, context.containers.find(request.parameter("id")));
   SKEP_CO_TRY_ASSIGN(const PlainContainer::Stop how, stop_query(request));
   if (!how.signal.empty()) SKEP_CO_TRY(may_enter(context, request, *row, "choosing a signal for"));
@@ -180,8 +176,7 @@ asio::awaitable<Result<Response>> stop_container(Context& context, const Request
 
 // Only SIGKILL counts as a stop. After a HUP that reloads a program, the container's restart rule
 // still applies (moby 41302).
-asio::awaitable<Result<Response>> kill_container(Context& context, const Request& request,
-                                                 Exchange&) {
+Answer kill_container(Context& context, const Request& request, Exchange&) {
   SKEP_CO_TRY_ASSIGN(const ContainerRow row, context.containers.find(request.parameter("id")));
   SKEP_CO_TRY_ASSIGN(const std::string signal, signal_query(request));
   const bool kills = signal.empty() || signal == "9" || docker_json::same_word(signal, "KILL") ||
@@ -205,8 +200,7 @@ asio::awaitable<Status> remove_row(Context& context, ContainerRow row,
   co_return co_await owner->remove(how);
 }
 
-asio::awaitable<Result<Response>> remove_container(Context& context, const Request& request,
-                                                   Exchange&) {
+Answer remove_container(Context& context, const Request& request, Exchange&) {
   if (request.query_flag("link"))
     co_return fail(ErrorKind::unimplemented, "not implemented yet: link");
   SKEP_CO_TRY_ASSIGN(const ContainerRow row, context.containers.find(request.parameter("id")));
@@ -216,21 +210,19 @@ asio::awaitable<Result<Response>> remove_container(Context& context, const Reque
 }
 
 template <bool Paused>
-asio::awaitable<Result<Response>> pause_plain(Context& context, const Request& request, Exchange&) {
+Answer pause_plain(Context& context, const Request& request, Exchange&) {
   SKEP_CO_TRY_ASSIGN(PlainContainer* const owner, plain_owner(context, request));
   SKEP_CO_TRY(co_await owner->set_paused(Paused));
   co_return Response::empty(204);
 }
 
-asio::awaitable<Result<Response>> rename_plain(Context& context, const Request& request,
-                                               Exchange&) {
+Answer rename_plain(Context& context, const Request& request, Exchange&) {
   SKEP_CO_TRY_ASSIGN(PlainContainer* const owner, plain_owner(context, request));
   SKEP_CO_TRY(context.plain.rename(owner->record().id, std::string(request.query_value("name"))));
   co_return Response::empty(204);
 }
 
-asio::awaitable<Result<Response>> update_plain(Context& context, const Request& request,
-                                               Exchange&) {
+Answer update_plain(Context& context, const Request& request, Exchange&) {
   SKEP_CO_TRY_ASSIGN(PlainContainer* const owner, plain_owner(context, request));
   std::function<Status(agent::PlainSpec&)> edit = [&request](agent::PlainSpec& spec) -> Status {
     SKEP_TRY(docker_json::apply_container_update(request.body, spec));
@@ -241,14 +233,14 @@ asio::awaitable<Result<Response>> update_plain(Context& context, const Request& 
 }
 
 // The containers of ended tasks stay: `service logs` reads them, and the managers remove them.
-asio::awaitable<Result<Response>> prune_plain(Context& context, const Request& request, Exchange&) {
+Answer prune_plain(Context& context, const Request& request, Exchange&) {
   SKEP_CO_TRY_ASSIGN(const Filters filters, Filters::parse(request, {"label", "label!", "until"}));
   SKEP_CO_TRY_ASSIGN(const std::optional<model::WallTime> until,
                      until_filter(filters, context.options.now()));
   std::vector<std::string> removed;
   int64_t reclaimed = 0;
   const PlainContainer::Removal gently;
-  const std::vector<ContainerRow> rows = context.containers.list();
+  const ContainerRows rows = context.containers.list();
   for (const ContainerRow& row : rows) {
     if (!row->plain || row->plain->stage != agent::PlainStage::idle ||
         !filters.allows_prune(row->labels) || (until && row->created_at >= *until)) {

@@ -41,8 +41,7 @@ nlohmann::json docker_plugin(const drivers::DriverState& state) {
   return plugin;
 }
 
-asio::awaitable<Result<Response>> list_docker_plugins(Context& context, const Request& request,
-                                                      Exchange&) {
+Answer list_docker_plugins(Context& context, const Request& request, Exchange&) {
   SKEP_CO_TRY_ASSIGN(const Filters filters, Filters::parse(request, {"capability", "enabled"}));
   SKEP_CO_TRY_ASSIGN(const std::optional<bool> enabled, filters.truth("enabled"));
   nlohmann::json plugins = nlohmann::json::array();
@@ -55,8 +54,7 @@ asio::awaitable<Result<Response>> list_docker_plugins(Context& context, const Re
   co_return Response::json(json_text(plugins));
 }
 
-asio::awaitable<Result<Response>> inspect_docker_plugin(Context& context, const Request& request,
-                                                        Exchange&) {
+Answer inspect_docker_plugin(Context& context, const Request& request, Exchange&) {
   const std::string name = request.parameter("name");
   for (const drivers::DriverState& state : context.drivers.states()) {
     if (state.name == name) co_return Response::json(json_text(docker_plugin(state)));

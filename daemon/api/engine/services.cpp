@@ -39,8 +39,7 @@ std::string with_warnings(std::string answer, const std::vector<std::string>& wa
   return json_text(json);
 }
 
-asio::awaitable<Result<Response>> create_service(Context& context, const Request& request,
-                                                 Exchange&) {
+Answer create_service(Context& context, const Request& request, Exchange&) {
   SKEP_CO_TRY_ASSIGN(const store::View* store, need_store(context));
   const store::Row<model::Cluster> cluster = store->cluster();
   SKEP_CO_TRY_ASSIGN(model::ServiceSpec spec, requested_spec(request));
@@ -82,8 +81,7 @@ Result<List> select_services(const store::View& store, const Request& request) {
                  });
 }
 
-asio::awaitable<Result<Response>> inspect_service(Context& context, const Request& request,
-                                                  Exchange&) {
+Answer inspect_service(Context& context, const Request& request, Exchange&) {
   SKEP_CO_TRY_ASSIGN(const store::View* store, need_store(context));
   SKEP_CO_TRY_ASSIGN(const store::Row<model::Service> service,
                      find_service(*store, request.parameter("id")));
@@ -119,8 +117,7 @@ Status may_roll_back(const store::View& store, const model::Service& service, ui
   return previous ? model::admin_only(principal, model::host_access(*previous)) : Status();
 }
 
-asio::awaitable<Result<Response>> update_service(Context& context, const Request& request,
-                                                 Exchange&) {
+Answer update_service(Context& context, const Request& request, Exchange&) {
   SKEP_CO_TRY_ASSIGN(const store::View* store, need_store(context));
   SKEP_CO_TRY_ASSIGN(const uint64_t version, need_version(request));
   SKEP_CO_TRY(login_is_usable(request.registry_auth.value_or("")));
@@ -174,8 +171,7 @@ asio::awaitable<Result<Response>> update_service(Context& context, const Request
       .about("image", after.task.container.image);
 }
 
-asio::awaitable<Result<Response>> remove_service(Context& context, const Request& request,
-                                                 Exchange&) {
+Answer remove_service(Context& context, const Request& request, Exchange&) {
   SKEP_CO_TRY_ASSIGN(const store::View* store, need_store(context));
   SKEP_CO_TRY_ASSIGN(const store::Row<model::Service> service,
                      find_service(*store, request.parameter("id")));

@@ -86,8 +86,7 @@ std::string stats_text(const agent::Container& container, const StatsReading& no
 // Returns the next object of a stream, and replaces `last`. Errors: not_found; conflict.
 asio::awaitable<Result<std::string>> next_stats(Context& context, const std::string& id,
                                                 StatsReading* last) {
-  SKEP_CO_TRY_ASSIGN(const std::shared_ptr<const agent::Container> container,
-                     context.containers.find(id));
+  SKEP_CO_TRY_ASSIGN(const ContainerRow container, context.containers.find(id));
   const model::WallTime time = context.options.now();
   std::string text;
   const auto read = [&]() -> Status {
@@ -119,9 +118,8 @@ asio::awaitable<void> stream_stats(Context& context, const std::string& id, Stat
   }
 }
 
-asio::awaitable<Result<Response>> container_stats(Context& context, const Request& request,
-                                                  Exchange& exchange) {
-  SKEP_CO_TRY_ASSIGN(const std::shared_ptr<const agent::Container> container,
+Answer container_stats(Context& context, const Request& request, Exchange& exchange) {
+  SKEP_CO_TRY_ASSIGN(const ContainerRow container,
                      context.containers.find(request.parameter("id")));
   const bool streams = request.query_value("stream").empty() || request.query_flag("stream");
   const bool one_shot = request.query_flag("one-shot");
@@ -140,9 +138,8 @@ asio::awaitable<Result<Response>> container_stats(Context& context, const Reques
   co_return Response::sent();
 }
 
-asio::awaitable<Result<Response>> container_top(Context& context, const Request& request,
-                                                Exchange&) {
-  SKEP_CO_TRY_ASSIGN(const std::shared_ptr<const agent::Container> container,
+Answer container_top(Context& context, const Request& request, Exchange&) {
+  SKEP_CO_TRY_ASSIGN(const ContainerRow container,
                      context.containers.find(request.parameter("id")));
   std::string arguments(request.query_value("ps_args"));
   if (arguments.empty()) arguments = "-ef";

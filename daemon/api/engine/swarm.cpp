@@ -20,7 +20,7 @@ Status check_default_log_driver(const model::ClusterSpec& spec) {
 
 constexpr std::string_view kNotManager = "This node is not a swarm manager. ";
 
-asio::awaitable<Result<Response>> init(Context& context, const Request& request, Exchange&) {
+Answer init(Context& context, const Request& request, Exchange&) {
   SKEP_CO_TRY_ASSIGN(const docker_json::SwarmInit body,
                      docker_json::parse_swarm_init(request.body));
   SKEP_CO_TRY(model::validate_cluster_spec(body.spec));
@@ -40,7 +40,7 @@ asio::awaitable<Result<Response>> init(Context& context, const Request& request,
   co_return Response::json(docker_json::text_to_json(node.str()));
 }
 
-asio::awaitable<Result<Response>> join(Context& context, const Request& request, Exchange&) {
+Answer join(Context& context, const Request& request, Exchange&) {
   SKEP_CO_TRY_ASSIGN(const docker_json::SwarmJoin body,
                      docker_json::parse_swarm_join(request.body));
   if (body.remote_addresses.empty()) {
@@ -58,13 +58,12 @@ asio::awaitable<Result<Response>> join(Context& context, const Request& request,
   co_return Response::empty(200);
 }
 
-asio::awaitable<Result<Response>> leave(Context& context, const Request& request, Exchange&) {
+Answer leave(Context& context, const Request& request, Exchange&) {
   SKEP_CO_TRY(co_await context.control.leave(request.query_flag("force")));
   co_return Response::empty(200);
 }
 
-asio::awaitable<Result<Response>> inspect_swarm(Context& context, const Request& request,
-                                                Exchange&) {
+Answer inspect_swarm(Context& context, const Request& request, Exchange&) {
   SKEP_CO_TRY_ASSIGN(const store::View* store, need_store(context));
   docker_json::SwarmView view{*store->cluster(), trust_view(context)};
   if (request.principal.role != Role::admin) {  // a join token lets anybody add a node
@@ -74,8 +73,7 @@ asio::awaitable<Result<Response>> inspect_swarm(Context& context, const Request&
   co_return Response::json(docker_json::swarm_to_json(view));
 }
 
-asio::awaitable<Result<Response>> update_swarm(Context& context, const Request& request,
-                                               Exchange&) {
+Answer update_swarm(Context& context, const Request& request, Exchange&) {
   SKEP_CO_TRY(need_store(context));
   SKEP_CO_TRY_ASSIGN(const uint64_t version, need_version(request));
   SKEP_CO_TRY_ASSIGN(const model::ClusterSpec spec, docker_json::parse_cluster_spec(request.body));
@@ -92,12 +90,12 @@ asio::awaitable<Result<Response>> update_swarm(Context& context, const Request& 
   co_return Response::empty(200);
 }
 
-asio::awaitable<Result<Response>> unlock_key(Context& context, const Request&, Exchange&) {
+Answer unlock_key(Context& context, const Request&, Exchange&) {
   SKEP_CO_TRY_ASSIGN(const store::View* store, need_store(context));
   co_return Response::json(docker_json::unlock_key_to_json(store->cluster()->unlock_key));
 }
 
-asio::awaitable<Result<Response>> unlock(Context& context, const Request& request, Exchange&) {
+Answer unlock(Context& context, const Request& request, Exchange&) {
   SKEP_CO_TRY_ASSIGN(std::string key, docker_json::parse_unlock_key(request.body));
   SKEP_CO_TRY(co_await context.control.unlock(std::move(key)));
   co_return Response::empty(200);

@@ -19,11 +19,11 @@ namespace {
 
 using Json = nlohmann::ordered_json;
 
-asio::awaitable<Result<Response>> ping(Context&, const Request&, Exchange&) {
+Answer ping(Context&, const Request&, Exchange&) {
   co_return Response::text("OK");
 }
 
-asio::awaitable<Result<Response>> version(Context& context, const Request&, Exchange&) {
+Answer version(Context& context, const Request&, Exchange&) {
   const HostFacts host = read_host_facts();
   const Options& options = context.options;
   const Json details = {{"ApiVersion", kApiVersion},
@@ -122,7 +122,7 @@ void add_host(const Context& context, const HostFacts& host, Json& json) {
   }
 }
 
-asio::awaitable<Result<Response>> info_of_node(Context& context, const Request&, Exchange&) {
+Answer info_of_node(Context& context, const Request&, Exchange&) {
   const HostFacts host = read_host_facts();
   const manager::Membership membership = context.control.membership();
   Json json = {{"ID", membership.node ? membership.node.str() : ""}};

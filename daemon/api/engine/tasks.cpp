@@ -199,8 +199,7 @@ Result<List> select_tasks(const store::View& store, const Request& request) {
   });
 }
 
-asio::awaitable<Result<Response>> inspect_task(Context& context, const Request& request,
-                                               Exchange&) {
+Answer inspect_task(Context& context, const Request& request, Exchange&) {
   SKEP_CO_TRY_ASSIGN(const store::View* store, need_store(context));
   SKEP_CO_TRY_ASSIGN(const store::Row<model::Task> task,
                      find_task(*store, request.parameter("id")));

@@ -116,8 +116,7 @@ store::Row<ClusterVolume> find_cluster_volume(const Context& context, const std:
 }
 
 template <VolumeChange::Kind Kind>
-asio::awaitable<Result<Response>> change_cluster_volume(Context& context, const Request& request,
-                                                        Exchange&) {
+Answer change_cluster_volume(Context& context, const Request& request, Exchange&) {
   SKEP_CO_TRY(need_store(context));
   const std::string name = request.parameter("name");
   const store::Row<ClusterVolume> volume = find_cluster_volume(context, name);
@@ -152,8 +151,7 @@ std::string cluster_volume_json(const store::View& view, ClusterVolume volume, R
 // This function and the next return the route's response. Errors: those of
 // planner::change_volume(); invalid if the driver refuses; unavailable if the change isn't complete
 // and is still being retried.
-asio::awaitable<Result<Response>> create_cluster_volume(Context& context,
-                                                        model::ClusterVolumeSpec spec) {
+Answer create_cluster_volume(Context& context, model::ClusterVolumeSpec spec) {
   SKEP_CO_TRY(need_store(context));
   if (spec.name.empty()) co_return fail(ErrorKind::invalid, "a cluster volume needs a name");
   const Result<agent::Volume> own = context.volumes.find(spec.name);
@@ -167,8 +165,7 @@ asio::awaitable<Result<Response>> create_cluster_volume(Context& context,
   co_return Response::json(docker_json::cluster_volume_to_json(*volume), 201);
 }
 
-asio::awaitable<Result<Response>> remove_cluster_volume(Context& context, model::VolumeId id,
-                                                        bool force) {
+Answer remove_cluster_volume(Context& context, model::VolumeId id, bool force) {
   const VolumeChange change{.kind = VolumeChange::Kind::remove, .volume = id, .force = force};
   SKEP_CO_TRY(co_await carry_out(context, change));
   co_return Response::empty(204);
@@ -191,8 +188,7 @@ docker_json::VolumeView view_of(const agent::Volume& volume, const Request& requ
   return view;
 }
 
-asio::awaitable<Result<Response>> create_volume(Context& context, const Request& request,
-                                                Exchange&) {
+Answer create_volume(Context& context, const Request& request, Exchange&) {
   SKEP_CO_TRY_ASSIGN(docker_json::VolumeCreate asked,
                      docker_json::parse_volume_create(request.body));
   SKEP_CO_TRY(model::admin_only(request.principal, model::host_access(asked.options)));
@@ -255,8 +251,7 @@ Result<List> select_volumes(std::vector<agent::Volume> volumes, const store::Vie
   return list;
 }
 
-asio::awaitable<Result<Response>> list_volumes(Context& context, const Request& request,
-                                               Exchange& exchange) {
+Answer list_volumes(Context& context, const Request& request, Exchange& exchange) {
   LargeRead read = co_await LargeRead::begin(context);
   std::vector<agent::Volume> volumes = context.volumes.list();
   const store::View* view = read.store().value_or(nullptr);
@@ -264,8 +259,7 @@ asio::awaitable<Result<Response>> list_volumes(Context& context, const Request& 
   co_return co_await read.send(exchange, select);
 }
 
-asio::awaitable<Result<Response>> inspect_volume(Context& context, const Request& request,
-                                                 Exchange&) {
+Answer inspect_volume(Context& context, const Request& request, Exchange&) {
   if (const auto row = find_cluster_volume(context, request.parameter("name")))
     co_return Response::json(
         cluster_volume_json(*context.control.store(), *row, request.principal.role));
@@ -273,8 +267,7 @@ asio::awaitable<Result<Response>> inspect_volume(Context& context, const Request
   co_return Response::json(docker_json::volume_to_json(view_of(volume, request)));
 }
 
-asio::awaitable<Result<Response>> remove_volume(Context& context, const Request& request,
-                                                Exchange&) {
+Answer remove_volume(Context& context, const Request& request, Exchange&) {
   if (const auto row = find_cluster_volume(context, request.parameter("name")))
     co_return co_await remove_cluster_volume(context, row->id, request.query_flag("force"));
   SKEP_CO_TRY(
@@ -337,7 +330,7 @@ asio::awaitable<void> prune_one(Context& context, const agent::Volume& volume,
   pruned.names.push_back(name);
 }
 
-asio::awaitable<Result<Response>> prune(Context& context, const Request& request, Exchange&) {
+Answer prune(Context& context, const Request& request, Exchange&) {
   SKEP_CO_TRY_ASSIGN(const Filters filters, Filters::parse(request, {"all", "label", "label!"}));
   SKEP_CO_TRY_ASSIGN(const bool named_too, takes_named(filters, request));
   Pruned pruned;

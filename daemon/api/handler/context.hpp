@@ -31,6 +31,9 @@ namespace skep::api {
 class Page;
 struct ClusterFeed;
 
+using ContainerRow = std::shared_ptr<const agent::Container>;
+using ContainerRows = std::vector<ContainerRow>;
+
 struct Context {
   asio::io_context& loop;
   manager::Control& control;
@@ -55,13 +58,11 @@ struct Context {
   async::NameLocks role_turns{loop.get_executor()};  // see wait_for_turn() in routing.cpp
 };
 
-using Handler = asio::awaitable<Result<Response>> (*)(Context& context, const Request& request,
-                                                      Exchange& exchange);
+using Handler = Answer (*)(Context& context, const Request& request, Exchange& exchange);
 
 // The handler that answers with the list that `Select` takes from the store.
 template <LargeRead::Select Select>
-asio::awaitable<Result<Response>> list_route(Context& context, const Request& request,
-                                             Exchange& exchange) {
+Answer list_route(Context& context, const Request& request, Exchange& exchange) {
   return LargeRead::send_selected(context, request, exchange, Select);
 }
 

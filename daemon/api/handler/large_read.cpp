@@ -121,8 +121,7 @@ asio::awaitable<Status> LargeRead::run(std::function<Status()> work) {
   co_return outcome;
 }
 
-asio::awaitable<Result<Response>> LargeRead::send(Exchange& exchange,
-                                                  std::function<Result<List>()> select) {
+Answer LargeRead::send(Exchange& exchange, std::function<Result<List>()> select) {
   std::optional<Pieces> pieces;
   std::string piece;
   const auto print_piece = [&]() -> Status {
@@ -154,8 +153,8 @@ asio::awaitable<Result<Response>> LargeRead::send(Exchange& exchange,
   co_return Response::sent();
 }
 
-asio::awaitable<Result<Response>> LargeRead::send_selected(Context& context, const Request& request,
-                                                           Exchange& exchange, Select select) {
+Answer LargeRead::send_selected(Context& context, const Request& request, Exchange& exchange,
+                                Select select) {
   LargeRead read = co_await begin(context);
   SKEP_CO_TRY_ASSIGN(const auto* view, read.store());
   const auto select_rows = [&] { return select(*view, request); };

@@ -86,12 +86,12 @@ class LargeRead {
   asio::awaitable<Status> run(std::function<Status()> work);
   // Answers with the list that `select` returns, or with its error. A list of more than one piece
   // goes through `exchange`, and if it can't be finished, the connection is closed.
-  asio::awaitable<Result<Response>> send(Exchange& exchange, std::function<Result<List>()> select);
+  Answer send(Exchange& exchange, std::function<Result<List>()> select);
 
   // The whole work of a handler whose list depends only on the store and the request.
   using Select = Result<List> (*)(const store::View& store, const Request& request);
-  static asio::awaitable<Result<Response>> send_selected(Context& context, const Request& request,
-                                                         Exchange& exchange, Select select);
+  static Answer send_selected(Context& context, const Request& request, Exchange& exchange,
+                              Select select);
 
  private:
   explicit LargeRead(Context& context);

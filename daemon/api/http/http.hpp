@@ -70,6 +70,9 @@ struct Response {
   Response about(std::string name, std::string value) &&;
 };
 
+// What a handler, which is a coroutine, returns.
+using Answer = asio::awaitable<Result<Response>>;
+
 // A request's connection, for streamed and hijacked responses. Valid while the handler runs.
 class Exchange {
  public:

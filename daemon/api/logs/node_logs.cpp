@@ -19,8 +19,7 @@ namespace {
 // A container's last line may be logged up to this long after its exit.
 constexpr std::chrono::seconds kLoggerLagMax{10};
 
-asio::awaitable<Status> read_task_lines(agent::Containers& containers,
-                                        std::shared_ptr<const agent::Container> container,
+asio::awaitable<Status> read_task_lines(agent::Containers& containers, ContainerRow container,
                                         model::TaskId task, agent::LogQuery query,
                                         LogMerge::Queue& queue) {
   SKEP_CO_TRY(check_keeps_logs(*container));
@@ -53,7 +52,7 @@ class NodeLogFeed final : public LogFeed {
   asio::awaitable<bool> add_sources(LogMerge& merge) override {
     if (std::exchange(begun_, true) && !query_.follow) co_return false;
     std::set<std::string> present;
-    for (const std::shared_ptr<const agent::Container>& container : containers_.list()) {
+    for (const ContainerRow& container : containers_.list()) {
       if (task_label(*container, "service.id") != service_) continue;
       const std::string id = task_label(*container, "task.id");
       const std::optional<model::TaskId> task = model::TaskId::parse(id);
@@ -92,8 +91,7 @@ class NodeLogFeed final : public LogFeed {
   std::set<std::string> known_;  // ids of containers
 };
 
-asio::awaitable<Result<Response>> send_node_logs(Context& context, const Request& request,
-                                                 Exchange& exchange) {
+Answer send_node_logs(Context& context, const Request& request, Exchange& exchange) {
   SKEP_CO_TRY_ASSIGN(agent::LogQuery query, parse_log_query(request, context.options.now()));
   if (!model::ServiceId::parse(request.query_value("service"))) {
     co_return fail(ErrorKind::invalid, "query service: not the id of a service");

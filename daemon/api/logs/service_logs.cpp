@@ -290,9 +290,8 @@ void ServiceLogFeed::print(TaskLine line, std::string* bytes) {
 
 // The format follows `spec`, even for older tasks with another TTY setting: clients read `spec` to
 // decide whether to expect frames.
-asio::awaitable<Result<Response>> send_cluster_logs(Context& context, const Request& request,
-                                                    Exchange& exchange, LogSubject subject,
-                                                    store::Row<model::ServiceSpec> spec) {
+Answer send_cluster_logs(Context& context, const Request& request, Exchange& exchange,
+                         LogSubject subject, store::Row<model::ServiceSpec> spec) {
   if (!spec) co_return fail(ErrorKind::internal, "the service's spec is missing");
   SKEP_CO_TRY_ASSIGN(agent::LogQuery query, parse_log_query(request, context.options.now()));
   if (query.follow && query.until) {
@@ -307,8 +306,7 @@ asio::awaitable<Result<Response>> send_cluster_logs(Context& context, const Requ
   co_return Response::sent();
 }
 
-asio::awaitable<Result<Response>> send_service_logs(Context& context, const Request& request,
-                                                    Exchange& exchange) {
+Answer send_service_logs(Context& context, const Request& request, Exchange& exchange) {
   SKEP_CO_TRY_ASSIGN(const store::View* store, need_store(context));
   SKEP_CO_TRY_ASSIGN(const store::Row<model::Service> service,
                      find_service(*store, request.parameter("id")));
@@ -317,8 +315,7 @@ asio::awaitable<Result<Response>> send_service_logs(Context& context, const Requ
                                        store->spec_of(*service));
 }
 
-asio::awaitable<Result<Response>> send_task_logs(Context& context, const Request& request,
-                                                 Exchange& exchange) {
+Answer send_task_logs(Context& context, const Request& request, Exchange& exchange) {
   SKEP_CO_TRY_ASSIGN(const store::View* store, need_store(context));
   SKEP_CO_TRY_ASSIGN(const store::Row<model::Task> task,
                      find_task(*store, request.parameter("id")));

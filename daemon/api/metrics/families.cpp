@@ -140,7 +140,7 @@ void add_usage_metrics(Exposition& out, const agent::Container& container,
 }  // namespace
 
 void add_container_metrics(Exposition& out, const ContainerRows& containers, model::WallTime now) {
-  for (const std::shared_ptr<const agent::Container>& container : containers) {
+  for (const ContainerRow& container : containers) {
     if (const auto usage = read_container_usage(*container, UsageDetail::metrics))
       add_usage_metrics(out, *container, *usage, now);
   }
@@ -240,7 +240,7 @@ void add_health_metrics(Exposition& out, const ContainerRows& containers) {
     model::WallTime oom;
   };
   std::map<std::string, Sums> services;
-  for (const std::shared_ptr<const agent::Container>& container : containers) {
+  for (const ContainerRow& container : containers) {
     Sums& sums = services[task_label(*container, "service.name")];
     if (container->oom_killed) sums.oom = std::max(sums.oom, container->finished_at);
     if (container->state != agent::ContainerState::running) continue;

@@ -13,8 +13,6 @@
 
 namespace skep::api {
 
-using ContainerRows = std::vector<std::shared_ptr<const agent::Container>>;
-
 // How full this node's disks are: "data" holds skepd's data directory, and "images" the runtime's
 // images. They are often the same disk.
 using Disks = std::map<std::string, images::DiskSpace>;

@@ -15,10 +15,10 @@ namespace {
 constexpr std::chrono::milliseconds kLagPeriod{250};  // a shorter stall may go unnoticed
 
 asio::awaitable<Status> record_usage_once(Context& context) {
-  const std::vector<std::shared_ptr<const agent::Container>> containers = context.containers.list();
+  const ContainerRows containers = context.containers.list();
   std::vector<UsageHistory::Reading> readings;
   const auto read = [&] {
-    for (const std::shared_ptr<const agent::Container>& container : containers) {
+    for (const ContainerRow& container : containers) {
       const std::string service = task_label(*container, "service.id");
       if (service.empty()) continue;
       if (const auto usage = read_container_usage(*container, UsageDetail::load))

@@ -31,7 +31,7 @@ NodeReadings read_node(Context& context, Disks disks) {
           context.containers.list(), read_drivers(context)};
 }
 
-asio::awaitable<Result<Response>> expose(LargeRead& read, std::function<void(Exposition&)> fill) {
+Answer expose(LargeRead& read, std::function<void(Exposition&)> fill) {
   Response response;
   response.content_type = "text/plain; version=0.0.4; charset=utf-8";
   const auto write = [&] {
@@ -44,7 +44,7 @@ asio::awaitable<Result<Response>> expose(LargeRead& read, std::function<void(Exp
   co_return response;
 }
 
-asio::awaitable<Result<Response>> scrape_node(Context& context, const Request&, Exchange&) {
+Answer scrape_node(Context& context, const Request&, Exchange&) {
   const async::NameLocks::Held alone = co_await context.records.scrapes.hold("node");
   co_await refresh_traffic(context);
   Disks disks = co_await measure_disks(context);
@@ -59,7 +59,7 @@ asio::awaitable<Result<Response>> scrape_node(Context& context, const Request&, 
   co_return co_await expose(read, fill);
 }
 
-asio::awaitable<Result<Response>> scrape_containers(Context& context, const Request&, Exchange&) {
+Answer scrape_containers(Context& context, const Request&, Exchange&) {
   const async::NameLocks::Held alone = co_await context.records.scrapes.hold("containers");
   LargeRead read = co_await LargeRead::begin(context);
   const ContainerRows containers = context.containers.list();

@@ -40,8 +40,7 @@ Result<TextMembers> text_members(const Request& request) {
 }
 
 // Every browser accepts gzip, so Accept-Encoding isn't consulted.
-asio::awaitable<Result<Response>> send_page_file(Context&, const Request& request,
-                                                 Exchange& exchange) {
+Answer send_page_file(Context&, const Request& request, Exchange& exchange) {
   if (page_file("index.html").empty()) co_return fail(ErrorKind::not_found, kBuiltWithoutPage);
   const std::string name = request.parameters.empty() ? "index.html" : request.parameter("name");
   Response response = Response::text(std::string(page_file(name)));
@@ -100,7 +99,7 @@ Result<Login> login_for_link(const Context& context, const Request& request) {
   return login;
 }
 
-asio::awaitable<Result<Response>> create_link(Context& context, const Request& request, Exchange&) {
+Answer create_link(Context& context, const Request& request, Exchange&) {
   Page& page = context.page;
   if (request.principal.name.starts_with("user:") || !request.query_value("user").empty()) {
     SKEP_CO_TRY(need_store(context));
@@ -117,13 +116,12 @@ asio::awaitable<Result<Response>> create_link(Context& context, const Request& r
   co_return Response::json(json_text(answer)).about("for", pass.login.principal.name);
 }
 
-asio::awaitable<Result<Response>> turn_page_off(Context& context, const Request&, Exchange&) {
+Answer turn_page_off(Context& context, const Request&, Exchange&) {
   SKEP_CO_TRY(co_await context.page.turn_off());
   co_return Response::empty(204);
 }
 
-asio::awaitable<Result<Response>> log_in_to_page(Context& context, const Request& request,
-                                                 Exchange&) {
+Answer log_in_to_page(Context& context, const Request& request, Exchange&) {
   Logins& logins = context.page.logins();
   const model::WallTime now = context.options.now();
   SKEP_CO_TRY_ASSIGN(TextMembers asked, text_members(request));
@@ -147,8 +145,7 @@ Result<Login> need_login(Context& context, const Request& request) {
   return fail(ErrorKind::unauthenticated, "this needs a login to the page");
 }
 
-asio::awaitable<Result<Response>> log_out_of_page(Context& context, const Request& request,
-                                                  Exchange&) {
+Answer log_out_of_page(Context& context, const Request& request, Exchange&) {
   SKEP_CO_TRY(need_login(context, request));
   context.page.logins().end(request.login);
   SKEP_CO_TRY(co_await context.page.commit());
@@ -168,8 +165,7 @@ Result<const Route*> admit_ticket(const Page& page, const Pass& ticket, Request&
   return fail(ErrorKind::invalid, "an upload can't be sent over a socket");
 }
 
-asio::awaitable<Result<Response>> create_ticket(Context& context, const Request& request,
-                                                Exchange&) {
+Answer create_ticket(Context& context, const Request& request, Exchange&) {
   SKEP_CO_TRY_ASSIGN(const Login login, need_login(context, request));
   SKEP_CO_TRY_ASSIGN(TextMembers asked, text_members(request));
   const Pass ticket{PassKind::ticket, login, asked["Method"], asked["Path"], asked["Body"]};
@@ -216,8 +212,7 @@ class SocketExchange final : public StreamExchange {
   bool begun_ = false;
 };
 
-asio::awaitable<Result<Response>> run_ticket(Context& context, const Request& upgrade,
-                                             Exchange& connection) {
+Answer run_ticket(Context& context, const Request& upgrade, Exchange& connection) {
   if (upgrade.websocket_key.empty()) co_return fail(ErrorKind::invalid, "this needs a WebSocket");
   SKEP_CO_TRY_ASSIGN(const Pass ticket,
                      context.page.logins().take(PassKind::ticket, upgrade.query_value("ticket"),

@@ -125,9 +125,8 @@ std::string with_container_id(std::string_view path, const std::string& id) {
 // `docker inspect TASK` asks for a container first, and scripts expect a task's members in the
 // answer. So the answer has the fields of both. The task's ID is left out: Go ignores case, and
 // would take it for the container's Id.
-asio::awaitable<Result<Response>> inspect_with_task(Context& context, const Request& request,
-                                                    store::Row<model::Task> task,
-                                                    std::string path) {
+Answer inspect_with_task(Context& context, const Request& request, store::Row<model::Task> task,
+                         std::string path) {
   SKEP_CO_TRY_ASSIGN(const store::View* store, need_store(context));
   const store::Row<model::Task> present = store->task(task->id);
   if (!present) co_return fail(ErrorKind::not_found, "No such container: " + task->id.str());

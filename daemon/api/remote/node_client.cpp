@@ -317,9 +317,8 @@ asio::awaitable<void> for_many_nodes(Context& context, size_t count,
   co_await group.done();
 }
 
-asio::awaitable<Result<Response>> relay_to_node(Context& context, const Request& request,
-                                                model::NodeId node, std::string path,
-                                                Exchange& exchange, BodyCheck check) {
+Answer relay_to_node(Context& context, const Request& request, model::NodeId node, std::string path,
+                     Exchange& exchange, BodyCheck check) {
   if (request.minor_version) path = fmt::format("/v1.{}{}", *request.minor_version, path);
   if (!request.query_text.empty()) path += "?" + request.query_text;
   std::string fields = request.wants_upgrade ? "Upgrade: tcp\r\n" : "";

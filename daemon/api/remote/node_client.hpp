@@ -78,8 +78,7 @@ using BodyCheck = std::function<Status(std::string_view)>;
 // live. A streamed body is passed on as it arrives. Of the node's header only the content type and
 // kPathStatField are kept. Errors: those of ask_node() and of Exchange::read_body(). With `check`,
 // the answer is buffered, up to kInspectBytesMax, and a successful answer must pass the check.
-asio::awaitable<Result<Response>> relay_to_node(Context& context, const Request& request,
-                                                model::NodeId node, std::string path,
-                                                Exchange& exchange, BodyCheck check);
+Answer relay_to_node(Context& context, const Request& request, model::NodeId node, std::string path,
+                     Exchange& exchange, BodyCheck check);
 
 }  // namespace skep::api

@@ -53,8 +53,7 @@ Result<std::string> translate_compose_request(const std::string& body) {
   return json_text(json);
 }
 
-asio::awaitable<Result<Response>> translate_compose(Context& context, const Request& request,
-                                                    Exchange&) {
+Answer translate_compose(Context& context, const Request& request, Exchange&) {
   LargeRead read = co_await LargeRead::begin(context);
   std::string answer;
   const auto work = [&]() -> Status {

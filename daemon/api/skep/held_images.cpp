@@ -20,7 +20,7 @@
 namespace skep::api {
 namespace {
 
-asio::awaitable<Result<Response>> list_held_images(Context& context, const Request&, Exchange&) {
+Answer list_held_images(Context& context, const Request&, Exchange&) {
   SKEP_CO_TRY_ASSIGN(const store::View* store, need_store(context));
   const store::Row<model::Cluster> cluster = store->cluster();
   manager::ImageCopies copies = co_await context.control.image_copies();
@@ -54,8 +54,7 @@ asio::awaitable<Result<std::string>> load_pushed_image(Context& context, Exchang
                  "the archive has no image named " + model::familiar_image_name(name));
 }
 
-asio::awaitable<Result<Response>> push_held_image(Context& context, const Request& request,
-                                                  Exchange& exchange) {
+Answer push_held_image(Context& context, const Request& request, Exchange& exchange) {
   SKEP_CO_TRY(need_store(context));
   SKEP_CO_TRY_ASSIGN(const model::ImageReference reference,
                      model::parse_image_reference(request.parameter("name")));
@@ -80,8 +79,7 @@ asio::awaitable<Result<Response>> push_held_image(Context& context, const Reques
   co_return Response::json(json.dump(), 201);
 }
 
-asio::awaitable<Result<Response>> remove_held_image(Context& context, const Request& request,
-                                                    Exchange&) {
+Answer remove_held_image(Context& context, const Request& request, Exchange&) {
   SKEP_CO_TRY(need_store(context));
   const manager::RemoveImage remove{request.parameter("name"), request.query_flag("force")};
   SKEP_CO_TRY(co_await context.control.write(remove));

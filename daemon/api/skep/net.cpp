@@ -269,7 +269,7 @@ Status may_diagnose(const Context& context, size_t nodes) {
                                                 kTasksDerivedMax, instead));
 }
 
-asio::awaitable<Result<Response>> net_audit(Context& context, const Request& request, Exchange&) {
+Answer net_audit(Context& context, const Request& request, Exchange&) {
   netcheck::NodeChoice peers;
   const std::string_view list = request.query_value("peers");
   for (size_t at = 0; at < list.size(); at += model::kIdLength + 1) {
@@ -281,13 +281,12 @@ asio::awaitable<Result<Response>> net_audit(Context& context, const Request& req
   co_return Response::json(report_to_json(report));
 }
 
-asio::awaitable<Result<Response>> renew_session(Context& context, const Request&, Exchange&) {
+Answer renew_session(Context& context, const Request&, Exchange&) {
   context.control.renew_session();
   co_return Response::empty(204);
 }
 
-asio::awaitable<Result<Response>> net_check(Context& context, const Request& request,
-                                            Exchange& exchange) {
+Answer net_check(Context& context, const Request& request, Exchange& exchange) {
   netcheck::Reports reports;
   const netcheck::NodeChoice all;
   if (context.control.store()) {
@@ -306,7 +305,7 @@ asio::awaitable<Result<Response>> net_check(Context& context, const Request& req
   co_return co_await read.send(exchange, select);
 }
 
-asio::awaitable<Result<Response>> net_trace(Context& context, const Request& request, Exchange&) {
+Answer net_trace(Context& context, const Request& request, Exchange&) {
   SKEP_CO_TRY(may_diagnose(context, 0));
   LargeRead read = co_await LargeRead::begin(context);
   SKEP_CO_TRY_ASSIGN(const store::View* store, read.store());

@@ -125,7 +125,7 @@ Result<Json> described(Context& context, std::string_view name) {
   return fail(ErrorKind::not_found, "No such plugin: " + std::string(name));
 }
 
-asio::awaitable<Result<Response>> list_plugins(Context& context, const Request&, Exchange&) {
+Answer list_plugins(Context& context, const Request&, Exchange&) {
   Json plugins = Json::array();
   for (const DriverState& state : context.drivers.states()) {
     SKEP_CO_TRY_ASSIGN(Json plugin, described(context, state.name));
@@ -143,8 +143,7 @@ asio::awaitable<Result<Response>> list_plugins(Context& context, const Request&,
   co_return Response::json(json_text(answer));
 }
 
-asio::awaitable<Result<Response>> inspect_plugin(Context& context, const Request& request,
-                                                 Exchange&) {
+Answer inspect_plugin(Context& context, const Request& request, Exchange&) {
   const std::string name = request.parameter("name");
   SKEP_CO_TRY_ASSIGN(Json json, described(context, name));
   SKEP_CO_TRY_ASSIGN(const drivers::Plugin* plugin, context.drivers.plugin(name));
@@ -157,7 +156,7 @@ asio::awaitable<Result<Response>> inspect_plugin(Context& context, const Request
   co_return Response::json(json_text(json));
 }
 
-asio::awaitable<Result<Response>> reload(Context& context, const Request& request, Exchange&) {
+Answer reload(Context& context, const Request& request, Exchange&) {
   const std::string name = request.parameter("name");
   SKEP_CO_TRY(described(context, name));
   SKEP_CO_TRY(co_await context.drivers.reload(name));
@@ -165,14 +164,12 @@ asio::awaitable<Result<Response>> reload(Context& context, const Request& reques
   co_return Response::json(json_text(json));
 }
 
-asio::awaitable<Result<Response>> reload_balancers(Context& context, const Request& request,
-                                                   Exchange& exchange) {
+Answer reload_balancers(Context& context, const Request& request, Exchange& exchange) {
   SKEP_CO_TRY(co_await context.drivers.reload_balancers());
   co_return co_await list_plugins(context, request, exchange);
 }
 
-asio::awaitable<Result<Response>> set_log_level(Context& context, const Request& request,
-                                                Exchange&) {
+Answer set_log_level(Context& context, const Request& request, Exchange&) {
   const std::string name = request.parameter("name");
   SKEP_CO_TRY(described(context, name));
   const Json body = parse_json<Json>(request.body);

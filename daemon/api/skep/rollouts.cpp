@@ -10,8 +10,7 @@
 namespace skep::api {
 namespace {
 
-asio::awaitable<Result<Response>> promote_canary(Context& context, const Request& request,
-                                                 Exchange&) {
+Answer promote_canary(Context& context, const Request& request, Exchange&) {
   SKEP_CO_TRY_ASSIGN(const store::View* store, need_store(context));
   SKEP_CO_TRY_ASSIGN(const auto service, find_service(*store, request.parameter("id")));
   SKEP_CO_TRY(may_change_service(request.principal, *store, *service));
@@ -20,8 +19,7 @@ asio::awaitable<Result<Response>> promote_canary(Context& context, const Request
   co_return Response::json("{}").about("service", service->name);
 }
 
-asio::awaitable<Result<Response>> rebalance_service(Context& context, const Request& request,
-                                                    Exchange&) {
+Answer rebalance_service(Context& context, const Request& request, Exchange&) {
   SKEP_CO_TRY_ASSIGN(const store::View* store, need_store(context));
   SKEP_CO_TRY_ASSIGN(const auto service, find_service(*store, request.parameter("id")));
   SKEP_CO_TRY(may_change_service(request.principal, *store, *service));

@@ -81,7 +81,7 @@ struct StatsPoll {
   std::map<model::NodeId, std::string> missing{};
 };
 
-asio::awaitable<Result<Response>> own_history(Context& context, const Request& request, Exchange&) {
+Answer own_history(Context& context, const Request& request, Exchange&) {
   HistoryRows rows;
   for (const auto& one :
        context.records.usage.samples(std::string(request.query_value("service")))) {
@@ -125,7 +125,7 @@ std::string history_text(const HistorySums& sums, const std::vector<std::string>
   return json_text(json);
 }
 
-asio::awaitable<Result<Response>> sum_history(Context& context, const Request& request, Exchange&) {
+Answer sum_history(Context& context, const Request& request, Exchange&) {
   const std::string_view service = request.query_value("service");
   const std::string_view node = request.query_value("node");
   if (service.empty() == node.empty())
@@ -181,12 +181,12 @@ void add_task_usage(const ContainerUsage& before, ContainerUsage now, double sec
   }
 }
 
-asio::awaitable<Result<Response>> measure_services(Context& context, const Request&, Exchange&) {
-  const std::vector<std::shared_ptr<const agent::Container>> containers = context.containers.list();
+Answer measure_services(Context& context, const Request&, Exchange&) {
+  const ContainerRows containers = context.containers.list();
   std::map<std::string, std::pair<base::MonoTime, ContainerUsage>> first;  // by container
   ServiceSums services;
   const auto measure = [&] {
-    for (const std::shared_ptr<const agent::Container>& container : containers) {
+    for (const ContainerRow& container : containers) {
       const std::string name = task_label(*container, "service.name");
       if (name.empty()) continue;
       const base::MonoTime time = base::mono_time();
@@ -207,8 +207,7 @@ asio::awaitable<Result<Response>> measure_services(Context& context, const Reque
   co_return Response::json(json_text(json));
 }
 
-asio::awaitable<Result<Response>> sum_services(Context& context, const Request& request,
-                                               Exchange&) {
+Answer sum_services(Context& context, const Request& request, Exchange&) {
   std::set<model::NodeId> chosen;
   LargeRead read = co_await LargeRead::begin(context);
   SKEP_CO_TRY_ASSIGN(const store::View* store, read.store());

@@ -44,8 +44,7 @@ Result<std::optional<std::string>> passphrase_of(const Json& json) {
   return passphrase;
 }
 
-asio::awaitable<Result<Response>> save(Context& context, const Request& request,
-                                       Exchange& exchange) {
+Answer save(Context& context, const Request& request, Exchange& exchange) {
   SKEP_CO_TRY_ASSIGN(const Json body, parse_object(request.body));
   SKEP_CO_TRY_ASSIGN(std::optional<std::string> passphrase, passphrase_of(body));
   const auto plain = body.find("plain");
@@ -68,7 +67,7 @@ asio::awaitable<Result<Response>> save(Context& context, const Request& request,
   co_return Response::sent();
 }
 
-asio::awaitable<Result<Response>> restore(Context& context, const Request& request, Exchange&) {
+Answer restore(Context& context, const Request& request, Exchange&) {
   const size_t end = std::min(request.body.find('\n'), request.body.size());
   SKEP_CO_TRY_ASSIGN(const Json body, parse_object(std::string_view(request.body).substr(0, end)));
   manager::RestoreRequest wanted;

@@ -312,8 +312,7 @@ asio::awaitable<Result<std::vector<std::string>>> pin_images(Context& context,
 
 using PlanStack = std::function<Result<StackPreview>(const store::View&)>;
 
-asio::awaitable<Result<Response>> switch_stack(Context& context, const Request& request,
-                                               const PlanStack& plan) {
+Answer switch_stack(Context& context, const Request& request, const PlanStack& plan) {
   LargeRead read = co_await LargeRead::begin(context);
   SKEP_CO_TRY_ASSIGN(const store::View* store, read.store());
   StackPreview preview;
@@ -333,8 +332,7 @@ asio::awaitable<Result<Response>> switch_stack(Context& context, const Request& 
   co_return answer;
 }
 
-asio::awaitable<Result<Response>> deploy_stack(Context& context, const Request& request,
-                                               Exchange&) {
+Answer deploy_stack(Context& context, const Request& request, Exchange&) {
   docker_json::StackDeploy deploy;
   LargeRead read = co_await LargeRead::begin(context);
   const auto parse = [&]() -> Status {
@@ -364,8 +362,7 @@ Result<uint64_t> queried_revision(const Request& request, const std::string& key
   return static_cast<uint64_t>(number.value_or(0));
 }
 
-asio::awaitable<Result<Response>> roll_back_stack(Context& context, const Request& request,
-                                                  Exchange&) {
+Answer roll_back_stack(Context& context, const Request& request, Exchange&) {
   const PlanStack plan = [&](const store::View& store) -> Result<StackPreview> {
     const std::string name(request.parameter("name"));
     SKEP_TRY_ASSIGN(const uint64_t from, queried_revision(request, "from"));

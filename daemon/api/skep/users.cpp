@@ -18,7 +18,7 @@
 namespace skep::api {
 namespace {
 
-asio::awaitable<Result<Response>> list_users(Context& context, const Request&, Exchange&) {
+Answer list_users(Context& context, const Request&, Exchange&) {
   SKEP_CO_TRY_ASSIGN(const store::View* store, need_store(context));
   const store::Row<model::Cluster> cluster = store->cluster();
   nlohmann::json list = nlohmann::json::array();
@@ -59,14 +59,14 @@ Result<std::string> issue_user(const Context& context, const Request& request,
   return json.dump();
 }
 
-asio::awaitable<Result<Response>> create_user(Context& context, const Request& request, Exchange&) {
+Answer create_user(Context& context, const Request& request, Exchange&) {
   manager::AddUser add;
   SKEP_CO_TRY_ASSIGN(std::string issued, issue_user(context, request, add.added));
   SKEP_CO_TRY(co_await context.control.write(std::move(add)));
   co_return Response::json(std::move(issued), 201);
 }
 
-asio::awaitable<Result<Response>> delete_user(Context& context, const Request& request, Exchange&) {
+Answer delete_user(Context& context, const Request& request, Exchange&) {
   SKEP_CO_TRY(need_store(context));
   const manager::RemoveUser remove{request.parameter("name")};
   SKEP_CO_TRY(co_await context.control.write(remove));

@@ -49,8 +49,7 @@ Result<agent::VolumeCopy> asked_copy(CopyAction action, const Request& request,
 }
 
 template <CopyAction Action>
-asio::awaitable<Result<Response>> read_volume(Context& context, const Request& request,
-                                              Exchange& exchange) {
+Answer read_volume(Context& context, const Request& request, Exchange& exchange) {
   SKEP_CO_TRY_ASSIGN(agent::VolumeCopy copy, asked_copy(Action, request, exchange));
   const auto note = [&exchange](const nlohmann::json& line) {
     return exchange.write(framed(/*is_stderr=*/true, json_line(line)));
@@ -70,8 +69,7 @@ asio::awaitable<Result<Response>> read_volume(Context& context, const Request& r
 }
 
 template <CopyAction Action>
-asio::awaitable<Result<Response>> write_volume(Context& context, const Request& request,
-                                               Exchange& exchange) {
+Answer write_volume(Context& context, const Request& request, Exchange& exchange) {
   SKEP_CO_TRY_ASSIGN(agent::VolumeCopy copy, asked_copy(Action, request, exchange));
   SKEP_CO_TRY_ASSIGN(const std::optional<int64_t> bytes, request.query_number("bytes"));
   SKEP_CO_TRY_ASSIGN(const std::optional<int64_t> files, request.query_number("files"));
@@ -90,7 +88,7 @@ asio::awaitable<Result<Response>> write_volume(Context& context, const Request& 
   co_return Response::empty(204);
 }
 
-asio::awaitable<Result<Response>> mark_spare(Context& context, const Request& request, Exchange&) {
+Answer mark_spare(Context& context, const Request& request, Exchange&) {
   SKEP_CO_TRY(
       co_await context.copies.set_spare(request.parameter("name"), request.method == "POST"));
   co_return Response::empty(204);

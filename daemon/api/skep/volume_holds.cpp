@@ -43,7 +43,7 @@ Result<model::VolumeHold> named_hold(const Context& context, const Request& requ
   return fail(ErrorKind::not_found, "the hold on the volume has expired");
 }
 
-asio::awaitable<Result<Response>> create_hold(Context& context, const Request& request, Exchange&) {
+Answer create_hold(Context& context, const Request& request, Exchange&) {
   SKEP_CO_TRY(need_store(context));
   manager::HoldVolumes write;
   write.hold.volumes = request.query_values("volume");
@@ -58,8 +58,7 @@ asio::awaitable<Result<Response>> create_hold(Context& context, const Request& r
 
 // Renews the volume lease whenever the client sends something. An open connection alone doesn't
 // renew it: a suspended client would keep the tasks stopped for ever.
-asio::awaitable<Result<Response>> keep_hold(Context& context, const Request& request,
-                                            Exchange& exchange) {
+Answer keep_hold(Context& context, const Request& request, Exchange& exchange) {
   manager::HoldVolumes renewal;
   SKEP_CO_TRY_ASSIGN(renewal.hold, named_hold(context, request));
   const bool is_open = co_await exchange.hijack("text/plain");
@@ -75,8 +74,7 @@ asio::awaitable<Result<Response>> keep_hold(Context& context, const Request& req
   co_return Response::sent();
 }
 
-asio::awaitable<Result<Response>> inspect_hold(Context& context, const Request& request,
-                                               Exchange&) {
+Answer inspect_hold(Context& context, const Request& request, Exchange&) {
   SKEP_CO_TRY_ASSIGN(const model::VolumeHold hold, named_hold(context, request));
   SKEP_CO_TRY_ASSIGN(const store::View* store, need_store(context));
   if (store::is_silent(*store, hold.node))
@@ -87,7 +85,7 @@ asio::awaitable<Result<Response>> inspect_hold(Context& context, const Request& 
   co_return Response::json(json_text(json));
 }
 
-asio::awaitable<Result<Response>> delete_hold(Context& context, const Request& request, Exchange&) {
+Answer delete_hold(Context& context, const Request& request, Exchange&) {
   SKEP_CO_TRY_ASSIGN(const model::VolumeHold hold, named_hold(context, request));
   SKEP_CO_TRY_ASSIGN(const model::NodeId moved_to, queried_node(request, "moved-to"));
   const manager::EndHold end{hold.id, moved_to};
@@ -111,7 +109,7 @@ Result<model::NodeId> lost_home(const store::View& store, const std::string& vol
                   : "several lost nodes had volume " + volume + ": name one with --node");
 }
 
-asio::awaitable<Result<Response>> plan_move(Context& context, const Request& request, Exchange&) {
+Answer plan_move(Context& context, const Request& request, Exchange&) {
   SKEP_CO_TRY_ASSIGN(model::NodeId from, queried_node(request, "from"));
   SKEP_CO_TRY_ASSIGN(const model::NodeId to, queried_node(request, "to"));
   LargeRead read = co_await LargeRead::begin(context);
@@ -141,7 +139,7 @@ nlohmann::json home_json(const store::View& store, const model::VolumeClaim& cla
           {"User", is_used ? claim.service + "." + std::to_string(claim.slot) : ""}};
 }
 
-asio::awaitable<Result<Response>> list_homes(Context& context, const Request& request, Exchange&) {
+Answer list_homes(Context& context, const Request& request, Exchange&) {
   LargeRead read = co_await LargeRead::begin(context);
   SKEP_CO_TRY_ASSIGN(const store::View* store, read.store());
   std::string text;
@@ -158,7 +156,7 @@ asio::awaitable<Result<Response>> list_homes(Context& context, const Request& re
   co_return Response::json(std::move(text));
 }
 
-asio::awaitable<Result<Response>> record_home(Context& context, const Request& request, Exchange&) {
+Answer record_home(Context& context, const Request& request, Exchange&) {
   SKEP_CO_TRY(need_store(context));
   manager::ClaimVolume write;
   SKEP_CO_TRY_ASSIGN(write.claim, docker_json::parse_volume_home(request.body));

@@ -61,7 +61,7 @@ asio::awaitable<void> ask_vitals(Context& context, Role role, model::NodeId node
 }
 
 // The handler of GET /skep/v1/status/node.
-asio::awaitable<Result<Response>> own_vitals(Context& context, const Request&, Exchange&) {
+Answer own_vitals(Context& context, const Request&, Exchange&) {
   const manager::Membership membership = context.control.membership();
   status::Vitals vitals{.network_trouble = membership.network_trouble};
   if (membership.is_manager || membership.log_lost) vitals.disk_trouble = membership.error;
@@ -231,8 +231,7 @@ asio::awaitable<Status> send_feed(Context& context, ClusterFeed& feed, Exchange&
   co_return feed.state;
 }
 
-asio::awaitable<Result<Response>> watch_cluster(Context& context, const Request& request,
-                                                Exchange& exchange) {
+Answer watch_cluster(Context& context, const Request& request, Exchange& exchange) {
   SKEP_CO_TRY(need_store(context));
   // Lesser clients get only a part of the limit. So tasks with the role `read` can't lock out the
   // web page, and read-only logins can't lock out an administrator.
@@ -250,8 +249,7 @@ asio::awaitable<Result<Response>> watch_cluster(Context& context, const Request&
   co_return Response::sent();
 }
 
-asio::awaitable<Result<Response>> cluster_status(Context& context, const Request& request,
-                                                 Exchange&) {
+Answer cluster_status(Context& context, const Request& request, Exchange&) {
   SKEP_CO_TRY_ASSIGN(NodeVitals vitals, co_await gather_vitals(context, request.principal.role));
   std::string text;
   const auto keep = [&text](Picture picture) { text = std::move(picture.status); };
