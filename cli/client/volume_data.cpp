@@ -85,7 +85,7 @@ Result<VolumeSite> search_nodes(const VolumeSite& own, const Json& nodes,
   for (auto next = nodes.begin(); next != nodes.end();) {
     std::vector<std::future<Result<VolumeSite>>> batch;
     for (; next != nodes.end() && batch.size() < kNodesSearchedAtOnce; ++next) {
-      if (text_at(*next, "/Status/Message") == "node left the cluster") continue;
+      if (flag_at(*next, "/Status/Left")) continue;
       batch.push_back(
           std::async(std::launch::async, &examined, site_of(own.daemon, *next, own.name)));
     }

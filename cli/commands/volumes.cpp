@@ -290,9 +290,7 @@ Result<std::vector<Json>> all_volume_rows(const Daemon& daemon, const std::strin
                                           std::string& failures) {
   SKEP_TRY_ASSIGN(const Json known, daemon.get("/nodes"));
   std::vector<Json> nodes(known.begin(), known.end());
-  std::erase_if(nodes, [](const Json& node) {
-    return text_at(node, "/Status/Message") == "node left the cluster";
-  });
+  std::erase_if(nodes, [](const Json& node) { return flag_at(node, "/Status/Left"); });
   SKEP_TRY_ASSIGN(std::vector<Json> rows, cluster_volume_rows(daemon, filters));
   SKEP_TRY_ASSIGN(const Json volume_nodes, daemon.get("/skep/v1/volume-homes"));
   for (size_t next = 0; next < nodes.size();) {

@@ -38,6 +38,7 @@ struct NodeView {
   bool leader = false;     // the node leads the managers
   bool reachable = false;  // as a manager; meaningless for a worker
   std::optional<TrustView> trust;
+  bool left = false;  // the node has left the cluster
   bool operator==(const NodeView&) const = default;
 };
 

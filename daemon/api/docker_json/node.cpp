@@ -37,6 +37,7 @@ const Rows<NodeView> kStatusRows = {
     {"Message", SKEP_AT(node.status.message), Show::if_not_empty},
     {"Addr", SKEP_AT(node.status.address)},
     {"DataPathAddr", SKEP_AT(node.data_path), Show::if_not_empty},
+    {"Left", SKEP_AT(left), Show::if_not_empty},
 };
 
 void print_manager(const NodeView& view, Writer& out) {

@@ -112,6 +112,7 @@ docker_json::TrustView trust_view(const Context& context) {
 docker_json::NodeView node_view(model::NodeId leader, const model::Node& node) {
   docker_json::NodeView view;
   view.node = node;
+  view.left = node.has_left();
   view.leader = node.manager && leader == node.id;
   view.reachable = node.manager && node.manager->reachability == model::Reachability::reachable;
   const model::NodeTrust& trust = node.trust;

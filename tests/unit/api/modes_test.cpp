@@ -152,6 +152,18 @@ TEST_CASE("clients also wait for the global tasks that are still to be created")
   CHECK(world.counts() == R"({"CompletedTasks":0,"DesiredTasks":2,"RunningTasks":1})");
 }
 
+TEST_CASE("a node that has left is marked, and a node that has failed is not") {
+  ModeWorld world{model::Global()};
+  const std::string path = "/nodes/" + world.node(4).str();
+  CHECK(world.get(path)["Status"].value("Left", false));
+  world.change([&](store::Draft& draft) {
+    model::Node failed = *draft.node(world.node(4));
+    failed.status.down_since = skep::test::at(5);
+    draft.put(failed);
+  });
+  CHECK_FALSE(world.get(path)["Status"].contains("Left"));
+}
+
 TEST_CASE("a folded list has one slot for all that are alike, and hides no odd one") {
   ModeWorld world{model::Replicated{500}};
   for (uint64_t slot = 1; slot <= 500; ++slot)
