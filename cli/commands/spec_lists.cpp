@@ -1,4 +1,4 @@
-// Edits of lists and maps.
+// Edits the lists and maps of a spec, and splits an option's value into fields.
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/commands/spec_lists.hpp"
 

@@ -1,4 +1,4 @@
-// The CLI11 side of Grammar: declares options, parses arguments and reports usage errors.
+// The CLI11 side of Grammar: declares options, parses arguments and prints help and errors.
 //
 // Our commands don't use CLI11's callbacks or messages. CLI11 parses, then this file runs the
 // deepest named command outside the library, so no exception has to carry an exit code. Positional

@@ -1,4 +1,4 @@
-// Text of containerd.toml, hosts.toml and skepd.toml.
+// Writes a node's containerd.toml, hosts.toml and skepd.toml, and configures its rclone.
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/playground/node_config.hpp"
 

@@ -17,7 +17,7 @@
 #include "daemon/drivers/volume_driver.hpp"
 #include "tests/fuzz/answers.hpp"
 
-// Each malformed item would be a line.
+// Logging is off, because each malformed stream item would write a line.
 void skep::base::log(LogLevel, std::string_view, std::string_view) {}
 
 namespace skep::drivers {
@@ -27,7 +27,8 @@ using boost::asio::awaitable;
 
 std::string fuzzed_reply;
 
-// One call for each reader. What a driver has said is also passed on as a handle or a fabric.
+// Makes the chosen call; there is a call for each parser of replies. The fuzzed text also serves as
+// the opaque JSON that the daemon passes back to a driver, such as a handle.
 awaitable<void> make_fuzzed_call(uint8_t choice) {
   Result<std::unique_ptr<Plugin>> begun =
       co_await Plugin::begin(PluginConfig(), PluginEnvironment());

@@ -19,7 +19,7 @@ struct FuzzedCluster : ApiWorld {
     base::set_log_level("error");
     model::Node node = skep::test::node(2, "", "two");
     node.status.state = model::NodeState::ready;
-    node.manager.emplace();  // so that it is asked for audit events
+    node.manager.emplace();  // so that the node is asked for audit events
     task.service_name = "web";
     task.node = node.id;
     task.desired = task.status.state = model::TaskState::running;

@@ -79,7 +79,7 @@ struct FeedBench {
       model::Node& node = nodes.emplace_back(model::Node{{{random(), 1}}});
       node.status = {.state = model::NodeState::ready,
                      .address = model::Ipv4{0x0a000000 + number}.str()};
-      node.description.clear_tunnel = model::TunnelState::cut_off;  // so it is probed
+      node.description.clear_tunnel = model::TunnelState::cut_off;  // so the node is probed
       apply({store::upsert(node)});
     }
     open_streams({});
@@ -113,7 +113,7 @@ struct FeedBench {
   std::optional<Pacer> pacer;
   std::vector<StreamId> streams;
   std::vector<StreamId> notified;
-  // Since the last report.
+  // These measurements cover the time since the last report.
   double total_ms = 0;
   double longest_ms = 0;
   size_t items = 0;

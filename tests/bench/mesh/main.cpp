@@ -1,4 +1,4 @@
-// One real node, with real drivers and a real container, that is told of a large cluster.
+// Measures one real node, with real drivers and a real container, that is told of a large cluster.
 //
 // There are 10 000 nodes, 1 000 published services (one with 100 000 tasks), and an overlay
 // of 60 000 tasks. other_nodes.sh answers for all of them. CPU time is this process's, which
@@ -109,9 +109,9 @@ struct LargeCluster {
   }
 
   void tell(Change change) {
-    NetworkChanges news{self.id, {kIngress, kOverlay}};
-    news.changes.push_back(std::move(change));
-    node.agent->take(news);
+    NetworkChanges update{self.id, {kIngress, kOverlay}};
+    update.changes.push_back(std::move(change));
+    node.agent->take(update);
   }
 
   // Measures a topic's full state, and returns 60 tasks of its large service and 30 of a small one.

@@ -5,8 +5,8 @@
 //
 // Without arguments it runs the sizes of docs/scale.md, each in a process of its own. KIND is
 // plain, constrained, spread, overlay, or blocked: as many tasks again wait for a node that doesn't
-// exist. All times are the thread's CPU time. An event's figure is a median, each time in another
-// place.
+// exist. All times are the thread's CPU time. An event's time is the median of several
+// runs, each at another place in the cluster.
 // SPDX-License-Identifier: Apache-2.0
 #include <sys/resource.h>
 #include <sys/wait.h>
@@ -31,7 +31,7 @@ using namespace std::chrono_literals;
 using model::TaskState;
 
 constexpr size_t kSamples = 21;
-constexpr size_t kReportsPerTurn = 1000;  // as the queue takes them
+constexpr size_t kReportsPerTurn = 1000;  // the batch size of a leader's queue
 constexpr size_t kServicesPerTurn = 100;
 
 double cpu_ms() {

@@ -1,3 +1,5 @@
+// A simulated node for the scale benchmark: its session, its tasks and their reports.
+//
 // The description and the reports are as large as a real node's, since the managers store them.
 // SPDX-License-Identifier: Apache-2.0
 #include "tests/bench/scale/light_agent.hpp"
@@ -61,7 +63,7 @@ agent::SessionEvents LightAgent::events() {
   events.on_connected = [this](bool connected, const std::string&) {
     if (!connected) return set_synced(false);
     ++fleet_.sessions;
-    // Like a real node, it repeats all reports in a new session.
+    // Like a real node, the agent repeats all reports in a new session.
     std::vector<agent::TaskReport> reports;
     for (const auto& [id, task] : tasks_) {
       if (task.state != TaskState::assigned) reports.push_back(report_of(id, task));

@@ -21,11 +21,11 @@ namespace skep::bench {
 // What the agents of a process share. They keep the counts up to date.
 struct Fleet {
   bool frozen = false;  // tasks are received, but none starts
-  // At present, of the living agents:
+  // Current counts, over the agents that are alive:
   int64_t synced = 0;  // agents whose session has brought their complete assignments
   int64_t tasks = 0;   // in any state
   int64_t running = 0;
-  // Since the beginning:
+  // Totals since the process started:
   int64_t sessions = 0;
   int64_t items = 0;
   int64_t started = 0;
@@ -56,7 +56,7 @@ class LightAgent {
   struct Task {
     Slot slot;
     model::WallTime changed_at;
-    uint16_t number = 0;  // gives its pid and its local address
+    uint16_t number = 0;  // determines the task's pid and local address
     model::TaskState state = model::TaskState::assigned;
     bool on_overlay = false;
     bool listed = false;  // since the last full item

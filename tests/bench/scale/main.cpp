@@ -34,7 +34,7 @@ namespace {
 
 namespace asio = boost::asio;
 
-// Enough to reach a manager's limit on joins. Each one that is refused wastes two handshakes.
+// Enough to reach a manager's limit on joins. Each refused join wastes two handshakes.
 constexpr int kJoinsPerManager = 4;
 constexpr std::chrono::minutes kJoinDeadline{2};
 

@@ -26,7 +26,7 @@ using Clock = std::chrono::steady_clock;
 constexpr std::chrono::milliseconds kTurn{400};
 constexpr size_t kBlockBytes = 4096;
 constexpr uint64_t kBlocks = 4096;  // 16 MiB
-constexpr uint64_t kKeep = 20'000;  // entries, as a manager would
+constexpr uint64_t kKeep = 20'000;  // entries kept after a compaction, as by a manager
 
 class RawFile {
  public:
