@@ -26,7 +26,7 @@ int rule_of_misbehaviour(std::string_view line) {
     return line.find(words) != std::string_view::npos;
   };
   if (says(" threw ")) return 21;
-  if (says("a figure is named")) return 45;
+  if (says("a metric is named")) return 45;
   if (says("over the limit")) return 19;
   if (says("not UTF-8")) return 9;
   if (says("completed with status")) return 18;
@@ -136,8 +136,8 @@ void Ledger::logged(uint64_t number, int32_t level, std::string_view message) {
 
 void Ledger::metric(std::string_view name, int64_t value, bool set) {
   const std::lock_guard lock(mutex_);
-  int64_t& figure = metrics[std::string(name)];
-  figure = set ? value : figure + value;
+  int64_t& total = metrics[std::string(name)];
+  total = set ? value : total + value;
 }
 
 void Ledger::lost(std::string_view how) {

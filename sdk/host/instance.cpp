@@ -133,7 +133,7 @@ void metric(const skep_host* host, skep_str name, int64_t value, bool set) {
   if (here.metric_names.accept(text(name))) {
     here.listener.metric(text(name), value, set);
   } else {
-    here.misbehaving(0, "a figure is named \"" + readable(text(name), 80) +
+    here.misbehaving(0, "a metric is named \"" + readable(text(name), 80) +
                             "\"; names are [a-z0-9_.]{1,64}, and a driver has at most 64");
   }
 }

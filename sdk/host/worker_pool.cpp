@@ -30,10 +30,10 @@ bool WorkerPool::run(std::string key, std::function<void()> job) {
   return true;
 }
 
-bool WorkerPool::close(std::chrono::milliseconds patience) {
+bool WorkerPool::close(std::chrono::milliseconds timeout) {
   std::unique_lock lock(mutex_);
   closed_ = true;
-  const bool quiet = quiet_.wait_for(lock, patience, [this] { return unfinished_ == 0; });
+  const bool quiet = quiet_.wait_for(lock, timeout, [this] { return unfinished_ == 0; });
   ready_changed_.notify_all();
   return quiet;
 }

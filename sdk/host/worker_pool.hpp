@@ -34,8 +34,8 @@ class WorkerPool {
   bool run(std::string key, std::function<void()> job);
 
   // Stops accepting jobs and waits for the accepted ones. Returns false if that takes longer than
-  // `patience`. The threads are then still in use, and this object must never be destroyed.
-  bool close(std::chrono::milliseconds patience);
+  // `timeout`. The threads are then still in use, and this object must never be destroyed.
+  bool close(std::chrono::milliseconds timeout);
 
  private:
   struct Job {

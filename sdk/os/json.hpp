@@ -44,7 +44,7 @@ inline std::string json_excess(std::string_view text, const JsonBounds& bounds) 
     if ((opens || next == ',') && ++values > bounds.values)
       return "has more than " + std::to_string(bounds.values) + " values";
     if (next == ':' && ++members.back() > bounds.members)
-      return "has an object with more than " + std::to_string(bounds.members) + " members";
+      return "has an object with more than " + std::to_string(bounds.members) + " fields";
     if (next == ']' || next == '}') members.pop_back();
   }
   return "";

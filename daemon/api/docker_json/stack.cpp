@@ -51,7 +51,7 @@ Status parse_deploy_member(const std::string& key, const Json& json, StackDeploy
   if (key == "Prune") return Codec<bool>::parse(json, deploy.prune, path);
   if (key == "Keep") return Codec<std::vector<std::string>>::parse(json, deploy.keep, path);
   if (key == "SkipJobs") return Codec<bool>::parse(json, change.skips_jobs, path);
-  return fail(ErrorKind::invalid, "a deploy has no member " + key);
+  return fail(ErrorKind::invalid, "a deploy has no field " + key);
 }
 
 }  // namespace

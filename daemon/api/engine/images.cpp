@@ -148,9 +148,9 @@ asio::awaitable<void> pull_image(Context& context, const model::ImageReference& 
     const std::string& digest = image->digests.front();
     lines.add(json_line(Json{{"status", "Digest: " + digest.substr(digest.find('@') + 1)}}));
   }
-  const std::string news = before && before->id == image->id ? "Image is up to date for "
-                                                             : "Downloaded newer image for ";
-  lines.add(json_line(Json{{"status", "Status: " + news + name.familiar()}}));
+  const std::string outcome = before && before->id == image->id ? "Image is up to date for "
+                                                                : "Downloaded newer image for ";
+  lines.add(json_line(Json{{"status", "Status: " + outcome + name.familiar()}}));
   lines.end(Status());
 }
 

@@ -71,8 +71,8 @@ VolumeChange undoing(const ClusterVolume& volume, VolumeChange change) {
   return change;
 }
 
-std::string delay_of(const ClusterVolume& volume, const model::VolumeTrouble& trouble) {
-  if (!trouble.error.empty()) return trouble.error;
+std::string delay_of(const ClusterVolume& volume, const model::VolumeTrouble& errors) {
+  if (!errors.error.empty()) return errors.error;
   for (const model::VolumeAttachment& one : volume.attachments) {
     if (!one.obstacle.empty()) return one.obstacle;
   }
@@ -91,15 +91,15 @@ asio::awaitable<Result<store::Row<ClusterVolume>>> carry_out(Context& context,
     SKEP_CO_TRY_ASSIGN(const store::View* view, need_store(context));
     const store::Row<ClusterVolume> volume =
         view->get(model::VolumeId::parse(id).value_or(change.volume));
-    const model::VolumeTrouble* trouble = volume ? open_step(*volume, change) : nullptr;
-    if (!trouble) co_return volume;
-    const std::string text = "volume " + volume->spec.name + ": " + delay_of(*volume, *trouble);
-    if (trouble->given_up) {
+    const model::VolumeTrouble* errors = volume ? open_step(*volume, change) : nullptr;
+    if (!errors) co_return volume;
+    const std::string text = "volume " + volume->spec.name + ": " + delay_of(*volume, *errors);
+    if (errors->given_up) {
       SKEP_CO_TRY(co_await context.control.write(undoing(*volume, change)));
       co_return fail(ErrorKind::invalid, text);
     }
     // Wait for a second failure, because another node may make the second attempt and succeed.
-    if (trouble->failures > 1 || base::mono_time() >= end)
+    if (errors->failures > 1 || base::mono_time() >= end)
       co_return fail(ErrorKind::unavailable, text + " (the cluster keeps trying)");
   }
 }

@@ -79,19 +79,20 @@ struct ReadPool::Turns {
 };
 
 ReadPool::ReadPool(asio::any_io_executor loop)
-    : turns_(std::make_shared<Turns>(std::move(loop))), work_(kReadThreads) {}
+    : permits_(std::make_shared<Turns>(std::move(loop))), work_(kReadThreads) {}
 
 asio::awaitable<LargeRead> LargeRead::begin(Context& context) {
-  const std::shared_ptr<ReadPool::Turns> turns = context.reads.turns_;
-  const ReadPool::Turns::Waiter waiter(*turns);
-  while (turns->taken == ReadPool::kTurnsMax) co_await turns->freed.changed();
+  const std::shared_ptr<ReadPool::Turns> permits = context.reads.permits_;
+  const ReadPool::Turns::Waiter waiter(*permits);
+  while (permits->taken == ReadPool::kTurnsMax) co_await permits->freed.changed();
   co_return LargeRead(context);
 }
 
-LargeRead::LargeRead(Context& context) : work_(context.reads.work_), turns_(context.reads.turns_) {
-  snapshot_ =
-      need_store(context).map([&](auto) { return turns_->snapshot_of(*context.control.store()); });
-  ++turns_->taken;
+LargeRead::LargeRead(Context& context)
+    : work_(context.reads.work_), permits_(context.reads.permits_) {
+  snapshot_ = need_store(context).map(
+      [&](auto) { return permits_->snapshot_of(*context.control.store()); });
+  ++permits_->taken;
 }
 
 LargeRead::~LargeRead() {
@@ -99,10 +100,10 @@ LargeRead::~LargeRead() {
 }
 
 void LargeRead::end_turn() {
-  if (!turns_) return;
-  --turns_->taken;
-  turns_->freed.notify();
-  turns_.reset();
+  if (!permits_) return;
+  --permits_->taken;
+  permits_->freed.notify();
+  permits_.reset();
 }
 
 Result<const store::View*> LargeRead::store() const {
@@ -165,7 +166,7 @@ asio::awaitable<void> LargeRead::wait_out_stall() {
   for (const auto end = stalled_ + kStallMax; stalled_ < end;) {
     co_await async::sleep_for(kStallStep);
     stalled_ += kStallStep;
-    if (turns_->waiting > 0 && stalled_ >= kStallMaxWhenBusy) break;
+    if (permits_->waiting > 0 && stalled_ >= kStallMaxWhenBusy) break;
   }
 }
 

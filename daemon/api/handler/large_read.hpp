@@ -62,7 +62,7 @@ class ReadPool {
   friend class LargeRead;
   struct Turns;
 
-  std::shared_ptr<Turns> turns_;  // shared with the reads, whose frames may outlive the pool
+  std::shared_ptr<Turns> permits_;  // shared with the reads, whose frames may outlive the pool
   async::BlockingWork work_;
 };
 
@@ -104,7 +104,7 @@ class LargeRead {
   void end_turn();
 
   async::BlockingWork& work_;
-  std::shared_ptr<ReadPool::Turns> turns_;  // null once the permit is released
+  std::shared_ptr<ReadPool::Turns> permits_;  // null once the permit is released
   Result<std::shared_ptr<const store::View>> snapshot_;
   std::chrono::milliseconds stalled_{0};  // the total time spent waiting for the client
 };

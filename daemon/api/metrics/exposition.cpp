@@ -27,8 +27,8 @@ std::string& Exposition::family(std::string_view name, std::string_view type,
   return lines;
 }
 
-void Exposition::add(const MetricLabels& labels, std::initializer_list<Figure> figures) {
-  for (const auto& [name, value, help] : figures) {
+void Exposition::add(const MetricLabels& labels, std::initializer_list<Figure> metrics) {
+  for (const auto& [name, value, help] : metrics) {
     std::string& lines = family(name, name.ends_with("_total") ? "counter" : "gauge", help);
     lines += name;
     if (!labels.text().empty()) lines.append("{").append(labels.text()).append("}");

@@ -38,7 +38,7 @@ struct Figure {
 
 class Exposition {
  public:
-  void add(const MetricLabels& labels, std::initializer_list<Figure> figures);
+  void add(const MetricLabels& labels, std::initializer_list<Figure> metrics);
   // `name` is a literal.
   void add_histogram(std::string_view name, const base::Durations& times, std::string_view help);
   std::string text() const;

@@ -46,8 +46,8 @@ struct TaskTroubles {
 };
 
 void add_service_metrics(Exposition& out, const store::View& store, const model::Service& service,
-                         const model::TaskCounts& counts, const TaskTroubles& troubles) {
-  const auto& [pending, failure] = troubles;
+                         const model::TaskCounts& counts, const TaskTroubles& errors) {
+  const auto& [pending, failure] = errors;
   MetricLabels labels = MetricLabels().with("service", service.name);
   if (const auto spec = store.spec_of(service); spec->labels.contains(model::kStackLabel))
     labels = labels.with("stack", spec->labels.at(model::kStackLabel));
@@ -70,17 +70,17 @@ void add_service_metrics(Exposition& out, const store::View& store, const model:
 void add_cluster_metrics(Exposition& out, const store::View& store) {
   store.each_node([&](const auto& node) { add_member_metrics(out, *node); });
   std::map<model::TaskState, size_t> tasks;
-  std::map<model::ServiceId, TaskTroubles> troubles;
+  std::map<model::ServiceId, TaskTroubles> errors;
   store.each_task([&](const store::Row<model::Task>& task) {
     const model::TaskState state = task->status.state;
     ++tasks[state];
-    if (task->wanted() && state <= model::TaskState::pending) ++troubles[task->service].pending;
+    if (task->wanted() && state <= model::TaskState::pending) ++errors[task->service].pending;
     if (state != model::TaskState::failed && state != model::TaskState::rejected) return;
-    model::WallTime& failure = troubles[task->service].failure;
+    model::WallTime& failure = errors[task->service].failure;
     failure = std::max(failure, task->status.applied_at);
   });
   for (const auto& [id, counts] : status::count_tasks(store))
-    add_service_metrics(out, store, *store.service(id), counts, troubles[id]);
+    add_service_metrics(out, store, *store.service(id), counts, errors[id]);
   for (const auto& [state, count] : tasks) {
     out.add(MetricLabels().with("state", model::task_state_name(state)),
             {{"skep_tasks", count, "Tasks by their last known state, with the history."}});

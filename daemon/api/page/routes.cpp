@@ -35,7 +35,7 @@ Result<TextMembers> text_members(const Request& request) {
   try {
     return parse_json(request.body).get<TextMembers>();
   } catch (const nlohmann::json::exception&) {
-    return fail(ErrorKind::invalid, "the body must be a JSON object whose members are strings");
+    return fail(ErrorKind::invalid, "the body must be a JSON object whose fields are strings");
   }
 }
 

@@ -49,17 +49,17 @@ bool is_ascii_key(std::string_view key) {
 Status check_answered_names(const model::Task& task, AnswerAbout about, std::string_view body) {
   const nlohmann::json answer = parse_json(body, kInspectBounds);
   bool honest = answer.is_object();
-  for (auto member = answer.begin(); honest && member != answer.end(); ++member) {
-    const std::string text = member->is_string() ? member->get<std::string>() : "";
-    if (docker_json::same_word(member.key(), "Id")) {
+  for (auto field = answer.begin(); honest && field != answer.end(); ++field) {
+    const std::string text = field->is_string() ? field->get<std::string>() : "";
+    if (docker_json::same_word(field.key(), "Id")) {
       honest = about == AnswerAbout::exec ? agent::node_of_exec(text) == task.node
                                           : text == agent::container_id_of(task.id);
-    } else if (docker_json::same_word(member.key(), "Name")) {
+    } else if (docker_json::same_word(field.key(), "Name")) {
       honest = text == "/" + model::task_name(task);
-    } else if (docker_json::same_word(member.key(), "Image")) {
-      honest = member->is_string() && (text.empty() || model::is_image_id(text));
+    } else if (docker_json::same_word(field.key(), "Image")) {
+      honest = field->is_string() && (text.empty() || model::is_image_id(text));
     } else {
-      honest = is_ascii_key(member.key());
+      honest = is_ascii_key(field.key());
     }
   }
   if (honest) return {};
@@ -76,9 +76,9 @@ Result<std::string> with_confirmed_ids(const store::View& store, const std::stri
   if (!answer.is_object()) return faulty_answer(node);
   const std::string claimed =
       answer["ContainerID"].is_string() ? answer["ContainerID"].get<std::string>() : "";
-  std::erase_if(answer.get_ref<nlohmann::json::object_t&>(), [](const auto& member) {
-    return !is_ascii_key(member.first) || docker_json::same_word(member.first, "ID") ||
-           docker_json::same_word(member.first, "ContainerID");
+  std::erase_if(answer.get_ref<nlohmann::json::object_t&>(), [](const auto& field) {
+    return !is_ascii_key(field.first) || docker_json::same_word(field.first, "ID") ||
+           docker_json::same_word(field.first, "ContainerID");
   });
   model::TaskId owner;
   store.each_task_of_node(node, [&](const store::Row<model::Task>& task) {
@@ -122,7 +122,7 @@ std::string with_container_id(std::string_view path, const std::string& id) {
   return "/containers/" + id + std::string(path.substr(end));
 }
 
-// `docker inspect TASK` asks for a container first, and scripts expect a task's members in the
+// `docker inspect TASK` asks for a container first, and scripts expect a task's fields in the
 // answer. So the answer has the fields of both. The task's ID is left out: Go ignores case, and
 // would take it for the container's Id.
 Answer inspect_with_task(Context& context, const Request& request, store::Row<model::Task> task,
@@ -130,17 +130,17 @@ Answer inspect_with_task(Context& context, const Request& request, store::Row<mo
   SKEP_CO_TRY_ASSIGN(const store::View* store, need_store(context));
   const store::Row<model::Task> present = store->task(task->id);
   if (!present) co_return fail(ErrorKind::not_found, "No such container: " + task->id.str());
-  nlohmann::ordered_json members = parse_json<nlohmann::ordered_json>(
+  nlohmann::ordered_json fields = parse_json<nlohmann::ordered_json>(
       docker_json::task_to_json(TaskViews(*store, request.principal.role).of(*present)));
-  members.erase("ID");
-  members["Status"].emplace("Err", "");  // a client's --format template fails on a missing field
+  fields.erase("ID");
+  fields["Status"].emplace("Err", "");  // a client's --format template fails on a missing field
   const Result<std::string> body =
       co_await fetch_from_node(context, request, task->node, "GET", path, kInspectBytesMax);
   // Report any failure as 404. Only then does the client go on to inspect the task, which matters
   // most when the node is down.
   if (!body) co_return fail(ErrorKind::not_found, body.error().message);
   SKEP_CO_TRY(check_answered_names(*task, AnswerAbout::container, *body));
-  co_return Response::json(body->substr(0, body->rfind('}')) + "," + members.dump().substr(1));
+  co_return Response::json(body->substr(0, body->rfind('}')) + "," + fields.dump().substr(1));
 }
 
 asio::awaitable<Result<store::Row<model::Task>>> locate_container(Context& context,
@@ -159,7 +159,7 @@ asio::awaitable<Result<store::Row<model::Task>>> locate_container(Context& conte
 }
 
 // Refuses a name that fits both a container and a task. Otherwise the role deploy could name a
-// plain container "web.1", and get the execs that are meant for the task.
+// standalone container "web.1", and get the execs that are meant for the task.
 asio::awaitable<Status> check_no_task_has_name(Context& context, const store::View& rows,
                                                const agent::Container& plain) {
   store::Row<model::Task> task;
@@ -171,7 +171,7 @@ asio::awaitable<Status> check_no_task_has_name(Context& context, const store::Vi
   if (!task) co_return Status();
   co_return fail(ErrorKind::invalid,
                  plain.name + " is ambiguous: use " + plain.id.substr(0, 12) +
-                     " for the plain container, or rename it to reach the task");
+                     " for the standalone container, or rename it to reach the task");
 }
 
 }  // namespace

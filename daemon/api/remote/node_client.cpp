@@ -274,20 +274,20 @@ asio::awaitable<void> step_through(const std::function<asio::awaitable<void>(siz
 asio::awaitable<Result<std::unique_ptr<NodeReply>>> ask_node(Context& context, const Request& asker,
                                                              model::NodeId node,
                                                              NodeRequest request) {
-  const std::string noun = node_noun(context, node);
-  auto reply = std::make_unique<TunnelReply>(noun, request.window_bytes);
+  const std::string name = node_noun(context, node);
+  auto reply = std::make_unique<TunnelReply>(name, request.window_bytes);
   asio::awaitable<Status> sending =
       reply->send(context, asker, node, request.method, request.target, "", request.body);
-  SKEP_CO_TRY(co_await in_time(std::move(sending), noun));
+  SKEP_CO_TRY(co_await in_time(std::move(sending), name));
   co_return std::unique_ptr<NodeReply>(std::move(reply));
 }
 
 asio::awaitable<Result<std::string>> fetch_from_node(Context& context, const Request& asker,
                                                      model::NodeId node, std::string method,
                                                      std::string target, size_t bytes_max) {
-  const std::string noun = node_noun(context, node);
-  TunnelReply reply(noun, transport::Tunnel::kWindowBytes);
-  SKEP_CO_TRY(co_await in_time(reply.send(context, asker, node, method, target, "", ""), noun));
+  const std::string name = node_noun(context, node);
+  TunnelReply reply(name, transport::Tunnel::kWindowBytes);
+  SKEP_CO_TRY(co_await in_time(reply.send(context, asker, node, method, target, "", ""), name));
   SKEP_CO_TRY(co_await reply.check());
   co_return co_await reply.read_all(bytes_max);
 }
@@ -302,8 +302,8 @@ asio::awaitable<void> wait_to_ask(base::MonoTime begun, size_t index) {
   if (index < kNodesAskedWithoutDelay) co_return;
   const base::MonoTime due =
       begun + kAskingInterval * static_cast<int64_t>(index - kNodesAskedWithoutDelay);
-  asio::steady_timer turn(co_await asio::this_coro::executor, due - base::mono_time());
-  co_await turn.async_wait(asio::use_awaitable);
+  asio::steady_timer timer(co_await asio::this_coro::executor, due - base::mono_time());
+  co_await timer.async_wait(asio::use_awaitable);
 }
 
 asio::awaitable<void> for_many_nodes(Context& context, size_t count,

@@ -23,8 +23,8 @@ Result<compose::LoadOptions> parse_compose_request(const std::string& body) {
       "the body must be a JSON object with the string File, and optionally Name and Variables");
   const nlohmann::json json = parse_json(body);
   if (!json.contains("File")) return malformed;
-  for (auto member = json.begin(); member != json.end(); ++member) {
-    if (!member->is_string() || !model::is_among(member.key(), "File Name Variables"))
+  for (auto field = json.begin(); field != json.end(); ++field) {
+    if (!field->is_string() || !model::is_among(field.key(), "File Name Variables"))
       return malformed;
   }
   compose::LoadOptions options;

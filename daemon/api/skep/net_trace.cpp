@@ -273,7 +273,7 @@ class Tracer {
       if (task->address != address) continue;
       cross(network, *task);
       say("Network {} leads to {}.", network.spec.name, way_to(network, *task, to_.port));
-      const store::Row<model::Task> row = store_.task(task->id);  // null: a plain container
+      const store::Row<model::Task> row = store_.task(task->id);  // null: a standalone container
       if (!row || row->status.state == model::TaskState::running) return Outcome::arrives;
       say("That task isn't running yet.");
       return Outcome::fails;
@@ -308,7 +308,7 @@ class Tracer {
         }
       }
     }
-    say("No service publishes port {}; a process or a plain container of {} could answer.",
+    say("No service publishes port {}; a process or a standalone container of {} could answer.",
         port_text(*to_.port), hostname(node));
     return Outcome::leaves;
   }
@@ -340,7 +340,8 @@ class Tracer {
   Outcome to_published_port(const Network& ingress, const endpoints::ServiceEntry& service) {
     say("Port {} is published by service {}.", port_text(*to_.port), service.names.front());
     if (std::ranges::count(store_.node(here_)->description.ports_in_use, *to_.port) > 0) {
-      say("A process or plain container of {} holds that port and gets the connection instead.",
+      say("A process or standalone container of {} holds that port and gets the connection "
+          "instead.",
           hostname(here_));
       return Outcome::fails;
     }

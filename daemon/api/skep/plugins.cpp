@@ -103,9 +103,9 @@ Json operations(const drivers::Plugin& plugin) {
 
 Json figures(const drivers::Plugin& plugin) {
   Json all = Json::array();
-  for (const auto& [name, figure] : plugin.driver_metrics().values()) {
+  for (const auto& [name, metric] : plugin.driver_metrics().values()) {
     all.push_back(Json(
-        {{"name", name}, {"kind", figure.gauge ? "gauge" : "counter"}, {"value", figure.value}}));
+        {{"name", name}, {"kind", metric.gauge ? "gauge" : "counter"}, {"value", metric.value}}));
   }
   return all;
 }

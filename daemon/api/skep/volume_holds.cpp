@@ -67,7 +67,8 @@ Answer keep_hold(Context& context, const Request& request, Exchange& exchange) {
     if (!heartbeat) break;
     const Result<std::string> renewed = co_await context.control.write(renewal);
     if (!renewed && renewed.error().kind == ErrorKind::not_found) break;
-    if (!renewed) base::log_warning("api", "a hold isn't renewed: " + renewed.error().message);
+    if (!renewed)
+      base::log_warning("api", "a volume lease isn't renewed: " + renewed.error().message);
   }
   const manager::EndHold end{renewal.hold.id, model::NodeId()};
   if (named_hold(context, request)) SKEP_CO_TRY(co_await context.control.write(end));
@@ -95,16 +96,16 @@ Answer delete_hold(Context& context, const Request& request, Exchange&) {
 
 Result<model::NodeId> lost_home(const store::View& store, const std::string& volume,
                                 std::string_view hostname) {
-  std::set<model::NodeId> homes;
+  std::set<model::NodeId> nodes;
   store.each<model::VolumeClaim>([&](const store::Row<model::VolumeClaim>& claim) {
     if (claim->volume == volume && store::is_silent(store, claim->node) &&
         (hostname.empty() || hostname == claim->hostname)) {
-      homes.insert(claim->node);
+      nodes.insert(claim->node);
     }
   });
-  if (homes.size() == 1) return *homes.begin();
+  if (nodes.size() == 1) return *nodes.begin();
   return fail(ErrorKind::conflict,
-              homes.empty()
+              nodes.empty()
                   ? "no service has volume " + volume + " on a node that is down or removed"
                   : "several lost nodes had volume " + volume + ": name one with --node");
 }
@@ -145,11 +146,11 @@ Answer list_homes(Context& context, const Request& request, Exchange&) {
   std::string text;
   const auto list = [&] {
     const std::string_view name = request.query_value("volume");
-    nlohmann::json homes = nlohmann::json::array();
+    nlohmann::json nodes = nlohmann::json::array();
     store->each<model::VolumeClaim>([&](const store::Row<model::VolumeClaim>& claim) {
-      if (name.empty() || name == claim->volume) homes.push_back(home_json(*store, *claim));
+      if (name.empty() || name == claim->volume) nodes.push_back(home_json(*store, *claim));
     });
-    text = json_text(homes);
+    text = json_text(nodes);
     return Status();
   };
   SKEP_CO_TRY(co_await read.run(list));

@@ -70,9 +70,9 @@ nlohmann::json short_row(const Picture&, const model::Node& node) {
   return json;
 }
 
-nlohmann::json short_row(const Picture& picture, const model::Service& service) {
-  const store::Row<model::ServiceSpec> spec = picture.view->spec_of(service);
-  const status::TaskCounts& counts = picture.counts.at(service.id);
+nlohmann::json short_row(const Picture& snapshot, const model::Service& service) {
+  const store::Row<model::ServiceSpec> spec = snapshot.view->spec_of(service);
+  const status::TaskCounts& counts = snapshot.counts.at(service.id);
   nlohmann::json json = {{"Name", service.name},
                          {"Image", spec->task.container.image},
                          {"Mode", model::mode_name(spec->mode)},
@@ -97,8 +97,8 @@ nlohmann::json short_row(const Picture& picture, const model::Service& service) 
   return json;
 }
 
-nlohmann::json short_row(const Picture& picture, const model::Task& task) {
-  const store::View& view = *picture.view;
+nlohmann::json short_row(const Picture& snapshot, const model::Task& task) {
+  const store::View& view = *snapshot.view;
   nlohmann::json json;
   json["Service"] = task.service.str();
   json["State"] = model::task_state_name(task.status.state);
@@ -138,12 +138,12 @@ std::set<store::IdOf<T>> changed_rows(const Picture* before, const Picture& afte
 
 // Prints the rows as the field `,"NAME":{ID:row}`. Returns "" if `ids` is empty.
 template <class Id>
-std::string rows_member(const std::string& name, const Picture& picture, const std::set<Id>& ids) {
+std::string rows_member(const std::string& name, const Picture& snapshot, const std::set<Id>& ids) {
   std::string text;
   for (const Id id : ids) {
-    const auto row = picture.view->get(id);
+    const auto row = snapshot.view->get(id);
     text += (text.empty() ? ",\"" + name + "\":{\"" : ",\"") + id.str() +
-            "\":" + (row ? json_text(short_row(picture, *row)) : "null");
+            "\":" + (row ? json_text(short_row(snapshot, *row)) : "null");
   }
   return text.empty() ? text : std::move(text) + "}";
 }
@@ -209,13 +209,13 @@ std::string difference_line(const Picture* before, const Picture& after) {
       continue;
     after.view->each_task_of_service(id, [&](const auto& task) { tasks.insert(task->id); });
   }
-  std::string members = before ? changed_lists_member(before, after) : ",\"Reset\":true";
-  if (!before || before->status != after.status) members += ",\"Status\":" + after.status;
-  members += rows_member("Nodes", after, changed_rows<model::Node>(before, after));
-  members += rows_member("Services", after, services);
-  members += rows_member("Tasks", after, tasks);
-  if (members.empty()) return {};
-  return "{\"Time\":\"" + model::time_text(after.time) + "\"" + members + "}\n";
+  std::string fields = before ? changed_lists_member(before, after) : ",\"Reset\":true";
+  if (!before || before->status != after.status) fields += ",\"Status\":" + after.status;
+  fields += rows_member("Nodes", after, changed_rows<model::Node>(before, after));
+  fields += rows_member("Services", after, services);
+  fields += rows_member("Tasks", after, tasks);
+  if (fields.empty()) return {};
+  return "{\"Time\":\"" + model::time_text(after.time) + "\"" + fields + "}\n";
 }
 
 }  // namespace skep::api

@@ -49,14 +49,14 @@ Status socket_call(ssize_t result, std::string_view what) {
 
 // The index of a socket that has something to read.
 Result<size_t> first_readable(std::span<const Socket> sockets, const Socket& client,
-                              std::string_view awaited, std::chrono::milliseconds patience) {
+                              std::string_view awaited, std::chrono::milliseconds timeout) {
   std::vector<pollfd> watched;
   for (const Socket& one : sockets) watched.push_back({one.get(), POLLIN, 0});
   watched.push_back({client.get(), 0, 0});
-  const auto patience_ms = static_cast<int>(patience.count());
-  if (TEMP_FAILURE_RETRY(poll(watched.data(), watched.size(), patience_ms)) <= 0) {
+  const auto timeout_ms = static_cast<int>(timeout.count());
+  if (TEMP_FAILURE_RETRY(poll(watched.data(), watched.size(), timeout_ms)) <= 0) {
     return fail(ErrorKind::deadline,
-                fmt::format("{} did not arrive within {} ms", awaited, patience_ms));
+                fmt::format("{} did not arrive within {} ms", awaited, timeout_ms));
   }
   if (watched.back().revents != 0) {
     int number = 0;
@@ -103,16 +103,16 @@ uint16_t Socket::port() const {
   return ntohs(own.inet.sin_port);
 }
 
-Status Conversation::exchange(std::chrono::milliseconds patience) const {
+Status Conversation::exchange(std::chrono::milliseconds timeout) const {
   char byte = 0;
   SocketAddress sender;
   SKEP_TRY(send_request(client_end));
-  SKEP_TRY(first_readable({&server_end, 1}, client_end, "the request", patience));
+  SKEP_TRY(first_readable({&server_end, 1}, client_end, "the request", timeout));
   SKEP_TRY(socket_call(recvfrom(server_end.get(), &byte, 1, 0, sender.raw(), &sender.size),
                        "reading the request"));
   SKEP_TRY(socket_call(sendto(server_end.get(), &byte, 1, MSG_NOSIGNAL, sender.raw(), sender.size),
                        "sending the reply"));
-  SKEP_TRY(first_readable({&client_end, 1}, client_end, "the reply", patience));
+  SKEP_TRY(first_readable({&client_end, 1}, client_end, "the reply", timeout));
   const ssize_t size = recv(client_end.get(), &byte, 1, 0);
   if (size == 0) return fail(ErrorKind::unavailable, "the connection was closed");
   return socket_call(size, "reading the reply");
@@ -130,7 +130,7 @@ Result<Servers> Servers::listen_at(const std::vector<Station>& stations, Transpo
 }
 
 Result<Conversation> Servers::call(const Station& client, const std::string& address,
-                                   uint16_t to_port, std::chrono::milliseconds patience) {
+                                   uint16_t to_port, std::chrono::milliseconds timeout) {
   const bool udp = transport_ == Transport::udp;
   Conversation made;
   SKEP_TRY_ASSIGN(made.client_end,
@@ -138,7 +138,7 @@ Result<Conversation> Servers::call(const Station& client, const std::string& add
   SKEP_TRY(made.client_end.connect_to(address, to_port));
   if (udp) SKEP_TRY(send_request(made.client_end));
   SKEP_TRY_ASSIGN(made.server,
-                  first_readable(sockets_, made.client_end, "the connection", patience));
+                  first_readable(sockets_, made.client_end, "the connection", timeout));
   const int server = sockets_[made.server].get();
   SocketAddress source;
   if (udp) {
@@ -148,7 +148,7 @@ Result<Conversation> Servers::call(const Station& client, const std::string& add
                                : accept4(server, source.raw(), &source.size, SOCK_CLOEXEC));
   SKEP_TRY(socket_call(made.server_end.get(), "accepting the connection"));
   made.source = source.text();
-  SKEP_TRY(made.exchange(patience));
+  SKEP_TRY(made.exchange(timeout));
   return made;
 }
 

@@ -64,7 +64,7 @@ struct Conversation {
   Socket client_end;  // closes first, so TIME_WAIT keeps its port from being used again
 
   // Sends a byte to the server and back.
-  Status exchange(std::chrono::milliseconds patience = kPacketPatience) const;
+  Status exchange(std::chrono::milliseconds timeout = kPacketPatience) const;
 };
 
 // Servers of one transport that listen on the same port at several stations.
@@ -75,7 +75,7 @@ class Servers {
 
   // Opens a new flow to the server behind `address`, and completes one exchange.
   Result<Conversation> call(const Station& client, const std::string& address, uint16_t to_port,
-                            std::chrono::milliseconds patience = kPacketPatience);
+                            std::chrono::milliseconds timeout = kPacketPatience);
 
  private:
   Transport transport_ = Transport::tcp;

@@ -47,7 +47,7 @@ void Output::write_out(Lock& lock, FramePieces& pieces) {
   lock.lock();
   writing_ = false;
   free_.notify_all();
-  if (!backlog_.empty() || !figures_.empty()) work_.notify_one();
+  if (!backlog_.empty() || !metrics_.empty()) work_.notify_one();
 }
 
 void Output::send(const FrameHead& head, std::string_view second, std::string_view rest) {
@@ -60,7 +60,7 @@ void Output::send(const FrameHead& head, std::string_view second, std::string_vi
     const auto place = senders_.insert(mine);
     free_.wait(lock, my_turn);
     senders_.erase(place);
-    if (!backlog_.empty() || !figures_.empty()) work_.notify_one();
+    if (!backlog_.empty() || !metrics_.empty()) work_.notify_one();
   }
   const FramePieces::Sent sent = pieces.send_some(socket_);
   if (sent == FramePieces::Sent::gone) leave(errno);
@@ -104,22 +104,22 @@ void Output::log(uint64_t number, int32_t level, std::string_view message) {
 
 void Output::figure(std::string_view name, int64_t value, bool set) {
   const Lock lock(mutex_);
-  int64_t& figure = figures_[{std::string(name), set}];
+  int64_t& total = metrics_[{std::string(name), set}];
   // Wrap around like any counter, avoiding signed overflow.
-  figure = set ? value
-               : static_cast<int64_t>(static_cast<uint64_t>(figure) + static_cast<uint64_t>(value));
-  if (need_thread() && figures_.size() == 1) work_.notify_one();
+  total = set ? value
+              : static_cast<int64_t>(static_cast<uint64_t>(total) + static_cast<uint64_t>(value));
+  if (need_thread() && metrics_.size() == 1) work_.notify_one();
 }
 
 void Output::collect_figures() {
-  for (const auto& [key, value] : figures_) {
+  for (const auto& [key, value] : metrics_) {
     FrameHead head;
     head.kind = FrameKind::metric;
     head.code = key.second ? 1 : 0;
     head.value = value;
     enqueue(FramePieces(head, {}, {}, key.first));
   }
-  figures_.clear();
+  metrics_.clear();
   figures_next_ = std::chrono::steady_clock::now() + kFiguresEvery;
 }
 
@@ -160,7 +160,7 @@ void Output::serve() {
             " lines of its log were dropped: they came faster than they could be read";
         enqueue(FramePieces(head, {}, {}, line));  // even if the backlog is full
       }
-    } else if (figures_.empty()) {
+    } else if (metrics_.empty()) {
       work_.wait(lock);
     } else if (std::chrono::steady_clock::now() >= figures_next_) {
       collect_figures();
@@ -172,7 +172,7 @@ void Output::serve() {
 
 void Output::flush() {
   Lock lock(mutex_);
-  if (!figures_.empty()) {
+  if (!metrics_.empty()) {
     collect_figures();
     work_.notify_one();
   }

@@ -62,7 +62,7 @@ class Output {
   uint64_t flushed_ = 0;             // those sent
   std::multiset<uint64_t> senders_;  // the flushed_ value that each blocked sender waits for
   uint64_t dropped_ = 0;             // log lines dropped since the last report
-  std::map<std::pair<std::string, bool>, int64_t, std::less<>> figures_;  // not sent yet
+  std::map<std::pair<std::string, bool>, int64_t, std::less<>> metrics_;  // not sent yet
   std::chrono::steady_clock::time_point figures_next_{};
 };
 

@@ -233,7 +233,7 @@ TEST_CASE("only admin gives options to ps") {
   CHECK_FALSE(is_refused(world.ask("GET", "/containers/plain/top")));
 }
 
-TEST_CASE("deploy can neither create nor start a plain container that reaches beyond itself") {
+TEST_CASE("deploy can neither create nor start a standalone container that reaches beyond itself") {
   RolesWorld world;
   const auto needs_admin = [&](const std::string& host) {
     return world.needs_admin("/containers/create",
@@ -260,7 +260,7 @@ TEST_CASE("deploy can neither create nor start a plain container that reaches be
   CHECK(world.needs_admin("/containers/bound/update", "{}"));
 }
 
-TEST_CASE("a plain container can't pose as a task by its labels") {
+TEST_CASE("a standalone container can't pose as a task by its labels") {
   ApiWorld world;
   agent::Container& container = world.add_container("c1");
   container.labels["com.docker.swarm.task.id"] = "t1";

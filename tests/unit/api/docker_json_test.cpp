@@ -161,7 +161,7 @@ TEST_CASE("settings that skep honours aren't rejected") {
 }
 
 // Each new member is compared with those before it: half a million would take minutes.
-TEST_CASE("a request object is limited to thousands of members") {
+TEST_CASE("a request object is limited to thousands of fields") {
   const auto labels = [](int count) {
     std::string text;
     for (int i = 0; i < count; ++i) text += ",\"" + std::to_string(i) + "\":\"\"";
@@ -170,7 +170,7 @@ TEST_CASE("a request object is limited to thousands of members") {
   CHECK(parse_service_spec(labels(1'000)));
   const auto refused = parse_service_spec(labels(500'000));
   REQUIRE_FALSE(refused);
-  CHECK(refused.error().message == "the body has an object with more than 4096 members");
+  CHECK(refused.error().message == "the body has an object with more than 4096 fields");
 }
 
 TEST_CASE("templates are compared semantically, and the first differing field is named") {
@@ -339,7 +339,7 @@ TEST_CASE("a health check keeps every setting, and an empty one is none") {
   }
 }
 
-TEST_CASE("a service sent with all members empty is returned with all of them") {
+TEST_CASE("a service sent with all fields empty is returned with all of them") {
   const std::string sent = R"({"Name":"web","Labels":{},
       "TaskTemplate":{
         "ContainerSpec":{"Image":"httpd","Labels":{},"Command":[],"Args":[],"Hostname":"","Env":[],
@@ -366,7 +366,7 @@ TEST_CASE("a service sent with all members empty is returned with all of them") 
   CHECK(shown_after(sent) == UnorderedJson::parse(sent));
 }
 
-TEST_CASE("reordered mounts keep their members") {
+TEST_CASE("reordered mounts keep their fields") {
   const std::string logs = R"({"Type":"volume","Source":"l","Target":"/logs","ReadOnly":false})";
   const std::string certs = R"({"Type":"volume","Source":"c","Target":"/certs","ReadOnly":true})";
   const auto spec = [](const std::string& mounts) {
@@ -380,7 +380,7 @@ TEST_CASE("reordered mounts keep their members") {
   CHECK(sent == sorted);
 }
 
-TEST_CASE("members omitted from a service stay omitted") {
+TEST_CASE("fields omitted from a service stay omitted") {
   const std::string sent = R"({"Name":"web","Labels":{},
       "TaskTemplate":{"ContainerSpec":{"Image":"httpd"},"ForceUpdate":0,
         "RestartPolicy":{"Condition":"none","MaxAttempts":3}},
@@ -392,7 +392,7 @@ TEST_CASE("members omitted from a service stay omitted") {
         UnorderedJson::object());
 }
 
-TEST_CASE("an object that holds only empty members is returned with them") {
+TEST_CASE("an object that holds only empty fields is returned with them") {
   const UnorderedJson shown =
       shown_after(R"({"TaskTemplate":{"ContainerSpec":{"Privileges":{"NoNewPrivileges":false}}}})");
   CHECK(shown["TaskTemplate"]["ContainerSpec"]["Privileges"].at("NoNewPrivileges") == false);
@@ -404,7 +404,7 @@ TEST_CASE("keys and strings are escaped, and invalid UTF-8 is replaced") {
         "{\"a\\\"b\":\"c\\\\\\n\\u0001{\",\"null\":\"\xc3\xa4\xef\xbf\xbd\"}");
 }
 
-TEST_CASE("an empty member is shown under Docker's name, however it was spelled") {
+TEST_CASE("an empty field is shown under Docker's name, however it was spelled") {
   const UnorderedJson shown = shown_after(R"({"tasktemplate":{"restartpolicy":{"window":0}}})");
   CHECK(shown["TaskTemplate"]["RestartPolicy"]["Window"] == 0);
 }
@@ -464,7 +464,7 @@ TEST_CASE("every level of a service spec is case-insensitive") {
   CHECK(spec.task.placement->spread_over == std::vector<std::string>{"node.labels.zone"});
 }
 
-TEST_CASE("the last of two spellings of a member wins") {
+TEST_CASE("the last of two spellings of a field wins") {
   CHECK(parsed(R"({"Name":"a","name":"b"})").name == "b");
   CHECK(parsed(R"({"name":"b","Name":"a"})").name == "a");
   CHECK(parsed(R"({"Mode":{"Global":{},"global":null}})").mode == model::Mode());

@@ -133,7 +133,7 @@ TEST_CASE_METHOD(ForwardingWorld, "any request can name its node, once, and with
 }
 
 TEST_CASE_METHOD(ForwardingWorld,
-                 "inspecting a task's id gives the members of its container and its own") {
+                 "inspecting a task's id gives the fields of its container and its own") {
   reply = node_says(R"({"Id":")" + container + "\"}");
   const auto both =
       nlohmann::json::parse(send("GET /containers/" + running.id.str() + "/json").substr(4));

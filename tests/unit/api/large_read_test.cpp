@@ -80,7 +80,7 @@ TEST_CASE("a client that leaves in the middle of a list holds nothing") {
   world.serve_until([&] { return removed.expired(); });
 }
 
-TEST_CASE("when all turns are taken, a client that doesn't read is cut off and can tell") {
+TEST_CASE("when all permits are taken, a client that doesn't read is cut off and can tell") {
   BusyWorld world;
   std::vector<Client> stalled;
   for (size_t i = 0; i < ReadPool::kTurnsMax; ++i) stalled.push_back(world.begin_list("HTTP/1.1"));
@@ -94,7 +94,7 @@ TEST_CASE("when all turns are taken, a client that doesn't read is cut off and c
 }
 
 // Regression: the time limit began again with each piece, so slow clients kept all permits.
-TEST_CASE("when all turns are taken, a client that reads slowly is cut off too") {
+TEST_CASE("when all permits are taken, a client that reads slowly is cut off too") {
   BusyWorld world;
   std::vector<Client> slow;
   for (size_t i = 0; i < ReadPool::kTurnsMax; ++i) slow.push_back(world.begin_list("HTTP/1.1"));

@@ -125,7 +125,7 @@ TEST_CASE("a service's labels name its devices, and what its nodes must grant") 
   CHECK_FALSE(model::apply_host_labels({{"skep.device", "/dev/a:x"}}, container));
 }
 
-TEST_CASE("a label lists the clients of a plain container's ports") {
+TEST_CASE("a label lists the clients of a standalone container's ports") {
   const auto created = [](const std::string& value, const std::string& network) {
     return docker_json::parse_container_create(
         R"({"Image":"app","Labels":{"skep.publish.allow":")" + value +
@@ -138,7 +138,8 @@ TEST_CASE("a label lists the clients of a plain container's ports") {
   CHECK_FALSE(created("192.0.2.7", "container:other"));
 }
 
-TEST_CASE("a label makes a service or a plain container a router, which only an admin may create") {
+TEST_CASE(
+    "a label makes a service or a standalone container a router, which only an admin may create") {
   const auto labelled = [](const std::string& value) {
     return docker_json::parse_container_create(R"({"Image":"app","Labels":{"skep.router":")" +
                                                value + "\"}}");

@@ -280,7 +280,7 @@ TEST_CASE("a volume that changes while others are measured is rechecked before r
   CHECK(world.volumes.calls == Names{"usage a1", "remove a1", "usage again"});
 }
 
-TEST_CASE("an empty prune returns Docker's two members and still emits an event") {
+TEST_CASE("an empty prune returns Docker's two fields and still emits an event") {
   ApiWorld world;
   CHECK(told(world.ask("POST", "/v1.47/volumes/prune")) ==
         R"(200 {"VolumesDeleted":[],"SpaceReclaimed":0})");

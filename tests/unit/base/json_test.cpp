@@ -15,7 +15,7 @@ TEST_CASE("JSON is parsed up to its bounds, and what is inside a string doesn't 
       {"[1,2,3,4,5]", ""},
       {"[1,2,3,4,5,6]", "has more than 6 values"},
       {R"({"a":{"a":1,"b":2},"b":3})", ""},
-      {R"({"a":{},"b":2,"c":3})", "has an object with more than 2 members"},
+      {R"({"a":{},"b":2,"c":3})", "has an object with more than 2 fields"},
       {"]]:,[", "is not valid JSON"},
       {"", "is not valid JSON"},
   };

@@ -139,7 +139,7 @@ TEST_CASE("metrics are counted under the names that the contract allows") {
   driver.misbehave("count");
   const std::map<std::string, int64_t> wanted = {{"turns", 5}, {"level.now", -4}};
   CHECK(driver.recorder.figures() == wanted);
-  CHECK(told(driver.recorder.lines(), "a figure is named \"No such name\""));
+  CHECK(told(driver.recorder.lines(), "a metric is named \"No such name\""));
 }
 
 TEST_CASE("a library's refusal has a code word") {

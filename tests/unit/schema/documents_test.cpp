@@ -40,7 +40,7 @@ TEST_CASE("a valid document is accepted, even with unknown members") {
   CHECK(volume("publish", Part::reply, R"({"path":"/srv/data"})") == "fits");
 }
 
-TEST_CASE("the error for an invalid document names operation, part and member") {
+TEST_CASE("the error for an invalid document names operation, part and field") {
   CHECK(volume("create", Part::request, "{}") ==
         "skep.volume/1 create request: the document: Missing required property 'volume'");
   CHECK_THAT(volume("publish", Part::reply, R"({"path":"data"})"),

@@ -37,7 +37,7 @@ std::string nested(const std::string& before, const std::string& after, size_t t
 
 }  // namespace
 
-TEST_CASE("a schema may refer to itself in a member, but not directly") {
+TEST_CASE("a schema may refer to itself in a field, but not directly") {
   const char* const endless[] = {
       R"({"$ref":"#"})",
       R"({"allOf":[{"$ref":"#"}]})",

@@ -63,7 +63,7 @@ TEST_CASE("a schema is found by its interface, and a missing one is empty") {
   CHECK(schema_of("").empty());
 }
 
-TEST_CASE("every member is described and every operation says what it does") {
+TEST_CASE("every field is described and every operation says what it does") {
   for (const Schema& schema : schemas()) {
     const json file = json::parse(schema.text);
     INFO(schema.interface);

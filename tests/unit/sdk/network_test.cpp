@@ -55,7 +55,7 @@ struct Networks : HostOf<Nowhere> {
 
 }  // namespace
 
-TEST_CASE("a subnet is parsed, or refused with its member's name") {
+TEST_CASE("a subnet is parsed, or refused with its field's name") {
   const Ipv4Subnet subnet = Ipv4Subnet::read("10.1.2.0/29", "subnet");
   CHECK(subnet.text() == "10.1.2.0/29");
   CHECK(subnet.size() == 8);

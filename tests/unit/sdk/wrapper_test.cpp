@@ -142,7 +142,7 @@ TEST_CASE("a request that isn't a UTF-8 object, or is too long or too deep, reac
   CHECK(reached);
 }
 
-TEST_CASE("a missing or mistyped member is named without revealing its value") {
+TEST_CASE("a missing or mistyped field is named without revealing its value") {
   Host host;
   REQUIRE(host.configure().status == SKEP_OK);
   const auto error = [&](const json& request) {
