@@ -7,7 +7,7 @@
 //   pack      sends `data`, `progress` and `warning`
 //   unpack    receives `data` up to an empty one, sends `staged`, and waits for `commit`
 //   verify    the same, but before `staged` it compares the disk with the archive's digest
-//   tidy      cleans up after an interrupted unpack with this ID, if there was one, and sends `room`
+//   tidy      cleans up after any interrupted unpack with this ID, and sends `room`
 //   recover   cleans up after every interrupted unpack. Requires: no other node is unpacking
 //
 // Each ends with `done` or `failed`.

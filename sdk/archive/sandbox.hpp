@@ -5,10 +5,10 @@
 //
 // - The root of the process is its own table of descriptors, /proc/self/fd. So a path can lead only
 //   to something that the job has opened, and no library can be loaded (CVE-2019-14271).
-// - A volume or an image is a detached mount. ".." ends at its top, and its devices can't be opened.
-// - A copy checks no path first to use it later (CVE-2018-15664). The kernel resolves each path inside
-//   the tree, and all further steps use the descriptor and a single name. A copy opens no device or
-//   FIFO of the tree, and writes only to files that it has just created.
+// - A volume or an image is a detached mount: ".." ends at its top, and no device can be opened.
+// - A copy never checks a path first to use it later (CVE-2018-15664). The kernel resolves each
+//   path inside the tree, and all further steps use the descriptor and a single name. A copy opens
+//   no device or FIFO of the tree, and writes only to files that it has just created.
 //
 // All calls block. One thread.
 // SPDX-License-Identifier: Apache-2.0
@@ -71,7 +71,8 @@ struct Tree {
   Descriptor find(const fs::path& path, int flags) const;
   // Opens a folder, and first creates what is missing of it.
   Result<Descriptor> make_folders(const fs::path& path) const;
-  // Whether `file` is stored data, unlike a container's files in /proc or in a mount that isn't there.
+  // Whether `file` is stored data, unlike a container's files in /proc or in a mount that isn't
+  // there.
   Result<bool> stores(const Descriptor& file) const;
 
   Descriptor root;

@@ -1,7 +1,7 @@
 // The messages of protocol.hpp, and the zstd stream that they carry.
 //
-// libarchive's own zstd filter isn't used. It writes no checksum, and stops reading at the tar's end,
-// before the checksum. So damage would go unnoticed.
+// libarchive's own zstd filter isn't used. It writes no checksum, and stops reading at the tar's
+// end, before the checksum. So damage would go unnoticed.
 //
 // A stream ends with the digest of its files, in a skippable frame, which other programs ignore.
 // All calls block. One thread.

@@ -1,8 +1,8 @@
 // The jobs for skepd, which protocol.hpp lists: measuring, packing and replacing a volume's files.
 //
-// The digest of the files is a sum of one hash for each name. So it depends neither on the order in a
-// folder nor on where a file has holes, which both differ between file systems. It detects accidents,
-// not forgery.
+// The digest of the files is a sum of one hash for each name. So it depends neither on the order in
+// a folder nor on where a file has holes, which both differ between file systems. It detects
+// accidents, not forgery.
 // SPDX-License-Identifier: Apache-2.0
 #include <fcntl.h>
 #include <sys/statvfs.h>

@@ -1,5 +1,5 @@
-// Creates files in a tree. An owner or mode that the file system refuses is an error: a database with
-// other owners doesn't start.
+// Creates files in a tree. An owner or mode that the file system refuses is an error: a database
+// with other owners doesn't start.
 //
 // A container's tree is in use. There, everything but a folder is made under a temporary name and
 // then renamed, so an archive that breaks off leaves no part of a file, and the old one stays. Any

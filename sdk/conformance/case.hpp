@@ -33,7 +33,8 @@ namespace skep::conformance {
 class Kind;
 class Run;
 
-// What a case tests. A numbered rule holds for all kinds; any other cites a section of the contract.
+// What a case tests. A numbered rule holds for all kinds; any other cites a section of the
+// contract.
 struct Rule {
   std::string_view id;        // "11", or "volume.h publish"
   std::string_view sentence;  // what must hold, for a driver's author
@@ -62,7 +63,7 @@ struct Step {
   Place place = Place::up;
   const host::Operation* operation = nullptr;
   std::function<json(const Object&)> request;
-  // Additional reply members that vary between calls ("time"). Comparisons ignore them.
+  // Additional reply fields that vary between calls ("time"). Comparisons ignore them.
   std::vector<std::string> volatile_members;
   // For a down step: the up step that it undoes. Empty means the last one not yet undone.
   std::string undoes;
@@ -122,7 +123,7 @@ class Run {
   Run& operator=(const Run&) = delete;
 
   const Plugin& plugin() const { return plugin_; }
-  // A member of the profile, e.g. fact("image", "alpine"), or `otherwise` if it is absent.
+  // A field of the profile, e.g. fact("image", "alpine"), or `otherwise` if it is absent.
   json fact(std::string_view name, const json& otherwise = nullptr) const;
   const Kind& kind() const;                                // the case must have a kind
   const std::string& scratch() const { return scratch_; }  // absolute, initially empty, per case
@@ -136,8 +137,8 @@ class Run {
   Driver& driver(const std::string& folder = "driver");
   // Like driver(), but also ensures that it is loaded, configured and ready.
   Result<Driver*> started(const std::string& folder = "driver");
-  // Replaces the driver by a new one on the same directories, as a host does. Each of `objects` is a
-  // request for restore, which must end in one of the statuses `with`.
+  // Replaces the driver by a new one on the same directories, as a host does. Each of `objects` is
+  // a request for restore, which must end in one of the statuses `with`.
   Status restart(Driver& driver, const std::vector<json>& objects,
                  std::initializer_list<skep_status> with = {SKEP_OK});
 
@@ -149,7 +150,7 @@ class Run {
   // Like fails(), and the error message must contain `word`.
   Status fails_naming(const Outcome& outcome, std::initializer_list<skep_status> with,
                       std::string_view word);
-  // Both calls succeeded with the same reply, ignoring the members in `but`.
+  // Both calls succeeded with the same reply, ignoring the fields in `but`.
   Status same(const Outcome& first, const Outcome& again, const std::vector<std::string>& but = {});
   Status that(bool holds, std::string_view expected, std::string_view came);
   // Like the above, for the outcome of an operation.

@@ -1,4 +1,5 @@
-// skep-plugin-test: the conformance kit. `skep plugin test` starts it; the package and the SDK have it.
+// skep-plugin-test: the conformance kit. `skep plugin test` starts it; the package and the SDK have
+// it.
 // SPDX-License-Identifier: Apache-2.0
 #include <iostream>
 

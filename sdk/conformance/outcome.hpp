@@ -27,9 +27,9 @@ struct Outcome {
   bool ok() const { return answered && status == SKEP_OK; }
   // The helper died during the call.
   bool lost() const { return status == SKEP_E_PLUGIN_LOST; }
-  // A string member of the reply. Empty if it is absent or has another type.
+  // A string field of the reply. Empty if it is absent or has another type.
   std::string text(std::string_view member) const;
-  // A member of the reply; null when it is absent.
+  // A field of the reply; null when it is absent.
   json member(std::string_view name) const;
 };
 

@@ -37,7 +37,7 @@ struct Operation {
   std::string_view interface;  // "skep.volume/1"; NUL-terminated
   std::string_view name;       // "publish", the name of the field
   uint32_t offset = 0;         // of the skep_call in the table, bytes
-  // The request member that identifies the object. Empty if there is none, or if calls are
+  // The request field that identifies the object. Empty if there is none, or if calls are
   // deliberately unordered (signal). Only calls with effect `changes` are ordered.
   std::string_view key;
   Effect effect = Effect::reads;

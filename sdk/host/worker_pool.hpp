@@ -1,8 +1,8 @@
 // A thread pool for blocking jobs. Jobs with the same key run in order, one at a time.
 //
 // A thread is added whenever a job is ready and no thread is idle, up to a limit; beyond that, jobs
-// queue. Jobs that wait for their key are set aside and occupy no thread. A thread that has been idle
-// for a while ends, so a burst of jobs doesn't cost memory for ever.
+// queue. Jobs that wait for their key are set aside and occupy no thread. A thread that has been
+// idle for a while ends, so a burst of jobs doesn't cost memory for ever.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -19,8 +19,9 @@ namespace skep::net {
 // One message per difference.
 using Drift = std::vector<std::string>;
 
-// Returns the differences found by two consecutive calls of `read`. A single reading may be wrong: the
-// kernel's lists skip entries while they change, and an endpoint may leave while it is being read.
+// Returns the differences found by two consecutive calls of `read`. A single reading may be wrong:
+// the kernel's lists skip entries while they change, and an endpoint may leave while it is being
+// read.
 Drift confirmed(const std::function<void(Drift&)>& read);
 
 // The desired state of a link. It must be up and have no IPv6. Only an adopted bridge may have

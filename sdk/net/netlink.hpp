@@ -73,8 +73,8 @@ class Netlink {
 
   // Creates a bridge that is up and has a fixed MAC, or adopts an existing one. Fails for another
   // kind of link (EXISTS) or another owner's bridge (PRECONDITION). A new bridge is marked as ours,
-  // gets the alias and has no IPv6. Set its MTU afterwards: an MTU given at creation would be lost with the
-  // last port.
+  // gets the alias and has no IPv6. Set its MTU afterwards: an MTU given at creation would be lost
+  // with the last port.
   int make_bridge(const std::string& name, const std::string& mac, const std::string& alias);
   // The near end is created up and marked as ours; the far end is neither. EXISTS when `name` or
   // `peer_name` is taken.

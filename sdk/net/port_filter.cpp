@@ -1,12 +1,14 @@
 // Builds the classic BPF programs that filter a task's frames. A program is a list of rules. The
 // first rule whose tests all pass decides; if none does, the frame is dropped.
 //
-// A load beyond the frame's end would make the program return 0, which tc takes for "accept". So every
-// program begins by dropping short frames. It also drops VLAN tags, which the kernel has taken out of
-// the frame by then: a receiver would ignore a tag of 0, and a balancer would skip the frame.
+// A load beyond the frame's end would make the program return 0, which tc takes for "accept". So
+// every program begins by dropping short frames. It also drops VLAN tags, which the kernel has
+// taken out of the frame by then: a receiver would ignore a tag of 0, and a balancer would skip the
+// frame.
 //
-// A sender can leave a checksum to the device and choose its place. So two adjacent bytes of a frame
-// may change after all filters have seen it: into a tunnel's port, or a peer's address (decision 0059).
+// A sender can leave a checksum to the device and choose its place. So two adjacent bytes of a
+// frame may change after all filters have seen it: into a tunnel's port, or a peer's address
+// (decision 0059).
 // SPDX-License-Identifier: Apache-2.0
 #include "sdk/net/port_filter.hpp"
 

@@ -1,10 +1,11 @@
 // The programs that keep a task to its own MAC and address (docs/decisions/0059).
 //
 // They are classic BPF for a tc hook, and are attached as part of a LinkSpec (drift.hpp). A frame
-// that passes goes on to the link's other filters, such as a balancer's. The programs have no state,
-// so they hold without skepd, netfilter and eBPF.
+// that passes goes on to the link's other filters, such as a balancer's. The programs have no
+// state, so they hold without skepd, netfilter and eBPF.
 //
-// These functions only build programs. They throw sdk::Failure for a malformed address. [any thread]
+// These functions only build programs. They throw sdk::Failure for a malformed address. [any
+// thread]
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -40,8 +41,8 @@ FrameFilter filter_from_task(const PortRules& rules);
 // Passes ARP, and IPv4 from the endpoint's address. It is for the task's own interface, where a
 // balancer would otherwise record a forged packet's flow before the port drops it.
 FrameFilter filter_in_task(const PortRules& rules);
-// Passes ARP, and IPv4 for the endpoint's address or a group. Without it, a task would accept packets
-// for its addresses on other networks.
+// Passes ARP, and IPv4 for the endpoint's address or a group. Without it, a task would accept
+// packets for its addresses on other networks.
 FrameFilter filter_to_task(const PortRules& rules);
 // For a bridge with this address and prefix: passes ARP, and IPv4 from its subnet.
 FrameFilter filter_from_subnet(const std::string& address);

@@ -1,7 +1,8 @@
 // How the functions of sdk/os report a failed system call.
 //
-// Drivers use these functions too, and don't know the core's Error. So a failure is a value of errno
-// with the action that failed. A driver throws it with must(); a program converts it with fail.hpp.
+// Drivers use these functions too, and don't know the core's Error. So a failure is a value of
+// errno with the action that failed. A driver throws it with must(); a program converts it with
+// fail.hpp.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

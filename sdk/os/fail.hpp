@@ -1,5 +1,5 @@
-// Converts the failure of a system call into the project's Error, so that SKEP_TRY accepts an os::Result.
-// For the daemon and the command line: drivers may not include it.
+// Converts the failure of a system call into the project's Error, so that SKEP_TRY accepts an
+// os::Result. For the daemon and the command line: drivers may not include it.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -1,7 +1,7 @@
 // The free space of a file system, as far as it can be used.
 //
-// A disk without inodes refuses every new file, however many bytes `df` shows. It counts as full, so
-// that all rules for a full disk apply to it.
+// A disk without inodes refuses every new file, however many bytes `df` shows. It counts as full,
+// so that all rules for a full disk apply to it.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

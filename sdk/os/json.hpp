@@ -1,8 +1,9 @@
 // The one parser for JSON from outside a program: from a client, a node, a driver or a registry.
 //
 // The library parses any depth, but it copies, compares and prints a value by recursion, so a deep
-// one overflows the stack later. A value of three bytes can also take a hundred in memory. So the text
-// is measured first, and nothing is built unless it is within bounds. The caller bounds its length.
+// one overflows the stack later. A value of three bytes can also take a hundred in memory. So the
+// text is measured first, and nothing is built unless it is within bounds. The caller bounds its
+// length.
 //
 // skep's programs and shipped drivers share this; it isn't part of the contract with drivers.
 // Pure; any thread. See docs/decisions/0085.
@@ -50,8 +51,9 @@ inline std::string json_excess(std::string_view text, const JsonBounds& bounds) 
   return "";
 }
 
-// Doesn't throw. If `text` is malformed or exceeds `bounds`, the result is_discarded(). Such a value
-// has no type and contains nothing, and its at(), value() and get() throw as for any wrong type.
+// Doesn't throw. If `text` is malformed or exceeds `bounds`, the result is_discarded(). Such a
+// value has no type and contains nothing, and its at(), value() and get() throw as for any wrong
+// type.
 template <class Json = nlohmann::json>
 Json parse_json(std::string_view text, const JsonBounds& bounds = {}) {
   if (!json_excess(text, bounds).empty()) return Json(Json::value_t::discarded);

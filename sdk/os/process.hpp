@@ -1,7 +1,7 @@
 // Starts child processes, and waits for them.
 //
-// A program gets only the descriptors that its Command names, and no blocked signal. It stays in the
-// cgroup and the namespaces of the calling thread. Any thread may call these functions.
+// A program gets only the descriptors that its Command names, and no blocked signal. It stays in
+// the cgroup and the namespaces of the calling thread. Any thread may call these functions.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -36,8 +36,8 @@ struct Command {
   bool own_session = false;
 };
 
-// Owns a child process. Its status is as in a shell: the exit code, or 128 plus the signal that ended
-// it. The status is 255 if other code has reaped the process. One thread at a time.
+// Owns a child process. Its status is as in a shell: the exit code, or 128 plus the signal that
+// ended it. The status is 255 if other code has reaped the process. One thread at a time.
 class Child {
  public:
   Child(pid_t pid, Descriptor pidfd) : pid_(pid), pidfd_(std::move(pidfd)) {}
@@ -79,7 +79,8 @@ struct Exit {
   int status = 0;      // see Child
   std::string output;  // of the streams that are kCaptured
 };
-// Runs a program to its end. If it exceeds a bound it is killed, and the error is ETIMEDOUT or EFBIG.
+// Runs a program to its end. If it exceeds a bound it is killed, and the error is ETIMEDOUT or
+// EFBIG.
 Result<Exit> run(Command command, const RunOptions& options = {});
 
 // A list for exec, which points into `texts`. Make it before a fork, because it allocates.

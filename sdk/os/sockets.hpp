@@ -1,7 +1,7 @@
 // Makes Unix sockets, all with close-on-exec.
 //
-// A `type` is SOCK_STREAM or SOCK_SEQPACKET, perhaps with SOCK_NONBLOCK. A path of more than 107 bytes
-// is the error ENAMETOOLONG. Any thread may call these functions.
+// A `type` is SOCK_STREAM or SOCK_SEQPACKET, perhaps with SOCK_NONBLOCK. A path of more than 107
+// bytes is the error ENAMETOOLONG. Any thread may call these functions.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -1,5 +1,5 @@
-// Parses numbers and joins lists, for the drivers and their hosts. They can't include the core, whose
-// model/words.hpp has the same two functions. Pure; any thread.
+// Parses numbers and joins lists, for the drivers and their hosts. They can't include the core,
+// whose model/words.hpp has the same two functions. Pure; any thread.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -10,7 +10,8 @@
 
 namespace skep::os {
 
-// The integer that is all of `text`, without a space or a plus sign. Nullopt also if it doesn't fit.
+// The integer that is all of `text`, without a space or a plus sign. Nullopt also if it doesn't
+// fit.
 template <class Number>
 std::optional<Number> parse_number(std::string_view text, int base = 10) {
   Number number{};

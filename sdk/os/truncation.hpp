@@ -1,7 +1,8 @@
-// Tells the reader of a growing file that the file was truncated, as logrotate's `copytruncate` does.
+// Tells the reader of a growing file that the file was truncated, as logrotate's `copytruncate`
+// does.
 //
-// The size alone can't show that: a busy log may have grown past the reader's position again. So the
-// file's first bytes are compared too. In a log they hold a timestamp.
+// The size alone can't show that: a busy log may have grown past the reader's position again. So
+// the file's first bytes are compared too. In a log they hold a timestamp.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

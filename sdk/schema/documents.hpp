@@ -33,7 +33,7 @@ class Documents {
   ~Documents();
 
   // Validates `text` as this part of the operation. On a mismatch returns ErrorKind::invalid with a
-  // message that names the operation, part and member: "skep.volume/1 publish reply: /path: ...".
+  // message that names the operation, part and field: "skep.volume/1 publish reply: /path: ...".
   // Returns ErrorKind::not_found if there is no such operation or part.
   Status check(std::string_view interface, std::string_view operation, Part part,
                std::string_view text) const;

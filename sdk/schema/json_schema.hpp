@@ -23,7 +23,7 @@ class JsonSchema {
   JsonSchema& operator=(JsonSchema&&) noexcept;
   ~JsonSchema();
 
-  // ErrorKind::invalid if the document doesn't match. The message begins with the member's JSON
+  // ErrorKind::invalid if the document doesn't match. The message begins with the field's JSON
   // pointer ("/ports/0/protocol: ..."), or with "the document" for the root.
   Status check(const nlohmann::json& document) const;
   // Like check(), but also fails if the text isn't JSON.

@@ -40,7 +40,7 @@ void compare(const Json& before, const Json& after, const std::string& path,
       if (added.contains(item.key()) && !means_nothing(item.value()))
         found.push_back({below(path, item.key()), "", document_text(item.value())});
     }
-  } else if (nlohmann::json(before) != nlohmann::json(after) &&  // in any order of members
+  } else if (nlohmann::json(before) != nlohmann::json(after) &&  // in any order of fields
              !(is_empty_value(before) && is_empty_value(after))) {
     found.push_back({path, document_text(before), document_text(after)});
   }

@@ -3,8 +3,8 @@
 //
 // Parsing a *request* (parse_service_spec, parse_swarm_init ...) is strict: a wrong type is
 // `invalid` and names the path ("TaskTemplate.RestartPolicy.Delay: expected an integer, got a
-// string"); a non-empty value for a Docker key that skep doesn't support yet is `unimplemented` and names the field; an
-// unknown key is ignored.
+// string"); a non-empty value for a Docker key that skep doesn't support yet is `unimplemented` and
+// names the field; an unknown key is ignored.
 //
 // Everything is pure: text in, value out, any thread. The JSON library stays in the .cpp files.
 // SPDX-License-Identifier: Apache-2.0

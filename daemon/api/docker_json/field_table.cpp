@@ -70,7 +70,8 @@ std::string text_to_json(std::string_view text) {
 
 // --- the Writer
 //
-// Strings that need no escaping, which are nearly all, are copied; the JSON library prints the rest.
+// Strings that need no escaping, which are nearly all, are copied; the JSON library prints the
+// rest.
 
 void Writer::string(std::string_view bytes) {
   for (const char c : bytes) {
@@ -127,9 +128,9 @@ bool Writer::is_shown(size_t start, Show show) const {
 // Ansible and other tools compare what they sent with what they read back. A restart policy sent
 // with "Window": 0 and returned without it looks changed, and is resent on every run. Specs don't
 // distinguish 0 from absent, since nothing else needs to. So parsing records, by JSON pointer, the
-// empty members that the tables would omit ("/UpdateConfig/Delay": "0"), and the Writer restores
+// empty fields that the tables would omit ("/UpdateConfig/Delay": "0"), and the Writer restores
 // them. A list element's pointer contains its index, so reordering a list must move its records.
-// "null" marks an omitted member for which the tables would print a default.
+// "null" marks an omitted field for which the tables would print a default.
 
 void note_given(const Path& path, const Json& value) {
   std::string pointer;

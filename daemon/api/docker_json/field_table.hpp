@@ -8,7 +8,7 @@
 // The type of a struct's member chooses its Codec, so a table reads like the API documentation.
 // The constructors of Field are the other kinds of row.
 //
-// Parsing treats null and absent alike and leaves the member unchanged. Member names are
+// Parsing treats null and absent alike and leaves the member unchanged. Field names are
 // case-insensitive. This header is internal to this folder and is the only one that includes the
 // JSON library.
 // SPDX-License-Identifier: Apache-2.0
@@ -42,10 +42,10 @@ namespace skep::docker_json {
 // Prints JSON straight into a string. Building a tree first takes several times as long, which a
 // list of thousands of objects can't afford.
 //
-// A member that turns out to be blank is removed again after it was printed, so no type needs a
-// test for emptiness. Inside as_given(), members appear as the client sent them (field_table.cpp).
+// A field that turns out to be blank is removed again after it was printed, so no type needs a
+// test for emptiness. Inside as_given(), fields appear as the client sent them (field_table.cpp).
 
-// When a member is printed. Empty values are null, false, 0, "", [] and {}.
+// When a field is printed. Empty values are null, false, 0, "", [] and {}.
 enum class Show : uint8_t { always, if_not_empty, if_not_null };
 
 template <class V>
@@ -127,9 +127,10 @@ class Writer {
     size_t pointer_size;
   };
 
-  // Puts `key` before the value printed from `start` on. Most members are blank and never need their key.
+  // Puts `key` before the value printed from `start` on. Most fields are blank and never need their
+  // key.
   void insert_key(size_t start, std::string_view key);
-  // Moves to a member or an element. Returns the place that leave() goes back to.
+  // Moves to a field or an element. Returns the place that leave() goes back to.
   Place enter(std::string_view name);
   void leave(const Place& outer);
   const std::string* given_here() const;
@@ -142,14 +143,14 @@ class Writer {
 
 // --- tables
 
-// Preserves the order of members.
+// Preserves the order of fields.
 using Json = nlohmann::ordered_json;
 
 // The current position in the document, for error messages. Lives on the parser's stack.
 struct Path {
   const Path* parent = nullptr;
   std::string_view name;
-  // Where note_given records members. Set for objects that must be printed as they were given.
+  // Where note_given records fields. Set for objects that must be printed as they were given.
   std::map<std::string, std::string>* given = nullptr;
 
   std::string text() const {
@@ -279,11 +280,11 @@ inline bool is_empty_value(const Json& value) {
   return false;
 }
 
-// Finds a member by case-insensitive name; the last match wins. Returns nullptr if it is absent or
+// Finds a field by case-insensitive name; the last match wins. Returns nullptr if it is absent or
 // null, or if `json` isn't an object.
 //
 // Docker parses requests with Go's encoding/json, which matches names this way, and clients rely on
-// it: docker-py sends {"Mode": {"replicated": ...}}. So every API-defined member is looked up here.
+// it: docker-py sends {"Mode": {"replicated": ...}}. So every API-defined field is looked up here.
 // Map keys (labels, options, sysctls) are user data and are left unchanged.
 const Json* find_member(const Json& json, std::string_view name);
 // Like find_member(), for a dotted path such as "CAConfig.ExternalCAs".
@@ -295,7 +296,7 @@ inline bool is_blank(const Json& value) {
   return value.is_structured() ? value.empty() : is_empty_value(value);
 }
 
-// Records that the client sent an empty value. `path` is the member's path.
+// Records that the client sent an empty value. `path` is the field's path.
 void note_given(const Path& path, const Json& value);
 
 template <class T>
@@ -504,7 +505,7 @@ struct Codec<std::map<std::string, V>> {
   }
 };
 
-// As parse_json(), but the members of a large document come out sorted by name.
+// As parse_json(), but the fields of a large document come out sorted by name.
 Json parse_in_linear_time(std::string_view text, const JsonBounds& bounds = {});
 // Parses untrusted text. Malformed or too deeply nested input is `invalid`.
 Result<Json> parse_document(std::string_view text);

@@ -148,7 +148,7 @@ const Rows<AskedContainer> kAskedLogRows = {
     {"Config", SKEP_AT(logs.options)},
 };
 
-// The members of HostConfig that an update can change.
+// The fields of HostConfig that an update can change.
 const Rows<AskedContainer> kAskedUpdateRows = {
     {"Memory", SKEP_AT(memory)},
     {"MemorySwap", SKEP_AT(memory_and_swap)},
@@ -216,7 +216,7 @@ const Rows<AskedContainer> kAskedConfigRows = {
     {"WorkingDir", SKEP_AT(spec.task.container.working_dir)},
 };
 
-// Reads the rows of all `tables`, and refuses any other member unless its value is empty or
+// Reads the rows of all `tables`, and refuses any other field unless its value is empty or
 // harmless.
 Status parse_all_members(const Json& json, AskedContainer& asked, const Path& path,
                          std::initializer_list<AskedRows> tables) {

@@ -1,7 +1,7 @@
 // The bodies of Docker's requests to create and to update a container.
 //
-// Clients send nearly every member, most of them empty. An empty field is always accepted. Any
-// other member of HostConfig that skep would not honour is `unimplemented`, by name, including
+// Clients send nearly every field, most of them empty. An empty field is always accepted. Any
+// other field of HostConfig that skep would not honour is `unimplemented`, by name, including
 // fields that Docker adds later. Only the form is checked here; model::validate_plain_task() has
 // the rules. Pure; any thread.
 // SPDX-License-Identifier: Apache-2.0

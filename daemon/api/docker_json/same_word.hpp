@@ -1,4 +1,4 @@
-// Case-insensitive comparison, as Docker uses for JSON member names, some enums and query booleans.
+// Case-insensitive comparison, as Docker uses for JSON field names, some enums and query booleans.
 //
 // Only ASCII letters are folded, since all names in the API are ASCII.
 // SPDX-License-Identifier: Apache-2.0

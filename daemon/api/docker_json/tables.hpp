@@ -135,7 +135,7 @@ Field<model::ContainerSpec> references_row();
 
 // Reads a container's settings for one network, which may be null. Defined in network.cpp.
 Status parse_endpoint_config(const Json& json, model::NetworkAttachment& network, const Path& path);
-// Reads the member Links of `object`, if it has any, into the network's options.
+// Reads the field Links of `object`, if it has any, into the network's options.
 Status parse_links(const Json& object, model::NetworkAttachment& network, const Path& path);
 // Reads the object's MacAddress, if it has one, into the option kMacOption.
 Status parse_mac(const Json& object, model::NetworkAttachment& network, const Path& path);

@@ -1,5 +1,5 @@
-// The endpoints of `docker cp`: describe a path of a container, read it as a tar archive, and extract
-// one there. Archives pass through in pieces, and only the runtime driver looks into them.
+// The endpoints of `docker cp`: describe a path of a container, read it as a tar archive, and
+// extract one there. Archives pass through in pieces, and only the runtime driver looks into them.
 //
 // Reading is audited too, because a container's files include its secrets.
 // SPDX-License-Identifier: Apache-2.0

@@ -1,7 +1,7 @@
 // The endpoints that show and free this node's disk space: `system df`, and pruning images.
 //
-// An image's size is that of its blobs, as pulled. A layer of several images counts once in a total.
-// There is no build cache, but `docker system prune` fails unless pruning it succeeds.
+// An image's size is that of its blobs, as pulled. A layer of several images counts once in a
+// total. There is no build cache, but `docker system prune` fails unless pruning it succeeds.
 // SPDX-License-Identifier: Apache-2.0
 #include <algorithm>
 #include <nlohmann/json.hpp>

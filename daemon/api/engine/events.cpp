@@ -81,8 +81,8 @@ asio::awaitable<void> run_audit_feed(AuditFeed feed) {
   }
 }
 
-// Starts a coroutine in `group` for each other manager. It adds that manager's events within `span` to
-// `reader`, and ends once the span has passed. All references must outlive the coroutines.
+// Starts a coroutine in `group` for each other manager. It adds that manager's events within `span`
+// to `reader`, and ends once the span has passed. All references must outlive the coroutines.
 void follow_other_managers(Context& context, const Request& request, EventSpan span,
                            EventLog::Reader& reader, async::CoroutineGroup& group) {
   const store::Store* store = context.control.store();

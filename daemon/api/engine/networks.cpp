@@ -2,8 +2,9 @@
 //
 // Every node answers reads: a manager from its store, any other node from the list that its agent
 // was last sent. So `network ls` and `docker inspect` work without a quorum too. Any node
-// creates and removes bridges of its own. Cluster networks need a manager; the leader decides whether
-// a name or a subnet is free and whether a network is in use. A network lists this node's containers only.
+// creates and removes bridges of its own. Cluster networks need a manager; the leader decides
+// whether a name or a subnet is free and whether a network is in use. A network lists this node's
+// containers only.
 // SPDX-License-Identifier: Apache-2.0
 #include <fmt/core.h>
 
@@ -87,7 +88,7 @@ std::vector<NetworkView> all_networks(const NetworkSources& sources) {
   return views;
 }
 
-// The ids of the networks that services and plain containers use. Empty without a store.
+// The ids of the networks that services and standalone containers use. Empty without a store.
 std::set<std::string> networks_in_use(const store::View* store) {
   std::set<std::string> ids;
   if (!store) return ids;
@@ -316,7 +317,7 @@ Answer prune_networks(Context& context, const Request& request, Exchange&) {
   co_return Response::json(docker_json::pruned_networks_to_json(names));
 }
 
-// How a plain container's spec names the network.
+// How a standalone container's spec names the network.
 std::string target_of_view(const NetworkView& network) {
   return predefined(network) ? network.name : network.id;
 }

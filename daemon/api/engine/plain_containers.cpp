@@ -1,4 +1,5 @@
-// The life cycle of plain containers: create, start, stop, pause, rename, update, remove, prune.
+// The life cycle of standalone containers: create, start, stop, pause, rename, update, remove,
+// prune.
 //
 // A task's container can be stopped, killed and removed too, and its service then replaces it. The
 // other requests are refused for it, because the managers decide when it runs and with what.

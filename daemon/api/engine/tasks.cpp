@@ -4,7 +4,8 @@
 // with an older spec version but an equivalent template also matches, so that scaling doesn't drop
 // running tasks from the count. Those clients wait for every node that has a global task in the
 // list, and for every job's task that hasn't ended. So tasks that were given up don't match.
-// For the same reason, a named service's global tasks that aren't created yet are listed as pending.
+// For the same reason, a named service's global tasks that aren't created yet are listed as
+// pending.
 //
 // With `fold=1` the list stays short for a service of any size (docs/api.md#waiting-for-tasks).
 // SPDX-License-Identifier: Apache-2.0

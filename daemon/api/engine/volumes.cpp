@@ -1,5 +1,5 @@
-// This node's volumes: create, list, inspect, remove, prune. As in Docker, a manager also serves the
-// cluster volumes on these routes, and never prunes them.
+// This node's volumes: create, list, inspect, remove, prune. As in Docker, a manager also serves
+// the cluster volumes on these routes, and never prunes them.
 //
 // Lists come from the agent's table; only create, remove and size queries wait for a driver.
 // `prune` removes what it can. Volumes that it couldn't remove or measure are logged and reported
@@ -308,8 +308,8 @@ struct Pruned {
   std::vector<std::string> warnings;
 };
 
-// A failure on one volume doesn't block the others. `may_remove` is checked again after measuring the
-// size, which can be slow: the volume may have been removed and recreated meanwhile.
+// A failure on one volume doesn't block the others. `may_remove` is checked again after measuring
+// the size, which can be slow: the volume may have been removed and recreated meanwhile.
 asio::awaitable<void> prune_one(Context& context, const agent::Volume& volume,
                                 const std::function<bool(const agent::Volume&)>& may_remove,
                                 Pruned& pruned) {

@@ -135,14 +135,15 @@ extern const Routes kAbsentRoutes;
 // rows; code that walks a table must use a LargeRead.
 Result<const store::View*> need_store(const Context& context);
 
-// Turns the networks that a client named for a new plain container into the list of its spec
-// (core/model/attachments.hpp). Errors: not_found; denied (an overlay that isn't attachable); invalid.
+// Turns the networks that a client named for a new standalone container into the list of its spec
+// (core/model/attachments.hpp). Errors: not_found; denied (an overlay that isn't attachable);
+// invalid.
 asio::awaitable<Status> resolve_plain_networks(Context& context,
                                                std::vector<model::NetworkAttachment>& networks);
 
-// The plain container that `reference` names, or else the route's {id}. The user needs the role
-// that it takes to create such a container. Use the pointer for one call, with no other co_await
-// before it. Errors: not_found; conflict for a task's container; denied.
+// The standalone container that `reference` names, or else the route's {id}. The user needs the
+// role that it takes to create such a container. Use the pointer for one call, with no other
+// co_await before it. Errors: not_found; conflict for a task's container; denied.
 Result<agent::PlainContainer*> plain_owner(Context& context, const Request& request,
                                            const std::string& reference = "");
 

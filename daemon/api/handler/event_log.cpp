@@ -1,5 +1,5 @@
-// The retained events and their readers. A reader waits on a timer that never expires. Cancelling it
-// resumes the coroutine on the loop.
+// The retained events and their readers. A reader waits on a timer that never expires. Cancelling
+// it resumes the coroutine on the loop.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/handler/event_log.hpp"
 

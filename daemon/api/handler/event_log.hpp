@@ -1,7 +1,8 @@
 // Recent node and cluster events, and the readers waiting for new ones.
 //
-// Keeps the last 256 events for `since`, and as many audit events. A reader that falls more than kBacklogMax behind is closed
-// to bound memory. Its client sees the stream end and reconnects with `since`. Runs on the loop.
+// Keeps the last 256 events for `since`, and as many audit events. A reader that falls more than
+// kBacklogMax behind is closed to bound memory. Its client sees the stream end and reconnects with
+// `since`. Runs on the loop.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -1,7 +1,7 @@
 // Keeps a service on its digest when a redeploy can't look its tag up.
 //
-// Clients pin an image themselves: they ask /distribution, and put the digest into the spec. If that
-// fails they send the bare tag, exactly as for --no-resolve-image. Only the failed lookup just
+// Clients pin an image themselves: they ask /distribution, and put the digest into the spec. If
+// that fails they send the bare tag, exactly as for --no-resolve-image. Only the failed lookup just
 // before tells the two apart. So each failure is remembered briefly, and the next create or update
 // that names the tag uses it up. See docs/decisions/0026.
 // SPDX-License-Identifier: Apache-2.0

@@ -1,7 +1,8 @@
 // Streams the progress of a pull or a push as JSON lines, so that the driver and the client each go
 // at their own pace.
 //
-// A layer's newer report replaces its unsent one, so a slow client costs no memory. Runs on the loop.
+// A layer's newer report replaces its unsent one, so a slow client costs no memory. Runs on the
+// loop.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -1,5 +1,5 @@
-// Completes the spec of a service that is created or updated. A spec that means the same as the stored
-// one must not replace any task.
+// Completes the spec of a service that is created or updated. A spec that means the same as the
+// stored one must not replace any task.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/handler/service_specs.hpp"
 

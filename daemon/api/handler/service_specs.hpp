@@ -18,8 +18,9 @@ namespace skep::api {
 // because some clients send arbitrary data.
 Status login_is_usable(const std::string& registry_auth);
 
-// The login that a service keeps when an update to `image` brings none. A login that names no registry
-// was given for the registry of the `stored` image, so the result is empty for any other registry.
+// The login that a service keeps when an update to `image` brings none. A login that names no
+// registry was given for the registry of the `stored` image, so the result is empty for any other
+// registry.
 std::string inherited_login(const model::TaskSpec& stored, const std::string& image);
 
 // Checks model::may_change() for the service's spec. Until an update has succeeded, it checks the
@@ -28,8 +29,9 @@ std::string inherited_login(const model::TaskSpec& stored, const std::string& im
 Status may_change_service(const model::Principal& principal, const store::View& store,
                           const model::Service& service);
 
-// Restores the labels of `before` that protect data, if `spec` lacks them: `docker stack deploy` drops
-// every label that isn't in its file. Errors: conflict, if a bind replaces a project folder's volume.
+// Restores the labels of `before` that protect data, if `spec` lacks them: `docker stack deploy`
+// drops every label that isn't in its file. Errors: conflict, if a bind replaces a project folder's
+// volume.
 Status keep_data_settings(model::ServiceSpec& spec, const model::ServiceSpec& before,
                           std::vector<std::string>& warnings);
 
@@ -38,7 +40,8 @@ std::vector<std::string> rollback_warnings(const model::ServiceSpec& present,
                                            model::ServiceSpec previous);
 
 // The last step before a spec is stored: sets the members that Docker's JSON lacks. `before` is the
-// service's present spec, or null. Appends what the user should read to `warnings`. Errors: invalid.
+// service's present spec, or null. Appends what the user should read to `warnings`. Errors:
+// invalid.
 Status settle_spec(model::ServiceSpec& spec, const model::ServiceSpec* before,
                    const model::ClusterSpec& cluster, std::vector<std::string>& warnings);
 

@@ -79,8 +79,8 @@ class Exchange {
   virtual ~Exchange() = default;
 
   // The body's next piece, of 1 byte to about 64 KiB, or nullopt at its end. Only for a route with
-  // kStreamedBody, and before hijack. A handler may answer without reading it all. Errors: invalid if
-  // the body breaks off or the client falls silent.
+  // kStreamedBody, and before hijack. A handler may answer without reading it all. Errors: invalid
+  // if the body breaks off or the client falls silent.
   virtual asio::awaitable<Result<std::optional<std::string>>> read_body() = 0;
   // Adds a field to the header of the response, however it is sent.
   virtual void set_header(std::string name, std::string value) = 0;

@@ -1,5 +1,5 @@
-// The streams on which the API is served. All kinds of stream are one template. They differ in how the
-// output ends, and in how the kernel reports that the peer has left.
+// The streams on which the API is served. All kinds of stream are one template. They differ in how
+// the output ends, and in how the kernel reports that the peer has left.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/http/stream.hpp"
 

@@ -1,9 +1,10 @@
-// WebSocket connections. Beast does the protocol. It is instantiated once, without compression, on a
-// layer that hides the types of the connection and of Beast's handlers. That keeps its compile time
-// down.
+// WebSocket connections. Beast does the protocol. It is instantiated once, without compression, on
+// a layer that hides the types of the connection and of Beast's handlers. That keeps its compile
+// time down.
 //
-// Cancelling one of Beast's operations would break the socket. So none is cancelled: they all end when
-// the connection is closed. One coroutine reads all the time, which also answers pings and a close.
+// Cancelling one of Beast's operations would break the socket. So none is cancelled: they all end
+// when the connection is closed. One coroutine reads all the time, which also answers pings and a
+// close.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/http/websocket.hpp"
 

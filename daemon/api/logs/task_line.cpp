@@ -1,5 +1,5 @@
-// Encodes and decodes the log lines that nodes send to a manager. A manager doesn't trust a node, so
-// the decoder checks sizes and kinds.
+// Encodes and decodes the log lines that nodes send to a manager. A manager doesn't trust a node,
+// so the decoder checks sizes and kinds.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/logs/task_line.hpp"
 

@@ -1,8 +1,8 @@
 // A line of a task's log, and the form in which a node sends it to a manager.
 //
 // A record is its kind (1 byte), time (8), task (16), the sizes of its details and its text (4
-// each), and then those two. Numbers are big-endian. It isn't JSON, because a manager's loop decodes
-// every line of every node. Pure.
+// each), and then those two. Numbers are big-endian. It isn't JSON, because a manager's loop
+// decodes every line of every node. Pure.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -1,7 +1,8 @@
 // Writes Prometheus' text format. Series may be added in any order; they come out grouped by name.
 //
-// An object's labels are escaped once and reused for all of its series, which is what makes a scrape
-// cheap (docs/decisions/0070). A name that ends in "_total" is a counter, and any other a gauge.
+// An object's labels are escaped once and reused for all of its series, which is what makes a
+// scrape cheap (docs/decisions/0070). A name that ends in "_total" is a counter, and any other a
+// gauge.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -1,7 +1,7 @@
 // The tables of all metrics. Each function turns a copy of some state into series, on any thread.
 //
-// Nothing is registered or remembered, so the series of a removed object are gone at the next scrape.
-// docs/metrics.md lists them; a test checks that it is complete.
+// Nothing is registered or remembered, so the series of a removed object are gone at the next
+// scrape. docs/metrics.md lists them; a test checks that it is complete.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

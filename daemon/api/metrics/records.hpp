@@ -1,4 +1,4 @@
-// The few measurements that a node keeps between requests. All other figures are read when a client
+// The few measurements that a node keeps between requests. All other metrics are read when a client
 // asks. Runs on the loop.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once

@@ -1,8 +1,8 @@
 // The port for browsers: the web page's files for anybody, and the whole API for a login.
 //
-// Any web site can make a browser send requests here. So a request must name one of our hosts (against
-// DNS rebinding), must not come from another origin, and carries its token in a header, never in a
-// cookie. The port in `Host` isn't checked, because an ssh tunnel changes it.
+// Any web site can make a browser send requests here. So a request must name one of our hosts
+// (against DNS rebinding), must not come from another origin, and carries its token in a header,
+// never in a cookie. The port in `Host` isn't checked, because an ssh tunnel changes it.
 //
 // Tabs share connections, so each request is authenticated by itself. A connection belongs to the
 // login of its latest request, and is closed when that login ends. That is what ends open streams.

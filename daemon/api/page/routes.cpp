@@ -1,7 +1,7 @@
 // The page's own endpoints: its files, links, logins, and the socket that carries a stream.
 //
-// A browser opens only six HTTP connections to a server, for all tabs together, and can't hijack one.
-// So any request can be run over a WebSocket instead. docs/page.md#the-api lists the messages.
+// A browser opens only six HTTP connections to a server, for all tabs together, and can't hijack
+// one. So any request can be run over a WebSocket instead. docs/page.md#the-api lists the messages.
 // SPDX-License-Identifier: Apache-2.0
 #include <fmt/format.h>
 

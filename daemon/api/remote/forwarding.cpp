@@ -1,5 +1,5 @@
-// Forwards a request to another node. A forwarded request names the container by its full id, so the
-// node looks up nothing else.
+// Forwards a request to another node. A forwarded request names the container by its full id, so
+// the node looks up nothing else.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/remote/forwarding.hpp"
 

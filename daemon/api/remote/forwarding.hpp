@@ -6,8 +6,8 @@
 //   /exec/{id}...                    if the id names another node (agent::node_of_exec)
 //
 // A task's container is named by its id or name, by the task's id, or by SERVICE.SLOT. A prefix of
-// an id needs six characters: among thousands of tasks, one would begin with "db". A local container
-// always wins, so local commands behave as in Docker and need no leader.
+// an id needs six characters: among thousands of tasks, one would begin with "db". A local
+// container always wins, so local commands behave as in Docker and need no leader.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

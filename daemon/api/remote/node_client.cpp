@@ -217,8 +217,9 @@ size_t whole_frames_length(std::string_view bytes) {
   return whole;
 }
 
-// Docker's client takes a cut connection for the end of the output, and an exec without an exit code
-// for a success. So only whole frames are passed on, and a break is reported in an error frame.
+// Docker's client takes a cut connection for the end of the output, and an exec without an exit
+// code for a success. So only whole frames are passed on, and a break is reported in an error
+// frame.
 asio::awaitable<void> relay_output(TunnelReply& reply, Exchange& exchange) {
   const bool has_frames = reply.header("Content-Type") == kMultiplexed;
   std::string held;

@@ -1,9 +1,9 @@
 // Serves HTTP/1.1 on one stream. Beast is used only to parse and print.
 //
 // A request is routed and its permission is checked as soon as its header is complete. Only then is
-// the body read: completely (up to the route's limit) before the handler runs, or for an archive, by
-// the handler in pieces. Bytes after the body stay in the buffer: they are the next request or, after
-// a hijack, standard input.
+// the body read: completely (up to the route's limit) before the handler runs, or for an archive,
+// by the handler in pieces. Bytes after the body stay in the buffer: they are the next request or,
+// after a hijack, standard input.
 //
 // Closing needs care. Closing a socket with unread input resets the connection, and the client gets
 // an error at or after the end of the response. Unread input is common: a container program reads

@@ -48,8 +48,8 @@ class Dispatcher final : public Router {
   bool reaches_nodes_ = true;
 };
 
-// Runs the handler of an admitted request, here or on its node (remote/forwarding.hpp), and audits it.
-// Never throws and always returns a response.
+// Runs the handler of an admitted request, here or on its node (remote/forwarding.hpp), and audits
+// it. Never throws and always returns a response.
 asio::awaitable<Response> run_handler(const Route& route, Context& context, const Request& request,
                                       Exchange& exchange);
 

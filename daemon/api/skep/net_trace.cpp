@@ -1,5 +1,5 @@
-// Traces the path of a connection for `skep net trace`. Each Tracer step reports one fact, then calls
-// the next step or returns the outcome.
+// Traces the path of a connection for `skep net trace`. Each Tracer step reports one fact, then
+// calls the next step or returns the outcome.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/skep/net_trace.hpp"
 

@@ -34,7 +34,8 @@ struct Trace {
   Outcome outcome = Outcome::fails;
   netcheck::NodeChoice nodes;      // on the way
   std::set<std::string> networks;  // on the way, by name
-  // The node at which the connection enters a network, and the nodes of the tasks that it may lead to.
+  // The node at which the connection enters a network, and the nodes of the tasks that it may lead
+  // to.
   model::NodeId entry{};
   std::set<model::NodeId> exits{};
   bool encrypted = false;  // whether the entered network is encrypted

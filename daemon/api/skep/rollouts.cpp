@@ -1,4 +1,5 @@
-// skep's own endpoints that steer a rolling update (core/planner/rollout_requests.hpp), below /skep/v1.
+// skep's own endpoints that steer a rolling update (core/planner/rollout_requests.hpp), below
+// /skep/v1.
 //
 //   POST /services/ID/promote?version=    lets an update go on after its canaries
 //   POST /services/ID/rebalance           {"Moves"}: how many tasks will move

@@ -1,7 +1,7 @@
 // What each service uses, for `skep stats`. GET /skep/v1/stats/node measures this node's containers
 // for half a second. GET /skep/v1/stats asks the nodes that run tasks, and adds their answers up:
 //
-//   {"Services": {"web": {"Nodes": 2, "Tasks": 3, "NanoCPUs": ...}}, "Missing": ["node ... is down"]}
+//   {"Services": {"web": {"Nodes": 2, "Tasks": 3, "NanoCPUs": ...}}, "Missing": [REASON..]}
 //
 // A node answers with the value of "Services" alone. Traffic counts from each task's start. With
 // `service=NAME`, which may be repeated, only those services' nodes are asked. An unknown name is
@@ -29,7 +29,8 @@ namespace {
 
 // --- history
 //
-// CPU and memory of the last hour, for the page's charts. A manager adds up what the nodes remember:
+// CPU and memory of the last hour, for the page's charts. A manager adds up what the nodes
+// remember:
 //
 //   GET /skep/v1/stats/history?service=ID or ?node=ID
 //       {"Times": [UNIX_S..], "NanoCPUs": [N | null..], "MemoryBytes": [..], "Missing": [REASON..]}
@@ -37,8 +38,8 @@ namespace {
 //       [[AGE, NANO_CPUS, MEMORY_BYTES]..] of this node; without a service, of all its tasks
 
 constexpr size_t kHistoryBytesMax = 64 * UsageHistory::kSteps;
-// Scaling down deletes tasks, and with them the knowledge of where they ran. So in a cluster of up to
-// this size all nodes are asked.
+// Scaling down deletes tasks, and with them the knowledge of where they ran. So in a cluster of up
+// to this size all nodes are asked.
 constexpr size_t kAllAskedMax = 16;
 
 using HistoryRows = std::vector<std::array<uint64_t, 3>>;

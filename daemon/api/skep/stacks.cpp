@@ -1,7 +1,7 @@
 // skep's own endpoints for stacks: deploy, rollback and history (docs/api.md#stacks).
 //
-// A request is parsed and previewed off the loop. Only a change that passes the preview, and changes
-// something, goes to the leader.
+// A request is parsed and previewed off the loop. Only a change that passes the preview, and
+// changes something, goes to the leader.
 // SPDX-License-Identifier: Apache-2.0
 #include <nlohmann/json.hpp>
 #include <string>
@@ -31,7 +31,8 @@ namespace {
 
 // --- previews
 //
-// What a deploy or a rollback would change: the request for the leader, and the answer for the client.
+// What a deploy or a rollback would change: the request for the leader, and the answer for the
+// client.
 //
 // The change is applied to a draft, which is then compared with the state under it. So a dry run
 // meets every check that the leader makes. Walks tables: run it on a snapshot, off the loop.

@@ -5,9 +5,11 @@
 //   GET    /volume-holds/ID              {"Node", "Obstacle"}; copy once "Obstacle" is empty
 //   DELETE /volume-holds/ID?moved-to=    fails if the lease has expired
 //   GET    /volumes/NAME/move?from=&to=  {"From", "Volumes"}: what a move must lease and copy
-//   GET    /volume-homes?volume=         [{"Volume", "Node", "Hostname", "User"}]: the nodes of slots'
-//                                        local volumes. "User" is "db.1", or "" if nothing mounts it
-//   POST   /volume-homes                 {"Service", "Slot", "Volume", "Hostname"}: sets a volume node
+//   GET    /volume-homes?volume=         [{"Volume", "Node", "Hostname", "User"}]: the nodes that
+//                                        have slots' local volumes. "User" is "db.1", or "" if no
+//                                        service mounts the volume now
+//   POST   /volume-homes                 {"Service", "Slot", "Volume", "Hostname"}: records such a
+//                                        volume node in advance
 //
 // Nodes are named by their ids. With `lost` in place of `from`, the volume moves from its volume
 // node that is down or removed. The value of `lost` is that node's host name, or empty for any.

@@ -1,10 +1,10 @@
 // What skepd and its keeper, skep-socket, agree on. A keeper may be older than the skepd that it
 // serves, so none of this may change.
 //
-// The keeper is a companion (base/companion.hpp) that is started with a link to skepd. Nothing is sent
-// on the link: its end means that skepd has gone. The next skepd connects to the API socket like a
-// client and sends kHandoverRequest. It gets a message (base/link.hpp) with the listening socket
-// attached, and that connection is the new link.
+// The keeper is a companion (base/companion.hpp) that is started with a link to skepd. Nothing is
+// sent on the link: its end means that skepd has gone. The next skepd connects to the API socket
+// like a client and sends kHandoverRequest. It gets a message (base/link.hpp) with the listening
+// socket attached, and that connection is the new link.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -1,9 +1,9 @@
 // skep-socket: keeps the API socket open while skepd is away, and passes it to the next skepd.
 //
 // A container that has the socket's file mounted stays bound to that inode, and an inode whose
-// socket was closed can never listen again. While skepd runs, the keeper only sleeps. While skepd is
-// away, it answers every request with 503. It never has to be stopped: as soon as skepd is away and
-// no process has the file mounted, it removes the file and exits. See docs/decisions/0031.
+// socket was closed can never listen again. While skepd runs, the keeper only sleeps. While skepd
+// is away, it answers every request with 503. It never has to be stopped: as soon as skepd is away
+// and no process has the file mounted, it removes the file and exits. See docs/decisions/0031.
 // SPDX-License-Identifier: Apache-2.0
 #include <poll.h>
 

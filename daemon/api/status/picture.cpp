@@ -1,5 +1,5 @@
-// Prints a snapshot of the cluster for its watchers. Rows are printed one at a time, so that a large
-// cluster is never one tree of JSON.
+// Prints a snapshot of the cluster for its watchers. Rows are printed one at a time, so that a
+// large cluster is never one tree of JSON.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/status/picture.hpp"
 

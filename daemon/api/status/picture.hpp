@@ -1,8 +1,8 @@
 // A snapshot of the cluster at one moment, as a watcher sees it: short rows, and the status.
 //
-// Rows are immutable, so two pictures are compared by their rows' addresses, and only what differs is
-// printed. A picture holds nothing that the role `read` may not see. Everything here walks whole
-// tables: call it in a LargeRead.
+// Rows are immutable, so two snapshots are compared by their rows' addresses, and only what differs
+// is printed. A snapshot holds nothing that the role `read` may not see. Everything here walks
+// whole tables: call it in a LargeRead.
 //
 // The format: docs/status-checks.md#the-api
 // SPDX-License-Identifier: Apache-2.0

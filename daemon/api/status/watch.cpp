@@ -1,6 +1,6 @@
 // GET /skep/v1/status, and GET /skep/v1/watch, which streams the cluster's changes.
 //
-// All watchers share one feed, which exists only while a watcher is connected. It takes a picture
+// All watchers share one feed, which exists only while a watcher is connected. It takes a snapshot
 // when the store has changed, and prints the difference once. So ten open web pages cost little
 // more than one. The feed pauses for a multiple of the time that this took, so a large, busy
 // cluster is shown later instead of slowing its manager down. A watcher that falls behind gets
@@ -140,7 +140,7 @@ constexpr std::chrono::seconds kWatchSilenceMax{5};
 constexpr std::chrono::seconds kVitalsRestMin{15};
 constexpr std::chrono::milliseconds kVitalsRestPerNode{200};
 
-// Takes a picture, and passes it to `use` on a worker thread.
+// Takes a snapshot, and passes it to `use` on a worker thread.
 asio::awaitable<Status> with_picture(Context& context, NodeVitals vitals,
                                      std::function<void(Picture)> use) {
   LargeRead read = co_await LargeRead::begin(context);

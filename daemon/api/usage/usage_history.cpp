@@ -1,5 +1,5 @@
-// Turns readings of usage into samples. A container without an earlier reading has started since, so
-// all of its CPU time counts.
+// Turns readings of usage into samples. A container without an earlier reading has started since,
+// so all of its CPU time counts.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/usage/usage_history.hpp"
 

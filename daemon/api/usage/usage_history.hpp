@@ -1,8 +1,8 @@
 // The CPU and memory that this node's tasks have used in the last hour, by service.
 //
-// A service costs about 5 kB, however many tasks it has, and is forgotten an hour after its last task.
-// Callers get samples by their age and not by their time, so that a manager can add up nodes whose
-// clocks differ. No I/O; the time is passed in.
+// A service costs about 5 kB, however many tasks it has, and is forgotten an hour after its last
+// task. Callers get samples by their age and not by their time, so that a manager can add up nodes
+// whose clocks differ. No I/O; the time is passed in.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -36,8 +36,8 @@ class UsageHistory {
     float memory_bytes = 0;
   };
 
-  // Takes the readings of all running tasks; `now` is monotonic. Call it about once a step. The first
-  // call gives no sample, because CPU time needs two readings.
+  // Takes the readings of all running tasks; `now` is monotonic. Call it about once a step. The
+  // first call gives no sample, because CPU time needs two readings.
   void record(const std::vector<Reading>& readings, model::Nanoseconds now);
   // The service's samples, oldest first, without the steps in which the service had no task. ""
   // stands for all services.

@@ -321,7 +321,7 @@ Json host_config_json(const Container& c) {
   return json;
 }
 
-// Adds to the result of `inspect` what only a plain container has.
+// Adds to the result of `inspect` what only a standalone container has.
 void add_plain_members(const agent::PlainRecord& record, Json& json) {
   json["RestartCount"] = record.restarts;
   json["Config"]["StdinOnce"] = record.spec.stdin_once;

@@ -17,8 +17,8 @@
 
 namespace skep::api {
 
-// The task's DesiredState. Docker's clients expect `complete` of a job's task that should run or has
-// completed; nodes and the planner know it as `running` and `shutdown`.
+// The task's DesiredState. Docker's clients expect `complete` of a job's task that should run or
+// has completed; nodes and the planner know it as `running` and `shutdown`.
 model::TaskState shown_desired_state(const store::View& store, const model::Task& task);
 
 // Serves one request, and reads the nodes at most once for all of its tasks.

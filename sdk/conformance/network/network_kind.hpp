@@ -2,8 +2,8 @@
 // Also the helpers shared by the network.h cases.
 //
 // A driver works in its process's network namespace, which the kit creates for each case
-// (sdk/conformance/namespaces.hpp). The profile's "network" member may have {"subnets": "10.213",
-// "create": {..}}: the first two bytes of the subnets that the cases request, and extra members for
+// (sdk/conformance/namespaces.hpp). The profile's "network" field may have {"subnets": "10.213",
+// "create": {..}}: the first two bytes of the subnets that the cases request, and extra fields for
 // create.
 //
 // A global driver is also given a gateway, a tunnel that ends at 127.0.0.1, and its endpoints'

@@ -1,4 +1,5 @@
-// Links that the kit itself sets up around a driver: between two nodes, or from a node to its tasks.
+// Links that the kit itself sets up around a driver: between two nodes, or from a node to its
+// tasks.
 //
 // They are created with iproute2's `ip`, so the kit shares no netlink code with the drivers it
 // tests, and an author can rebuild a case's network by hand. They disappear with the case's

@@ -1,7 +1,7 @@
-// A volume's lifecycle: create, publish to one holder, read, unpublish, remove. With a driver for one
-// node at a time, the volume is also attached and staged.
+// A volume's lifecycle: create, publish to one holder, read, unpublish, remove. With a driver for
+// one node at a time, the volume is also attached and staged.
 //
-// The profile's "volume" member supplies the arguments for create: {"create": {"options": {..},
+// The profile's "volume" field supplies the arguments for create: {"create": {"options": {..},
 // ..}}. Cases that expect a rejection use {"other_create": {..}, "bad_option": {"name": ..,
 // "value": ..}}.
 // SPDX-License-Identifier: Apache-2.0

@@ -18,7 +18,7 @@ std::vector<Case> volume_cluster_cases();
 const host::Operation& volume(std::string_view name);
 // A create request with what the profile has under "volume": {"create": {..}}.
 json volume_create(const Run& run, const std::string& name);
-// The member "cluster" of the driver's capabilities; {} if it has none.
+// The field "cluster" of the driver's capabilities; {} if it has none.
 json cluster_capabilities(Driver& driver);
 // Whether each volume is for one node at a time, and so a cluster volume.
 bool is_single_node(Driver& driver);
@@ -48,9 +48,9 @@ class VolumeUse {
   const std::string& name() const { return name_; }
   const json& handle() const { return handle_; }
 
-  // Calls an operation with the volume's name and handle, and the members of `more`.
+  // Calls an operation with the volume's name and handle, and the fields of `more`.
   Outcome call(std::string_view operation, const json& more = json::object());
-  // The members that name this node, with a new epoch.
+  // The fields that name this node, with a new epoch.
   json next_epoch();
   // Attaches a cluster volume if needed, and stages it. Returns the call that failed, if any.
   std::optional<Outcome> bring();

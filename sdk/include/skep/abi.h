@@ -107,8 +107,8 @@ typedef struct skep_host {
   void* ctx; /* private to the host; do not touch */
   /* Returns one of the host's extension tables by id, or NULL. [any-thread] */
   const void* (*get_extension)(const struct skep_host* host, const char* id);
-  /* One line for the daemon's log, with SKEP_LOG_*; op is the operation it belongs to, or NULL. Lines below
-   * log_level are dropped. Never blocks. [any-thread] */
+  /* One line for the daemon's log, with SKEP_LOG_*; op is the operation it belongs to, or NULL.
+   * Lines below log_level are dropped. Never blocks. [any-thread] */
   void (*log)(const struct skep_host* host, skep_op* op, int32_t level, skep_str message);
   /* The lowest level that is currently logged. An operator may change it at any time.
    * [any-thread] */
@@ -137,15 +137,17 @@ typedef skep_status (*skep_call)(void* self, skep_op* op, skep_str request);
 
 /* The notation of operations. The JSON Schemas and the C++ API are generated from these comments.
  *
- * An operation's comment lists the fields of its Request, its Reply, each Item of its stream and the Detail of its
- * errors. A request or reply that isn't listed is {}. A name after one of these words, or after Object, lets other
- * documents refer to it, and is the name of its struct in C++.
+ * An operation's comment lists the fields of its Request, its Reply, each Item of its stream and
+ * the Detail of its errors. A request or reply that isn't listed is {}. A name after one of these
+ * words, or after Object, lets other documents refer to it, and is the name of its struct in C++.
  *
- * A field has a name, a type and a meaning, with at least two spaces between them. A field marked ? may be absent. It
- * then has the value after =, or else is false, empty or not set. The default null, and a default outside the field's
- * range, also mean "not set". A required field has its usual value after =.
+ * A field has a name, a type and a meaning, with at least two spaces between them. A field marked ?
+ * may be absent. It then has the value after =, or else is false, empty or not set. The default
+ * null, and a default outside the field's range, also mean "not set". A required field has its
+ * usual value after =.
  *
- *   bool, int, text  1..9 or 1.. after a type bounds a number, the bytes of a text, or the length of a list
+ *   bool, int, text  1..9 or 1.. after a type bounds a number, the bytes of a text, or the length
+ *                    of a list
  *   a|b|c            one of these texts
  *   [TYPE]           a list
  *   map, secrets     an object whose values are texts
@@ -161,8 +163,9 @@ typedef skep_status (*skep_call)(void* self, skep_op* op, skep_str request);
  *   base64           1 to 128 letters, digits, +, / and =
  *   Apply<ENTRY>     a change of a numbered set, and its reply; see lb.h
  *
- * Besides its listed Errors, any operation may fail with INVALID (a malformed request), UNAVAILABLE (a dependency is
- * down), CANCELLED, DEADLINE or INTERNAL. The comment ends with tags, where KEY is the field that names the object:
+ * Besides its listed Errors, any operation may fail with INVALID (a malformed request), UNAVAILABLE
+ * (a dependency is down), CANCELLED, DEADLINE or INTERNAL. The comment ends with tags, where KEY is
+ * the field that names the object:
  *
  *   [changes KEY]    calls for one object run one at a time; without KEY they have no order
  *   [reads KEY]      changes nothing
@@ -179,21 +182,22 @@ typedef struct skep_base_1 {
   uint32_t struct_size;
   uint32_t reserved;
 
-  /* What this driver can do. Static for a given configuration. The reply is the object of the driver's kind, such
-   * as VolumeCapabilities.
+  /* What this driver can do. Static for a given configuration. The reply is the object of the
+   * driver's kind, such as VolumeCapabilities.
    * [reads] */
   skep_call capabilities;
 
-  /* Passes the configuration. Called once, before anything else. run_dir and data_dir belong to the driver, and
-   * exist.
+  /* Passes the configuration. Called once, before anything else. run_dir and data_dir belong to the
+   * driver, and exist.
    *
    * Request:
-   *   config      object    The operator's configuration, already checked against the schema that the descriptor
-   *                         carries.
+   *   config      object    The operator's configuration, already checked against the schema that
+   *                         the descriptor carries.
    *   run_dir     path      Emptied by a reboot.
    *   data_dir    path      Persistent.
-   *   plugin_dir  path      Where the driver's file was found. Use it for files shipped next to the driver: the
-   *                         library itself may have been loaded from a sealed copy that has no directory.
+   *   plugin_dir  path      Where the driver's file was found. Use it for files shipped next to the
+   *                         driver: the library itself may have been loaded from a sealed copy that
+   *                         has no directory.
    *   node        text 1..  The node's name, for labelling the objects that the driver creates.
    * Errors:
    *   INVALID  the configuration is wrong; the message names the field
@@ -209,8 +213,8 @@ typedef struct skep_base_1 {
    * [reads] [5 s] */
   skep_call probe;
 
-  /* Restores one object that the host knows. Called after every start, before restore_done. Never restarts
-   * anything.
+  /* Restores one object that the host knows. Called after every start, before restore_done. Never
+   * restarts anything.
    *
    * Request:
    *   id        id
@@ -236,9 +240,11 @@ typedef struct skep_base_1 {
   /* Applies a changed configuration.
    *
    * Request:
-   *   config  object  The whole configuration, already checked against the schema that the descriptor carries.
+   *   config  object  The whole configuration, already checked against the schema that the
+   *                   descriptor carries.
    * Errors:
-   *   INVALID       the configuration is wrong; the message names the field, and the old one stays in effect
+   *   INVALID       the configuration is wrong; the message names the field, and the old one stays
+   *                 in effect
    *   PRECONDITION  needs a restart of the driver; the old configuration stays in effect
    * [changes] [optional] */
   skep_call reconfigure;
@@ -262,8 +268,8 @@ typedef struct skep_instance {
   uint32_t struct_size;
   uint32_t reserved;
   void* self; /* first argument of every call */
-  /* The table for "skep.base/1", "skep.runtime/1", ...; NULL if the driver has none. Static for the life
-   * of the instance. [any-thread] */
+  /* The table for "skep.base/1", "skep.runtime/1", ...; NULL if the driver has none. Static for the
+   * life of the instance. [any-thread] */
   const void* (*get_interface)(void* self, const char* id);
   /* Destroys the instance. No operation is in flight, and none will follow. [init] */
   void (*destroy)(void* self);
@@ -295,7 +301,7 @@ typedef struct skep_plugin {
   const skep_instance* (*create)(const skep_host* host);
   uint32_t flags; /* SKEP_PLUGIN_* */
   uint32_t reserved;
-  const char* options_schema; /* JSON Schema of the "options" of an object (create), or NULL for any */
+  const char* options_schema; /* JSON Schema of the "options" in create, or NULL for any */
 } skep_plugin;
 
 /* The one exported symbol. Never NULL, no side effect. [any-thread] */

@@ -42,14 +42,15 @@
 extern "C" {
 #endif
 
-/* The host reserves each published port with a socket. For TCP it doesn't listen. For UDP it has this SO_MARK: a
- * driver that leaves packets to the sockets of the node's processes must not leave them to that one. */
+/* The host reserves each published port with a socket. For TCP it doesn't listen. For UDP it has
+ * this SO_MARK: a driver that leaves packets to the sockets of the node's processes must not leave
+ * them to that one. */
 #define SKEP_LB_RESERVED_MARK 0x736b6570
 
 #define SKEP_LB_1 "skep.lb/1"
 
-/* The reply of skep.base/1 capabilities. The host sends a field that needs a capability only to a driver that has
- * it.
+/* The reply of skep.base/1 capabilities. The host sends a field that needs a capability only to a
+ * driver that has it.
  * Object BalancerCapabilities:
  *   ingress?         bool                  Balances the node's published ports.
  *   east_west?       bool                  Balances the virtual IPs of networks.
@@ -69,12 +70,13 @@ extern "C" {
  *   protocol   tcp|udp|sctp  The transport protocol.
  *   published  port
  *   target     port
- *   address?   ip            In "ingress": the node's only address at which the port answers. The host never sends
- *                            one number with two addresses. Default: all.
- *   except?    [ip]          In "ingress": addresses at which the port takes no new flow, also from the node
- *                            itself. A process of the node has them.
+ *   address?   ip            In "ingress": the node's only address at which the port answers. The
+ *                            host never sends one number with two addresses. Default: all.
+ *   except?    [ip]          In "ingress": addresses at which the port takes no new flow, also from
+ *                            the node itself. A process of the node has them.
  *   mode?      ingress|host = ingress
- *                            ingress: every node's port leads to all backends; host: only to those of this node. */
+ *                            ingress: every node's port leads to all backends; host: only to those
+ *                            of this node. */
 
 /* One backend's own target for a port of its service.
  * Object LbTarget:
@@ -85,12 +87,13 @@ extern "C" {
 /* A task that serves connections. Its flows survive a change that leaves its target as it was.
  * Object LbBackend:
  *   task           id
- *   address        ip           In "ingress", it is on the bridge of the node at node_address, and is meaningful
- *                               only on that node.
+ *   address        ip           In "ingress", it is on the bridge of the node at node_address, and
+ *                               is meaningful only on that node.
  *   mac?           mac          Its hardware address.
  *   node_address?  ip           The address of the node it runs on.
  *   draining?      bool         It keeps its flows and gets no new ones.
- *   targets?       [LbTarget]   They replace the targets of the service's ports, for this backend alone.
+ *   targets?       [LbTarget]   They replace the targets of the service's ports, for this backend
+ *                               alone.
  *   port?          port         Where it listens, if not at the port's target. Default: the target.
  *   node?          text         The id of the node it runs on.
  *   weight?        int 0.. = 1  Its relative share of connections. */
@@ -101,17 +104,19 @@ extern "C" {
  *   vips?          [ip]         Its virtual IPs in this scope. Default: none, as in ingress.
  *   ports          [LbPort]     The ports to balance. With vips, empty means every port.
  *   backends       [LbBackend]  The service's backends; may be empty.
- *   closed_ports?  [LbPort]     In "ingress": they don't answer on this node, but its backends serve them for other
- *                               nodes. So a driver may refuse another node's request unless it is for a local
- *                               backend's target of a closed port, or of a port without an address.
- *   allow?         [cidr]       In "ingress": the IPv4 networks of its only clients. The node that a client
- *                               contacts drops all other packets, also those of flows from before the list changed.
- *                               A process of that node counts with its source address, and a container of it as the
- *                               fabric's address. Default: every client.
+ *   closed_ports?  [LbPort]     In "ingress": they don't answer on this node, but its backends
+ *                               serve them for other nodes. So a driver may refuse another node's
+ *                               request unless it is for a local backend's target of a closed port,
+ *                               or of a port without an address.
+ *   allow?         [cidr]       In "ingress": the IPv4 networks of its only clients. The node that
+ *                               a client contacts drops all other packets, also those of flows from
+ *                               before the list changed. A process of that node counts with its
+ *                               source address, and a container of it as the fabric's address.
+ *                               Default: every client.
  *   policy?        maglev|rr|wrr = maglev
  *                               How a backend is picked.
- *   affinity_s?    int 0.. = 0  A client keeps its backend for this many seconds after its last packet. Default: 0
- *                               (no affinity). */
+ *   affinity_s?    int 0.. = 0  A client keeps its backend for this many seconds after its last
+ *                               packet. Default: 0 (no affinity). */
 
 /* A service that apply could not put in force.
  * Object LbFailedService:
@@ -130,7 +135,8 @@ extern "C" {
  *   name       text 1..  What it holds, for people. Scopes that share a table report the same name.
  *   used       int 0..   Its entries at this moment.
  *   capacity?  int 1..   The most entries that it holds. Default: no limit.
- *   evicted?   int 0..   Entries that were dropped for lack of room since the table was made. Default: not counted. */
+ *   evicted?   int 0..   Entries that were dropped for lack of room since the table was made.
+ *                        Default: not counted. */
 
 typedef struct skep_lb_1 {
   uint32_t struct_size;
@@ -138,10 +144,10 @@ typedef struct skep_lb_1 {
 
   /* From now on this endpoint's connections to the scope's virtual IPs are balanced. Idempotent.
    *
-   * The node itself is an endpoint of "ingress": without netns, with the interface and address of the bridge that
-   * its backends are on. On that bridge, frames from a MAC that begins with 02:43 come from a confined endpoint
-   * (skep/network.h). A balancer that takes packets before the node's firewall sees them must take only such an
-   * endpoint's replies.
+   * The node itself is an endpoint of "ingress": without netns, with the interface and address of
+   * the bridge that its backends are on. On that bridge, frames from a MAC that begins with 02:43
+   * come from a confined endpoint (skep/network.h). A balancer that takes packets before the node's
+   * firewall sees them must take only such an endpoint's replies.
    *
    * Request LbEndpoint:
    *   scope       id
@@ -152,8 +158,8 @@ typedef struct skep_lb_1 {
    *   addresses   [cidr]   Its addresses in the scope.
    *   mac?        mac      Its hardware address.
    *   interface?  ifname   The name of its interface in netns.
-   *   task?       text     Its name as a backend. In "ingress", that backend would answer a client from this
-   *                        network's ranges on the wrong interface.
+   *   task?       text     Its name as a backend. In "ingress", that backend would answer a client
+   *                        from this network's ranges on the wrong interface.
    * Errors:
    *   EXISTS  the endpoint is attached with other arguments
    * [changes scope] [10 s] */
@@ -174,8 +180,8 @@ typedef struct skep_lb_1 {
    *   failed  [LbFailedService]  The entries that failed.
    * Errors:
    *   PRECONDITION  base_generation is neither 0 nor the current one: the host sends the full state
-   *   INTERNAL      some entries failed, see the detail; the others are applied, but the generation does not
-   *                 advance
+   *   INTERNAL      some entries failed, see the detail; the others are applied, but the generation
+   *                 does not advance
    * [changes scope] [10 s] */
   skep_call apply;
 
@@ -189,7 +195,8 @@ typedef struct skep_lb_1 {
    * [changes scope] */
   skep_call cut;
 
-  /* Returns the state now in force, read from the data plane. The conformance kit checks a driver through it.
+  /* Returns the state now in force, read from the data plane. The conformance kit checks a driver
+   * through it.
    *
    * Request:
    *   scope       id
@@ -201,8 +208,8 @@ typedef struct skep_lb_1 {
    * [reads scope] */
   skep_call dump;
 
-  /* Reports where the scope's tables, hooks and attached endpoints differ from the applied state. The host calls it
-   * every few seconds.
+  /* Reports where the scope's tables, hooks and attached endpoints differ from the applied state.
+   * The host calls it every few seconds.
    *
    * Request:
    *   scope  id
@@ -228,8 +235,8 @@ typedef struct skep_lb_1 {
    * [changes scope] [removes] */
   skep_call release;
 
-  /* Describes how packets reach other nodes (capability needs_fabric). Called before the scope's first apply, and
-   * after a change.
+  /* Describes how packets reach other nodes (capability needs_fabric). Called before the scope's
+   * first apply, and after a change.
    *
    * Request:
    *   scope   id

@@ -5,11 +5,12 @@
  * interface. Kernel state outlives the host and the driver; restore() adopts it.
  *
  * A driver with the capability {"scope": "local"} serves single-node networks and allocates
- * addresses itself. A "global" driver is given its addresses. Only a global driver has peers_apply and later calls.
+ * addresses itself. A "global" driver is given its addresses. Only a global driver has peers_apply
+ * and later calls.
  *
- * Each *_apply moves one numbered set of entries from base_generation to generation, by the rules of apply in
- * skep/lb.h: base 0 is the full set and may come in pages. After a restart the kernel's entries stay until a full
- * set comes.
+ * Each *_apply moves one numbered set of entries from base_generation to generation, by the rules
+ * of apply in skep/lb.h: base 0 is the full set and may come in pages. After a restart the kernel's
+ * entries stay until a full set comes.
  *
  * Repair: check is read-only. After drift the host repeats create, endpoint_create and join, and
  * sends each set in full with a newer generation. These calls must correct the kernel, and must
@@ -28,11 +29,12 @@ extern "C" {
 
 #define SKEP_NETWORK_1 "skep.network/1"
 
-/* The reply of skep.base/1 capabilities. The host sends a field that needs a capability only to a driver that has
- * it.
+/* The reply of skep.base/1 capabilities. The host sends a field that needs a capability only to a
+ * driver that has it.
  * Object NetworkCapabilities:
- *   scope?            local|global = local  local: a network exists on one node, and the driver allocates its
- *                                           addresses; global: the host supplies them.
+ *   scope?            local|global = local  local: a network exists on one node, and the driver
+ *                                           allocates its addresses; global: the host supplies
+ *                                           them.
  *   several_subnets?  bool                  create honours more_subnets.
  *   confinement?      bool                  join honours confined.
  *   encryption?       bool                  The driver has key, and create honours encryption.
@@ -42,11 +44,11 @@ extern "C" {
  * Object Tunnel:
  *   id     int 0..16777215  Unique in the cluster; 0 for the ingress network.
  *   port   port             UDP; the same on every node.
- *   local  ipv4             This node's address; behind NAT, its local one. Repeating the call with another address
- *                           moves the tunnel there. */
+ *   local  ipv4             This node's address; behind NAT, its local one. Repeating the call with
+ *                           another address moves the tunnel there. */
 
-/* How an encrypted network's packets travel: between the nodes' inner addresses. Peers' nodes and the fabric have
- * inner addresses, which are in 241.0.0.0/16; the driver may also use 241.1.0.0/16.
+/* How an encrypted network's packets travel: between the nodes' inner addresses. Peers' nodes and
+ * the fabric have inner addresses, which are in 241.0.0.0/16; the driver may also use 241.1.0.0/16.
  * Object Encryption:
  *   address  ipv4  This node's inner address.
  *   port     port  UDP, of the encrypted packets; the same on every node. */
@@ -81,16 +83,18 @@ extern "C" {
  * Object ClusterNode:
  *   node            id                The entry's key.
  *   address         ipv4              Behind NAT, this node's own entry has its local address.
- *   tunnel_ports?   [port]            The UDP ports of its tunnels. Containers must not reach them, even while this
- *                                     node has no network. Default: those of this node's networks.
- *   shared_port?    int 1..65534 = 0  It also takes the fabric's packets on this UDP port, the one before the
- *                                     fabric's, and may send them there (docs/drivers/tunnel.md). The same in all
- *                                     entries that have it.
- *   public_key?     text              From that node's call of key. Without a key that the driver can read, the
- *                                     node can't encrypt.
+ *   tunnel_ports?   [port]            The UDP ports of its tunnels. Containers must not reach them,
+ *                                     even while this node has no network. Default: those of this
+ *                                     node's networks.
+ *   shared_port?    int 1..65534 = 0  It also takes the fabric's packets on this UDP port, the one
+ *                                     before the fabric's, and may send them there
+ *                                     (docs/drivers/tunnel.md). The same in all entries that have
+ *                                     it.
+ *   public_key?     text              From that node's call of key. Without a key that the driver
+ *                                     can read, the node can't encrypt.
  *   inner_address?  ipv4              Its address in encrypted networks. Default: it can't encrypt.
- *   behind_nat?     bool              In this node's own entry: the others may reach it only while it keeps
- *                                     sending. */
+ *   behind_nat?     bool              In this node's own entry: the others may reach it only while
+ *                                     it keeps sending. */
 
 /* A service's address in a network.
  * Object VirtualIp:
@@ -100,16 +104,16 @@ extern "C" {
 /* A node that answered a probe.
  * Object Reached:
  *   node   id
- *   mtu?   mtu = 0              Set if a packet of an overlay's default MTU was lost: the largest size that is
- *                               known to pass.
+ *   mtu?   mtu = 0              Set if a packet of an overlay's default MTU was lost: the largest
+ *                               size that is known to pass.
  *   note?  text 0..4096 = null  That node's last note. */
 
 typedef struct skep_network_1 {
   uint32_t struct_size;
   uint32_t reserved;
 
-  /* Creates a network on this node. Repeating the request returns the same reply. A global driver is always given
-   * subnet, gateway and tunnel.
+  /* Creates a network on this node. Repeating the request returns the same reply. A global driver
+   * is always given subnet, gateway and tunnel.
    *
    * Request CreateNetwork:
    *   network        id
@@ -118,16 +122,19 @@ typedef struct skep_network_1 {
    *   gateway?       ip               Default: the driver chooses.
    *   mtu?           mtu = 0          Default: the driver chooses.
    *   options?       map              The user's driver-specific --opt values.
-   *   ingress?       bool             The ingress network: it has no endpoints, and creating it creates the fabric.
+   *   ingress?       bool             The ingress network: it has no endpoints, and creating it
+   *                                   creates the fabric.
    *   tunnel?        Tunnel
-   *   more_subnets?  [NetworkSubnet]  An endpoint's address may be in any subnet, and it reaches the endpoints and
-   *                                   virtual IPs of all.
+   *   more_subnets?  [NetworkSubnet]  An endpoint's address may be in any subnet, and it reaches
+   *                                   the endpoints and virtual IPs of all.
    *   internal?      bool             The node forwards no packet from or to this local network.
-   *   encryption?    Encryption       No packet is sent or accepted in clear from now on, even if the call fails.
-   *                                   Repeating the request with or without this field switches the network and may
-   *                                   change its MTU; the host then repeats each join.
+   *   encryption?    Encryption       No packet is sent or accepted in clear from now on, even if
+   *                                   the call fails. Repeating the request with or without this
+   *                                   field switches the network and may change its MTU; the host
+   *                                   then repeats each join.
    * Reply CreatedNetwork:
-   *   handle         json             The host stores it and passes it to restore. Include a version number.
+   *   handle         json             The host stores it and passes it to restore. Include a
+   *                                   version number.
    *   subnet         cidr
    *   gateway        ip
    *   mtu            mtu
@@ -174,8 +181,8 @@ typedef struct skep_network_1 {
    * [changes endpoint] [10 s] [removes] */
   skep_call endpoint_remove;
 
-  /* Puts an interface into a network namespace: up, and with its address. Idempotent by endpoint and namespace. A
-   * driver should let every endpoint use only its own MAC and address.
+  /* Puts an interface into a network namespace: up, and with its address. Idempotent by endpoint
+   * and namespace. A driver should let every endpoint use only its own MAC and address.
    *
    * Request JoinEndpoint:
    *   network         id
@@ -183,17 +190,18 @@ typedef struct skep_network_1 {
    *   netns           path           The network namespace, which the host has created.
    *   interface       ifname = eth0  The wanted name.
    *   default_route?  bool = true    The namespace's default route leads to this network's gateway.
-   *   isolated?       bool           On a local network: it doesn't reach other isolated endpoints. The driver may
-   *                                  keep it from all endpoints.
-   *   confined?       bool           On a local network: it only answers connections that come from or through the
-   *                                  node, whatever packets it sends. The host gives it a MAC that begins with
-   *                                  02:43, and it can't send from another MAC or address.
-   *   sealed?         bool           On a local network: it sends to the node only, and only from its own MAC and
-   *                                  address. Only with the capability separation.
-   *   router?         bool           A driver that checks an endpoint's addresses lets this one send from, and
-   *                                  receive for, any address within its network.
-   *   peers_only?     bool           On an internal local network: it sends to that network's endpoints only, and
-   *                                  not to the node.
+   *   isolated?       bool           On a local network: it doesn't reach other isolated endpoints.
+   *                                  The driver may keep it from all endpoints.
+   *   confined?       bool           On a local network: it only answers connections that come from
+   *                                  or through the node, whatever packets it sends. The host gives
+   *                                  it a MAC that begins with 02:43, and it can't send from
+   *                                  another MAC or address.
+   *   sealed?         bool           On a local network: it sends to the node only, and only from
+   *                                  its own MAC and address. Only with the capability separation.
+   *   router?         bool           A driver that checks an endpoint's addresses lets this one
+   *                                  send from, and receive for, any address within its network.
+   *   peers_only?     bool           On an internal local network: it sends to that network's
+   *                                  endpoints only, and not to the node.
    * Reply:
    *   interface       ifname         Its name in the namespace.
    * Errors:
@@ -211,13 +219,13 @@ typedef struct skep_network_1 {
    * [changes endpoint] [10 s] [removes] */
   skep_call leave;
 
-  /* Reports where the kernel differs from the requested state. The host calls it every few seconds. An endpoint
-   * that is joining or leaving doesn't count as drift.
+  /* Reports where the kernel differs from the requested state. The host calls it every few seconds.
+   * An endpoint that is joining or leaving doesn't count as drift.
    *
    * Request:
    *   network    id      The word "nodes" stands for the rules of nodes_apply.
-   *   endpoint?  id      Default: the whole network, with its devices, peers, virtual IPs, rules and all joined
-   *                      endpoints.
+   *   endpoint?  id      Default: the whole network, with its devices, peers, virtual IPs, rules
+   *                      and all joined endpoints.
    * Reply:
    *   drift      [text]  One human-readable message per difference; empty if there is none.
    * Errors:
@@ -233,8 +241,8 @@ typedef struct skep_network_1 {
    * [reads] [10 s] */
   skep_call list;
 
-  /* Changes the set of a network's endpoints on other nodes. An address may pass from a removed entry to an
-   * upserted one. Should take at most 5 s for 1 000 entries.
+  /* Changes the set of a network's endpoints on other nodes. An address may pass from a removed
+   * entry to an upserted one. Should take at most 5 s for 1 000 entries.
    *
    * Request: Apply<Peer>
    * Errors:
@@ -243,8 +251,8 @@ typedef struct skep_network_1 {
    * [changes network] [10 s] [optional] */
   skep_call peers_apply;
 
-  /* Changes the set of the cluster's nodes, which includes this one. Only they may send into the tunnels. There is
-   * one set for the whole driver.
+  /* Changes the set of the cluster's nodes, which includes this one. Only they may send into the
+   * tunnels. There is one set for the whole driver.
    *
    * Request: Apply<ClusterNode>
    * Errors:
@@ -252,8 +260,8 @@ typedef struct skep_network_1 {
    * [changes] [10 s] [optional] */
   skep_call nodes_apply;
 
-  /* Changes the set of a network's virtual IPs. The network answers ARP and echo for them, and refuses connections
-   * that no balancer handled.
+  /* Changes the set of a network's virtual IPs. The network answers ARP and echo for them, and
+   * refuses connections that no balancer handled.
    *
    * Request: Apply<VirtualIp>
    * Errors:
@@ -262,16 +270,17 @@ typedef struct skep_network_1 {
    * [changes network] [10 s] [optional] */
   skep_call vips_apply;
 
-  /* Describes the device that carries a network between nodes. The host passes the reply on to the balancer,
-   * unread.
+  /* Describes the device that carries a network between nodes. The host passes the reply on to the
+   * balancer, unread.
    *
    * Request:
    *   network  id
    * Reply Fabric:
-   *   kind     text 1..  "vxlan-external", of the ingress network: the device sends any packet of up to mtu bytes
-   *                      from this address, and the sender chooses node and tunnel id. "vxlan-bridged", of an
-   *                      overlay: each endpoint is a veth whose other end is in netns, and a frame that arrives for
-   *                      an endpoint's MAC may be handed to it directly.
+   *   kind     text 1..  "vxlan-external", of the ingress network: the device sends any packet of
+   *                      up to mtu bytes from this address, and the sender chooses node and tunnel
+   *                      id. "vxlan-bridged", of an overlay: each endpoint is a veth whose other
+   *                      end is in netns, and a frame that arrives for an endpoint's MAC may be
+   *                      handed to it directly.
    *   device   ifname    The device's name.
    *   address  ip        This node's end of the tunnels.
    *   mtu      mtu       Size in bytes of the largest packet that it carries.
@@ -281,28 +290,31 @@ typedef struct skep_network_1 {
    * [reads network] [10 s] [optional] */
   skep_call fabric;
 
-  /* Returns the public half of the node's key; for the capability "encryption". The host calls it before it creates
-   * an encrypted network, and every few seconds.
+  /* Returns the public half of the node's key; for the capability "encryption". The host calls it
+   * before it creates an encrypted network, and every few seconds.
    *
    * Request:
-   *   name        id      The key stays the same, also across reboots, until the name changes. The driver then
-   *                       makes a new key and uses it at once.
+   *   name        id      The key stays the same, also across reboots, until the name changes. The
+   *                       driver then makes a new key and uses it at once.
    * Reply NodeKey:
    *   public_key  base64  For the other nodes' nodes_apply.
    *   obstacle?   text    Why the node can't encrypt now, and what to do. Default: it can.
    * [changes] [10 s] [optional] */
   skep_call key;
 
-  /* Probes other nodes through a tunnel, for at most a second. Also sets up a probe namespace, which must answer
-   * other nodes' probes even while host and driver are down. A third node must not be able to forge an answer.
+  /* Probes other nodes through a tunnel, for at most a second. Also sets up a probe namespace,
+   * which must answer other nodes' probes even while host and driver are down. A third node must
+   * not be able to forge an answer.
    *
    * Request Reach:
-   *   network      id            The probe namespace's id. It counts as a network's in check, remove and
-   *                              restore_done; nodes_apply repairs the namespace.
-   *   note         text 0..4096  Printable ASCII. While the driver runs, its answers carry the last note.
+   *   network      id            The probe namespace's id. It counts as a network's in check,
+   *                              remove and restore_done; nodes_apply repairs the namespace.
+   *   note         text 0..4096  Printable ASCII. While the driver runs, its answers carry the last
+   *                              note.
    *   tunnel?      Tunnel        Has the id 0. Without it, the call only sets the note.
    *   encryption?  Encryption
-   *   address?     ipv4          Required with tunnel: this node's address, as the others have it for that tunnel.
+   *   address?     ipv4          Required with tunnel: this node's address, as the others have it
+   *                              for that tunnel.
    *   nodes?       [id] 0..256   The nodes to probe, by their keys in nodes_apply.
    * Reply:
    *   answers      [Reached]     One for each node that answered.

@@ -18,8 +18,8 @@ typedef struct skep_runtime_exec_1 {
   uint32_t struct_size;
   uint32_t reserved;
 
-  /* Prepares a process; nothing runs yet. The host has made the FIFOs, and opens its ends of stdout and stderr for
-   * reading before start.
+  /* Prepares a process; nothing runs yet. The host has made the FIFOs, and opens its ends of stdout
+   * and stderr for reading before start.
    *
    * Request ExecRequest:
    *   id            hex64
@@ -50,7 +50,8 @@ typedef struct skep_runtime_exec_1 {
    * Reply:
    *   pid      int 0..  A PID in the host's namespace.
    * Errors:
-   *   NOTFOUND  there is no such process, or its program is missing; the message is the runtime's own
+   *   NOTFOUND  there is no such process, or its program is missing; the message is the runtime's
+   *             own
    *   INVALID   the program can't be executed; the message is the runtime's own
    * [changes exec_id] */
   skep_call start;
@@ -140,7 +141,8 @@ typedef struct skep_runtime_images_1 {
    *   digests       [text 1..]    The same, with the digest they had in the registry.
    *   created_at    text 20..40   RFC 3339 text, as recorded in the image.
    *   size          int 0..       Bytes on the node.
-   *   architecture  text          Go's name for it, such as amd64. Empty if the image does not specify one.
+   *   architecture  text          Go's name for it, such as amd64. Empty if the image does not
+   *                               specify one.
    *   os            text          Such as linux.
    *   config        object        The image's OCI config object (Entrypoint, Cmd, Env, ...).
    *   layers        [digest]      The digests of its layers' contents, the lowest first.
@@ -183,8 +185,8 @@ typedef struct skep_runtime_images_1 {
    * [changes image] [120 s] */
   skep_call remove;
 
-  /* Asks the registry what a reference means now, and downloads no layer. Uses the mirrors and certificates that
-   * pull uses. Does not block a host thread. Every deploy waits for it.
+  /* Asks the registry what a reference means now, and downloads no layer. Uses the mirrors and
+   * certificates that pull uses. Does not block a host thread. Every deploy waits for it.
    *
    * Request:
    *   image       text 1..         A REF.
@@ -217,8 +219,8 @@ typedef struct skep_runtime_images_1 {
  *
  * Bytes travel through a FIFO that the host made. The host holds both of its ends open during the
  * call, and closes the writing end after its last byte. The driver closes its own end before it
- * replies. Only stat, manifest and space may block a host thread. The others have no deadline, and end
- * within a second when they are cancelled. A full disk is SKEP_E_EXHAUSTED. */
+ * replies. Only stat, manifest and space may block a host thread. The others have no deadline, and
+ * end within a second when they are cancelled. A full disk is SKEP_E_EXHAUSTED. */
 #define SKEP_RUNTIME_CONTENT_1 "skep.runtime.content/1"
 
 /* A manifest, a config or a layer.
@@ -268,8 +270,8 @@ typedef struct skep_runtime_content_1 {
    * [waits digest] */
   skep_call read;
 
-  /* Stores what the FIFO holds as a blob. It stays for an hour or until the driver restarts, and after a tag for as
-   * long as the image.
+  /* Stores what the FIFO holds as a blob. It stays for an hour or until the driver restarts, and
+   * after a tag for as long as the image.
    *
    * Request:
    *   digest  digest
@@ -280,11 +282,12 @@ typedef struct skep_runtime_content_1 {
    * [waits digest] */
   skep_call write;
 
-  /* Moves a name to an image; the name's previous image keeps its id. A stored manifest becomes an image that can
-   * run.
+  /* Moves a name to an image; the name's previous image keeps its id. A stored manifest becomes an
+   * image that can run.
    *
    * Request:
-   *   image  text 1..  A fully qualified reference, an image's id, or the digest of a stored manifest.
+   *   image  text 1..  A fully qualified reference, an image's id, or the digest of a stored
+   *                    manifest.
    *   name   text 1..  A REF.
    *   keep?  bool      The image is reported as kept while it has this name.
    * Errors:
@@ -293,13 +296,14 @@ typedef struct skep_runtime_content_1 {
    * [waits name] */
   skep_call tag;
 
-  /* Stores the images of the tar archive that the FIFO holds: what `docker save` writes, or an OCI layout. It may
-   * be compressed. The images can run, and are "kept". An invalid archive leaves nothing behind.
+  /* Stores the images of the tar archive that the FIFO holds: what `docker save` writes, or an OCI
+   * layout. It may be compressed. The images can run, and are "kept". An invalid archive leaves
+   * nothing behind.
    *
    * Request:
    *   fifo      text 1..       The path of a FIFO whose ends the host holds open.
-   *   unnamed?  bool           The images aren't "kept", their names are only reported, and an image that the node
-   *                            has stays as it is.
+   *   unnamed?  bool           The images aren't "kept", their names are only reported, and an
+   *                            image that the node has stays as it is.
    * Reply:
    *   images    [LoadedImage]  One entry for each name, and for each image without one.
    * Errors:
@@ -308,7 +312,8 @@ typedef struct skep_runtime_content_1 {
    * [waits] */
   skep_call load;
 
-  /* Writes an archive to the FIFO that is both an OCI layout and Docker's. SKEP_E_NOTFOUND comes before any byte.
+  /* Writes an archive to the FIFO that is both an OCI layout and Docker's. SKEP_E_NOTFOUND comes
+   * before any byte.
    *
    * Request:
    *   images  [text 1..]  An image that is given by a tag has that name in the archive.
@@ -347,7 +352,8 @@ typedef struct skep_runtime_content_1 {
 } skep_runtime_content_1;
 
 /* The standard streams of a container's main process. They stay usable while the host or the driver
- * is away. Object key: the container id. Each call gives SKEP_E_NOTFOUND for a missing container. */
+ * is away. Object key: the container id. Each call gives SKEP_E_NOTFOUND for a missing
+ * container. */
 #define SKEP_RUNTIME_ATTACH_1 "skep.runtime.attach/1"
 typedef struct skep_runtime_attach_1 {
   uint32_t struct_size;
@@ -355,10 +361,10 @@ typedef struct skep_runtime_attach_1 {
 
   /* Says where the streams of the main process are. Works from create on, before start too.
    *
-   * A client of the socket gets all output from its connect on. A packet is the byte 1 (stdout, or a terminal) or 2
-   * (stderr), and then up to 64 KiB. While a client doesn't read, the process waits. The host shuts down its
-   * sending side when the process has exited. It then gets the rest, and the end. At least 32 clients may be
-   * connected.
+   * A client of the socket gets all output from its connect on. A packet is the byte 1 (stdout, or
+   * a terminal) or 2 (stderr), and then up to 64 KiB. While a client doesn't read, the process
+   * waits. The host shuts down its sending side when the process has exited. It then gets the rest,
+   * and the end. At least 32 clients may be connected.
    *
    * Request:
    *   id      hex64
@@ -395,11 +401,12 @@ typedef struct skep_runtime_attach_1 {
 
 /* A container's files.
  *
- * If the container has a process, started or not, the files are those that it sees. Otherwise they are
- * its root with "mounts" in place, where a tmpfs is empty and read-only; without that field, such a call is
- * SKEP_E_BUSY. Nothing outside is ever read or written, whatever the container or an archive does, and no
- * device is opened or made. Links are resolved in the container, the last one only if the path ends in
- * "/" or "/.". A missing path is SKEP_E_NOTFOUND. FIFOs are as in skep.runtime.content/1. */
+ * If the container has a process, started or not, the files are those that it sees. Otherwise they
+ * are its root with "mounts" in place, where a tmpfs is empty and read-only; without that field,
+ * such a call is SKEP_E_BUSY. Nothing outside is ever read or written, whatever the container or an
+ * archive does, and no device is opened or made. Links are resolved in the container, the last one
+ * only if the path ends in "/" or "/.". A missing path is SKEP_E_NOTFOUND. FIFOs are as in
+ * skep.runtime.content/1. */
 #define SKEP_RUNTIME_FILES_1 "skep.runtime.files/1"
 typedef struct skep_runtime_files_1 {
   uint32_t struct_size;
@@ -423,7 +430,8 @@ typedef struct skep_runtime_files_1 {
    * [reads] */
   skep_call stat;
 
-  /* Writes a path, and all below it, to the FIFO as a tar archive. Its names begin with the path's last part.
+  /* Writes a path, and all below it, to the FIFO as a tar archive. Its names begin with the path's
+   * last part.
    *
    * Request:
    *   id       hex64
@@ -436,8 +444,8 @@ typedef struct skep_runtime_files_1 {
    * [waits] */
   skep_call read;
 
-  /* Extracts the tar archive that the FIFO holds, which may be compressed, into the folder at the path. If the
-   * archive is invalid, earlier entries stay, but no part of a file does.
+  /* Extracts the tar archive that the FIFO holds, which may be compressed, into the folder at the
+   * path. If the archive is invalid, earlier entries stay, but no part of a file does.
    *
    * Request:
    *   id           hex64
@@ -449,8 +457,8 @@ typedef struct skep_runtime_files_1 {
    * Errors:
    *   NOTFOUND   there is no such container, or no such path
    *   BUSY       the container has just stopped, or another call has its root mounted
-   *   INVALID    the archive is truncated, or has a device or a name that leads out by ".."; or the place is
-   *              read-only
+   *   INVALID    the archive is truncated, or has a device or a name that leads out by ".."; or the
+   *              place is read-only
    *   EXHAUSTED  the disk is full
    * [waits] */
   skep_call write;

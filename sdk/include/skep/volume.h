@@ -46,10 +46,10 @@ extern "C" {
 
 /* What a driver with cluster volumes supports.
  * Object ClusterCapabilities:
- *   nodes   single|multi = single    How many nodes can use a volume at a time. With single, every volume is a
- *                                    cluster volume.
- *   fence?  none|volume|node = none  What a fence cuts a node off from: one volume, or all of the driver's. With
- *                                    none, the driver can't fence. */
+ *   nodes   single|multi = single    How many nodes can use a volume at a time. With single, every
+ *                                    volume is a cluster volume.
+ *   fence?  none|volume|node = none  What a fence cuts a node off from: one volume, or all of the
+ *                                    driver's. With none, the driver can't fence. */
 
 /* The reply of skep.base/1 capabilities.
  * Object VolumeCapabilities:
@@ -67,22 +67,24 @@ typedef struct skep_volume_1 {
   uint32_t struct_size;
   uint32_t reserved;
 
-  /* Creates a volume. The same name and arguments return the same reply. An error leaves nothing behind.
+  /* Creates a volume. The same name and arguments return the same reply. An error leaves nothing
+   * behind.
    *
    * Request CreateVolume:
    *   volume           id
    *   options?         map      The user's driver-specific --opt values.
    *   capacity_bytes?  int 1..  The requested capacity in bytes. Default: no limit.
    *   sharing?         all|readonly|onewriter|none = all
-   *                             As Docker's AccessMode.Sharing. all: any number of holders; readonly: any number,
-   *                             none writing; onewriter: any number, one writing; none: one holder.
+   *                             As Docker's AccessMode.Sharing. all: any number of holders;
+   *                             readonly: any number, none writing; onewriter: any number, one
+   *                             writing; none: one holder.
    *   secrets?         secrets
-   *   cluster?         bool     It is a cluster volume. The call is then a controller call, and adopts a volume
-   *                             that the storage has already.
+   *   cluster?         bool     It is a cluster volume. The call is then a controller call, and
+   *                             adopts a volume that the storage has already.
    * Reply CreatedVolume:
    *   handle           json     The host stores it and passes it back. Include a version number.
-   *   capacity_bytes?  int 0..  The most it can hold, in bytes; may be more than was asked for. Default: no limit
-   *                             of its own.
+   *   capacity_bytes?  int 0..  The most it can hold, in bytes; may be more than was asked for.
+   *                             Default: no limit of its own.
    * Errors:
    *   EXISTS         the name exists with other arguments
    *   INVALID        an option that the driver does not know, or a bad value; the message names it
@@ -91,8 +93,8 @@ typedef struct skep_volume_1 {
    * [changes volume] [120 s] */
   skep_call create;
 
-  /* Deletes a volume. Afterwards its data is inaccessible, even after a crash. If there is a lot of it, its space
-   * may be reclaimed later.
+  /* Deletes a volume. Afterwards its data is inaccessible, even after a crash. If there is a lot of
+   * it, its space may be reclaimed later.
    *
    * Request RemoveVolume:
    *   volume    id
@@ -113,16 +115,16 @@ typedef struct skep_volume_1 {
    *   handle           json     The handle that create returned; any JSON.
    *   options?         map      The user's driver-specific --opt values.
    *   capacity_bytes?  int 0..  The most it can hold, in bytes. Default: no limit of its own.
-   *   path?            path     Where it is published, when that is the same for all holders. Default: not
-   *                             published, or not the same.
+   *   path?            path     Where it is published, when that is the same for all holders.
+   *                             Default: not published, or not the same.
    *   status?          object   Human-readable details, shown by `volume inspect`.
    * Errors:
    *   NOTFOUND  there is no such volume
    * [reads volume] */
   skep_call get;
 
-  /* Lists all volumes, or one page. A volume that exists throughout a paged listing appears once. Leaves out
-   * cluster volumes; never called on a "single" driver.
+  /* Lists all volumes, or one page. A volume that exists throughout a paged listing appears once.
+   * Leaves out cluster volumes; never called on a "single" driver.
    *
    * Request:
    *   max?     int 1.. = 0  The maximum number to return. Default: all.
@@ -133,7 +135,8 @@ typedef struct skep_volume_1 {
    * [reads] */
   skep_call list;
 
-  /* Makes the volume's data reachable at a path, for one more holder. The same holder always gets the same path.
+  /* Makes the volume's data reachable at a path, for one more holder. The same holder always gets
+   * the same path.
    *
    * Request PublishVolume:
    *   volume      id
@@ -160,8 +163,8 @@ typedef struct skep_volume_1 {
    * [changes volume] [60 s] [removes] */
   skep_call unpublish;
 
-  /* Measures a volume. May be slow (it may count files), so it keeps checking cancelled and its deadline, and stops
-   * with SKEP_E_CANCELLED or SKEP_E_DEADLINE.
+  /* Measures a volume. May be slow (it may count files), so it keeps checking cancelled and its
+   * deadline, and stops with SKEP_E_CANCELLED or SKEP_E_DEADLINE.
    *
    * Request:
    *   volume            id
@@ -180,16 +183,17 @@ typedef struct skep_volume_1 {
    * [reads] */
   skep_call mounts;
 
-  /* Prepares a cluster volume on a node; it is the node's first call for that volume. It is repeated before every
-   * publish and after an expand, and must be cheap then. Grows the file system if the device has grown. Never
-   * creates a volume. Requires unstage.
+  /* Prepares a cluster volume on a node; it is the node's first call for that volume. It is
+   * repeated before every publish and after an expand, and must be cheap then. Grows the file
+   * system if the device has grown. Never creates a volume. Requires unstage.
    *
    * Request StageVolume:
    *   volume           id
    *   handle           json
    *   options?         map        The user's driver-specific --opt values.
    *   context?         json       What attach returned, any JSON.
-   *   capacity_bytes?  int 1..    The capacity that create or expand returned last. Default: unknown.
+   *   capacity_bytes?  int 1..    The capacity that create or expand returned last. Default:
+   *                               unknown.
    *   epoch?           epoch = 0
    * Errors:
    *   NOTFOUND      there is no such volume
@@ -197,8 +201,8 @@ typedef struct skep_volume_1 {
    * [changes volume] [120 s] [optional] */
   skep_call stage;
 
-  /* Undoes stage, after the last unpublish on a node. On success the node writes no more, and has forgotten the
-   * volume.
+  /* Undoes stage, after the last unpublish on a node. On success the node writes no more, and has
+   * forgotten the volume.
    *
    * Request UnstageVolume:
    *   volume    id
@@ -260,8 +264,8 @@ typedef struct skep_volume_1 {
    * [changes volume] [120 s] [optional] [controller] */
   skep_call expand;
 
-  /* Makes the storage refuse a node; for the capability "fence". Once it has succeeded, no write of that node can
-   * land after the next stage elsewhere. Must not need that node.
+  /* Makes the storage refuse a node; for the capability "fence". Once it has succeeded, no write of
+   * that node can land after the next stage elsewhere. Must not need that node.
    *
    * Request: AttachVolume
    * Errors:
@@ -277,7 +281,8 @@ typedef struct skep_volume_1 {
    * [changes volume] [optional] */
   skep_call unfence;
 
-  /* Keeps the data as a power cut would leave it. Succeeds if the snapshot exists. Requires remove_snapshot.
+  /* Keeps the data as a power cut would leave it. Succeeds if the snapshot exists. Requires
+   * remove_snapshot.
    *
    * Request SnapshotVolume:
    *   volume    id

@@ -169,7 +169,7 @@ TEST_CASE("deploy can neither create nor update a service that reaches beyond it
   RolesWorld world;
   const std::string path =
       GENERATE(as<std::string>(), "/services/create", "/services/web/update?version=1");
-  // The arguments are further members of the container and of the task template.
+  // The arguments are further fields of the container and of the task template.
   const auto needs_admin = [&](const std::string& container, const std::string& task = "") {
     return world.needs_admin(
         path, R"({"Name":"web","TaskTemplate":{)" + task + R"("ContainerSpec":{)" + container +

@@ -160,7 +160,7 @@ TEST_CASE("settings that skep honours aren't rejected") {
   CHECK(refusal(R"({"ContainerSpec":{"OpenStdin":true,"TTY":true}})").empty());
 }
 
-// Each new member is compared with those before it: half a million would take minutes.
+// Each new field is compared with those before it: half a million would take minutes.
 TEST_CASE("a request object is limited to thousands of fields") {
   const auto labels = [](int count) {
     std::string text;
@@ -315,7 +315,7 @@ TEST_CASE("a node spec without role or availability is refused") {
 
 // --- fields as they were given
 //
-// Tests that specs are returned as sent: empty members stay empty and absent ones stay absent.
+// Tests that specs are returned as sent: empty fields stay empty and absent ones stay absent.
 
 UnorderedJson shown_after(const std::string& sent) {
   const model::ServiceSpec spec = parsed(sent);
@@ -435,7 +435,7 @@ TEST_CASE("a label without a value is shown, and adding or removing it is a chan
 
 // --- the case of field names
 //
-// Tests that JSON member names are case-insensitive, as in Docker. Keys of user maps are preserved.
+// Tests that JSON field names are case-insensitive, as in Docker. Keys of user maps are preserved.
 
 std::string spec_refusal(const std::string& text) {
   const Result<model::ServiceSpec> spec = parse_service_spec(text);

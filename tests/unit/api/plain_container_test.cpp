@@ -1,5 +1,5 @@
-// Tests the requests that create and update a plain container, and the labels that give a service
-// the same settings.
+// Tests the requests that create and update a standalone container, and the labels that give a
+// service the same settings.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/docker_json/plain_container.hpp"
 

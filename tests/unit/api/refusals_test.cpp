@@ -47,7 +47,7 @@ struct RefusingWorld : ManagerWorld {
     });
   }
 
-  // A dry run for one service with a mount at /data. `more` are further members of the body.
+  // A dry run for one service with a mount at /data. `more` are further fields of the body.
   std::string deploy(const std::string& name, const std::string& mount,
                      const std::string& more = "") {
     return told(

@@ -16,7 +16,7 @@ using skep::host::Effect;
 using skep::host::Interface;
 using skep::host::Operation;
 
-// A request's required members, following references.
+// A request's required fields, following references.
 std::vector<std::string> required_members(const ordered_json& file, ordered_json request) {
   if (request.contains("$ref")) {
     const std::string target = request.at("$ref");

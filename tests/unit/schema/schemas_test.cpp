@@ -24,7 +24,7 @@ const std::set<std::string> codes = {"INVALID",       "NOTFOUND",     "EXISTS", 
                                      "UNAVAILABLE",   "PRECONDITION", "EXHAUSTED", "DENIED",
                                      "UNIMPLEMENTED", "CANCELLED",    "DEADLINE",  "INTERNAL"};
 
-// Every member under "properties" must have a description, directly or through a reference.
+// Every field under "properties" must have a description, directly or through a reference.
 void look_at_members(const json& schema, const json& definitions, const std::string& where,
                      std::vector<std::string>& undescribed) {
   if (schema.is_object() && schema.contains("properties")) {

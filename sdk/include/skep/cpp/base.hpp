@@ -47,7 +47,7 @@ struct Health {
 class BaseDriver : public Driver {
  public:
   // Called once, before everything else. If `config` is wrong, throw Failure(SKEP_E_INVALID) and
-  // name the member. PluginOptions describes `config` and the schema that the host applies to it.
+  // name the field. PluginOptions describes `config` and the schema that the host applies to it.
   virtual void configure(const Members& config, const Place& place) {
     (void)config;
     (void)place;
@@ -162,7 +162,7 @@ class BaseDriver : public Driver {
 struct PluginOptions {
   const char* vendor = "";
   // JSON Schemas for configure's "config" and for an object's "options". The host rejects a
-  // mismatch before the driver sees it. The default for "config" accepts no members.
+  // mismatch before the driver sees it. The default for "config" accepts no fields.
   const char* config_schema = R"({"type": "object", "additionalProperties": false})";
   const char* options_schema = nullptr;  // any
   uint32_t flags = 0;                    // SKEP_PLUGIN_*

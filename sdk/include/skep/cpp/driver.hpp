@@ -21,8 +21,8 @@
 //     static const skep_runtime_1 table = {sizeof table, 0, op<&Me::fingerprint>, ...};
 //
 // A request that is too long, too deep, not UTF-8 or not an object never reaches a method. Null
-// members count as absent and are removed first, at every depth, except inside "handle", "context"
-// and "config", whose content belongs to the driver. The strings in the request's "secrets" member
+// fields count as absent and are removed first, at every depth, except inside "handle", "context"
+// and "config", whose content belongs to the driver. The strings in the request's "secrets" field
 // are overwritten when the operation's Call is destroyed. Requires nlohmann_json 3.11, C++20.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
@@ -370,7 +370,7 @@ void run_owned(Call call, skep_op* operation, Method&& method) noexcept {
   }
 }
 
-// Recursively removes null members from `value`. too_deep() bounds the depth.
+// Recursively removes null fields from `value`. too_deep() bounds the depth.
 inline void take_out_nulls(json& value) {
   if (!value.is_structured()) return;
   for (auto member = value.begin(); member != value.end();) {

@@ -40,9 +40,9 @@ inline Failure some_services_failed(const std::vector<LbFailedService>& services
                  {{"failed", std::move(failed)}});
 }
 
-// A driver must override capabilities, endpoint_attach, endpoint_detach, apply, cut, check, release,
-// and the first two methods below. apply returns the generation now in force; see LbApply::step
-// and some_services_failed.
+// A driver must override capabilities, endpoint_attach, endpoint_detach, apply, cut, check,
+// release, and the first two methods below. apply returns the generation now in force; see
+// LbApply::step and some_services_failed.
 class BalancerDriver : public BalancerOperations {
  public:
   // The reply to `dump`: the state in force, read from the data plane. SKEP_E_NOTFOUND if nothing

@@ -1,7 +1,7 @@
-// Reading a JSON object member by member, with errors that name the member.
+// Reading a JSON object field by field, with errors that name the field.
 //
 // Every reader returns a value of its type or throws Failure(SKEP_E_INVALID) with a message like
-// `"capacity_bytes" must be a whole number, not text`. A nested member is named by its path
+// `"capacity_bytes" must be a whole number, not text`. A nested field is named by its path
 // ("backends[2].address"). Messages never include values, which may be secrets. As the contract
 // requires, null members count as absent and unknown members are ignored.
 // SPDX-License-Identifier: Apache-2.0
@@ -56,7 +56,8 @@ class Secrets {
   std::map<std::string, std::string> values_;
 };
 
-// One JSON value, borrowed, and the path that leads to it. skep/abi.h defines the types that it reads.
+// One JSON value, borrowed, and the path that leads to it. skep/abi.h defines the types that it
+// reads.
 class Value {
  public:
   static constexpr int64_t most = std::numeric_limits<int64_t>::max();
