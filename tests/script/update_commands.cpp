@@ -37,6 +37,7 @@
 #include "core/model/local_volumes.hpp"
 #include "core/model/modes.hpp"
 #include "core/model/units.hpp"
+#include "core/model/words.hpp"
 #include "core/planner/rollout_requests.hpp"
 #include "tests/script/status_command.hpp"
 #include "tests/script/transcript.hpp"
@@ -230,9 +231,7 @@ class UpdateScript {
     if (service_.none()) return "`create` comes first";
     if (verb == "update") return change(spec(), words);
     if (verb == "canary") return change(spec(), words, number(words));
-    for (const char* known : {"rollback", "promote", "rebalance", "delete"}) {
-      if (verb == known) return steer(verb);
-    }
+    if (model::is_among(verb, "rollback promote rebalance delete")) return steer(verb);
     if (verb == "obey") return obey();
     if (verb == "report" || verb == "old") {
       const model::Slot slot = slot_of(words);
@@ -242,16 +241,13 @@ class UpdateScript {
     if (verb == "stopped") return report(slot_of(words), "shutdown", Which::oldest);
     if (verb == "lose") return world_->lose(number(words) - 1), "";
     if (verb == "regain") return world_->regain(number(words) - 1), "";
-    if (verb == "leave") {
-      const model::NodeId node = world_->node(number(words) - 1);
-      return world_->ask([&](store::Draft& draft) { return planner::node_left(draft, node), ""; });
-    }
+    if (verb == "leave")
+      return world_->ask(planner::node_left, world_->node(number(words) - 1)), "";
     if (verb == "files") return binds_files_only(slot_of(words));
     if (verb == "anonymous") return report_anonymous_volume(words);
     if (verb == "join") return world_->join(), "";
-    for (const char* known : {"drain", "pause", "activate", "zone", "name", "remove"}) {
-      if (verb == known) return change_node(verb, words);
-    }
+    if (model::is_among(verb, "drain pause activate zone name remove"))
+      return change_node(verb, words);
     if (verb == "pass") {
       words >> word;
       return world_->pass(duration(word)), "";
@@ -335,14 +331,11 @@ class UpdateScript {
   }
 
   std::string steer(const std::string& verb) {
-    const Status done = world_->ask([&](store::Draft& draft) -> Status {
-      if (verb == "promote") return planner::promote_canary(draft, service_);
-      if (verb == "delete") return planner::remove_service(draft, service_);
-      if (verb == "rebalance")
-        return planner::rebalance_service(draft, service_, world_->now()).map([](size_t) {});
-      return planner::rollback_service(draft, service_, draft.service(service_)->meta.version);
-    });
-    return done ? "" : done.error().message;
+    using test::message_of;
+    if (verb == "promote") return message_of(world_->ask(planner::promote_canary, service_));
+    if (verb == "delete") return message_of(world_->remove(service_));
+    if (verb == "rollback") return message_of(world_->roll_back(service_));
+    return message_of(world_->ask(planner::rebalance_service, service_, world_->now()));
   }
 
   enum class Which : uint8_t { newest_wanted, oldest };
@@ -370,10 +363,7 @@ class UpdateScript {
   }
 
   std::string node_name(model::NodeId id) const {
-    for (size_t i = 0; i < world_->nodes(); ++i) {
-      if (world_->node(i) == id) return std::to_string(i + 1);
-    }
-    return "nowhere";
+    return id ? std::to_string(world_->index_of(id) + 1) : "nowhere";
   }
 
   std::string task_text(const model::Task& task) const {

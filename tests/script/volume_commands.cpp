@@ -158,9 +158,7 @@ std::string VolumeScript::steps(std::istream& words) {
     text += "\n";
     model::VolumeReport report{step};
     if (action == odd && has_failed.insert(step.volume).second) report = {step, outcome, "no luck"};
-    world_.ask([&](store::Draft& draft) {
-      return planner::report_volume(draft, next->worker, report, world_.now()), 0;
-    });
+    world_.ask(planner::report_volume, next->worker, report, world_.now());
   }
 }
 

@@ -7,7 +7,7 @@
 #include <random>
 
 #include "core/model/networks.hpp"
-#include "tests/unit/planner/network_world.hpp"
+#include "tests/unit/planner/world.hpp"
 
 namespace skep::test {
 namespace {
@@ -42,7 +42,7 @@ std::map<model::NetworkId, size_t> check_holders(const store::View& view) {
 }
 
 // Three services compete for two networks of five addresses, and for a few ports.
-void random_step(NetworkWorld& world, std::mt19937& random) {
+void random_step(World& world, std::mt19937& random) {
   const std::string name = "s" + std::to_string(random() % 3);
   model::ServiceSpec spec = world.attached(name, random() % 4, {});
   for (const char* network : {"a", "b"}) {
@@ -89,10 +89,10 @@ void random_step(NetworkWorld& world, std::mt19937& random) {
 }  // namespace
 
 TEST_CASE("a worker that keeps the addresses of a large job's tasks does not use up the subnet") {
-  NetworkWorld world(2);
+  World world(2);
   REQUIRE(world.set_availability(0, model::NodeAvailability::drain));
   REQUIRE(world.add_network("net", "10.9.0.0/27"));
-  model::ServiceSpec spec = NetworkWorld::attached("job", 0, {"net"});
+  model::ServiceSpec spec = World::attached("job", 0, {"net"});
   spec.mode = model::ReplicatedJob{1, 100};
   const model::ServiceId job = world.create(spec);
   size_t completed = 0;
@@ -131,7 +131,7 @@ TEST_CASE("a pool of numbers agrees with a plain set, also at both ends of its r
 }
 
 TEST_CASE("addresses come from the IP range in order, and a new leader continues after the last") {
-  NetworkWorld world(1);
+  World world(1);
   REQUIRE(world.add_network(
       {.name = "a", .subnet = cidr("10.9.0.0/24"), .ip_range = cidr("10.9.0.128/25")}));
   const model::ServiceId web = world.create(world.attached("web", 1, {"a"}));
@@ -145,7 +145,7 @@ TEST_CASE("addresses come from the IP range in order, and a new leader continues
 }
 
 TEST_CASE("subnets are used in their order, and auxiliary addresses never") {
-  NetworkWorld world(1);
+  World world(1);
   model::NetworkSpec network{.name = "a", .subnet = cidr("10.9.1.0/29")};
   network.auxiliary = {{"x", "10.9.1.3"}, {"y", "10.9.1.5"}};
   network.more_subnets.push_back({cidr("10.9.0.0/24"), cidr("10.9.0.8/31")});
@@ -165,7 +165,7 @@ TEST_CASE("subnets are used in their order, and auxiliary addresses never") {
 }
 
 TEST_CASE("a task waits on a full network until a node has released an address") {
-  NetworkWorld world(2);
+  World world(2);
   REQUIRE(world.set_availability(0, model::NodeAvailability::pause));
   REQUIRE(world.add_network("a", "10.9.0.0/30"));
   model::ServiceSpec spec = world.attached("old", 1, {"a"});
@@ -187,9 +187,7 @@ TEST_CASE("a task waits on a full network until a node has released an address")
     world.report(*holder, TaskState::shutdown);
   }
   SECTION("by being removed") {
-    REQUIRE(world.ask([&](store::Draft& draft) {
-      return planner::remove_node(draft, holder->node, true, world.now());
-    }));
+    REQUIRE(world.ask(planner::remove_node, holder->node, true, world.now()));
   }
   SECTION("of a removed service, whose task stays until then") {
     REQUIRE(world.remove(holder->service));
@@ -204,12 +202,11 @@ TEST_CASE("a task waits on a full network until a node has released an address")
 }
 
 TEST_CASE("an update on a full network stops nothing, and needs only one spare address") {
-  NetworkWorld world(1);
+  World world(1);
   REQUIRE(world.add_network("a", "10.9.0.0/29"));
   model::ServiceSpec spec = world.attached("web", 3, {"a"});
   const model::ServiceId web = world.create(spec);
-  const model::ServiceId other = world.create(world.attached("other", 0, {"a"}));
-  world.agents_obey();
+  const model::ServiceId other = world.start(world.attached("other", 0, {"a"}));
   spec.task.force_update = 1;
   spec.update = {.order =
                      GENERATE(model::UpdateOrder::stop_first, model::UpdateOrder::start_first)};
@@ -224,11 +221,10 @@ TEST_CASE("an update on a full network stops nothing, and needs only one spare a
 }
 
 TEST_CASE("a service keeps its virtual IP on a network until its last task has left") {
-  NetworkWorld world(1);
+  World world(1);
   const model::NetworkId left = world.add_network("a").value();
   REQUIRE(world.add_network("b"));
-  const model::ServiceId web = world.create(world.attached("web", 2, {"b", "a"}));
-  world.agents_obey();
+  const model::ServiceId web = world.start(world.attached("web", 2, {"b", "a"}));
   const auto ips = world.store().service(web)->virtual_ips;
   model::ServiceSpec spec = world.attached("web", 2, {"b"});
   REQUIRE(world.update(web, spec));
@@ -252,7 +248,7 @@ TEST_CASE("nothing is allocated twice or leaked in random histories with leader 
   const unsigned seed = GENERATE(range(0u, 40u));
   CAPTURE(seed);
   std::mt19937 random(seed);
-  NetworkWorld world(2);
+  World world(2);
   REQUIRE(world.add_network("a", "10.9.0.0/29"));
   REQUIRE(world.add_network("b", "10.9.1.0/29"));
   for (int step = 0; step < 200; ++step) {

@@ -62,10 +62,7 @@ TEST_CASE_METHOD(Claimants, "a refused claim is granted when its holder moves or
   if (GENERATE(false, true)) {
     connect(1, "192.0.2.5");
   } else {
-    world.ask([&](store::Draft& draft) {
-      planner::node_left(draft, world.node(1));
-      return 0;
-    });
+    world.ask(planner::node_left, world.node(1));
   }
   CHECK(tunnel_of(2) == "192.0.2.1");
   CHECK(tunnel_of(1) != "192.0.2.1");

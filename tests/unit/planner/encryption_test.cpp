@@ -4,7 +4,7 @@
 
 #include <catch2/catch.hpp>
 
-#include "tests/unit/planner/network_world.hpp"
+#include "tests/unit/planner/world.hpp"
 
 using namespace skep;
 
@@ -24,15 +24,8 @@ struct KeyedCluster {
       return planner::update_cluster(draft, draft.cluster()->meta.version, spec);
     });
   }
-  Result<model::NetworkId> add_secret(const std::string& value = "") {
-    model::NetworkSpec spec;
-    spec.name = "secret";
-    spec.options["encrypted"] = value;
-    spec.attachable = true;
-    return world.add_network(spec);
-  }
 
-  test::NetworkWorld world{2};
+  test::World world{2};
 };
 
 }  // namespace
@@ -62,7 +55,8 @@ TEST_CASE_METHOD(KeyedCluster, "a malformed key, or another node's, is not accep
 
 TEST_CASE_METHOD(KeyedCluster, "a task of an encrypted network waits for a node with a key") {
   const std::string value = GENERATE(as<std::string>(), "", "true", "false");
-  REQUIRE(add_secret(value));
+  REQUIRE(
+      world.add_network({.name = "secret", .options = {{"encrypted", value}}, .attachable = true}));
   const model::ServiceId db = world.create(world.attached("db", 1, {"secret"}));
   CHECK(world.tasks(db)[0]->status.error ==
         "no suitable node (an encrypted network needs WireGuard on 2 nodes)");
@@ -103,8 +97,7 @@ TEST_CASE_METHOD(KeyedCluster, "a service's first port moves its tasks off a nod
   REQUIRE(update(true));
   report(1, "");
   model::ServiceSpec spec = world.attached("web", 2, {});
-  const model::ServiceId web = world.create(spec);
-  world.agents_obey();
+  const model::ServiceId web = world.start(spec);
   REQUIRE(world.spread(web)[0] == 1);
   spec.endpoint->ports = {{.target = 80}};
   REQUIRE(world.update(web, spec));

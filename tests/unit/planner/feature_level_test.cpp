@@ -27,7 +27,6 @@ void begin_old(World& world) {
       node.description.feature_level = kOld;
       draft.put(std::move(node));
     }
-    return 0;
   });
 }
 
@@ -42,12 +41,7 @@ void runs(World& world, size_t node, FeatureLevel level) {
 }
 
 void set_role(World& world, size_t node, model::NodeRole role) {
-  world.ask([&](store::Draft& draft) {
-    model::Node row = *draft.node(world.node(node));
-    row.spec.role = row.role = role;
-    draft.put(std::move(row));
-    return 0;
-  });
+  world.edit(world.node(node), [&](model::Node& row) { row.spec.role = row.role = role; });
 }
 
 FeatureLevel level(const World& world) {
@@ -120,14 +114,10 @@ TEST_CASE("a new setting waits for the managers' upgrade, and each task for its 
   model::ServiceSpec spec = World::spec("monitor", 1);
   spec.mode = model::Global();
   spec.labels["next-level"] = "yes";
-  const auto create = [&] {
-    return world.ask(
-        [&](store::Draft& draft) { return planner::create_service(draft, spec, world.ids()); });
-  };
-  CHECK(create().error().message.starts_with(
+  CHECK(world.add_service(spec).error().message.starts_with(
       "the label next-level needs all managers to run skep 1.1"));
   runs(world, 0, kNew);
-  const model::ServiceId monitor = create().value();
+  const model::ServiceId monitor = world.add_service(spec).value();
   CHECK(world.tasks(monitor).at(1)->status.fits_no_node);
   CHECK(world.tasks(monitor).at(1)->status.error == "no suitable node (skep is too old on 1 node)");
   runs(world, 1, kNew);
@@ -150,20 +140,14 @@ TEST_CASE("an update can add a new setting once every manager reads it") {
   begin_old(world);
   runs(world, 0, kOld);
   const model::ServiceId web = world.create("web", 1);
-  const auto set_label = [&] {
-    return world.ask([&](store::Draft& draft) {
-      const auto row = draft.service(web);
-      model::ServiceSpec spec = *draft.spec_of(*row);
-      spec.labels["next-level"] = "yes";
-      return planner::update_service(draft, web, row->meta.version, spec);
-    });
-  };
-  const Status refused = set_label();
+  model::ServiceSpec spec = World::spec("web", 2);
+  spec.labels["next-level"] = "yes";
+  const Status refused = world.update(web, spec);
   REQUIRE_FALSE(refused);
   CHECK(refused.error().kind == ErrorKind::precondition);
   CHECK(refused.error().message.find("host-0") != std::string::npos);
   CHECK(world.scale(web, 2));
   CHECK(world.tasks(web).size() == 2);
   runs(world, 0, kNew);
-  CHECK(set_label());
+  CHECK(world.update(web, spec));
 }

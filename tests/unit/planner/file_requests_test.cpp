@@ -18,9 +18,7 @@ model::FileSpec spec(const std::string& name, size_t bytes = 3) {
 }
 
 Result<model::ConfigId> create(World& world, const model::FileSpec& wanted) {
-  return world.ask([&](store::Draft& draft) {
-    return planner::create_file<model::Config>(draft, wanted, world.ids());
-  });
+  return world.ask(planner::create_file<model::Config>, wanted, world.ids());
 }
 
 Status update(World& world, model::ConfigId id, const model::FileSpec& wanted) {
@@ -38,10 +36,7 @@ TEST_CASE("a config is created, found by name, and removed") {
   CHECK(world.store().config(*id)->spec == spec("site.conf"));
   CHECK(world.store().config(*id)->meta.version == world.entries());
   CHECK(world.store().by_name<model::Config>("SITE.CONF")->id == *id);
-  const auto remove = [&] {
-    return world.ask(
-        [&](store::Draft& draft) { return planner::remove_file<model::Config>(draft, *id); });
-  };
+  const auto remove = [&] { return world.ask(planner::remove_file<model::Config>, *id); };
   REQUIRE(remove());
   CHECK(world.store().by_name<model::Config>("site.conf") == nullptr);
   CHECK(remove().error().kind == ErrorKind::not_found);
@@ -57,7 +52,6 @@ TEST_CASE("a duplicate config name is refused, even within one batch") {
   world.ask([&](store::Draft& draft) {
     CHECK(planner::create_file<model::Config>(draft, spec("b"), world.ids()));
     CHECK_FALSE(planner::create_file<model::Config>(draft, spec("b"), world.ids()));
-    return 0;
   });
 }
 
@@ -110,8 +104,7 @@ namespace {
 struct SecretWorld : World {
   SecretWorld() : World(1) {
     wanted.task.container.secrets = {reference("old")};
-    db = create(wanted);
-    agents_obey();
+    db = start(wanted);
     next = reference("new");
   }
   model::FileReference reference(const std::string& name) {
@@ -122,9 +115,7 @@ struct SecretWorld : World {
   }
   Status use(const std::vector<model::FileReference>& secrets) {
     wanted.task.container.secrets = secrets;
-    return ask([&](store::Draft& draft) {
-      return planner::update_service(draft, db, draft.service(db)->meta.version, wanted);
-    });
+    return update(db, wanted);
   }
   Status remove(const std::string& name) {
     return ask([&](store::Draft& draft) {
@@ -149,7 +140,7 @@ TEST_CASE_METHOD(SecretWorld, "a secret can't be removed while a task may still 
   CHECK_FALSE(remove("old"));  // the second slot still has it
   replace_tasks();
   CHECK(remove("old"));
-  REQUIRE(ask([&](store::Draft& draft) { return planner::remove_service(draft, db); }));
+  REQUIRE(ask(planner::remove_service, db));
   CHECK(remove("new"));  // although its tasks haven't stopped, as `stack rm` needs it
 }
 
@@ -175,10 +166,9 @@ TEST_CASE_METHOD(SecretWorld,
 TEST_CASE_METHOD(SecretWorld, "a service that waits starts no old version without its secret") {
   const bool is_global = GENERATE(false, true);
   if (is_global) {
-    REQUIRE(ask([&](store::Draft& draft) { return planner::remove_service(draft, db); }));
+    REQUIRE(ask(planner::remove_service, db));
     wanted.mode = model::Global();
-    db = create(wanted);
-    agents_obey();
+    db = start(wanted);
     join();
   }
   lose(0);
@@ -223,9 +213,7 @@ TEST_CASE_METHOD(SecretWorld, "a rollback never leads to a spec whose secret is 
   CHECK_FALSE(remove("old"));  // the update is still watched, and may roll back by itself
   pass(std::chrono::seconds(6));
   REQUIRE(remove("old"));
-  const Status rolled_back = ask([&](store::Draft& draft) {
-    return planner::rollback_service(draft, db, draft.service(db)->meta.version);
-  });
+  const Status rolled_back = roll_back(db);
   CHECK(rolled_back.error().message ==
         "the previous spec can't run any more: secret not found: old");
 }
@@ -258,7 +246,6 @@ TEST_CASE_METHOD(SecretWorld,
     CHECK(update({"old", {{"a", "b"}}, "", ""}));
     CHECK_FALSE(planner::create_file<model::Secret>(
         draft, {"big", {}, std::string(512'001, 'x'), ""}, ids()));
-    return 0;
   });
   CHECK(store().get(old->id)->spec == model::FileSpec{"old", {{"a", "b"}}, "password", ""});
 }
@@ -275,13 +262,10 @@ TEST_CASE("a config stays while a paused node's task has it, also after further 
   wanted.task.container.configs.clear();
   for (const char* label : {"first", "second"}) {
     wanted.labels[label] = "";
-    REQUIRE(world.ask([&](store::Draft& draft) {
-      return planner::update_service(draft, service, draft.service(service)->meta.version, wanted);
-    }));
+    REQUIRE(world.update(service, wanted));
     for (int step = 0; step < 3; ++step) world.agents_obey();  // prepare, stop, start
     world.pass(std::chrono::minutes(1));
   }
   REQUIRE_FALSE(world.store().service(service)->rollout);
-  CHECK_FALSE(world.ask(
-      [&](store::Draft& draft) { return planner::remove_file<model::Config>(draft, config); }));
+  CHECK_FALSE(world.ask(planner::remove_file<model::Config>, config));
 }

@@ -13,11 +13,8 @@ namespace {
 using Shares = std::vector<std::string>;
 
 void declare_resources(World& world, const std::vector<std::string>& words) {
-  world.ask([&](store::Draft& draft) {
-    model::Node node = *draft.node(world.node(0));
+  world.edit(world.node(0), [&](model::Node& node) {
     node.description.resources.generic = model::parse_node_resources(words).value();
-    draft.put(std::move(node));
-    return true;
   });
 }
 
@@ -65,8 +62,7 @@ TEST_CASE("a service reserves each number and each named unit once") {
 TEST_CASE("a named unit is given once, also by a new leader, until its task has ended") {
   World world(1);
   declare_resources(world, {"gpu=a", "gpu=b", "gpu=c"});
-  const model::ServiceId first = world.create(reserving("first", 1, 2));
-  world.agents_obey();
+  const model::ServiceId first = world.start(reserving("first", 1, 2));
   world.forget_and_replan();
   const model::ServiceId second = world.create(reserving("second", 2, 1));
   CHECK(shares_of(world, first) == Shares{"a,b"});
@@ -92,12 +88,9 @@ TEST_CASE("start-first uses a free unit, or else waits for the old task's") {
   declare_resources(world, spare ? Shares{"gpu=a", "gpu=b"} : Shares{"gpu=a"});
   model::ServiceSpec spec = reserving("web", 1, 1);
   spec.update.emplace().order = model::UpdateOrder::start_first;
-  const model::ServiceId web = world.create(spec);
-  world.agents_obey();
+  const model::ServiceId web = world.start(spec);
   spec.task.force_update = 1;
-  REQUIRE(world.ask([&](store::Draft& draft) {
-    return planner::update_service(draft, web, draft.service(web)->meta.version, spec);
-  }));
+  REQUIRE(world.update(web, spec));
   world.forget_and_replan();
   CHECK(shares_of(world, web) == Shares{"a", spare ? "b" : "a held"});
   const model::ServiceId other = world.create(reserving("other", 1, 1));
@@ -109,8 +102,7 @@ TEST_CASE("start-first uses a free unit, or else waits for the old task's") {
 TEST_CASE("only the task whose unit was withdrawn is rejected") {
   World world(1);
   declare_resources(world, {"gpu=a", "gpu=b"});
-  const model::ServiceId web = world.create(reserving("web", 2, 1));
-  world.agents_obey();
+  const model::ServiceId web = world.start(reserving("web", 2, 1));
   declare_resources(world, {"gpu=b"});
   CHECK(world.running(web) == 1);
   CHECK(shares_of(world, web).front() == "b");

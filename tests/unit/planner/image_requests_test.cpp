@@ -5,6 +5,7 @@
 #include <catch2/catch.hpp>
 
 #include "core/store/store.hpp"
+#include "tests/unit/planner/world.hpp"
 
 using namespace skep;
 
@@ -15,23 +16,17 @@ std::string digest_of_build(char build) {
 }
 
 struct ImageDraft {
-  ImageDraft() {
-    model::Cluster cluster;
-    cluster.id = {{1, 1}};
-    draft.put(cluster);
-  }
+  ImageDraft() { draft.put(model::Cluster{.id = {{1, 1}}}); }
 
   // These two return the error's message, or "".
   std::string push(const std::string& name, char build) {
     const model::HeldImage image{.name = "docker.io/library/" + name,
                                  .digest = digest_of_build(build)};
-    const Status added = planner::add_held_image(draft, image);
-    return added ? "" : added.error().message;
+    return test::message_of(planner::add_held_image(draft, image));
   }
   std::string remove(const std::string& reference,
                      planner::ImageUse spared = planner::ImageUse::present_or_rollback) {
-    const Status removed = planner::remove_held_image(draft, reference, spared);
-    return removed ? "" : removed.error().message;
+    return test::message_of(planner::remove_held_image(draft, reference, spared));
   }
 
   // Gives the service `web` its next spec.
@@ -41,12 +36,8 @@ struct ImageDraft {
     spec.task.container.image = image;
     ++version;
     draft.put_spec({web, version}, spec);
-    model::Service service;
-    service.id = web;
-    service.name = "web";
-    service.spec_version = version;
-    service.previous_spec_version = version - 1;
-    draft.put(service);
+    draft.put(model::Service{
+        .id = web, .name = "web", .spec_version = version, .previous_spec_version = version - 1});
   }
   void run_task_on(model::NodeId node) {
     model::Task task;

@@ -29,12 +29,7 @@ std::string key_of(World& world) {
 TEST_CASE(
     "the unlock key is set with autolock, changes on rotation, and is cleared with autolock") {
   World world(1);
-  world.ask([&](store::Draft& draft) {
-    model::Cluster cluster;
-    cluster.id = {{1, 1}};
-    draft.put(cluster);
-    return Status{};
-  });
+  world.ask([&](store::Draft& draft) { draft.put(model::Cluster{.id = {{1, 1}}}); });
   REQUIRE(update_lock(world, false, "of no meaning"));
   CHECK(key_of(world).empty());
   CHECK(update_lock(world, true, std::nullopt).error().kind == ErrorKind::invalid);

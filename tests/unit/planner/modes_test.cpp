@@ -3,15 +3,15 @@
 // SPDX-License-Identifier: Apache-2.0
 #include <catch2/catch.hpp>
 
-#include "tests/unit/planner/network_world.hpp"
+#include "tests/unit/planner/world.hpp"
 
 namespace skep::test {
 namespace {
 
 TEST_CASE("a global task and a job's task in slot 0 get addresses") {
-  NetworkWorld world(2);
+  World world(2);
   REQUIRE(world.add_network("net"));
-  model::ServiceSpec spec = NetworkWorld::attached("web", 1, {"net"});
+  model::ServiceSpec spec = World::attached("web", 1, {"net"});
   spec.mode = GENERATE(model::Mode(model::Global()), model::Mode(model::ReplicatedJob{2, 2}));
   const model::ServiceId service = world.create(spec);
   CHECK(world.store().service(service)->virtual_ips.size() == 1);
@@ -39,7 +39,7 @@ TEST_CASE("on a new node a pinned task is placed before tasks that could run any
 }
 
 TEST_CASE("a removed global service or job leaves no task, and a new node gets none") {
-  NetworkWorld world(2);
+  World world(2);
   model::ServiceSpec spec = World::spec("web", 1);
   spec.mode = GENERATE(model::Mode(model::Global()), model::Mode(model::GlobalJob()));
   const model::ServiceId service = world.create(spec);

@@ -6,7 +6,7 @@
 #include "core/model/networks.hpp"
 #include "core/model/validate.hpp"
 #include "core/planner/rollout_requests.hpp"
-#include "tests/unit/planner/network_world.hpp"
+#include "tests/unit/planner/world.hpp"
 
 namespace skep::test {
 namespace {
@@ -36,7 +36,7 @@ TEST_CASE("addresses are parsed strictly and round-trip") {
 }
 
 TEST_CASE("subnets and VXLAN ids continue after those of a removed network") {
-  NetworkWorld world(1);
+  World world(1);
   const uint64_t version = world.store().cluster()->meta.version;
   const auto first = world.store().network(world.add_network("a").value());
   CHECK(first->subnet.str() == "10.0.1.0/24");
@@ -49,7 +49,7 @@ TEST_CASE("subnets and VXLAN ids continue after those of a removed network") {
 }
 
 TEST_CASE("subnets wrap around the pools, and exhaustion is an error") {
-  NetworkWorld world(1);
+  World world(1);
   world.edit(world.store().cluster()->id, [](model::Cluster& cluster) {
     cluster.address_pools = {"10.0.0.0/23", "172.30.0.0/24"};
   });
@@ -77,7 +77,7 @@ TEST_CASE("ingress avoids the first node's routes, unless they cover every subne
 }
 
 TEST_CASE("a bad network is refused and changes nothing") {
-  NetworkWorld world(1);
+  World world(1);
   world.edit(world.node(0),
              [](model::Node& node) { node.description.routes = {cidr("192.168.1.0/24")}; });
   REQUIRE(world.add_network("a"));
@@ -143,7 +143,7 @@ TEST_CASE("pools, the data path port, aliases and the drain label are validated"
 }
 
 TEST_CASE("a service's networks are stored by id, and wrong ones are refused") {
-  NetworkWorld world(1);
+  World world(1);
   const std::string id = world.add_network("a").value().str();
   const auto on = [&](const std::vector<std::string>& networks) {
     return outcome(world.add_service(world.attached("web", 1, networks)));
@@ -159,11 +159,10 @@ TEST_CASE("a service's networks are stored by id, and wrong ones are refused") {
 }
 
 TEST_CASE("a network can be removed and created again while its last tasks are stopping") {
-  NetworkWorld world(1);
+  World world(1);
   for (int round = 0; round < 3; ++round) {
     const model::NetworkId network = world.add_network("a", "10.9.0.0/24").value();
-    const model::ServiceId web = world.create(world.attached("web", 2, {"a"}));
-    world.agents_obey();
+    const model::ServiceId web = world.start(world.attached("web", 2, {"a"}));
     CHECK(world.running(web) == 2);
     CHECK(outcome(world.remove(network)) == "409 network a is in use by service web");
     REQUIRE(world.remove(web));
@@ -172,7 +171,7 @@ TEST_CASE("a network can be removed and created again while its last tasks are s
 }
 
 TEST_CASE("ingress is removed while no port is published, and no port is published without it") {
-  NetworkWorld world(2);
+  World world(2);
   const auto add_ingress = [&](const model::NetworkSpec& spec) {
     return outcome(world.ask([&](store::Draft& draft) {
       return planner::create_network(draft, spec, world.ids(), planner::NetworkRole::ingress);
@@ -193,7 +192,7 @@ TEST_CASE("ingress is removed while no port is published, and no port is publish
 }
 
 TEST_CASE("only a task on internal networks alone is confined") {
-  NetworkWorld world(1);
+  World world(1);
   REQUIRE(world.add_network({.name = "in", .internal = true}));
   REQUIRE(world.add_network("out"));
   const auto stored = [&](const std::string& name, const std::vector<std::string>& networks) {
@@ -238,7 +237,7 @@ TEST_CASE(
 }
 
 TEST_CASE("a port has one owner for each protocol, and the cluster's own ports are refused") {
-  NetworkWorld world(1);
+  World world(1);
   world.edit(world.node(0), [](model::Node& node) { node.manager = {1, "10.77.0.1:4000"}; });
   world.create(publishing("web", {port(8080)}));
   const uint64_t entries = world.entries();
@@ -259,7 +258,7 @@ model::PortConfig host_port(uint16_t published) {
 }
 
 TEST_CASE("services share a host-mode port, but not with an ingress port or the cluster") {
-  NetworkWorld world(1);
+  World world(1);
   const model::ServiceId first = world.create(publishing("first", {host_port(30000)}));
   const model::ServiceId second = world.create(publishing("second", {host_port(30000)}));
   CHECK(world.tasks(second)[0]->status.error ==
@@ -280,9 +279,8 @@ TEST_CASE("services share a host-mode port, but not with an ingress port or the 
 }
 
 TEST_CASE("a host-mode port whose number a node chose is taken too") {
-  NetworkWorld world(1);
-  const model::ServiceId any = world.create(publishing("any", {host_port(0)}));
-  world.agents_obey();
+  World world(1);
+  const model::ServiceId any = world.start(publishing("any", {host_port(0)}));
   world.edit(world.tasks(any)[0]->id, [](model::Task& task) {
     task.status.host_ports = {host_port(29000), host_port(443)};
   });
@@ -294,7 +292,7 @@ TEST_CASE("a host-mode port whose number a node chose is taken too") {
 
 // Docker accepts these services, and then rejects each of their tasks (moby 34215, 41437).
 TEST_CASE("a service on the host network is refused what needs a namespace of its own") {
-  NetworkWorld world(1);
+  World world(1);
   REQUIRE(world.add_network("a"));
   const auto refused = [&](const std::function<void(model::ServiceSpec&)>& change) {
     model::ServiceSpec spec = world.attached("web", 1, {"host"});
@@ -311,7 +309,7 @@ TEST_CASE("a service on the host network is refused what needs a namespace of it
 }
 
 TEST_CASE("the networks host and bridge take no address, and need no driver of the cluster") {
-  NetworkWorld world(1);
+  World world(1);
   REQUIRE(world.add_network("a"));
   const model::ServiceId both = world.create(world.attached("both", 1, {"bridge", "a"}));
   CHECK(world.tasks(both)[0]->addresses.size() == 1);
@@ -323,9 +321,8 @@ TEST_CASE("the networks host and bridge take no address, and need no driver of t
 }
 
 TEST_CASE("a chosen port keeps its number, and a change of ports replaces no task") {
-  NetworkWorld world(1);
-  const model::ServiceId web = world.create(publishing("web", {port(30000), port(0)}));
-  world.agents_obey();
+  World world(1);
+  const model::ServiceId web = world.start(publishing("web", {port(30000), port(0)}));
   const auto tasks = world.tasks(web);
   REQUIRE(world.update(web, publishing("web", {port(0), port(0)})));
   CHECK(world.store().service(web)->ports == std::vector{port(30001), port(30002)});
@@ -337,9 +334,8 @@ TEST_CASE("a chosen port keeps its number, and a change of ports replaces no tas
 }
 
 TEST_CASE("a rollback to a port that is taken is refused, and an automatic one pauses") {
-  NetworkWorld world(1);
-  const model::ServiceId web = world.create(publishing("web", {port(8080)}));
-  world.agents_obey();
+  World world(1);
+  const model::ServiceId web = world.start(publishing("web", {port(8080)}));
   model::ServiceSpec next = publishing("web", {port(8081)});
   next.task.force_update = 1;
   next.update = {.failure_action = model::UpdateFailureAction::rollback};
@@ -357,7 +353,7 @@ TEST_CASE("a rollback to a port that is taken is refused, and an automatic one p
 }
 
 TEST_CASE("tasks wait for a node with an overlay driver or a balancer, and report why") {
-  NetworkWorld world(1);
+  World world(1);
   world.edit(world.node(0), [](model::Node& node) { node.description.plugins.clear(); });
   REQUIRE(world.add_network("a"));
   const model::ServiceId db = world.create(world.attached("db", 1, {"a"}));
@@ -374,15 +370,14 @@ TEST_CASE("tasks wait for a node with an overlay driver or a balancer, and repor
 
 TEST_CASE(
     "a service's first port moves the tasks of a node without a balancer, unless they have data") {
-  NetworkWorld world(2);
+  World world(2);
   world.edit(world.node(0), [](model::Node& node) { node.description.plugins.clear(); });
   model::ServiceSpec spec = World::spec("web", 2);
   const bool has_data = GENERATE(false, true);
   if (has_data)
     spec.task.container.mounts = {
         {.type = model::MountType::volume, .source = "data", .target = "/data"}};
-  const model::ServiceId web = world.create(spec);
-  world.agents_obey();
+  const model::ServiceId web = world.start(spec);
   REQUIRE(world.spread(web)[0] == 1);
   spec.endpoint = publishing("web", {port(80)}).endpoint;
   REQUIRE(world.update(web, spec));
@@ -393,7 +388,7 @@ TEST_CASE(
 }
 
 TEST_CASE("a network stays while a canary's other slots may get the version that has it") {
-  NetworkWorld world(1);
+  World world(1);
   const model::NetworkId back = world.add_network("back").value();
   const model::ServiceId web = world.add_service(world.attached("web", 1, {"back"})).value();
   world.agents_obey();
@@ -403,7 +398,7 @@ TEST_CASE("a network stays while a canary's other slots may get the version that
   }));
   for (int step = 0; step < 4; ++step) world.agents_obey();
   CHECK(outcome(world.remove(back)) == "409 network back is in use by service web");
-  REQUIRE(world.ask([&](store::Draft& draft) { return planner::promote_canary(draft, web); }));
+  REQUIRE(world.ask(planner::promote_canary, web));
   CHECK(world.remove(back));
 }
 

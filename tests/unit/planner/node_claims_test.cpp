@@ -3,14 +3,14 @@
 #include <catch2/catch.hpp>
 
 #include "core/store/tags.hpp"
-#include "tests/unit/planner/network_world.hpp"
+#include "tests/unit/planner/world.hpp"
 
 namespace skep::test {
 namespace {
 
 // The manager node1 and the worker node2, both at 10.77.0.1.
-struct LyingWorld : NetworkWorld {
-  LyingWorld() : NetworkWorld(2) {}
+struct LyingWorld : World {
+  LyingWorld() : World(2) {}
 
   model::NodeId join_as(const std::string& hostname, const std::string& address = "10.77.0.9") {
     const model::NodeId id{ids().next()};
@@ -26,8 +26,7 @@ struct LyingWorld : NetworkWorld {
     return id;
   }
   model::NodeDescription claim(model::NodeId id, const model::NodeDescription& description) {
-    REQUIRE(
-        ask([&](store::Draft& draft) { return planner::node_describes(draft, id, description); }));
+    REQUIRE(ask(planner::node_describes, id, description));
     return store().node(id)->description;
   }
   Status label(model::NodeId id, const std::string& hostname) {
@@ -75,9 +74,7 @@ TEST_CASE_METHOD(LyingWorld, "a removed node's name goes to the machine that rep
   pass(std::chrono::seconds(1));
   lose(1);
   CHECK(name_of(joined) != "node2");
-  REQUIRE(ask([&](store::Draft& draft) {
-    return planner::remove_node(draft, node(1), /*force=*/false, now());
-  }));
+  REQUIRE(ask(planner::remove_node, node(1), /*force=*/false, now()));
   CHECK((name_of(joined) == "node2") == (joins_later || same_address || !constrained));
   CHECK(store().node(joined)->status.message.find(node(1).str()) == std::string::npos);
 }
@@ -86,8 +83,7 @@ TEST_CASE_METHOD(LyingWorld, "a task that waits for a replaced node says how to 
   REQUIRE(set_availability(0, model::NodeAvailability::pause));
   model::ServiceSpec wanted = spec("db", 1);
   wanted.task.container.mounts = {{model::MountType::volume, "data", "/data"}};
-  const model::ServiceId db = create(wanted);
-  agents_obey();
+  const model::ServiceId db = start(wanted);
   lose(1);
   pass(std::chrono::minutes(10));
   const auto names_command = [&](const auto& task) {
@@ -99,10 +95,7 @@ TEST_CASE_METHOD(LyingWorld, "a task that waits for a replaced node says how to 
 }
 
 TEST_CASE_METHOD(LyingWorld, "a machine that has left gets its name back only at its old address") {
-  ask([&](store::Draft& draft) {
-    planner::node_left(draft, node(1));
-    return 0;
-  });
+  ask(planner::node_left, node(1));
   CHECK(name_of(join_as("node2")) != "node2");
   CHECK(name_of(join_as("node2", "10.77.0.1")) == "node2");
 }
@@ -151,8 +144,7 @@ TEST_CASE_METHOD(LyingWorld, "a worker's containers leave half of an overlay to 
   std::vector<model::OverlayGuest> guests;
   for (int number = 0; number < 256; ++number)
     guests.push_back({std::to_string(number), open, {"c"}});
-  REQUIRE(
-      ask([&](store::Draft& draft) { return planner::set_guests(draft, node(1), guests, ids()); }));
+  REQUIRE(ask(planner::set_guests, node(1), guests, ids()));
   const auto has_address = [](const model::OverlayGuest& guest) {
     return static_cast<bool>(guest.address);
   };

@@ -40,12 +40,7 @@ TEST_CASE("a volume that its node finds to be on a server ties no sharer to that
   REQUIRE(world.set_availability(0, model::NodeAvailability::pause));
   const model::ServiceId second = world.create(sharer_spec("b"));
   CHECK(world.tasks(second).at(0)->node.none());
-  world.ask([&](store::Draft& draft) {
-    const model::TaskStatus status{.state = model::TaskState::running,
-                                   .nonlocal_volumes = {"data"}};
-    planner::report_status(draft, first->node, {{first->id, status}}, world.now());
-    return 0;
-  });
+  world.report_status(*first, {.state = model::TaskState::running, .nonlocal_volumes = {"data"}});
   CHECK(world.tasks(second).at(0)->node == world.node(1));
 }
 

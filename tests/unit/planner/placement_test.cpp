@@ -24,12 +24,8 @@ std::map<model::NodeId, Load> loads_without(const World& world, model::ServiceId
   std::map<model::NodeId, Load> loads;
   world.store().each_node([&](const auto& node) {
     Load& load = loads[node->id];
-    const auto label = [&](const char* key) {
-      const auto it = node->spec.labels.find(key);
-      return it == node->spec.labels.end() ? std::string() : it->second;
-    };
-    load.zone = label("zone");
-    load.rack = label("rack");
+    load.zone = model::label_value(node->spec.labels, "zone");
+    load.rack = model::label_value(node->spec.labels, "rack");
   });
   world.store().each_task([&](const auto& task) {
     if (!task->node || without.count(task->id) != 0) return;
@@ -78,13 +74,10 @@ TEST_CASE("each task of a group is placed by the rule, in random clusters") {
   for (int round = 0; round < 12; ++round) {
     World world(3 + random() % 9);
     for (size_t i = 0; world.nodes() > i; ++i) {
-      REQUIRE(world.ask([&](store::Draft& draft) {
-        const auto row = draft.node(world.node(i));
-        model::NodeSpec spec = row->spec;
-        if (random() % 4 != 0) spec.labels["zone"] = std::string(1, "abc"[random() % 3]);
-        if (random() % 4 != 0) spec.labels["rack"] = std::string(1, "12"[random() % 2]);
-        return planner::update_node(draft, row->id, row->meta.version, spec);
-      }));
+      model::Labels labels;
+      if (random() % 4 != 0) labels["zone"] = std::string(1, "abc"[random() % 3]);
+      if (random() % 4 != 0) labels["rack"] = std::string(1, "12"[random() % 2]);
+      REQUIRE(world.set_labels(i, labels));
     }
     for (int service = 0; service < 6; ++service) {
       model::ServiceSpec spec = World::spec("s" + std::to_string(service), 1 + random() % 30);

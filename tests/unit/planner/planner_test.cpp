@@ -16,17 +16,8 @@ using Spread = std::map<size_t, size_t>;
 
 namespace {
 
-std::vector<store::Row<model::Task>> in_slot(const World& world, model::ServiceId id,
-                                             uint64_t slot) {
-  std::vector<store::Row<model::Task>> out;
-  for (const auto& task : world.tasks(id)) {
-    if (task->slot == slot) out.push_back(task);
-  }
-  return out;
-}
-
 store::Row<model::Task> wanted_in_slot(const World& world, model::ServiceId id, uint64_t slot) {
-  for (const auto& task : in_slot(world, id, slot)) {
+  for (const auto& task : world.store().tasks_of_slot(id, slot)) {
     if (task->desired <= TaskState::running) return task;
   }
   return nullptr;
@@ -61,8 +52,7 @@ TEST_CASE("slots are numbered from one and a missing number is filled first") {
 
 TEST_CASE("scaling down takes from the fullest nodes and keeps the spread even") {
   World world(3);
-  const model::ServiceId web = world.create("web", 5);
-  world.agents_obey();
+  const model::ServiceId web = world.start("web", 5);
   REQUIRE(world.scale(web, 3));
   CHECK(world.spread(web) == Spread{{0, 1}, {1, 1}, {2, 1}});
   world.agents_obey();
@@ -71,8 +61,7 @@ TEST_CASE("scaling down takes from the fullest nodes and keeps the spread even")
 
 TEST_CASE("scaling to zero leaves no task once the nodes have stopped them") {
   World world(3);
-  const model::ServiceId web = world.create("web", 4);
-  world.agents_obey();
+  const model::ServiceId web = world.start("web", 4);
   REQUIRE(world.scale(web, 0));
   CHECK(world.tasks(web).size() == 4);
   world.agents_obey();
@@ -81,9 +70,8 @@ TEST_CASE("scaling to zero leaves no task once the nodes have stopped them") {
 
 TEST_CASE("a service is removed at once, and its tasks once they have stopped") {
   World world(3);
-  const model::ServiceId web = world.create("web", 4);
-  world.agents_obey();
-  REQUIRE(world.ask([&](store::Draft& d) { return planner::remove_service(d, web); }));
+  const model::ServiceId web = world.start("web", 4);
+  REQUIRE(world.remove(web));
   CHECK(world.store().service(web) == nullptr);
   CHECK(world.store().service_by_name("web") == nullptr);
   CHECK(world.tasks(web).size() == 4);
@@ -96,9 +84,7 @@ TEST_CASE("a duplicate name in any letter case is refused, and nothing is create
   World world(1);
   world.create("web", 1);
   const uint64_t before = world.entries();
-  const auto again = world.ask([&](store::Draft& d) {
-    return planner::create_service(d, World::spec("WEB", 1), world.ids());
-  });
+  const auto again = world.add_service(World::spec("WEB", 1));
   REQUIRE_FALSE(again);
   CHECK(again.error().kind == ErrorKind::conflict);
   CHECK(again.error().message.find("already exists") != std::string::npos);
@@ -110,7 +96,6 @@ TEST_CASE("two creates of one name in one batch give one service") {
   world.ask([&](store::Draft& d) {
     CHECK(planner::create_service(d, World::spec("web", 1), world.ids()));
     CHECK_FALSE(planner::create_service(d, World::spec("Web", 1), world.ids()));
-    return 0;
   });
 }
 
@@ -132,7 +117,6 @@ TEST_CASE("the second of two updates in one batch is out of sequence") {
     const uint64_t version = d.service(web)->meta.version;
     CHECK(planner::update_service(d, web, version, World::spec("web", 2)));
     CHECK_FALSE(planner::update_service(d, web, version, World::spec("web", 3)));
-    return 0;
   });
   CHECK(world.tasks(web).size() == 2);
 }
@@ -142,12 +126,10 @@ TEST_CASE("a gracefully stopped node is expected back until it returns") {
   world.ask([&](store::Draft& d) {
     planner::node_away(d, world.node(0), world.now() + std::chrono::seconds(30));
     CHECK(d.node(world.node(0))->status.away_until == world.now() + std::chrono::seconds(30));
-    return 0;
   });
   world.ask([&](store::Draft& d) {
     CHECK(planner::node_ready(d, world.node(0), {}, "10.77.0.1"));
     CHECK_FALSE(d.node(world.node(0))->status.away_until);
-    return 0;
   });
 }
 
@@ -156,19 +138,13 @@ TEST_CASE("a spec change puts an update out of sequence, but a status change doe
   const model::ServiceId web = world.create("web", 1);
   const uint64_t read_at = world.ask([&](store::Draft& d) { return d.service(web)->meta.version; });
   for (const auto phase : {model::Rollout::Phase::rolling, model::Rollout::Phase::paused}) {
-    world.ask([&](store::Draft& d) {
-      model::Service service = *d.service(web);
-      service.rollout = model::Rollout{.phase = phase};
-      d.put(service);
-      return 0;
-    });
+    world.edit(web, [&](model::Service& row) { row.rollout = model::Rollout{.phase = phase}; });
   }
   world.ask([&](store::Draft& d) {
     REQUIRE(d.service(web)->meta.version > read_at);
     CHECK_FALSE(planner::update_service(d, web, read_at - 1, World::spec("web", 2)));
     CHECK(planner::update_service(d, web, read_at, World::spec("web", 2)));
     CHECK_FALSE(planner::update_service(d, web, read_at, World::spec("web", 3)));
-    return 0;
   });
   CHECK_FALSE(world.ask([&](store::Draft& d) {
     return planner::update_service(d, web, read_at, World::spec("web", 3));
@@ -177,8 +153,7 @@ TEST_CASE("a spec change puts an update out of sequence, but a status change doe
 
 TEST_CASE("the tasks of a node that died run elsewhere without any delay") {
   World world(3);
-  const model::ServiceId web = world.create("web", 6);
-  world.agents_obey();
+  const model::ServiceId web = world.start("web", 6);
   const uint64_t before = world.entries();
   world.lose(1);
   CHECK(world.entries() == before + 1);
@@ -192,8 +167,7 @@ TEST_CASE("the tasks of a node that died run elsewhere without any delay") {
 
 TEST_CASE("nothing is moved back to a node that returns, and its old tasks are told to stop") {
   World world(3);
-  const model::ServiceId web = world.create("web", 6);
-  world.agents_obey();
+  const model::ServiceId web = world.start("web", 6);
   world.lose(1);
   world.agents_obey();
   world.regain(1);
@@ -206,8 +180,7 @@ TEST_CASE("nothing is moved back to a node that returns, and its old tasks are t
 
 TEST_CASE("a drained node loses its tasks and gets no new one") {
   World world(3);
-  const model::ServiceId web = world.create("web", 3);
-  world.agents_obey();
+  const model::ServiceId web = world.start("web", 3);
   REQUIRE(world.set_availability(0, NodeAvailability::drain));
   CHECK(world.spread(web).count(0) == 0);
   world.agents_obey();  // the old one stops: its successor is released
@@ -221,33 +194,28 @@ TEST_CASE("a drained node loses its tasks and gets no new one") {
 }
 
 TEST_CASE("the successor of a drained task waits until the old one has stopped") {
-  World world(2);
-  const model::ServiceId web = world.create("web", 1);
-  world.agents_obey();
+  World world(GENERATE(2u, 3u));
+  const model::ServiceId web = world.start("web", 1);
   const store::Row<model::Task> old = wanted_in_slot(world, web, 1);
-  const size_t where = old->node == world.node(0) ? 0 : 1;
-  REQUIRE(world.set_availability(where, NodeAvailability::drain));
+  REQUIRE(world.set_availability(world.index_of(old->node), NodeAvailability::drain));
   CHECK(wanted_in_slot(world, web, 1)->desired == TaskState::ready);
-  world.report(*old, TaskState::shutdown);
-  CHECK(wanted_in_slot(world, web, 1)->desired == TaskState::running);
-}
-
-TEST_CASE("the successor of a task that never stops starts after a minute") {
-  World world(2);
-  const model::ServiceId web = world.create("web", 1);
-  world.agents_obey();
-  const store::Row<model::Task> old = wanted_in_slot(world, web, 1);
-  REQUIRE(world.set_availability(old->node == world.node(0) ? 0 : 1, NodeAvailability::drain));
-  world.pass(59s);
-  CHECK(wanted_in_slot(world, web, 1)->desired == TaskState::ready);
-  world.pass(2s);
+  SECTION("it reports that") {
+    world.report(*old, TaskState::shutdown);
+  }
+  SECTION("its node dies") {
+    world.lose(world.index_of(old->node));
+  }
+  SECTION("or for a minute, if it never stops") {
+    world.pass(59s);
+    CHECK(wanted_in_slot(world, web, 1)->desired == TaskState::ready);
+    world.pass(2s);
+  }
   CHECK(wanted_in_slot(world, web, 1)->desired == TaskState::running);
 }
 
 TEST_CASE("a paused node keeps its tasks and gets no new one") {
   World world(2);
-  const model::ServiceId web = world.create("web", 2);
-  world.agents_obey();
+  const model::ServiceId web = world.start("web", 2);
   REQUIRE(world.set_availability(0, NodeAvailability::pause));
   CHECK(world.running(web) == 2);
   REQUIRE(world.scale(web, 5));
@@ -256,8 +224,7 @@ TEST_CASE("a paused node keeps its tasks and gets no new one") {
 
 TEST_CASE("a node that can't start tasks keeps its own and gets no new ones until it recovers") {
   World world(2);
-  const model::ServiceId web = world.create("web", 2);
-  world.agents_obey();
+  const model::ServiceId web = world.start("web", 2);
   const auto say = [&](std::string trouble) {
     return world.ask([&](store::Draft& draft) {
       model::NodeDescription description = draft.node(world.node(0))->description;
@@ -267,11 +234,8 @@ TEST_CASE("a node that can't start tasks keeps its own and gets no new ones unti
     });
   };
   REQUIRE(say("driver r is unhealthy"));
-  world.ask([&](store::Draft& draft) {
-    CHECK(draft.node(world.node(0))->status.message == "driver r is unhealthy");
-    CHECK(draft.node(world.node(0))->status.state == model::NodeState::ready);
-    return 0;
-  });
+  CHECK(world.store().node(world.node(0))->status.message == "driver r is unhealthy");
+  CHECK(world.store().node(world.node(0))->is_ready());
   CHECK(world.running(web) == 2);
   REQUIRE(world.scale(web, 5));
   CHECK(world.spread(web) == Spread{{0, 1}, {1, 4}});
@@ -285,15 +249,14 @@ TEST_CASE("a node that can't start tasks keeps its own and gets no new ones unti
 
 TEST_CASE("a task that fails is replaced in its slot after the restart delay") {
   World world(1);
-  const model::ServiceId web = world.create("web", 1);
-  world.agents_obey();
+  const model::ServiceId web = world.start("web", 1);
   world.report(*wanted_in_slot(world, web, 1), TaskState::failed);
   CHECK(wanted_in_slot(world, web, 1)->desired == TaskState::ready);
   world.pass(4900ms);
   CHECK(wanted_in_slot(world, web, 1)->desired == TaskState::ready);
   world.pass(200ms);
   CHECK(wanted_in_slot(world, web, 1)->desired == TaskState::running);
-  CHECK(in_slot(world, web, 1).size() == 2);
+  CHECK(world.store().tasks_of_slot(web, 1).size() == 2);
 }
 
 TEST_CASE("a task that can't be prepared is retried once per restart delay") {
@@ -303,13 +266,13 @@ TEST_CASE("a task that can't be prepared is retried once per restart delay") {
   for (int attempt = 0; attempt < 3; ++attempt) {
     const store::Row<model::Task> held = wanted_in_slot(world, web, 1);
     REQUIRE(held->desired == TaskState::ready);
-    const size_t made = in_slot(world, web, 1).size();
+    const size_t made = world.store().tasks_of_slot(web, 1).size();
     world.report(*held, TaskState::rejected);
-    CHECK(in_slot(world, web, 1).size() == made);
+    CHECK(world.store().tasks_of_slot(web, 1).size() == made);
     world.pass(4900ms);
-    CHECK(in_slot(world, web, 1).size() == made);
+    CHECK(world.store().tasks_of_slot(web, 1).size() == made);
     world.forget_and_replan();
-    CHECK(in_slot(world, web, 1).size() == made);
+    CHECK(world.store().tasks_of_slot(web, 1).size() == made);
     world.pass(200ms);
     CHECK(wanted_in_slot(world, web, 1)->id != held->id);
   }
@@ -317,14 +280,9 @@ TEST_CASE("a task that can't be prepared is retried once per restart delay") {
 
 TEST_CASE("a successor moved before it starts still waits for the running task") {
   World world(3);
-  const model::ServiceId web = world.create("web", 1);
-  world.agents_obey();
+  const model::ServiceId web = world.start("web", 1);
   const auto drain_node_of = [&](const model::Task& task) {
-    for (size_t i = 0; i < 3; ++i) {
-      if (world.node(i) == task.node) {
-        REQUIRE(world.set_availability(i, NodeAvailability::drain));
-      }
-    }
+    REQUIRE(world.set_availability(world.index_of(task.node), NodeAvailability::drain));
   };
   const store::Row<model::Task> first = wanted_in_slot(world, web, 1);
   drain_node_of(*first);
@@ -342,8 +300,7 @@ TEST_CASE("a spec too large for an entry is refused before anything is created")
   World world(1);
   model::ServiceSpec spec = World::spec("web", 1);
   spec.task.container.env.push_back("BIG=" + std::string(planner::kRowBytesMax, 'x'));
-  const auto made = world.ask(
-      [&](store::Draft& draft) { return planner::create_service(draft, spec, world.ids()); });
+  const auto made = world.add_service(spec);
   REQUIRE_FALSE(made);
   CHECK(made.error().kind == ErrorKind::too_large);
   CHECK(world.store().service_by_name("web") == nullptr);
@@ -353,14 +310,7 @@ TEST_CASE("a node may report only agent states, with messages of bounded length"
   World world(1);
   const model::ServiceId web = world.create("web", 1);
   const auto report = [&](TaskState state, const std::string& error) {
-    world.ask([&](store::Draft& draft) {
-      model::TaskStatus status;
-      status.state = state;
-      status.error = error;
-      const auto task = wanted_in_slot(world, web, 1);
-      planner::report_status(draft, task->node, {{task->id, status}}, world.now());
-      return 0;
-    });
+    world.report_status(*wanted_in_slot(world, web, 1), {.state = state, .error = error});
   };
   report(TaskState::orphaned, "");
   report(TaskState::remove, "");
@@ -379,10 +329,7 @@ TEST_CASE("a node's reports are bounded together, so that one decision can still
   status.message = status.error = std::string(planner::kReportTextMax, 'x');
   std::vector<planner::StatusReport> reports;
   for (const auto& task : world.tasks(web)) reports.push_back({task->id, status});
-  world.ask([&](store::Draft& draft) {
-    planner::report_status(draft, world.node(0), reports, world.now());
-    return 0;
-  });
+  world.ask(planner::report_status, world.node(0), reports, world.now());
   size_t bytes = 0;
   for (const auto& task : world.tasks(web)) {
     REQUIRE(task->status.state == TaskState::preparing);
@@ -420,8 +367,7 @@ TEST_CASE("global services are limited by their weight") {
   Result<model::ServiceId> made;
   for (int number = 0; number < 100 && made; ++number) {
     spec.name = "web" + std::to_string(number);
-    made = world.ask(
-        [&](store::Draft& draft) { return planner::create_service(draft, spec, world.ids()); });
+    made = world.add_service(spec);
   }
   REQUIRE_FALSE(made);
   CHECK_THAT(made.error().message, Catch::Contains("4096 global services"));
@@ -431,26 +377,21 @@ TEST_CASE("restart condition none leaves the slot as it ended") {
   World world(1);
   model::ServiceSpec spec = World::spec("once", 1);
   spec.task.restart = model::RestartPolicy{model::RestartCondition::none};
-  const model::ServiceId once = world.create(spec);
-  world.agents_obey();
+  const model::ServiceId once = world.start(spec);
   world.report(*wanted_in_slot(world, once, 1), TaskState::failed);
   world.pass(10min);
-  CHECK(in_slot(world, once, 1).size() == 1);
+  CHECK(world.store().tasks_of_slot(once, 1).size() == 1);
 }
 
 TEST_CASE("an unschedulable update settles, however many tasks have finished") {
   World world(2);
   model::ServiceSpec spec = World::spec("jobs", 1200);
   spec.task.restart.emplace().condition = model::RestartCondition::none;
-  const model::ServiceId jobs = world.create(spec);
-  world.agents_obey();
+  const model::ServiceId jobs = world.start(spec);
   for (const auto& task : world.tasks(jobs)) world.report(*task, TaskState::complete);
   spec.task.container.image = "other";
   spec.task.placement.emplace().constraints = {"node.labels.disk==fast"};
-  const Status updated = world.ask([&](store::Draft& draft) {
-    return planner::update_service(draft, jobs, draft.service(jobs)->meta.version, spec);
-  });
-  CHECK(updated);
+  CHECK(world.update(jobs, spec));
   size_t waiting = 0;
   for (const auto& task : world.tasks(jobs)) waiting += task->status.state == TaskState::pending;
   CHECK(waiting == 1200);
@@ -460,8 +401,7 @@ TEST_CASE("restart condition on-failure restarts a failure and not a completion"
   World world(1);
   model::ServiceSpec spec = World::spec("batch", 2);
   spec.task.restart = model::RestartPolicy{model::RestartCondition::on_failure, 0s};
-  const model::ServiceId batch = world.create(spec);
-  world.agents_obey();
+  const model::ServiceId batch = world.start(spec);
   world.report(*wanted_in_slot(world, batch, 1), TaskState::complete);
   world.report(*wanted_in_slot(world, batch, 2), TaskState::failed);
   CHECK(wanted_in_slot(world, batch, 1) == nullptr);
@@ -491,7 +431,7 @@ TEST_CASE("a slot's history keeps five terminated tasks") {
     world.pass(1s);
     world.report(*wanted_in_slot(world, web, 1), TaskState::failed);
   }
-  CHECK(in_slot(world, web, 1).size() == 6);
+  CHECK(world.store().tasks_of_slot(web, 1).size() == 6);
 }
 
 TEST_CASE("a constraint that no node meets leaves the task pending with the reason") {
@@ -507,11 +447,8 @@ TEST_CASE("a constraint that no node meets leaves the task pending with the reas
 TEST_CASE("a task waits for a node that has its volume drivers") {
   World world(3);
   model::ServiceSpec spec = World::spec("db", 1);
-  model::Mount mount;
-  mount.source = "data";
-  mount.target = "/data";
-  mount.volume = model::VolumeOptions();
-  mount.volume->driver = model::VolumeDriverConfig{"nfs", {}};
+  model::Mount mount{model::MountType::volume, "data", "/data"};
+  mount.volume.emplace().driver = model::VolumeDriverConfig{"nfs", {}};
   spec.task.container.mounts = {mount};
   const model::ServiceId db = world.create(spec);
   CHECK(wanted_in_slot(world, db, 1)->status.state == TaskState::pending);
@@ -520,12 +457,7 @@ TEST_CASE("a task waits for a node that has its volume drivers") {
   for (const auto& [type, name, placed] :
        {std::tuple{"Network", "nfs", false}, std::tuple{"Volume", "nfs:latest", true}}) {
     const decltype(model::NodeDescription::plugins) plugins = {{type, name}};
-    world.ask([&](store::Draft& draft) {
-      model::Node node = *draft.node(world.node(1));
-      node.description.plugins = plugins;
-      draft.put(node);
-      return Status();
-    });
+    world.edit(world.node(1), [&](model::Node& node) { node.description.plugins = plugins; });
     CHECK((world.spread(db) == Spread{{1, 1}}) == placed);
   }
 
@@ -550,12 +482,7 @@ TEST_CASE("new tasks are placed while others wait, and waiting ones when a node 
   REQUIRE(world.scale(waits, 3));
   CHECK(wanted_in_slot(world, waits, 3)->status.error ==
         wanted_in_slot(world, waits, 1)->status.error);
-  REQUIRE(world.ask([&](store::Draft& draft) -> Status {
-    model::Node labelled = *draft.node(world.node(1));
-    labelled.spec.labels["disk"] = "ssd";
-    draft.put(labelled);
-    return {};
-  }));
+  REQUIRE(world.set_labels(1, {{"disk", "ssd"}}));
   CHECK(world.spread(waits) == Spread{{1, 3}});
 }
 
@@ -564,36 +491,17 @@ TEST_CASE("a pending task is placed as soon as a node meets its constraint") {
   model::ServiceSpec spec = World::spec("web", 2);
   spec.task.placement = model::Placement{{"node.labels.disk==ssd"}};
   const model::ServiceId web = world.create(spec);
-  const Status labelled = world.ask([&](store::Draft& d) {
-    const auto row = d.node(world.node(2));
-    model::NodeSpec changed = row->spec;
-    changed.labels["disk"] = "ssd";
-    return planner::update_node(d, row->id, row->meta.version, changed);
-  });
-  REQUIRE(labelled);
+  REQUIRE(world.set_labels(2, {{"disk", "ssd"}}));
   CHECK(world.spread(web) == Spread{{2, 2}});
 }
 
 TEST_CASE("tasks leave a node that no longer meets their constraint") {
   World world(2);
-  for (size_t i = 0; i < 2; ++i) {
-    REQUIRE(world.ask([&](store::Draft& d) {
-      const auto row = d.node(world.node(i));
-      model::NodeSpec changed = row->spec;
-      changed.labels["zone"] = "a";
-      return planner::update_node(d, row->id, row->meta.version, changed);
-    }));
-  }
+  for (size_t i = 0; i < 2; ++i) REQUIRE(world.set_labels(i, {{"zone", "a"}}));
   model::ServiceSpec spec = World::spec("web", 2);
   spec.task.placement = model::Placement{{"node.labels.zone==a"}};
-  const model::ServiceId web = world.create(spec);
-  world.agents_obey();
-  REQUIRE(world.ask([&](store::Draft& d) {
-    const auto row = d.node(world.node(1));
-    model::NodeSpec changed = row->spec;
-    changed.labels.clear();
-    return planner::update_node(d, row->id, row->meta.version, changed);
-  }));
+  const model::ServiceId web = world.start(spec);
+  REQUIRE(world.set_labels(1, {}));
   CHECK(world.spread(web) == Spread{{0, 2}});
 }
 
@@ -605,6 +513,7 @@ TEST_CASE("reservations are honoured, and a task that doesn't fit reports why") 
   CHECK(world.spread(big) == Spread{{0, 2}, {1, 2}});
   const std::string refusal = "no suitable node (insufficient resources on 2 nodes)";
   CHECK(wanted_in_slot(world, big, 5)->status.error == refusal);
+  CHECK(wanted_in_slot(world, big, 5)->status.causes == model::ErrorCauses{.resources = true});
   // Regression: a huge reservation overflowed to a negative number.
   spec = World::spec("endless", 1);
   spec.task.reservations = model::Resources{0, std::numeric_limits<int64_t>::max(), 0};
@@ -617,8 +526,7 @@ TEST_CASE("a pending task is placed once resources are freed") {
   spec.task.reservations = model::Resources{0, int64_t{6} << 30, 0};
   const model::ServiceId first = world.create(spec);
   spec.name = "second";
-  const model::ServiceId second = world.create(spec);
-  world.agents_obey();
+  const model::ServiceId second = world.start(spec);
   CHECK(wanted_in_slot(world, second, 1)->status.state == TaskState::pending);
   REQUIRE(world.scale(first, 0));
   world.agents_obey();
@@ -637,8 +545,7 @@ TEST_CASE("no more replicas per node than the limit") {
 
 TEST_CASE("an observed state never goes back") {
   World world(1);
-  const model::ServiceId web = world.create("web", 1);
-  world.agents_obey();
+  const model::ServiceId web = world.start("web", 1);
   const auto task = wanted_in_slot(world, web, 1);
   world.report(*task, TaskState::preparing);
   CHECK(wanted_in_slot(world, web, 1)->status.state == TaskState::running);
@@ -657,12 +564,9 @@ TEST_CASE("a report for a task of another node is ignored") {
 TEST_CASE(
     "a node that is not down is removed by force only, and its tasks are orphaned and moved") {
   World world(3);
-  const model::ServiceId web = world.create("web", 3);
-  world.agents_obey();
+  const model::ServiceId web = world.start("web", 3);
   const auto remove = [&](bool force) {
-    return world.ask([&](store::Draft& d) {
-      return planner::remove_node(d, world.node(1), force, world.now());
-    });
+    return world.ask(planner::remove_node, world.node(1), force, world.now());
   };
   REQUIRE_FALSE(remove(false));
   REQUIRE(remove(true));
@@ -674,11 +578,10 @@ TEST_CASE(
 
 TEST_CASE("tasks of a removed service on a dead node are forgotten") {
   World world(2);
-  const model::ServiceId web = world.create("web", 2);
-  world.agents_obey();
+  const model::ServiceId web = world.start("web", 2);
   world.lose(1);
   world.agents_obey();
-  REQUIRE(world.ask([&](store::Draft& d) { return planner::remove_service(d, web); }));
+  REQUIRE(world.remove(web));
   world.agents_obey();
   CHECK(world.tasks(web).empty());
 }
@@ -694,24 +597,10 @@ TEST_CASE("a restarted planner changes nothing in a settled cluster") {
 
 TEST_CASE("a restarted planner resumes pending work") {
   World world(1);
-  const model::ServiceId web = world.create("web", 1);
-  world.agents_obey();
+  const model::ServiceId web = world.start("web", 1);
   world.report(*wanted_in_slot(world, web, 1), TaskState::failed);
   world.forget_and_replan();
   CHECK(wanted_in_slot(world, web, 1)->desired == TaskState::ready);
   world.pass(6s);
-  CHECK(wanted_in_slot(world, web, 1)->desired == TaskState::running);
-}
-
-TEST_CASE("the successor of a drained task starts when the old task's node dies") {
-  World world(3);
-  const model::ServiceId web = world.create("web", 1);
-  world.agents_obey();
-  const store::Row<model::Task> old = wanted_in_slot(world, web, 1);
-  size_t where = 0;
-  while (world.node(where) != old->node) ++where;
-  REQUIRE(world.set_availability(where, NodeAvailability::drain));
-  REQUIRE(wanted_in_slot(world, web, 1)->desired == TaskState::ready);
-  world.lose(where);
   CHECK(wanted_in_slot(world, web, 1)->desired == TaskState::running);
 }

@@ -12,13 +12,10 @@ using test::World;
 namespace {
 
 void make_manager(World& world, size_t index, uint64_t raft_id, model::NodeRole wanted) {
-  world.ask([&](store::Draft& draft) {
-    model::Node node = *draft.node(world.node(index));
+  world.edit(world.node(index), [&](model::Node& node) {
     node.spec.role = wanted;
     node.role = model::NodeRole::manager;
     node.manager = model::ManagerStatus{raft_id, "10.0.0.1:2377", model::Reachability::reachable};
-    draft.put(std::move(node));
-    return 0;
   });
 }
 
@@ -61,7 +58,6 @@ TEST_CASE("old raft ids are not reused, and the survivor is unblocked") {
     for (const model::IdBits id : {world.node(1).bits, model::IdBits{9, 9}})
       draft.put(model::RemovedNode{{id}, {}, world.now() + std::chrono::hours(1)});
     draft.put(std::move(cluster));
-    return 0;
   });
   REQUIRE(begin_anew(world, 1, 5));
   const store::Row<model::Cluster> cluster = world.store().cluster();

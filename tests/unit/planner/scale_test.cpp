@@ -25,15 +25,10 @@ struct StepwiseWorld : World {
     }
     finish();
   }
-  model::ServiceId run(model::ServiceSpec wanted) {
-    const model::ServiceId id = create(std::move(wanted));
+  model::ServiceId run(const model::ServiceSpec& wanted) {
+    const model::ServiceId id = create(wanted);
     settle();
     return id;
-  }
-  void change(model::ServiceId id, const model::ServiceSpec& wanted) {
-    REQUIRE(ask([&](store::Draft& draft) {
-      return planner::update_service(draft, id, draft.service(id)->meta.version, wanted);
-    }));
   }
   size_t count(model::ServiceId id, TaskState state) const {
     return static_cast<size_t>(
@@ -59,7 +54,7 @@ TEST_CASE(
   interrupt();
   REQUIRE(world.spread(web).size() == 40);
   for (const auto& [node, tasks] : world.spread(web)) CHECK(tasks == 10);
-  REQUIRE(world.ask([&](store::Draft& draft) { return planner::remove_service(draft, web); }));
+  REQUIRE(world.remove(web));
   interrupt();
   CHECK(world.store().task_count() == 0);
 }
@@ -137,7 +132,7 @@ TEST_CASE("a step of an update of a thousand slots fits into one short turn") {
   spec.update.emplace().delay = 1min;
   const model::ServiceId web = world.run(spec);
   ++spec.task.force_update;
-  world.change(web, spec);
+  REQUIRE(world.update(web, spec));
   world.settle();
   CHECK(world.tasks(web).size() == 1001);
   world.pass(1min);
@@ -146,7 +141,7 @@ TEST_CASE("a step of an update of a thousand slots fits into one short turn") {
 
   INFO("and all the rest at once takes many");
   spec.update = {.parallelism = 0};
-  world.change(web, spec);
+  REQUIRE(world.update(web, spec));
   world.settle();
   world.pass(1min);
   world.finish();
@@ -185,7 +180,6 @@ TEST_CASE("a job isn't complete for its dependants while it has slots yet to be 
           planner::report_status(draft, task->node, {{task->id, {TaskState::complete}}},
                                  world.now());
       }
-      return 0;
     });
   }
   world.finish();
@@ -218,7 +212,6 @@ TEST_CASE("a cluster volume takes a limited number of tasks, and those can still
                                             .driver = "share",
                                             .scope = model::VolumeScope::multi,
                                             .sharing = model::VolumeSharing::all}});
-    return 0;
   });
   world.regain(0);
   model::ServiceSpec spec = World::spec("web", 2001);
@@ -228,9 +221,7 @@ TEST_CASE("a cluster volume takes a limited number of tasks, and those can still
   ++spec.task.force_update;
   world.report(*world.tasks(web).front(), TaskState::running);
   spec.update = {.parallelism = 0};
-  REQUIRE(world.ask([&](store::Draft& draft) {
-    return planner::update_service(draft, web, draft.service(web)->meta.version, spec);
-  }));
+  REQUIRE(world.update(web, spec));
   CHECK(world.tasks(web)[1]->slot.number == 1);
   CHECK(world.tasks(web)[1]->node == world.node(0));
 }
@@ -238,9 +229,7 @@ TEST_CASE("a cluster volume takes a limited number of tasks, and those can still
 TEST_CASE("more tasks than the managers can hold are refused with the limit, and fewer never are") {
   StepwiseWorld world(3);
   const auto refusal = [&](uint64_t replicas) {
-    const auto made = world.ask([&](store::Draft& draft) {
-      return planner::create_service(draft, World::spec("more", replicas), world.ids());
-    });
+    const auto made = world.add_service(World::spec("more", replicas));
     REQUIRE_FALSE(made);
     CHECK_FALSE(world.store().service_by_name("more"));
     return made.error().message;
@@ -249,11 +238,7 @@ TEST_CASE("more tasks than the managers can hold are refused with the limit, and
   world.create("b", 999'999);
   CHECK(refusal(2) ==
         "with service more the cluster would have 2000001 tasks; the limit is 2000000");
-  world.ask([&](store::Draft& draft) {
-    model::Node node = *draft.node(world.node(0));
-    node.manager.emplace();
-    return draft.put(node), 0;
-  });
+  world.edit(world.node(0), [&](model::Node& node) { node.manager.emplace(); });
   CHECK(refusal(1).ends_with(
       "the limit is 1048576, because the manager node1 has 8192 MiB of memory"));
   CHECK(world.scale(a, 900'000));
@@ -267,12 +252,10 @@ TEST_CASE("in a wide outage tasks wait for their nodes, also at a new leader") {
   const model::ServiceId web = world.create("web", 4);
   model::ServiceSpec spec = World::spec("urgent", 4);
   spec.labels["skep.node-loss-grace"] = "0s";
-  const model::ServiceId urgent = world.create(spec);
-  world.agents_obey();
+  const model::ServiceId urgent = world.start(spec);
   world.ask([&](store::Draft& draft) {
     for (size_t i = 1; i < 4; ++i)
       planner::node_silent(draft, world.node(i), world.now(), world.now() + 5min);
-    return 0;
   });
   world.forget_and_replan();
   world.pass(4min);
@@ -291,8 +274,7 @@ TEST_CASE("in a wide outage an update doesn't move a replica away from its volum
   spec.task.container.mounts = {
       {.type = model::MountType::volume, .source = "rows", .target = "/d"}};
   spec.update.emplace().parallelism = 0;
-  const model::ServiceId db = world.create(spec);
-  world.agents_obey();
+  const model::ServiceId db = world.start(spec);
   ++spec.task.force_update;
   REQUIRE(world.ask([&](store::Draft& draft) {
     planner::node_silent(draft, world.node(1), world.now(), world.now() + 5min);

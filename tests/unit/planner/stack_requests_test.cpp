@@ -36,8 +36,7 @@ struct StackWorld : test::World {
   // Returns the error, or "". The change then runs its course.
   std::string apply(const Result<model::StackChange>& change) {
     if (!change) return change.error().message;
-    const Status done =
-        ask([&](store::Draft& draft) { return planner::change_stack(draft, *change, ids()); });
+    const Status done = ask(planner::change_stack, *change, ids());
     for (int step = 0; step < 6; ++step) {
       agents_obey();
       pass(std::chrono::seconds(3));
@@ -109,9 +108,7 @@ TEST_CASE_METHOD(StackWorld, "a stack's revisions go when its last service loses
     CHECK(history() != "");
     model::ServiceSpec alone = stored(name);
     alone.labels.erase(model::kStackLabel);
-    REQUIRE(ask([&](store::Draft& draft) {
-      return planner::update_service(draft, service(name).id, service(name).meta.version, alone);
-    }));
+    REQUIRE(update(service(name).id, alone));
   }
   CHECK(history() == "");
 }
@@ -220,8 +217,7 @@ TEST_CASE_METHOD(StackWorld, "the history goes with the last service") {
   REQUIRE(deploy() == "");
   for (const auto& entry : stack().services) {
     CHECK(history() != "");
-    REQUIRE(
-        ask([&](store::Draft& draft) { return planner::remove_service(draft, entry.second->id); }));
+    REQUIRE(ask(planner::remove_service, entry.second->id));
   }
   CHECK(history() == "");
 }

@@ -43,8 +43,7 @@ TEST_CASE("a spec row exists as long as it is referenced") {
 
 TEST_CASE("a loaded dump is the same state") {
   World world(3);
-  const model::ServiceId web = world.create("web", 5);
-  world.agents_obey();
+  const model::ServiceId web = world.start("web", 5);
   world.lose(2);
   store::Store copy;
   copy.load(world.entries(), world.store().dump());

@@ -2,7 +2,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include <catch2/catch.hpp>
 
-#include "tests/unit/planner/network_world.hpp"
+#include "tests/unit/planner/world.hpp"
 
 namespace skep::test {
 namespace {
@@ -10,8 +10,8 @@ namespace {
 using model::TunnelState;
 using NodeIndices = std::set<size_t>;
 
-struct TunnelWorld : NetworkWorld {
-  TunnelWorld(size_t size, const NodeIndices& cut_off) : NetworkWorld(size) {
+struct TunnelWorld : World {
+  TunnelWorld(size_t size, const NodeIndices& cut_off) : World(size) {
     for (size_t at = 0; at < size; ++at)
       say(at, cut_off.contains(at) ? TunnelState::cut_off : TunnelState::probed);
     edit(node(0), [](model::Node& row) { row.manager.emplace(); });

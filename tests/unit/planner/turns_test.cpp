@@ -10,7 +10,7 @@
 #include "core/planner/rollout_requests.hpp"
 #include "core/store/volumes.hpp"
 #include "tests/sim/random.hpp"
-#include "tests/unit/planner/network_world.hpp"
+#include "tests/unit/planner/world.hpp"
 
 namespace skep::test {
 namespace {
@@ -39,7 +39,7 @@ class RandomEvents {
       } else if (kind < 36) {
         compare_with_new_leader();
       } else {
-        world_.ask([this](store::Draft& draft) { return report_some(draft), 0; });
+        world_.ask([this](store::Draft& draft) { report_some(draft); });
       }
     }
     check_updates_end();
@@ -102,9 +102,7 @@ class RandomEvents {
     const uint64_t kind = random_.below(10);
     if (kind < 3) return world_.lose(index);
     if (kind == 3 && index > 0) {
-      REQUIRE(world_.ask([&](store::Draft& draft) {
-        return planner::remove_node(draft, node->id, /*force=*/true, world_.now());
-      }));
+      REQUIRE(world_.ask(planner::remove_node, node->id, /*force=*/true, world_.now()));
       return world_.join();
     }
     world_.edit(node->id, [&](model::Node& row) {
@@ -174,12 +172,12 @@ class RandomEvents {
   }
 
   sim::Random random_;
-  NetworkWorld world_;
+  World world_;
 };
 
 TEST_CASE(
     "an update to a larger task goes on when another service has made room for the difference") {
-  NetworkWorld world(1);
+  World world(1);
   model::ServiceSpec spec = World::spec("other", 1);
   spec.task.reservations.emplace().nano_cpus = 2'000'000'000;  // half of the node
   const model::ServiceId other = world.create(spec);

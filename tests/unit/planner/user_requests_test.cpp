@@ -11,11 +11,7 @@ using namespace skep;
 namespace {
 
 struct UserDraft {
-  UserDraft() {
-    model::Cluster cluster;
-    cluster.id = {{1, 1}};
-    draft.put(cluster);
-  }
+  UserDraft() { draft.put(model::Cluster{.id = {{1, 1}}}); }
 
   // The error's message, or "".
   std::string add(const std::string& name, const std::string& root, const std::string& key = "") {

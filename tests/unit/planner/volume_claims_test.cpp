@@ -19,20 +19,16 @@ struct ClaimsWorld : World {
   model::ServiceId run(const std::string& name) {
     model::ServiceSpec wanted = spec(name, 1);
     wanted.task.container.mounts = {{model::MountType::volume, "data", "/data"}};
-    const model::ServiceId id = create(wanted);
-    agents_obey();
-    return id;
+    return start(wanted);
   }
   void remove(model::ServiceId id) {
-    REQUIRE(ask([&](store::Draft& draft) { return planner::remove_service(draft, id); }));
+    REQUIRE(ask(planner::remove_service, id));
     agents_obey();
   }
   void describe(size_t index, const std::string& hostname) {
     model::NodeDescription description = store().node(node(index))->description;
     description.hostname = hostname;
-    REQUIRE(ask([&](store::Draft& draft) {
-      return planner::node_describes(draft, node(index), description);
-    }));
+    REQUIRE(ask(planner::node_describes, node(index), description));
   }
   static Names claims(const store::View& view) {
     Names all;
@@ -52,9 +48,7 @@ TEST_CASE_METHOD(ClaimsWorld,
                  "a node that joins again gets its slot back, and an older namesake doesn't") {
   const model::ServiceId db = run("db");
   REQUIRE(set_availability(0, model::NodeAvailability::active));
-  REQUIRE(ask([&](store::Draft& draft) {
-    return planner::remove_node(draft, node(1), /*force=*/true, now());
-  }));
+  REQUIRE(ask(planner::remove_node, node(1), /*force=*/true, now()));
   describe(0, "node2");
   pass(std::chrono::minutes(1));
   join();
@@ -71,9 +65,7 @@ TEST_CASE_METHOD(ClaimsWorld, "a claim ends when its node finds that the volume 
 
   model::TaskStatus status = task->status;
   status.nonlocal_volumes = {"data", "more than it has mounts"};
-  ask([&](store::Draft& draft) {
-    return planner::report_status(draft, node(1), {{task->id, status}}, now()), 0;
-  });
+  report_status(*task, status);
   CHECK(claims(store()).empty());
   CHECK(store().task(task->id)->status.nonlocal_volumes.size() == 1);
 }
@@ -90,9 +82,7 @@ TEST_CASE("the claims of many tasks with many volumes are written in several tur
   std::vector<planner::StatusReport> reports;
   for (const auto& task : world.tasks(db))
     reports.push_back({task->id, {model::TaskState::running}});
-  world.ask([&](store::Draft& draft) {
-    return planner::report_status(draft, world.node(0), reports, world.now()), 0;
-  });
+  world.ask(planner::report_status, world.node(0), reports, world.now());
   const auto claim_count = [&] {
     size_t count = 0;
     world.store().each<model::VolumeClaim>([&](const auto&) { ++count; });

@@ -3,7 +3,7 @@
 #include <catch2/catch.hpp>
 
 #include "core/planner/file_requests.hpp"
-#include "tests/unit/planner/network_world.hpp"
+#include "tests/unit/planner/world.hpp"
 
 namespace skep::test {
 namespace {
@@ -27,14 +27,13 @@ TEST_CASE("a turn creates few heavy tasks, and a usual service does not wait for
 TEST_CASE("a node takes a bounded weight of heavy tasks, and usual ones beside them") {
   World world(1);
   const model::ServiceId heavy = world.create(heavy_spec(200));
-  const model::ServiceId usual = world.create("usual", 3);
-  world.agents_obey();
+  const model::ServiceId usual = world.start("usual", 3);
   CHECK(world.running(heavy) == 102);
   CHECK(world.running(usual) == 3);
 }
 
 TEST_CASE("the cluster's limit of tasks counts their weight, also after a snapshot") {
-  NetworkWorld world(1);
+  World world(1);
   CHECK_THAT(outcome(world.add_service(heavy_spec(30'000))), Catch::Contains("counts as 100"));
   const model::ServiceId heavy = world.create(heavy_spec(2));
   store::Store loaded;
@@ -45,7 +44,7 @@ TEST_CASE("the cluster's limit of tasks counts their weight, also after a snapsh
 }
 
 TEST_CASE("the tasks that share local volumes are bounded") {
-  NetworkWorld world(1);
+  World world(1);
   model::ServiceSpec spec = World::spec("sharer", 60'000);
   spec.labels["skep.volumes"] = "share";
   spec.task.container.mounts = {{model::MountType::volume, "data", "/data"}};
@@ -53,7 +52,7 @@ TEST_CASE("the tasks that share local volumes are bounded") {
 }
 
 TEST_CASE("large labels count towards the cluster's subnets, until their network is removed") {
-  NetworkWorld world(1);
+  World world(1);
   const auto add = [&](int number) {
     return world.add_network(model::NetworkSpec{.name = "n" + std::to_string(number),
                                                 .labels = {{"a", std::string(63 << 10, 'x')}}});
@@ -65,9 +64,9 @@ TEST_CASE("large labels count towards the cluster's subnets, until their network
 }
 
 TEST_CASE("services can't publish all source ports of the nodes") {
-  NetworkWorld world(1);
+  World world(1);
   const auto publish = [&](int first) {
-    model::ServiceSpec spec = NetworkWorld::attached("s" + std::to_string(first), 0, {});
+    model::ServiceSpec spec = World::attached("s" + std::to_string(first), 0, {});
     for (int port = first; port < first + 4000; ++port)
       spec.endpoint->ports.push_back({.target = 80, .published = static_cast<uint16_t>(port)});
     return outcome(world.add_service(spec));
@@ -79,7 +78,7 @@ TEST_CASE("services can't publish all source ports of the nodes") {
 }
 
 TEST_CASE("the stored bytes include old specs, also after a snapshot, until they are dropped") {
-  NetworkWorld world(1);
+  World world(1);
   const model::ServiceId heavy = world.create(heavy_spec(0));
   for (int round = 0; round < 3; ++round) REQUIRE(world.update(heavy, heavy_spec(0)));
   CHECK(world.store().totals().stored_bytes / (99 * 4096) == 2);
@@ -91,7 +90,7 @@ TEST_CASE("the stored bytes include old specs, also after a snapshot, until they
 }
 
 TEST_CASE("a cluster that stores too much refuses growth, but neither shrinking nor removal") {
-  NetworkWorld world(1);
+  World world(1);
   const auto set_memory_mib = [&](int64_t size) {
     world.edit(world.node(0), [&](model::Node& node) {
       node.manager.emplace();
@@ -119,7 +118,7 @@ TEST_CASE("a cluster that stores too much refuses growth, but neither shrinking 
   CHECK(world.scale(service, 1));
   CHECK(world.remove(service));
   for (const model::ConfigId id : configs)
-    REQUIRE(world.ask([&](auto& draft) { return planner::remove_file<model::Config>(draft, id); }));
+    REQUIRE(world.ask(planner::remove_file<model::Config>, id));
   CHECK(world.ask(add_config));
 }
 

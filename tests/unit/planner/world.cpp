@@ -2,6 +2,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "tests/unit/planner/world.hpp"
 
+#include <algorithm>
+
 namespace skep::test {
 
 using model::TaskState;
@@ -17,7 +19,6 @@ World::World(size_t nodes, std::optional<size_t> turn_reads)
     manager.role = manager.spec.role = model::NodeRole::manager;
     nodes_.push_back(manager.id);
     planner::bootstrap_cluster(draft, cluster, manager, model::NetworkId{ids_.next()});
-    return 0;
   });
   for (size_t i = 1; i < nodes; ++i) admit();
   for (size_t i = 0; i < nodes; ++i) regain(i);
@@ -28,7 +29,6 @@ void World::admit() {
   ask([&](store::Draft& draft) {
     planner::admit_node(draft, nodes_.back(), model::NodeRole::worker,
                         model::NodeAvailability::active, now_ + std::chrono::hours(24));
-    return 0;
   });
 }
 
@@ -51,9 +51,18 @@ void World::commit(store::Draft& draft) {
   store_.apply(++index_, draft.transaction(now_));
 }
 
+void World::conclude(store::Draft& draft) {
+  commit(draft);
+  if (!stepwise_) finish();
+}
+
+size_t World::index_of(model::NodeId id) const {
+  return static_cast<size_t>(std::ranges::find(nodes_, id) - nodes_.begin());
+}
+
 void World::pass(model::Nanoseconds by) {
   now_ = now_ + by;
-  ask([](store::Draft&) { return 0; });
+  ask([](store::Draft&) {});
 }
 
 model::ServiceSpec World::spec(const std::string& name, uint64_t replicas) {
@@ -68,35 +77,32 @@ model::ServiceId World::create(const std::string& name, uint64_t replicas) {
   return create(spec(name, replicas));
 }
 
-model::ServiceId World::create(model::ServiceSpec spec) {
-  return ask([&](store::Draft& draft) {
-    return planner::create_service(draft, std::move(spec), ids_).value();
-  });
+model::ServiceId World::start(const model::ServiceSpec& wanted) {
+  const model::ServiceId id = create(wanted);
+  agents_obey();
+  return id;
 }
 
 Status World::scale(model::ServiceId service, uint64_t replicas) {
-  return ask([&](store::Draft& draft) {
-    const auto row = draft.service(service);
-    model::ServiceSpec spec = *draft.spec_of(*row);
-    spec.mode = model::Replicated{replicas};
-    return planner::update_service(draft, service, row->meta.version, spec);
-  });
+  model::ServiceSpec wanted = *store_.spec_of(*store_.service(service));
+  wanted.mode = model::Replicated{replicas};
+  return update(service, wanted);
 }
 
 Status World::set_availability(size_t index, model::NodeAvailability availability) {
-  return ask([&](store::Draft& draft) {
-    const auto row = draft.node(node(index));
-    model::NodeSpec spec = row->spec;
-    spec.availability = availability;
-    return planner::update_node(draft, row->id, row->meta.version, spec);
-  });
+  model::Node row = *store_.node(node(index));
+  row.spec.availability = availability;
+  return ask(planner::update_node, row.id, row.meta.version, row.spec);
+}
+
+Status World::set_labels(size_t index, const model::Labels& labels) {
+  model::Node row = *store_.node(node(index));
+  row.spec.labels = labels;
+  return ask(planner::update_node, row.id, row.meta.version, row.spec);
 }
 
 void World::lose(size_t index) {
-  ask([&](store::Draft& draft) {
-    planner::node_silent(draft, node(index), now_);
-    return 0;
-  });
+  ask([&](store::Draft& draft) { planner::node_silent(draft, node(index), now_); });
 }
 
 void World::regain(size_t index) {
@@ -116,13 +122,12 @@ void World::regain(size_t index) {
 }
 
 void World::report(const model::Task& task, TaskState state) {
-  ask([&](store::Draft& draft) {
-    model::TaskStatus status;
-    status.state = state;
-    status.timestamp = now_;
-    planner::report_status(draft, task.node, {{task.id, status}}, now_);
-    return 0;
-  });
+  report_status(task, {.state = state, .timestamp = now_});
+}
+
+void World::report_status(const model::Task& task, const model::TaskStatus& status) {
+  const std::vector<planner::StatusReport> reports = {{task.id, status}};
+  ask(planner::report_status, task.node, reports, now_);
 }
 
 void World::agents_obey() {
@@ -132,14 +137,8 @@ void World::agents_obey() {
     const auto where = store_.node(task->node);
     if (!where || where->status.state == model::NodeState::down || task->ended()) continue;
     // Nodes report only changes.
-    const TaskState state = task->status.state;
-    if (task->desired == TaskState::running && state < TaskState::running) {
-      report(*task, TaskState::running);
-    }
-    if (task->desired == TaskState::ready && state < TaskState::ready) {
-      report(*task, TaskState::ready);
-    }
-    if (task->desired > TaskState::running) report(*task, TaskState::shutdown);
+    const TaskState next = std::min(task->desired, TaskState::shutdown);
+    if (task->status.state < next) report(*task, next);
   }
 }
 
@@ -152,10 +151,7 @@ std::vector<store::Row<model::Task>> World::tasks(model::ServiceId service) cons
 std::map<size_t, size_t> World::spread(model::ServiceId service) const {
   std::map<size_t, size_t> counts;
   for (const auto& task : tasks(service)) {
-    if (task->desired > TaskState::running || task->ended()) continue;
-    for (size_t i = 0; i < nodes_.size(); ++i) {
-      if (nodes_[i] == task->node) ++counts[i];
-    }
+    if (task->wanted() && !task->ended() && task->node) ++counts[index_of(task->node)];
   }
   return counts;
 }
@@ -180,7 +176,7 @@ void World::plan_without_commit() {
 
 void World::forget_and_replan() {
   planner_.reset(store_);
-  ask([](store::Draft&) { return 0; });
+  ask([](store::Draft&) {});
 }
 
 }  // namespace skep::test

@@ -5,13 +5,32 @@
 
 #include <map>
 #include <string>
+#include <type_traits>
 #include <vector>
 
+#include "core/planner/network_requests.hpp"
 #include "core/planner/planner.hpp"
 #include "core/planner/requests.hpp"
 #include "core/store/store.hpp"
 
 namespace skep::test {
+
+inline model::Cidr cidr(std::string_view text) {
+  return model::Cidr::parse(text).value_or(model::Cidr{});
+}
+
+// The status and error message that a client would see, or "ok".
+template <class T>
+std::string outcome(const Result<T>& result) {
+  if (result) return "ok";
+  return std::to_string(info(result.error().kind).http_status) + " " + result.error().message;
+}
+
+// The error's message, or "".
+template <class T>
+std::string message_of(const Result<T>& result) {
+  return result ? "" : result.error().message;
+}
 
 class CountingIds final : public model::IdSource {
  public:
@@ -26,14 +45,18 @@ class World {
   // With a `turn_reads` of its own, each call runs a single turn and may leave work for the next.
   explicit World(size_t nodes, std::optional<size_t> turn_reads = std::nullopt);
 
-  // Runs `request` on a draft, plans, applies. Returns what the request returned; counts entries.
-  template <class Request>
-  auto ask(Request&& request) {
+  // Calls `request(draft, arguments...)`, plans and applies. Returns what the request returned.
+  template <class Request, class... Arguments>
+  auto ask(Request&& request, Arguments&&... arguments) {
     store::Draft draft(store_);
-    auto answer = request(draft);
-    commit(draft);
-    if (!stepwise_) finish();
-    return answer;
+    if constexpr (std::is_void_v<decltype(request(draft, arguments...))>) {
+      request(draft, arguments...);
+      conclude(draft);
+    } else {
+      auto answer = request(draft, arguments...);
+      conclude(draft);
+      return answer;
+    }
   }
   // Runs turns until the planner has no work left.
   void finish();
@@ -42,7 +65,13 @@ class World {
   void pass(model::Nanoseconds by);
 
   model::ServiceId create(const std::string& name, uint64_t replicas);
-  model::ServiceId create(model::ServiceSpec spec);
+  model::ServiceId create(const model::ServiceSpec& wanted) { return add_service(wanted).value(); }
+  // Like create(), and the agents then start the tasks.
+  model::ServiceId start(const model::ServiceSpec& wanted);
+  model::ServiceId start(const std::string& name, uint64_t replicas) {
+    return start(spec(name, replicas));
+  }
+  Status set_labels(size_t index, const model::Labels& labels);
   Status scale(model::ServiceId service, uint64_t replicas);
   Status set_availability(size_t node, model::NodeAvailability availability);
   // Adds a ready worker, which gets the next index.
@@ -51,6 +80,7 @@ class World {
   void regain(size_t node);
   // What the node's agent would report.
   void report(const model::Task& task, model::TaskState state);
+  void report_status(const model::Task& task, const model::TaskStatus& status);
   // Moves every assigned task to its desired state: running or stopped.
   void agents_obey();
 
@@ -61,6 +91,8 @@ class World {
 
   static model::ServiceSpec spec(const std::string& name, uint64_t replicas);
   model::NodeId node(size_t index) const { return nodes_.at(index); }
+  // The inverse of node().
+  size_t index_of(model::NodeId id) const;
   size_t nodes() const { return nodes_.size(); }
   const store::Store& store() const { return store_; }
   CountingIds& ids() { return ids_; }
@@ -70,9 +102,50 @@ class World {
   // The leader plans, but is replaced before anything is committed.
   void plan_without_commit();
 
+  static model::ServiceSpec attached(const std::string& name, uint64_t replicas,
+                                     const std::vector<std::string>& networks) {
+    model::ServiceSpec made = spec(name, replicas);
+    made.endpoint.emplace();
+    for (const std::string& network : networks) made.task.networks.push_back({network});
+    return made;
+  }
+
+  Result<model::NetworkId> add_network(const model::NetworkSpec& spec) {
+    return ask([&](store::Draft& draft) { return planner::create_network(draft, spec, ids()); });
+  }
+  Result<model::NetworkId> add_network(const std::string& name, std::string_view subnet = "") {
+    return add_network({.name = name, .subnet = cidr(subnet)});
+  }
+  Result<model::ServiceId> add_service(const model::ServiceSpec& spec) { return add_service(spec); }
+  Status update(model::ServiceId id, const model::ServiceSpec& spec) { return update(id, spec); }
+  Status roll_back(model::ServiceId id) { return roll_back(id); }
+  Status remove(model::NetworkId id) { return ask(planner::remove_network, id); }
+  Status remove(model::ServiceId id) { return ask(planner::remove_service, id); }
+  // Changes one row directly.
+  template <class Id, class Edit>
+  void edit(Id id, Edit change) {
+    ask([&](store::Draft& draft) {
+      auto row = *draft.get(id);
+      change(row);
+      draft.put(row);
+    });
+  }
+  // As report(), from a node that still has the task's interfaces.
+  void report_holding(const model::Task& task, model::TaskState state) {
+    report_status(task, {.state = state, .holds_addresses = true});
+  }
+  // Long enough for an update of a few slots.
+  void settle() {
+    for (int second = 0; second < 30; ++second) {
+      agents_obey();
+      pass(std::chrono::seconds(1));
+    }
+  }
+
  private:
   void admit();
   void commit(store::Draft& draft);
+  void conclude(store::Draft& draft);
 
   CountingIds ids_;
   store::Store store_;

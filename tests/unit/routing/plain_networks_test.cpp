@@ -7,23 +7,21 @@
 #include "core/model/networks.hpp"
 #include "daemon/agent/networks/cluster/host_ports.hpp"
 #include "daemon/agent/networks/container/user_bridges.hpp"
-#include "tests/unit/planner/network_world.hpp"
+#include "tests/unit/planner/world.hpp"
 
 namespace skep::test {
 namespace {
 
 // Two nodes, and the attachable network `open` with the addresses 10.9.0.2 to 10.9.0.6.
-struct GuestWorld : NetworkWorld {
-  GuestWorld() : NetworkWorld(2) {
+struct GuestWorld : World {
+  GuestWorld() : World(2) {
     open = add_network({.name = "open", .attachable = true, .subnet = cidr("10.9.0.0/29")}).value();
   }
   model::OverlayGuest guest(const std::string& name, std::string_view asked = "") const {
     return {name, open, {name}, model::Ipv4::parse(asked).value_or(model::Ipv4())};
   }
   Status set(size_t index, const std::vector<model::OverlayGuest>& guests) {
-    return ask([&](store::Draft& draft) {
-      return planner::set_guests(draft, node(index), guests, ids());
-    });
+    return ask(planner::set_guests, node(index), guests, ids());
   }
   std::string addresses(size_t index) const {
     std::string text;

@@ -11,7 +11,7 @@
 #include "daemon/dns/name_table.hpp"
 #include "daemon/transport/endpoints.pb.h"
 #include "daemon/transport/topic_pages.hpp"
-#include "tests/unit/planner/network_world.hpp"
+#include "tests/unit/planner/world.hpp"
 
 namespace skep::test {
 namespace {
@@ -43,10 +43,7 @@ struct RoutedService {
                              .holds_addresses = holds};
     status.health_checked = health_checked;
     status.unhealthy = unhealthy;
-    world.ask([&](store::Draft& draft) {
-      planner::report_status(draft, draft.task(id)->node, {{id, status}}, world.now());
-      return 0;
-    });
+    world.report_status(model::Task(*world.store().task(id)), status);
     follow();
   }
   // Starts an update with a new image; `edit` changes the rest. The old task runs.
@@ -72,8 +69,8 @@ struct RoutedService {
   }
   void follow() {
     std::vector<store::RowChange> changes;
-    note_changes(services, changes, [&](auto visit) { world.store().each_service(visit); });
-    note_changes(tasks, changes, [&](auto visit) { world.store().each_task(visit); });
+    note_changes(services, changes, world.store());
+    note_changes(tasks, changes, world.store());
     for (const endpoints::Change& change : index.follow(changes)) {
       endpoints::Table& table = tables[change.topic];
       const auto page = transport::decode_page(page_of(change)).value();
@@ -84,11 +81,12 @@ struct RoutedService {
     const endpoints::Snapshot fresh(world.store());
     for (auto& [topic, table] : tables) REQUIRE(table.apply(fresh.full(topic)).empty());
   }
-  template <class Rows, class Each>
-  static void note_changes(Rows& known, std::vector<store::RowChange>& changes, Each each) {
-    using Replaced = store::Replaced<std::remove_const_t<typename Rows::mapped_type::element_type>>;
-    Rows before = std::exchange(known, {});
-    each([&](const auto& row) { known[row->id] = row; });
+  template <class Id, class T>
+  static void note_changes(std::map<Id, store::Row<T>>& known,
+                           std::vector<store::RowChange>& changes, const store::View& view) {
+    using Replaced = store::Replaced<T>;
+    auto before = std::exchange(known, {});
+    view.each<T>([&](const auto& row) { known[row->id] = row; });
     for (const auto& [id, row] : known) {
       if (before[id] != row) changes.emplace_back(Replaced{before[id], row});
     }
@@ -133,11 +131,11 @@ struct RoutedService {
     return found;
   }
 
-  NetworkWorld world{1};
+  World world{1};
   const model::NetworkId app = world.add_network("app").value();
   const model::NetworkId other = world.add_network("other").value();
   const dns::Client client{.zones = {other.str(), app.str()}};
-  model::ServiceSpec spec = NetworkWorld::attached("web", 1, {"app"});
+  model::ServiceSpec spec = World::attached("web", 1, {"app"});
   model::ServiceId web;
   model::TaskId old;
   endpoints::Index index{world.store()};
@@ -190,7 +188,7 @@ TEST_CASE_METHOD(RoutedService, "a port that an update removes is served until t
     CHECK(tables[index.ingress()].empty() == !to_udp);
   }
   SECTION("another service takes the port") {
-    model::ServiceSpec rival = NetworkWorld::attached("rival", 0, {});
+    model::ServiceSpec rival = World::attached("rival", 0, {});
     rival.endpoint->ports = {{.target = 1, .published = 8080}};
     REQUIRE(world.add_service(rival));
     follow();
@@ -245,8 +243,7 @@ TEST_CASE("a wrong list of clients is refused with what to write instead") {
     labels["skep.publish.allow"] = list;
     model::TaskSpec task;
     task.networks.emplace_back().target = network;
-    const Status valid = model::validate_allowed_clients(labels, task);
-    return valid ? std::string() : valid.error().message;
+    return test::message_of(model::validate_allowed_clients(labels, task));
   };
   CHECK(refusal("0.0.0.0/0").empty());
   CHECK(refusal("10.1.2.3/8") ==
