@@ -73,15 +73,18 @@ model::UpdateFailureAction action(const std::string& word) {
                             : model::UpdateFailureAction::pause;
 }
 
+// A Setting of one statement, in which `s` is the spec and `v` the value.
+#define SKEP_SETS(...) [](ServiceSpec& s, [[maybe_unused]] const std::string& v) { __VA_ARGS__; }
+
 const std::map<std::string, Setting> kSettings = {
-    {"image", [](ServiceSpec& s, const std::string& v) { s.task.container.image = v; }},
-    {"name", [](ServiceSpec& s, const std::string& v) { s.name = v; }},
-    {"needs", [](ServiceSpec& s, const std::string& v) { s.labels["skep.depends-on"] = v; }},
-    {"spread", [](ServiceSpec& s, const std::string& v) { s.task.placement.emplace().spread_over = {v}; }},
-    {"force", [](ServiceSpec& s, const std::string& v) { s.task.force_update = std::stoull(v); }},
-    {"auth", [](ServiceSpec& s, const std::string& v) { s.task.registry_auth = v; }},
+    {"image", SKEP_SETS(s.task.container.image = v)},
+    {"name", SKEP_SETS(s.name = v)},
+    {"needs", SKEP_SETS(s.labels["skep.depends-on"] = v)},
+    {"spread", SKEP_SETS(s.task.placement.emplace().spread_over = {v})},
+    {"force", SKEP_SETS(s.task.force_update = std::stoull(v))},
+    {"auth", SKEP_SETS(s.task.registry_auth = v)},
     {"replicas",
-     [](ServiceSpec& s, const std::string& v) { s.mode = model::Replicated{std::stoull(v)}; }},
+     SKEP_SETS(s.mode = model::Replicated{std::stoull(v)})},
     {"mode",
      [](ServiceSpec& s, const std::string& v) {
        for (const model::Mode& mode : std::initializer_list<model::Mode>{
@@ -90,94 +93,68 @@ const std::map<std::string, Setting> kSettings = {
        }
      }},
     {"total",
-     [](ServiceSpec& s, const std::string& v) { job_of(s).total_completions = std::stoull(v); }},
+     SKEP_SETS(job_of(s).total_completions = std::stoull(v))},
     {"concurrent",
-     [](ServiceSpec& s, const std::string& v) { job_of(s).max_concurrent = std::stoull(v); }},
-    {"label", [](ServiceSpec& s, const std::string& v) { s.labels["label"] = v; }},
+     SKEP_SETS(job_of(s).max_concurrent = std::stoull(v))},
+    {"label", SKEP_SETS(s.labels["label"] = v)},
     {"deadline",
-     [](ServiceSpec& s, const std::string& v) { s.labels["skep.progress-deadline"] = v; }},
+     SKEP_SETS(s.labels["skep.progress-deadline"] = v)},
     {"node-loss-grace",
-     [](ServiceSpec& s, const std::string& v) { s.labels["skep.node-loss-grace"] = v; }},
+     SKEP_SETS(s.labels["skep.node-loss-grace"] = v)},
     {"volume",  // an empty name: anonymous
-     [](ServiceSpec& s, const std::string& v) {
-       s.task.container.mounts = {{model::MountType::volume, v, "/data"}};
-     }},
+     SKEP_SETS(s.task.container.mounts = {{model::MountType::volume, v, "/data"}})},
     {"and-volume",
-     [](ServiceSpec& s, const std::string& v) {
-       s.task.container.mounts.push_back({model::MountType::volume, v, "/" + v});
-     }},
+     SKEP_SETS(s.task.container.mounts.push_back({model::MountType::volume, v, "/" + v}))},
     {"device",  // of the volume
-     [](ServiceSpec& s, const std::string& v) {
-       s.task.container.mounts.at(0).volume.emplace().driver.emplace().options["device"] = v;
-     }},
+     SKEP_SETS(s.task.container.mounts.at(0).volume.emplace().driver.emplace().options["device"] = v)},
     {"driver",  // of the volume
-     [](ServiceSpec& s, const std::string& v) {
-       s.task.container.mounts.at(0).volume.emplace().driver.emplace().name = v;
-     }},
+     SKEP_SETS(s.task.container.mounts.at(0).volume.emplace().driver.emplace().name = v)},
     {"cluster",
-     [](ServiceSpec& s, const std::string& v) {
-       s.task.container.mounts = {{model::MountType::cluster, v, "/data"}};
-     }},
+     SKEP_SETS(s.task.container.mounts = {{model::MountType::cluster, v, "/data"}})},
     {"readonly",
-     [](ServiceSpec& s, const std::string&) { s.task.container.mounts.at(0).read_only = true; }},
-    {"anonymous", [](ServiceSpec& s, const std::string& v) { s.labels["skep.anonymous-volumes"] = v; }},
-    {"volumes", [](ServiceSpec& s, const std::string& v) { s.labels["skep.volumes"] = v; }},
-    {"written-for", [](ServiceSpec& s, const std::string& v) { s.labels["skep.written-for"] = v; }},
-    {"and-bind", [](ServiceSpec& s, const std::string& v) {
-       s.task.container.mounts.push_back({model::MountType::bind, v, v});
-     }},
+     SKEP_SETS(s.task.container.mounts.at(0).read_only = true)},
+    {"anonymous", SKEP_SETS(s.labels["skep.anonymous-volumes"] = v)},
+    {"volumes", SKEP_SETS(s.labels["skep.volumes"] = v)},
+    {"written-for", SKEP_SETS(s.labels["skep.written-for"] = v)},
+    {"and-bind", SKEP_SETS(s.task.container.mounts.push_back({model::MountType::bind, v, v}))},
     {"bind",  // rw or ro
-     [](ServiceSpec& s, const std::string& v) {
-       s.task.container.mounts = {{model::MountType::bind, "/srv", "/data", v == "ro"}};
-     }},
+     SKEP_SETS(s.task.container.mounts = {{model::MountType::bind, "/srv", "/data", v == "ro"}})},
     {"cpus",
-     [](ServiceSpec& s, const std::string& v) {
-       s.task.reservations = model::Resources{std::stoll(v) * 1'000'000'000, 0, 0};
-     }},
+     SKEP_SETS(s.task.reservations = model::Resources{std::stoll(v) * 1'000'000'000, 0, 0})},
     {"constraint",
      [](ServiceSpec& s, const std::string& v) {
        s.task.placement.emplace();
        if (v != "none") s.task.placement->constraints = {v};
      }},
     {"host-port",
-     [](ServiceSpec& s, const std::string& v) {
-       s.endpoint.emplace().ports = {{.target = 80,
+     SKEP_SETS(s.endpoint.emplace().ports = {{.target = 80,
                                       .published = static_cast<uint16_t>(std::stoul(v)),
-                                      .mode = model::PublishMode::host}};
-     }},
-    {"address", [](ServiceSpec& s, const std::string& v) { s.labels["skep.publish.address"] = v; }},
+                                      .mode = model::PublishMode::host}})},
+    {"address", SKEP_SETS(s.labels["skep.publish.address"] = v)},
     {"per-node",
-     [](ServiceSpec& s, const std::string& v) {
-       s.task.placement.emplace().max_replicas_per_node = std::stoull(v);
-     }},
+     SKEP_SETS(s.task.placement.emplace().max_replicas_per_node = std::stoull(v))},
     {"grace", [](ServiceSpec& s,
                  const std::string& v) { s.task.container.stop_grace_period = duration(v); }},
     {"restart",
-     [](ServiceSpec& s, const std::string& v) {
-       s.task.restart.emplace().condition =
-           v == "none" ? model::RestartCondition::none : model::RestartCondition::any;
-     }},
+     SKEP_SETS(s.task.restart.emplace().condition =
+           v == "none" ? model::RestartCondition::none : model::RestartCondition::any)},
     {"attempts",
-     [](ServiceSpec& s, const std::string& v) {
-       s.task.restart.emplace().max_attempts = std::stoull(v);
-     }},
+     SKEP_SETS(s.task.restart.emplace().max_attempts = std::stoull(v))},
     {"parallelism",
-     [](ServiceSpec& s, const std::string& v) { update_of(s).parallelism = std::stoull(v); }},
-    {"delay", [](ServiceSpec& s, const std::string& v) { update_of(s).delay = duration(v); }},
-    {"monitor", [](ServiceSpec& s, const std::string& v) { update_of(s).monitor = duration(v); }},
+     SKEP_SETS(update_of(s).parallelism = std::stoull(v))},
+    {"delay", SKEP_SETS(update_of(s).delay = duration(v))},
+    {"monitor", SKEP_SETS(update_of(s).monitor = duration(v))},
     {"ratio",
-     [](ServiceSpec& s, const std::string& v) { update_of(s).max_failure_ratio = std::stod(v); }},
+     SKEP_SETS(update_of(s).max_failure_ratio = std::stod(v))},
     {"order",
-     [](ServiceSpec& s, const std::string& v) {
-       update_of(s).order =
-           v == "start-first" ? model::UpdateOrder::start_first : model::UpdateOrder::stop_first;
-     }},
+     SKEP_SETS(update_of(s).order =
+           v == "start-first" ? model::UpdateOrder::start_first : model::UpdateOrder::stop_first)},
     {"on-failure",
-     [](ServiceSpec& s, const std::string& v) { update_of(s).failure_action = action(v); }},
+     SKEP_SETS(update_of(s).failure_action = action(v))},
     {"rollback-parallelism",
-     [](ServiceSpec& s, const std::string& v) { rollback_of(s).parallelism = std::stoull(v); }},
+     SKEP_SETS(rollback_of(s).parallelism = std::stoull(v))},
     {"rollback-on-failure",
-     [](ServiceSpec& s, const std::string& v) { rollback_of(s).failure_action = action(v); }},
+     SKEP_SETS(rollback_of(s).failure_action = action(v))},
 };
 
 class UpdateScript {
