@@ -1,4 +1,5 @@
-// The commands of transcripts about Compose files. The project is in /app, and "\n" is a line break.
+// The commands of transcripts about Compose files. The project is in /app, and "\n" is a line
+// break.
 //
 //   file NAME TEXT     writes a file
 //   config YAML        loads it, and prints the project
@@ -55,7 +56,8 @@ class ComposeScript {
     for (const compose::Build& build : result.builds)
       text += "build " + model::join(build.arguments, " ") + "\n";
     Json before = Json::parse(plain.deploy), after = Json::parse(result.deploy);
-    for (size_t i = 0; i < after["Services"].size(); ++i) {  // each is compared with a namesake
+    // Compared with the plainest service of the same name.
+    for (size_t i = 0; i < after["Services"].size(); ++i) {
       const std::string name = after["Services"][i].value("Name", "").substr(4);
       before["Services"][i] =
           Json::parse(model::replace_all(plain.deploy, "web", name))["Services"][0];

@@ -1,4 +1,4 @@
-// The commands of a group; see the header.
+// Runs the commands of transcripts with several raft members.
 // SPDX-License-Identifier: Apache-2.0
 #include "tests/script/raft_group.hpp"
 

@@ -1,4 +1,4 @@
-// Printing; see the header.
+// Prints raft's messages and outputs for transcripts.
 // SPDX-License-Identifier: Apache-2.0
 #include "tests/script/raft_show.hpp"
 

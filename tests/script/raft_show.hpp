@@ -19,7 +19,7 @@ std::string show(const raft::Message& message);
 
 // The output without messages and disk work.
 std::string show_new_output(const raft::Output& out);
-// The same plus the persist, for single-member transcripts.
+// Like show_new_output(), plus the persist, for single-member transcripts.
 std::string show(const raft::Output& out);
 
 }  // namespace skep::script

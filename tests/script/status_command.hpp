@@ -2,7 +2,7 @@
 //
 //   status CHECK... [disk PERCENT] [drift N] [mute]
 //
-// The last three are what the first node says when it is asked.
+// The last three arguments are what the first node says when it is asked.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

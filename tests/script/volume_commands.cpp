@@ -1,4 +1,4 @@
-// A word stands for the enumerator with its place in a list.
+// Runs the transcripts' commands for cluster volumes and volume leases.
 // SPDX-License-Identifier: Apache-2.0
 #include "tests/script/volume_commands.hpp"
 

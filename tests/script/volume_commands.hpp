@@ -1,4 +1,4 @@
-// The commands of transcripts that concern cluster volumes and holds.
+// The commands of transcripts that concern cluster volumes and volume leases.
 //
 //   driver none|volume|node            all nodes get the drivers "disk" and "share", with that fence
 //   driver plain                       the same, but without cluster volumes
@@ -26,7 +26,7 @@ class VolumeScript {
 
   // Returns lines to print, or the command's error. Nullopt: it is no command of this file.
   std::optional<Result<std::string>> act(const std::string& verb, std::istream& words);
-  // A line for each volume and hold.
+  // A line for each volume and each volume lease.
   std::string state() const;
 
  private:

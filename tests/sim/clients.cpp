@@ -1,4 +1,4 @@
-// Requests, retries and timeouts; see the header.
+// The simulated clients' requests, retries and timeouts.
 // SPDX-License-Identifier: Apache-2.0
 #include "tests/sim/clients.hpp"
 

@@ -1,4 +1,4 @@
-// Sector writes and losses; see the header.
+// The simulated block device: writes, flushes, and sectors lost in a power cut.
 // SPDX-License-Identifier: Apache-2.0
 #include "tests/sim/device.hpp"
 

@@ -1,5 +1,5 @@
-// A simulated block device: data that was written but not flushed may be lost in a power cut, sector
-// by sector, in any combination.
+// A simulated block device: data that was written but not flushed may be lost in a power cut,
+// sector by sector, in any combination.
 //
 // Files are numbered and grow on write. Unwritten sectors read as zeros. A flush makes a file's
 // sectors durable. This class has all content-independent disk faults: failed flushes, a full disk

@@ -1,4 +1,4 @@
-// One function for each kind of fault; see the header.
+// Injects the faults of the managers' simulator, with one function for each kind.
 // SPDX-License-Identifier: Apache-2.0
 #include "tests/sim/faults.hpp"
 

@@ -1,4 +1,4 @@
-// The process around the core, which runs outputs and disk jobs in order; see the header.
+// A simulated manager process. It carries out raft's outputs and disk jobs in order.
 // SPDX-License-Identifier: Apache-2.0
 #include "tests/sim/host.hpp"
 

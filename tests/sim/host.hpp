@@ -50,11 +50,12 @@ class Host {
   bool running() const { return process_ != nullptr; }
   // True if the host holds no member.
   bool blank() const { return !member_; }
-  // Its disk was found damaged, or never had a log: it will not run again as this member.
+  // Whether the host's disk was found damaged, or never had a log: it will not run again as this
+  // member.
   bool lost() const { return lost_; }
   // Corrupts the disk. The next load detects it.
   void rot();
-  // True if it uses a member's id with a different disk. All members must ignore it.
+  // True if the process uses a member's id with a different disk. All members must ignore it.
   bool impostor() const { return impostor_; }
   bool is_well() const { return member_ && !lost_ && !rotten_ && !impostor_; }
   raft::RaftId member() const { return member_; }

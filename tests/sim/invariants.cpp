@@ -1,4 +1,4 @@
-// Safety, checked incrementally; see the header.
+// Checks raft's safety invariants incrementally, after each simulated step.
 // SPDX-License-Identifier: Apache-2.0
 #include "tests/sim/invariants.hpp"
 
@@ -44,7 +44,7 @@ const raft::Configuration* Checker::configuration_of(raft::RaftId id) const {
 }
 
 void Checker::forget(raft::RaftId id) {
-  // Its acknowledgements still count towards earlier commits, so only mark it as gone.
+  // The member's acknowledgements still count towards earlier commits, so only mark it as gone.
   member(id).known = false;
 }
 

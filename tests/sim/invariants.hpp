@@ -1,8 +1,8 @@
 // The safety invariants, checked after every step. Each has a number and a comment that states it.
 //
 // The checker sees a member's disk requests and outputs, never its memory. It mirrors each member's
-// durable log as a hash chain, so two logs that agree at an index agree below it. A reference chain (the "truth") holds
-// the first entry that any member output as committed at each index.
+// durable log as a hash chain, so two logs that agree at an index agree below it. A reference chain
+// (the "truth") holds the first entry that any member output as committed at each index.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -1,4 +1,4 @@
-// Records, generations and recovery; see the header.
+// The simulator's journal: its records, its generations, and recovery after a crash.
 // SPDX-License-Identifier: Apache-2.0
 #include "tests/sim/journal.hpp"
 
@@ -239,7 +239,7 @@ Status JournalDisk::begin(const raft::Persist& batch) {
 Status JournalDisk::begin(const SaveSnapshot& snapshot) {
   SKEP_ASSERT(stage_ == Stage::idle, "one piece of work at a time");
   const Contents& now = image_.contents;
-  // A newer one was installed meanwhile.
+  // A newer snapshot was installed meanwhile.
   if (snapshot.at.index <= now.restored.snapshot.index) return {};
   Image next;
   next.generation = image_.generation + 1;

@@ -1,4 +1,4 @@
-// Assigns operations to positions; see the header.
+// Checks a register's history, by assigning each operation to its position.
 // SPDX-License-Identifier: Apache-2.0
 #include "tests/sim/linearizability.hpp"
 

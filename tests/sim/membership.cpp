@@ -1,4 +1,4 @@
-// Chooses membership changes; see the header.
+// The simulated operator, which chooses membership changes.
 // SPDX-License-Identifier: Apache-2.0
 #include "tests/sim/membership.hpp"
 
@@ -186,7 +186,7 @@ void Membership::changed(raft::ProposalId id, const raft::Entry& entry) {
     return world_.checker().fail("a change of members is answered with another entry");
   }
   if (!pending_ || pending_->id != id) return;
-  // Some stop at once. Others linger, unaware of their removal.
+  // Some removed members stop at once. Others linger, unaware of their removal.
   for (const raft::RaftId gone : pending_->removed) {
     if (now->contains(gone)) {
       world_.checker().fail("a member that was removed is still there");

@@ -1,4 +1,4 @@
-// Random network faults; see the header.
+// Delivers simulated messages, with random network faults.
 // SPDX-License-Identifier: Apache-2.0
 #include "tests/sim/network.hpp"
 

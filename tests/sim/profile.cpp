@@ -1,4 +1,4 @@
-// Draws a profile; see the header.
+// Draws a run's profile of faults from its seed.
 // SPDX-License-Identifier: Apache-2.0
 #include "tests/sim/profile.hpp"
 

@@ -1,5 +1,5 @@
-// Each worker is a process with its trace in shared memory. If the core fails an assertion or
-// hangs, the parent still has the seed and the trace.
+// Runs seeds in parallel. Each worker is a process with its trace in shared memory. If the core
+// fails an assertion or hangs, the parent still has the seed and the trace.
 // SPDX-License-Identifier: Apache-2.0
 #include "tests/sim/runner.hpp"
 

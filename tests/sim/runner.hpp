@@ -1,4 +1,5 @@
-// The command line of both simulators. It runs seeds in parallel and prints how to repeat a failure.
+// The command line of both simulators. It runs seeds in parallel and prints how to repeat a
+// failure.
 //
 //   SEED [--trace]            one run; with --trace every event of it
 //   --seeds N [--from BASE]   many; BASE is drawn and printed if it is not given

@@ -1,4 +1,4 @@
-// Adapts the log store to the Disk interface; see the header.
+// Adapts the daemon's log store to the simulator's Disk interface.
 // SPDX-License-Identifier: Apache-2.0
 #include "tests/sim/sqlite_disk.hpp"
 
@@ -15,7 +15,7 @@ using testing::FaultyDisk;
 
 constexpr const char* kPath = "/d/raft.db";
 constexpr uint64_t kRoomy = uint64_t{1} << 30;
-// About as many as a small batch or snapshot takes.
+// About as many disk operations as a small batch or snapshot takes.
 constexpr uint64_t kOperationsBeforeCutMax = 16;
 
 class SqliteDisk final : public Disk {
@@ -178,8 +178,8 @@ class SqliteDisk final : public Disk {
   uint64_t seed_;
   std::unique_ptr<FaultyDisk> disk_;
   std::unique_ptr<storage::LogStore> store_;  // null while closed
-  std::optional<raft::Persist> batch_;        // begun
-  std::optional<SaveSnapshot> saving_;        // begun
+  std::optional<raft::Persist> batch_;        // a job that has begun
+  std::optional<SaveSnapshot> saving_;        // a job that has begun
   raft::SnapshotPointer at_;
   std::string state_;
   DeviceFaults faults_;

@@ -33,7 +33,7 @@ enum class What : uint32_t {
   membership,
   refused,
   phase,
-  // Those of the simulator of whole clusters. Their note says everything.
+  // The events of the simulator of whole clusters. Their note says everything.
   fault,
   user,
   log,

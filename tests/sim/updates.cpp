@@ -38,7 +38,8 @@ uint64_t replicas_of(const model::ServiceSpec& spec) {
   return std::get<model::Replicated>(spec.mode).replicas;
 }
 
-// In half of the runs a turn is so short that these few slots take several, with events in between.
+// In half of the runs a batch is so short that these few slots take several, with events in
+// between.
 test::World draw_world(Random& random) {
   const size_t nodes = random.between(1, 5);
   if (random.per_mille(500)) return test::World(nodes);

@@ -1,4 +1,4 @@
-// The event queue and the safety phase; see the header.
+// The event queue of the managers' simulator, and the phases of a run.
 // SPDX-License-Identifier: Apache-2.0
 #include "tests/sim/world.hpp"
 

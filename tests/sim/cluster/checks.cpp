@@ -1,4 +1,5 @@
-// A step commits at most one decision, because each needs a disk's answer. So none goes unseen.
+// Checks a simulated cluster after each step. A step commits at most one decision, because each
+// needs a disk's answer, so the checks see every decision.
 // SPDX-License-Identifier: Apache-2.0
 #include "tests/sim/cluster/checks.hpp"
 
@@ -162,7 +163,7 @@ void Checks::check_secrets(size_t host, const agent::AssignmentSet& set) {
     for (const model::FileReference& secret : assigned.spec->container.secrets) {
       spare.erase(secret.id);
       if (assigned.files && assigned.files->contains(secret.id)) continue;
-      // Only a task that is running already can do without it.
+      // Only a task that is running already can do without the secret.
       const store::Row<model::Task> row = rows_->task(assigned.task.id);
       const bool has_to_start =
           row && row->wanted() && row->status.state < model::TaskState::running;
@@ -227,7 +228,7 @@ std::optional<std::string> Checks::unfinished() const {
     };
     bool rests = volume->state == model::StorageState::ready;
     for (const model::VolumeAttachment& one : volume->attachments) {
-      // A removed node is fenced only when another needs the volume.
+      // A removed node is fenced only when another node needs the volume.
       rests &= !rows_->node(one.node) ||
                (one.state == model::AttachmentState::attached && !one.users.empty() &&
                 one.capacity_bytes >= volume->spec.required_bytes &&

@@ -2,12 +2,14 @@
 //
 // The checks see each committed state beside the one before, and all that reaches an agent. They
 // share no code with the planner: they restate docs/semantics.md. This class has those about nodes:
-//   - A healthy node is never declared down. A node is healthy unless a fault has hit the node itself
-//     or its way to the leader, and no heartbeat of it has been answered since that fault ended.
+//   - A healthy node is never declared down. A node is healthy unless a fault has hit the node
+//     itself or its way to the leader, and no heartbeat of it has been answered since that fault
+//     ended.
 //   - A node gets only its own tasks, and the specs and networks of those.
 //   - It has a secret exactly while one of its tasks may still start or run with it.
 //   - A node's assignments never go back in time.
-//   - A wrong clock ends no wait: while managers run, the cluster's time jumps only by a committed step.
+//   - A wrong clock ends no wait: while managers run, the cluster's time jumps only by a committed
+//     step.
 // service_checks.hpp and storage.hpp have the others. The first failure ends the run.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
@@ -38,8 +40,8 @@ class Checks {
 
   // The node may be declared down, until a heartbeat that it sends after `until` is answered.
   void excuse(size_t host, Time until);
-  // Until then, a worker may be declared down if users have removed all others: the only manager can't
-  // tell a cut of its own link from the death of its only worker.
+  // Until `until`, a worker may be declared down if users have removed all other workers: the only
+  // manager can't tell a cut of its own link from the death of its only worker.
   void excuse_last_worker(Time until) { last_worker_until_ = std::max(last_worker_until_, until); }
   bool excused(size_t host) const { return nodes_[host].excused_until.has_value(); }
 
@@ -58,7 +60,7 @@ class Checks {
  private:
   struct NodeRecord {
     std::optional<Time> excused_until;
-    std::set<model::TaskId> placed;  // all that a committed row ever put there
+    std::set<model::TaskId> placed;  // every task that a committed row ever put on the node
     std::map<model::TaskId, model::Task> held;
     std::set<model::TaskId> dropped;
     std::set<endpoints::Topic> topics;
@@ -80,7 +82,7 @@ class Checks {
   std::optional<Time> resumed_at_;  // the first commit since a manager last started
   Time committed_at_{};
   uint64_t index_ = 0;
-  model::WallTime time_;                   // the leader's, at the last entry
+  model::WallTime time_;                   // the leader's time, at the last entry
   std::set<model::WallTime> clock_steps_;  // the times of the entries that only move the clock
   std::optional<std::string> failure_;
 };

@@ -1,4 +1,4 @@
-// One function for each kind of fault.
+// Injects the faults of the cluster simulator, with one function for each kind.
 // SPDX-License-Identifier: Apache-2.0
 #include "tests/sim/cluster/faults.hpp"
 
@@ -193,8 +193,9 @@ void Faults::stall(size_t host, Time until) {
   });
 }
 
-// Other managers replace a leader without a link. A single one can only wait longer when most nodes
-// fall silent together: for that it needs two, and a cut that doesn't outlast the wait.
+// Other managers replace a leader without a link. A single manager can only wait longer when most
+// nodes fall silent together: for that it needs two silent nodes, and a cut that doesn't outlast
+// the wait.
 void Faults::isolate(size_t host, Time until) {
   size_t healthy = 0;
   for (size_t other = 1; other < nodes_.size(); ++other) {
@@ -259,7 +260,7 @@ void Faults::fill_disk(size_t host, Time until) {
   full = std::max(full, until);
 }
 
-// It excuses no node. The checks measure waits in the cluster's time.
+// A wrong clock excuses no node. The checks measure waits in the cluster's time.
 void Faults::set_clock(size_t host, Time until) {
   constexpr Time kLargest[] = {20s, 2h, std::chrono::years(1)};
   const Time largest = kLargest[random_.below(std::size(kLargest))];

@@ -18,7 +18,8 @@ class Faults {
   void only_restart();
   // Causes faults from now on. All are over at `end`, but for a skepd that is still stopping.
   void begin(Time end);
-  // After begin(): also stalls or cuts off nodes that have cluster volumes, often beyond their grace.
+  // After begin(): also stalls or cuts off nodes that have cluster volumes, often beyond their
+  // grace.
   void silence_holders();
 
  private:
@@ -27,14 +28,15 @@ class Faults {
   struct Kind {
     const char* name;
     Cause cause;
-    bool needs_process;  // one that no other such fault has hit
+    bool needs_process;  // a host that no other such fault has hit
   };
 
   void plan_next();
   void cut_off(size_t host, Time until);
   void switch_off(size_t host, Time until);
-  // A node that could not announce its restart is excused only if a fault other than a restart
-  // also hits a manager (docs/decisions/0095-a-restart-needs-no-leader.md). These note the two.
+  // A node that could not announce its restart is excused only if a fault other than a restart also
+  // hits a manager (docs/decisions/0095-a-restart-needs-no-leader.md). These functions record both
+  // events.
   void stop_unannounced(size_t host, Time until);
   void hit_managers(size_t host, Time until);
 

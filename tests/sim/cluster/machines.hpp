@@ -2,7 +2,8 @@
 //
 // A process is a real Asio loop that runs only when this class polls it. machines.cpp replaces the
 // five functions of the C library by which the daemon and Asio read the time, wait for a timer and
-// draw an id. So unchanged code runs on virtual time, and all of its randomness comes from the seed.
+// draw an id. So unchanged code runs on virtual time, and all of its randomness comes from the
+// seed.
 //
 // Events run one at a time, by time and then in the order of their creation. Code takes no time,
 // except that each reading of a clock costs a nanosecond.
@@ -66,7 +67,7 @@ class Machines {
   // `random` and `trace` outlive this object. Requires: there is no other Machines.
   Machines(size_t hosts, Random& random, Trace& trace);
   ~Machines();
-  // The one that exists. The substitutes have no other way to it.
+  // Returns the only instance, for the substituted functions, which take no context.
   static Machines& get();
 
   Time now() const { return now_; }
@@ -84,9 +85,11 @@ class Machines {
 
   // Runs `action` outside of all processes.
   void after(Time delay, Action action);
-  // Runs `action` in the process, at `time` or when its stall ends. Drops it if the process is gone.
+  // Runs `action` in the process, at `time` or when its stall ends. Drops it if the process is
+  // gone.
   void deliver(std::weak_ptr<Process> process, Time time, Action action);
-  // Runs the next event or timer. Returns false if there is none before `end`, which is then the time.
+  // Runs the next event or timer. Returns false if there is none before `end`, which is then the
+  // time.
   bool step(Time end);
 
   // Each of these runs its action in the host's process, and then all that became ready there.

@@ -1,6 +1,6 @@
 // skep_sim_cluster, the simulator of whole clusters. See tests/sim/runner.hpp for its arguments.
 //
-// They may follow the word `volumes` or `restarts`, which names a Focus (world.hpp).
+// The arguments may follow the word `volumes` or `restarts`, which names a Focus (world.hpp).
 // SPDX-License-Identifier: Apache-2.0
 #include "tests/sim/cluster/world.hpp"
 

@@ -1,4 +1,5 @@
-// The cluster has no root certificate, so nobody signs or parses one.
+// Starts and stops one simulated skepd. The cluster has no root certificate, so nobody signs or
+// parses one.
 // SPDX-License-Identifier: Apache-2.0
 #include "tests/sim/cluster/node.hpp"
 

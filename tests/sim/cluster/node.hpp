@@ -1,4 +1,5 @@
-// One node's skepd: the real session and volume queues, the real manager if it is one, and simulated tasks.
+// One node's skepd: the real session and volume queues, the real manager if it is one, and
+// simulated tasks.
 //
 // This class connects them as daemon/membership does. Roles never change, and no node joins later.
 // SPDX-License-Identifier: Apache-2.0

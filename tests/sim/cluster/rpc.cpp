@@ -1,9 +1,9 @@
 // The simulator's RpcClient and RpcServer: connections without sockets, TLS or frames.
 //
 // As over TCP, a connection loses and reorders nothing. A cut link makes its messages late, and a
-// stalled process doesn't finish a handshake. Deadlines and cancellation are as in daemon/transport;
-// access rules and limits are left out. Each end belongs to its process, and knows the other end only
-// by a weak pointer.
+// stalled process doesn't finish a handshake. Deadlines and cancellation are as in
+// daemon/transport; access rules and limits are left out. Each end belongs to its process, and
+// knows the other end only by a weak pointer.
 // SPDX-License-Identifier: Apache-2.0
 #include <boost/asio/bind_cancellation_slot.hpp>
 #include <boost/asio/co_spawn.hpp>
@@ -35,7 +35,7 @@ struct End {
       if (const auto end = to.lock(); end && !end->closed) message(*end);
     });
   }
-  // Returns false if it was closed already.
+  // Closes the connection. Returns false if it was closed already.
   bool shut(const Error& here, const Error& there) {
     if (closed) return false;
     send([there](Far& end) { end.close(there); });

@@ -1,4 +1,4 @@
-// One function for each rule.
+// Checks the rules for services in a simulated cluster, with one function for each rule.
 // SPDX-License-Identifier: Apache-2.0
 #include "tests/sim/cluster/service_checks.hpp"
 
@@ -31,7 +31,7 @@ bool is_complete(const TaskRow& task) {
   return task->status.state == TaskState::complete && task->desired != TaskState::remove;
 }
 
-// A hold, a fence or a drained volume stops a task with a cluster volume at any time.
+// A volume lease, a fence or a drained volume stops a task with a cluster volume at any time.
 bool may_lose_volume(const model::ServiceSpec& spec) {
   return std::ranges::any_of(spec.task.container.mounts, [](const model::Mount& mount) {
     return mount.type == model::MountType::cluster || mount.volume;
@@ -53,8 +53,9 @@ bool is_current(const store::View& view, const model::Service& service, const mo
   return !moves && view.spec_of(task)->task == view.spec_of(service)->task;
 }
 
-// Whether a task of the dependency's current version has come far enough, or it wants none.
-// One entry may record that a task runs and then stop it, so a task also counts if it was wanted `before`.
+// Whether a task of the dependency's current version has come far enough, or it wants none. One
+// entry may record that a task runs and then stop it, so a task also counts if it was wanted
+// `before`.
 bool has_run(const store::View& before, const store::View& view,
              const model::Dependency& dependency) {
   const store::Row<model::Service> service = view.service_by_name(dependency.service);
@@ -112,7 +113,7 @@ Status check_host_port(const Decision& decision, const TaskRow& task) {
 }
 
 // Whether the update has just created a task here. Restarts and evictions don't wait for an update,
-// so one that replaces a task which ended or must leave its node doesn't count.
+// so a task that replaces a task which ended or must leave its node doesn't count.
 bool is_begun(const Decision& decision, model::Slot slot, const SlotTasks& tasks) {
   bool replaces = false;
   decision.before.each_task_of_slot(decision.service.id, slot, [&](const TaskRow& before) {
@@ -178,8 +179,8 @@ Status check_parallelism(const Decision& decision, const Slots& slots) {
                 " at once, with a parallelism of " + std::to_string(config.parallelism));
 }
 
-// Whether nothing serves in the slot, and the update can't wait for it: its task has failed, so
-// the failure action decides; or it has no node while one is closed, and may need the room that the
+// Whether nothing serves in the slot, and the update can't wait for it: its task has failed, so the
+// failure action decides; or it has no node while a node is closed, and may need the room that the
 // next swap frees.
 bool is_left_behind(const Decision& decision, const SlotTasks& tasks) {
   bool closed = false;

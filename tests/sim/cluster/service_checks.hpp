@@ -1,17 +1,19 @@
 // What must hold for each service, from one committed state to the next.
 //
-//   - It has the slots that its mode asks for, none with more than two wanted tasks, and no node runs
-//     more of them than its limit. No task is told to run where another has its host port.
-//   - A task that shares a local volume is placed where the other sharers run, and have their data.
+//   - It has the slots that its mode asks for, none with more than two wanted tasks, and no node
+//     runs more of them than its limit. No task is told to run where another has its host port.
+//   - A task that shares a local volume is placed where the other sharing tasks run, and have their
+//     data.
 //   - A job runs no more slots at a time than it may, and none again that has completed.
 //   - An update begins no more slots at a time than its parallelism, and stops no more.
-//   - It stays above its floor: all replicas serve with start-first, and all but the parallelism with
-//     stop-first. This holds from the time that all serve, until a task dies, one of its nodes is lost
-//     or the service is scaled. Faults of the managers are no excuse, nor is an image that can't be pulled
-//     while the slot's old task serves.
+//   - It stays above its floor: all replicas serve with start-first, and all but the parallelism
+//     with stop-first. This holds from the time that all serve, until a task dies, one of its nodes
+//     is lost or the service is scaled. Faults of the managers are no excuse, nor is an image that
+//     can't be pulled while the slot's old task serves.
 //   - A task on a silent node keeps its grace period, and no longer. A drained node is left.
 //   - No task of a new image gets a node before its dependency's current version has run.
-//   - No more tasks have a canary's image than were asked for. A rebalance moves no task with a volume.
+//   - No more tasks have a canary's image than were asked for. A rebalance moves no task with a
+//     volume.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -23,7 +25,7 @@
 
 namespace skep::sim::cluster {
 
-// False for null.
+// Whether the node is down; false for null.
 bool is_down(const store::Row<model::Node>& node);
 // The settings for an update or for a rollback, whichever is the service's last.
 model::UpdateConfig config_in_force(const model::Service& service, const model::ServiceSpec& spec);
@@ -55,8 +57,8 @@ class ServiceChecks {
   std::set<std::string> released_;  // images that no dependency holds back any more
 };
 
-// Whether its update is over, it is even, and each slot has exactly one task, which runs the current spec.
-// For a job: whether it has completed as often as asked.
+// Whether the service's update is over, it is even, and each slot has exactly one task, which runs
+// the current spec. For a job: whether it has completed as often as asked.
 Status check_at_rest(const store::View& view, const model::Service& service);
 
 }  // namespace skep::sim::cluster

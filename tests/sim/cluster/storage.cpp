@@ -1,4 +1,5 @@
-// Every simulated task writes, so the modes none and onewriter both allow one.
+// The simulated storage of cluster volumes. Every simulated task writes, so the sharing modes none
+// and onewriter both allow one task.
 // SPDX-License-Identifier: Apache-2.0
 #include "tests/sim/cluster/storage.hpp"
 

@@ -1,8 +1,8 @@
 // The storage of cluster volumes, and the check that a volume never has two writers.
 //
 // It protects nothing by itself: it attaches any node, and refuses only one that is fenced. Calls
-// take time and fail, with or without effect, and a fence may land long after its call has failed. A
-// mapping outlives skepd, and counts as writing until it is unstaged, fenced or without power.
+// take time and fail, with or without effect, and a fence may land long after its call has failed.
+// A mapping outlives skepd, and counts as writing until it is unstaged, fenced or without power.
 //
 // The checks look at mappings and containers, never at the managers' rows:
 //   - Once a node has staged a volume for one node, no older mapping of it can ever write again.

@@ -1,4 +1,5 @@
-// Each container has at most one planned step, which is planned anew when its assignment changes.
+// Simulates a node's containers. Each container has at most one planned step, which is planned anew
+// when its assignment changes.
 // SPDX-License-Identifier: Apache-2.0
 #include "tests/sim/cluster/tasks.hpp"
 

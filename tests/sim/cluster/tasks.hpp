@@ -1,8 +1,8 @@
 // A node's containers: the simulated part of an agent.
 //
-// A task takes the steps of daemon/agent/tasks/task_controller.hpp, each after a random time. Its image's
-// name says how it behaves, and one with a command exits by itself. The state outlives skepd, as
-// agent.db and containerd do, but no task takes a step while skepd is gone or stalled.
+// A task takes the steps of daemon/agent/tasks/task_controller.hpp, each after a random time. Its
+// image's name says how it behaves, and one with a command exits by itself. The state outlives
+// skepd, as agent.db and containerd do, but no task takes a step while skepd is gone or stalled.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -48,7 +48,8 @@ class Tasks {
 
   // Each started container dies with this chance.
   void kill(uint64_t per_mille);
-  // While skepd is gone: it will find the containers that were started, and prepare the others again.
+  // While skepd is gone: it will find the containers that were started, and prepare the others
+  // again.
   void lose_database();
   // No image can be pulled until then.
   void lose_registry(Time until) { registry_back_ = until; }

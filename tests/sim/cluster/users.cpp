@@ -1,4 +1,5 @@
-// Delays and deadlines are seconds long, so that a run of 100 s sees them end.
+// The simulated users' requests. Delays and deadlines are seconds long, so that a run of 100 s sees
+// them end.
 // SPDX-License-Identifier: Apache-2.0
 #include "tests/sim/cluster/users.hpp"
 
@@ -31,8 +32,8 @@ bool has_room(const store::View& view, const model::ServiceSpec& spec) {
   return nodes * (limit == 0 ? kReplicasMax : limit) >= slots_wanted(view, spec);
 }
 
-// Whether a task waits for the local volume of a node that was removed, or that a constraint excludes.
-// Or for shared volumes that are on two nodes.
+// Whether a task waits for the local volume of a node that was removed, or that a constraint
+// excludes. Or for shared volumes that are on two nodes.
 bool has_lost_its_data(const store::View& view, const model::Service& service) {
   bool lost = false;
   view.each_task_of_service(service.id, [&](const store::Row<model::Task>& task) {
@@ -44,7 +45,8 @@ bool has_lost_its_data(const store::View& view, const model::Service& service) {
   return lost;
 }
 
-// Whether it waits for a service that is missing, has failed, has no node or never completes.
+// Whether the service waits for a service that is missing, has failed, has no node or never
+// completes.
 bool waits_in_vain(const store::View& view, const model::Service& service) {
   if (!service.wait) return false;
   if (service.wait->reason != model::DependencyWait::Reason::not_ready) return true;
@@ -239,7 +241,7 @@ void Users::draw_volumes(model::ServiceSpec& spec) {
   if (random_.per_mille(900)) draw_grace(random_, spec);
 }
 
-// One for each slot that the service may get.
+// Creates a cluster volume for each slot that the service may get.
 void Users::create_volumes(size_t host, const model::ServiceSpec& service) {
   for (const model::Mount& mount : service.task.container.mounts) {
     for (uint64_t slot = 0; slot <= kReplicasMax && mount.type == model::MountType::cluster;

@@ -1,6 +1,6 @@
-// The cluster's users: they create, scale, update, roll back and remove services, create and
-// remove secrets, and pause, drain and remove nodes. They also expand, drain, hold, release and
-// remove cluster volumes. Services depend on each other, get canaries and are rebalanced.
+// The cluster's users: they create, scale, update, roll back and remove services, create and remove
+// secrets, and pause, drain and remove nodes. They also expand, drain, lease, release and remove
+// cluster volumes. Services depend on each other, get canaries and are rebalanced.
 //
 // A user reads the store of any manager, which may be behind, and hands a write to that manager as
 // the API does. Nobody waits for the last write, so they overlap.
@@ -18,8 +18,9 @@ class Users {
 
   // Makes changes at random times from now until `end`.
   void begin(Time end);
-  // Undoes what would keep the cluster from coming to rest: a node that takes no tasks, a bad image,
-  // a placement that can't be met, a paused update, a canary, a wait in vain, an uneven service. Leaves all else alone.
+  // Undoes what would keep the cluster from coming to rest: a node that takes no tasks, a bad
+  // image, a placement that can't be met, a paused update, a canary, a wait in vain, an uneven
+  // service. Leaves all else alone.
   void repair();
   uint64_t writes() const { return writes_; }
 
@@ -55,7 +56,7 @@ class Users {
   uint64_t bad_images_;    // per mille
   uint64_t node_changes_;  // per mille
   bool has_volumes_;
-  bool shares_volumes_;  // local ones
+  bool shares_volumes_;  // local volumes
   uint64_t images_ = 0;
   uint64_t writes_ = 0;
 };

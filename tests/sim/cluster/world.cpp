@@ -11,10 +11,12 @@ namespace {
 using namespace std::chrono_literals;
 
 constexpr Time kFormingMax = 30s;
-// Six slots one at a time, each with the longest delay and the slowest steps, twice.
+// Long enough to update six slots one at a time, each with the longest delay and the slowest steps,
+// twice.
 constexpr Time kSettlingMax = 6min;
 
-// A group of managers takes many more steps than one, so half of the runs have one.
+// A group of managers takes many more steps than a single manager, so half of the runs have a
+// single manager.
 size_t draw_managers(Random& random) {
   constexpr size_t kCounts[] = {1, 1, 1, 1, 1, 1, 3, 3, 3, 3, 3, 5};
   return kCounts[random.below(std::size(kCounts))];

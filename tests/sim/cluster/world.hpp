@@ -1,7 +1,7 @@
 // One run of a whole cluster: one, three or five managers and a few workers.
 //
-// The cluster forms in peace. Then users change it while faults hit it. Then the faults stop, and it
-// must come to rest. The checks run after every step.
+// The cluster forms without faults. Then users change it while faults hit it. Then the faults stop,
+// and it must come to rest. The checks run after every step.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -13,8 +13,8 @@ namespace skep::sim::cluster {
 
 // What the runs concentrate on.
 enum class Focus : uint8_t {
-  none,      // a third of them have cluster volumes
-  volumes,   // all have
+  none,      // a third of the runs have cluster volumes
+  volumes,   // all runs have cluster volumes
   restarts,  // the only fault is a rolling restart
 };
 

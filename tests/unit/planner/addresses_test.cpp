@@ -103,7 +103,7 @@ TEST_CASE("a worker that keeps the addresses of a large job's tasks does not use
       ++completed;
     }
     world.pass(std::chrono::seconds(1));
-    // None is taken back while the network has room.
+    // No address is taken back while the network has room.
     if (second == 20) CHECK(check_holders(world.store()).begin()->second > 20);
   }
   CHECK(completed == 100);

@@ -1,4 +1,4 @@
-// Who gets a data path address that several nodes want.
+// Tests which node gets a data path address that several nodes want.
 // SPDX-License-Identifier: Apache-2.0
 #include <catch2/catch.hpp>
 

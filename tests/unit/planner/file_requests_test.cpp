@@ -137,7 +137,7 @@ TEST_CASE_METHOD(SecretWorld, "a secret can't be removed while a task may still 
   CHECK(remove("old").error().message == "secret 'old' is in use by the following service: db");
   REQUIRE(use({next}));
   CHECK_FALSE(remove("new"));
-  CHECK_FALSE(remove("old"));  // the second slot still has it
+  CHECK_FALSE(remove("old"));  // the second slot still has the secret
   replace_tasks();
   CHECK(remove("old"));
   REQUIRE(ask(planner::remove_service, db));

@@ -1,4 +1,5 @@
-// Generic resources: how nodes declare them, and that the planner gives no unit to two running tasks.
+// Generic resources: how nodes declare them, and that the planner gives no unit to two running
+// tasks.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/model/generic_resources.hpp"
 

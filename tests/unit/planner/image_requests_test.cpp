@@ -1,4 +1,4 @@
-// Which builds stay in the list of held images, and who may read them.
+// Which builds stay in the list of stored images, and who may read them.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/planner/image_requests.hpp"
 

@@ -141,7 +141,7 @@ TEST_CASE("an outage is wide if ten nodes and more than three quarters stay sile
     leader.run_until(10s);
     for (uint64_t node = 0; node < returning; ++node) leader.beating.insert(node);
     leader.run_until(30s);
-    leader.beating.clear();  // the rest is too few for another one
+    leader.beating.clear();  // too few nodes are left for a second wide outage
     leader.run_until(60s);
     CHECK(leader.deaths.size() == nodes);
     return leader.in_wide_outage;

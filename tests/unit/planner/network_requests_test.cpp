@@ -273,7 +273,7 @@ TEST_CASE("services share a host-mode port, but not with an ingress port or the 
   CHECK_FALSE(model::validate_endpoint({.ports = std::vector(257, host_port(0))}));
   world.agents_obey();
   REQUIRE(world.remove(first));
-  CHECK_FALSE(world.tasks(second)[0]->node);  // until the other has stopped
+  CHECK_FALSE(world.tasks(second)[0]->node);  // until the other service's task has stopped
   world.settle();
   CHECK(world.running(second) == 1);
 }

@@ -21,7 +21,7 @@ TEST_CASE("a port on one address needs no admin") {
   model::ServiceSpec spec = World::spec("db", 1);
   spec.endpoint.emplace().ports = {{.target = 80, .published = 80}};
   spec.labels["skep.publish.address"] = "127.0.0.1:80";
-  CHECK_FALSE(model::validate_service_spec(spec));  // it would be in the mesh
+  CHECK_FALSE(model::validate_service_spec(spec));  // the port is still in ingress mode
   spec.endpoint->ports[0].mode = model::PublishMode::host;
   CHECK(model::host_access(spec).empty());
 }

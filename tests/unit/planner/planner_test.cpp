@@ -183,7 +183,7 @@ TEST_CASE("a drained node loses its tasks and gets no new one") {
   const model::ServiceId web = world.start("web", 3);
   REQUIRE(world.set_availability(0, NodeAvailability::drain));
   CHECK(world.spread(web).count(0) == 0);
-  world.agents_obey();  // the old one stops: its successor is released
+  world.agents_obey();  // the old task stops: its successor is released
   world.agents_obey();
   CHECK(world.running(web) == 3);
   REQUIRE(world.scale(web, 9));

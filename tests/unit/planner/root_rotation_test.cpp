@@ -44,7 +44,7 @@ TEST_CASE("the new root takes over with the last node's certificate") {
   CHECK(world.store().cluster()->worker_token == "worker B");
 }
 
-// Its tokens are for the old root, so no node could join with them.
+// The change's tokens are for the old root, so no node could join with them.
 TEST_CASE("a trust change prepared before the root changed is a conflict") {
   RotatingWorld world(1);
   const store::Row<model::Cluster> seen = world.store().cluster();

@@ -1,5 +1,5 @@
-// What an event costs, and what happens when a decision takes many turns. Costs are counted in turns,
-// so these tests don't depend on the machine.
+// What an event costs, and what happens when a decision takes many batches. Costs are counted in
+// batches, so these tests don't depend on the machine.
 // SPDX-License-Identifier: Apache-2.0
 #include <catch2/catch.hpp>
 #include <random>
@@ -14,7 +14,7 @@ using model::TaskState;
 
 constexpr size_t kShortTurn = 120;
 
-// A turn has room for about twenty tasks, and a call runs only one.
+// A batch has room for about twenty tasks, and each call runs only one batch.
 struct StepwiseWorld : World {
   explicit StepwiseWorld(size_t count = 40) : World(count, kShortTurn) { finish(); }
 
@@ -167,7 +167,7 @@ TEST_CASE("a job isn't complete for its dependants while it has slots yet to be 
   model::ServiceSpec app = World::spec("app", 1);
   app.labels["skep.depends-on"] = "job:completed";
   const model::ServiceId waiting = world.create(app);
-  for (const char* name : {"a", "b", "c"}) world.create(name, 500);  // they delay the job's turns
+  for (const char* name : {"a", "b", "c"}) world.create(name, 500);  // these delay the job
   model::ServiceSpec spec = World::spec("job", 0);
   spec.mode = GENERATE(model::Mode(model::GlobalJob{}), model::Mode(model::ReplicatedJob{0, 200}));
   const model::ServiceId job = world.create(spec);

@@ -1,7 +1,8 @@
-// Random events meet services of every mode while the planner, in very short turns, is still busy.
+// Random events meet services of every mode while the planner, in very short batches, is still
+// busy.
 //
 // The modules keep summaries and wake only for what has changed. A new leader reads everything. So
-// if it finds work after the last one has finished, a summary was stale or a wake-up was missed.
+// if it finds work after the last leader has finished, a summary was stale or a wake-up was missed.
 // SPDX-License-Identifier: Apache-2.0
 #include <catch2/catch.hpp>
 #include <sstream>
@@ -126,8 +127,9 @@ class RandomEvents {
     });
   }
 
-  // Without the reasons of pending tasks, which may be out of date. And without the state of an
-  // update: a new leader doesn't wait out the monitoring of a slot that has closed since.
+  // The rows as text, without the reasons of pending tasks, which may be out of date. And without
+  // the state of an update: a new leader doesn't wait out the monitoring of a slot that has closed
+  // since.
   std::string rows() const {
     std::ostringstream out;
     world_.store().each_service([&](const store::Row<model::Service>& service) {

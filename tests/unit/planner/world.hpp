@@ -42,7 +42,7 @@ class CountingIds final : public model::IdSource {
 
 class World {
  public:
-  // With a `turn_reads` of its own, each call runs a single turn and may leave work for the next.
+  // With a `turn_reads` of its own, each call runs a single batch and may leave work for the next.
   explicit World(size_t nodes, std::optional<size_t> turn_reads = std::nullopt);
 
   // Calls `request(draft, arguments...)`, plans and applies. Returns what the request returned.
@@ -58,7 +58,7 @@ class World {
       return answer;
     }
   }
-  // Runs turns until the planner has no work left.
+  // Runs batches until the planner has no work left.
   void finish();
   bool unfinished() const { return planner_.unfinished(); }
   // Advances time by `by` and lets the planner check its deadlines.

@@ -1,4 +1,5 @@
-// Whole clusters of surveys, which probe each other in rounds over a network that the test controls.
+// Whole clusters of surveys, which probe each other in rounds over a network that the test
+// controls.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/probes/survey.hpp"
 
@@ -223,7 +224,7 @@ TEST_CASE("a node with a closed port is cut off, and those that fail to reach it
   CHECK(cluster.surveys[2].faults() == std::vector<Fault>{{node_at(1), 0, true}});
 }
 
-// It was left out of placement until the leader had marked the others down.
+// Regression: the survivor was left out of placement until the leader had marked the others down.
 TEST_CASE("the only survivor isn't cut off while the leader still waits for the others") {
   ProbingCluster cluster(3);
   cluster.run(1);

@@ -57,7 +57,7 @@ TEST_CASE_METHOD(TopicOfFour,
   CHECK(serving() == Numbers{2, 3, 4});
 }
 
-// A UDP client that kept its port stayed with the dead.
+// Regression: a UDP client that kept its port stayed with the dead task.
 TEST_CASE_METHOD(TopicOfFour, "a withdrawn task loses its entry once the loss has settled") {
   losses.silent = {node(2), node(3), node(4)};
   losses.settled = {node(2), node(4)};

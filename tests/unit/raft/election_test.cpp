@@ -67,7 +67,7 @@ TEST_CASE("a member returning from a partition does not depose the leader (trap 
   CHECK(group.raft(3).role() == RoleName::candidate);
   CHECK(group.raft(3).term() == Term{1});  // pre-votes raise no term
   group.dropped_by_the_network = nullptr;
-  // Its request comes before the leader's next heartbeat.
+  // Member 3's request comes before the leader's next heartbeat.
   group.time_passes();
   for (uint64_t tick = 0; tick < 2 * kHeartbeatTicks; ++tick) {
     group.step(2, message(3, 2, 2, VoteRequest{true, false, {1}, {1}}));
@@ -160,7 +160,7 @@ TEST_CASE("a leader whose disk hangs steps down and waits for the disk (trap 29)
   REQUIRE(group.run_until([&] { return group.leader().value_or(1) != 1; }));
   CHECK_FALSE(group.raft(1).is_leader());
   const uint64_t next = *group.leader();
-  CHECK(group.member(next).applied == std::vector<std::string>{"x"});  // it went out in time
+  CHECK(group.member(next).applied == std::vector<std::string>{"x"});  // the entry went out in time
   group.crash(next);
   group.dropped_by_the_network = cut_off(1);
   group.member(1).roles.clear();

@@ -1,4 +1,4 @@
-// The group's disks, network and checks; see the header.
+// The disks, the network and the safety checks of the raft tests' group.
 // SPDX-License-Identifier: Apache-2.0
 #include "tests/unit/raft/group.hpp"
 

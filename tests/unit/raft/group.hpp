@@ -91,7 +91,7 @@ class Group {
 
   std::deque<Message> bag;
   Filter dropped_by_the_network;  // none: nothing is lost
-  std::set<uint64_t> slow_disks;  // are not flushed by settle()
+  std::set<uint64_t> slow_disks;  // members whose disks settle() doesn't flush
   size_t chunk_bytes = 64;
   std::map<Term, RaftId> leaders;  // of all terms
   std::map<Index, Entry> committed;

@@ -1,4 +1,5 @@
-// Tests the rules for plain containers' networks: addresses on overlays, subnets, interfaces, ports.
+// Tests the rules for standalone containers' networks: addresses on overlays, subnets, interfaces,
+// ports.
 // SPDX-License-Identifier: Apache-2.0
 #include <catch2/catch.hpp>
 
@@ -41,7 +42,8 @@ TEST_CASE(
   world.forget_and_replan();
   REQUIRE(world.set(1, {world.guest("c", "10.9.0.2"), world.guest("d", "10.9.0.1")}));
   CHECK(world.addresses(1) == "c=none d=none ");
-  // A node hears of each change of its row, and would ask again without end.
+  // The same request must write nothing: a node hears of each change of its row, and would ask
+  // again without end.
   const uint64_t entries = world.entries();
   REQUIRE(world.set(1, {world.guest("c", "10.9.0.2"), world.guest("d", "10.9.0.1")}));
   CHECK(world.entries() == entries);
