@@ -33,7 +33,6 @@ class Membership {
   // Whether every log that names this member records its disk. A member that was never a voter has
   // promised nothing and may join with another disk.
   bool is_known_by_disk(raft::RaftId member) const;
-  bool change_is_pending() const { return pending_.has_value(); }
   raft::Incarnation next_incarnation() { return {++last_incarnation_}; }
 
  private:

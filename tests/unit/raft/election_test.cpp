@@ -59,8 +59,7 @@ TEST_CASE("vote requests with lost replies are retried in the same term (trap 20
 
 // Guard: leader_is_alive in settle_term.
 TEST_CASE("a member returning from a partition does not depose the leader (trap 13)") {
-  Group group(voters({1, 2, 3}), 3);
-  REQUIRE(group.elect(1));
+  Group group = three_led_by_one();
   group.run(5);
   group.dropped_by_the_network = cut_off(3);
   group.run(100);
@@ -81,8 +80,7 @@ TEST_CASE("a member returning from a partition does not depose the leader (trap 
 
 // Guard: the quorum check in Raft::lead.
 TEST_CASE("a leader that loses contact with a majority steps down and answers all waiters") {
-  Group group(voters({1, 2, 3}), 3);
-  REQUIRE(group.elect(1));
+  Group group = three_led_by_one();
   group.dropped_by_the_network = cut_off(1);
   group.step(1, Propose{{77}, "lost"});
   group.step(1, ReadRequest{{5}});
@@ -96,8 +94,7 @@ TEST_CASE("a leader that loses contact with a majority steps down and answers al
 
 // In a one-way partition, a leader that receives nothing must step down. Guard: as above.
 TEST_CASE("a leader that can send but not receive is replaced") {
-  Group group(voters({1, 2, 3}), 3);
-  REQUIRE(group.elect(1));
+  Group group = three_led_by_one();
   group.dropped_by_the_network = [](const Message& m) { return m.to == RaftId{1}; };
   REQUIRE(group.run_until([&] { return group.leader().value_or(1) != 1; }));
   CHECK_FALSE(group.raft(1).is_leader());
@@ -114,8 +111,7 @@ TEST_CASE("a learner answers vote requests, since it may be a voter without know
 
 // Guards: the log check and the earlier-vote check in receive(VoteRequest).
 TEST_CASE("a candidate with an older log is not elected, and a member votes once per term") {
-  Group group(voters({1, 2, 3}), 3);
-  REQUIRE(group.elect(1));
+  Group group = three_led_by_one();
   group.dropped_by_the_network = cut_off(3);
   group.propose(1, "a");
   group.run(1);
@@ -140,8 +136,7 @@ TEST_CASE("a candidate with an older log is not elected, and a member votes once
 
 // Guard: the answer to a leader of an older term in settle_term.
 TEST_CASE("a member in a later term does not stay cut off from a leader in an earlier one") {
-  Group group(voters({1, 2, 3}), 3);
-  REQUIRE(group.elect(1));
+  Group group = three_led_by_one();
   group.crash(3);
   group.member(3).disk.hard_state.term = {9};
   group.restart(3);
@@ -153,8 +148,7 @@ TEST_CASE("a member in a later term does not stay cut off from a leader in an ea
 
 // Guard: the disk check in Raft::lead and, for the second part, the one in may_campaign.
 TEST_CASE("a leader whose disk hangs steps down and waits for the disk (trap 29)") {
-  Group group(voters({1, 2, 3}), 3);
-  REQUIRE(group.elect(1));
+  Group group = three_led_by_one();
   group.slow_disks = {1};
   group.propose(1, "x");
   REQUIRE(group.run_until([&] { return group.leader().value_or(1) != 1; }));
@@ -181,8 +175,7 @@ TEST_CASE("the only voter stays leader even if its disk hangs") {
 }
 
 TEST_CASE("leadership is transferred to the requested member once it has caught up") {
-  Group group(voters({1, 2, 3}), 3);
-  REQUIRE(group.elect(1));
+  Group group = three_led_by_one();
   group.dropped_by_the_network = between(1, 3);
   group.propose(1, "a");
   group.step(1, TransferLeadership{{3}});
@@ -199,8 +192,7 @@ TEST_CASE("leadership is transferred to the requested member once it has caught 
 
 // Guard: the hand-over timeout in Raft::lead.
 TEST_CASE("an unanswered hand-over is aborted after an election timeout") {
-  Group group(voters({1, 2, 3}), 3);
-  REQUIRE(group.elect(1));
+  Group group = three_led_by_one();
   group.crash(3);
   group.step(1, TransferLeadership{{3}});
   group.run(kElectionTicksMin - 1);

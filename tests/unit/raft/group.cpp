@@ -19,6 +19,19 @@ std::string bytes_of(const std::vector<std::string>& applied) {
 
 }  // namespace
 
+Group three_led_by_one() {
+  Group group(voters({1, 2, 3}), 3);
+  REQUIRE(group.elect(1));
+  return group;
+}
+
+Group led_by_one(const Configuration& first, uint64_t members) {
+  Group group(first, members);
+  REQUIRE(group.elect(1));
+  group.run(2 * kHeartbeatTicks);
+  return group;
+}
+
 Message message(uint64_t from, uint64_t to, uint64_t term, MessageBody body) {
   return {kCluster, {}, {}, {from}, {to}, {term}, std::move(body)};
 }

@@ -110,6 +110,11 @@ class Group {
   std::map<uint64_t, Member> members_;
 };
 
+// Three voters that have just elected member 1.
+Group three_led_by_one();
+// A group that member 1 has led for two heartbeats.
+Group led_by_one(const Configuration& first, uint64_t members);
+
 // A message as the group's members send them.
 Message message(uint64_t from, uint64_t to, uint64_t term, MessageBody body);
 Entry entry(uint64_t term, uint64_t index, std::string bytes = "x",

@@ -93,8 +93,7 @@ class Fuzzer {
 }  // namespace
 
 TEST_CASE("a second leader in one term is refused (trap 11)") {
-  Group group(voters({1, 2, 3}), 3);
-  REQUIRE(group.elect(1));
+  Group group = three_led_by_one();
   const uint64_t from = GENERATE(3u, 9u);
   const uint64_t to = GENERATE(1u, 2u);
   group.step(to, message(from, to, 1, AppendRequest{{}, {}, {}, {}, 1}));
@@ -104,8 +103,7 @@ TEST_CASE("a second leader in one term is refused (trap 11)") {
 }
 
 TEST_CASE("a message can't use up the terms") {
-  Group group(voters({1, 2, 3}), 3);
-  REQUIRE(group.elect(1));
+  Group group = three_led_by_one();
   group.step(2, message(3, 2, uint64_t{1} << 62, AppendRequest{{}, {}, {}, {}, 1}));
   CHECK(group.member(2).refused.size() == 1);
   CHECK(group.raft(2).leader() == RaftId{1});
@@ -130,8 +128,7 @@ TEST_CASE("a configuration with too many members in total is refused") {
 
 // Regression: each pair of replies queued a read, and the disk thread asserts on a full queue.
 TEST_CASE("snapshot replies can't queue more than one disk read") {
-  Group group(voters({1, 2, 3}), 3);
-  REQUIRE(group.elect(1));
+  Group group = three_led_by_one();
   group.dropped_by_the_network = cut_off(3);
   group.propose(1, "missed");
   group.snapshot(1, 0);
@@ -147,8 +144,7 @@ TEST_CASE("snapshot replies can't queue more than one disk read") {
 }
 
 TEST_CASE("random messages trigger no assertion") {
-  Group group(voters({1, 2, 3}), 3);
-  REQUIRE(group.elect(1));
+  Group group = three_led_by_one();
   for (uint64_t seed = 1; seed <= 300; ++seed) {
     CAPTURE(seed);
     Fuzzer fuzzer(group.raft(1), group.now(), seed);

@@ -7,13 +7,6 @@
 namespace skep::raft {
 namespace {
 
-Group led_by_one(const Configuration& first, uint64_t members) {
-  Group group(first, members);
-  REQUIRE(group.elect(1));
-  group.run(2 * kHeartbeatTicks);
-  return group;
-}
-
 std::optional<Error> answer(Group& group, uint64_t id, uint64_t proposal) {
   for (const Dropped& one : group.member(id).dropped) {
     if (one.proposal == ProposalId{proposal}) return one.why;

@@ -7,10 +7,8 @@
 namespace skep::raft {
 namespace {
 
-Group led_by_one() {
-  Group group(voters({1, 2, 3}), 3);
-  REQUIRE(group.elect(1));
-  group.run(2 * kHeartbeatTicks);
+Group quiet_group() {
+  Group group = led_by_one(voters({1, 2, 3}), 3);
   group.bag.clear();
   return group;
 }
@@ -18,7 +16,7 @@ Group led_by_one() {
 }  // namespace
 
 TEST_CASE("reads on the leader and on a follower see all earlier commits") {
-  Group group = led_by_one();
+  Group group = quiet_group();
   group.propose(1, "a");
   for (const uint64_t id : {1, 2}) {
     group.step(id, ReadRequest{{40 + id}});
@@ -32,7 +30,7 @@ TEST_CASE("reads on the leader and on a follower see all earlier commits") {
 
 // Guard: Read::after in serve_reads.
 TEST_CASE("an answer to an earlier round does not confirm a later read (trap 14)") {
-  Group group = led_by_one();
+  Group group = quiet_group();
   group.step(1, ReadRequest{{1}});
   group.deliver(0);
   group.deliver(0);  // both followers answer
@@ -49,8 +47,9 @@ TEST_CASE("an answer to an earlier round does not confirm a later read (trap 14)
 
 // Guard: the reply to an append from an older term has no round (settle_term). Found by the
 // simulator.
-TEST_CASE("a leader's append from an earlier term neither confirms a read nor marks a member as lost") {
-  Group group = led_by_one();
+TEST_CASE(
+    "a leader's append from an earlier term neither confirms a read nor marks a member as lost") {
+  Group group = quiet_group();
   REQUIRE(group.elect(2));
   REQUIRE(group.elect(1));
   group.run(2 * kHeartbeatTicks);
@@ -93,7 +92,7 @@ TEST_CASE("no read is answered before the leader has committed in its term (trap
 
 // Guard: the wait for a majority in serve_reads.
 TEST_CASE("a leader that doesn't know it was replaced answers no read") {
-  Group group = led_by_one();
+  Group group = quiet_group();
   group.dropped_by_the_network = cut_off(1);
   group.step(1, ReadRequest{{1}});
   group.settle();
@@ -105,7 +104,7 @@ TEST_CASE("a leader that doesn't know it was replaced answers no read") {
 
 // Guard: read_round_after in serve_reads.
 TEST_CASE("queued reads share a round") {
-  Group group = led_by_one();
+  Group group = quiet_group();
   for (uint64_t id = 1; id <= 100; ++id) group.step(1, ReadRequest{{id}});
   CHECK(group.bag.size() == 2);
   size_t sent = 0;
@@ -117,7 +116,7 @@ TEST_CASE("queued reads share a round") {
 
 // Guard: the retry in ask_leader.
 TEST_CASE("a follower retries when the request or the reply is lost") {
-  Group group = led_by_one();
+  Group group = quiet_group();
   int lost = 0;
   group.dropped_by_the_network = [&](const Message& m) {
     return (is<ReadIndexRequest>(m) || is<ReadIndexReply>(m)) && ++lost <= 2;
@@ -132,7 +131,7 @@ TEST_CASE("a follower retries when the request or the reply is lost") {
 
 // Guard: abandon_waiting for a follower's reads.
 TEST_CASE("a follower's reads fail when it loses its leader") {
-  Group group = led_by_one();
+  Group group = quiet_group();
   group.dropped_by_the_network = cut_off(1);
   group.step(2, ReadRequest{{1}});
   group.run(kElectionTicksMax + 1);
@@ -141,7 +140,7 @@ TEST_CASE("a follower's reads fail when it loses its leader") {
 }
 
 TEST_CASE("pending reads are bounded on the leader and on a follower") {
-  Group group = led_by_one();
+  Group group = quiet_group();
   for (const uint64_t id : {1, 2}) {
     for (uint64_t read = 0; read < kPendingReadsMax; ++read) group.step(id, ReadRequest{{read}});
     CHECK(group.member(id).reads.empty());

@@ -25,10 +25,7 @@ AppendReply last_reply(const Group& group, uint64_t from) {
 Group group_led_by_one(uint64_t members = 3) {
   std::vector<uint64_t> ids;
   for (uint64_t id = 1; id <= members; ++id) ids.push_back(id);
-  Group group(voters(ids), members);
-  REQUIRE(group.elect(1));
-  group.run(2 * kHeartbeatTicks);
-  return group;
+  return led_by_one(voters(ids), members);
 }
 
 }  // namespace

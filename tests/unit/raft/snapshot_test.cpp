@@ -10,9 +10,7 @@ namespace {
 
 // Member 3 was partitioned while the log was written and compacted.
 Group with_one_behind() {
-  Group group(voters({1, 2, 3}), 3);
-  REQUIRE(group.elect(1));
-  group.run(2 * kHeartbeatTicks);
+  Group group = led_by_one(voters({1, 2, 3}), 3);
   group.dropped_by_the_network = cut_off(3);
   for (int i = 0; i < 60; ++i) group.propose(1, "entry " + std::to_string(i));
   group.run(1);
@@ -137,9 +135,7 @@ TEST_CASE("nothing is appended while a snapshot is being installed (trap 18)") {
 
 // Guard: holds() in receive(SnapshotChunk).
 TEST_CASE("a snapshot that the log has overtaken is not installed (trap 18)") {
-  Group group(voters({1, 2, 3}), 3);
-  REQUIRE(group.elect(1));
-  group.run(2 * kHeartbeatTicks);
+  Group group = led_by_one(voters({1, 2, 3}), 3);
   for (int i = 0; i < 5; ++i) group.propose(1, "x");
   group.run(2);
   group.snapshot(1, 0);
