@@ -216,6 +216,12 @@ bool matches(const Constraint& constraint, const Node& node) {
   return same(constraint, node) == constraint.equal;
 }
 
+bool satisfies_constraints(const Node& node, const TaskSpec& task) {
+  if (!task.placement) return true;
+  const auto constraints = parse_constraints(task.placement->constraints);
+  return constraints && matches_all(*constraints, node);
+}
+
 bool matches_all(const std::vector<Constraint>& constraints, const Node& node) {
   return std::ranges::all_of(constraints, [&](const Constraint& c) { return matches(c, node); });
 }

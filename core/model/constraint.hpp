@@ -35,6 +35,8 @@ Result<std::vector<Constraint>> parse_constraints(const std::vector<std::string>
 // The node's value for the key "node.labels.NAME" or "engine.labels.NAME"; empty for other keys.
 std::string node_label(const Node& node, std::string_view key);
 
+// Whether the node meets all constraints of a validated task template.
+bool satisfies_constraints(const Node& node, const TaskSpec& task);
 bool matches(const Constraint& constraint, const Node& node);
 bool matches_all(const std::vector<Constraint>& constraints, const Node& node);
 

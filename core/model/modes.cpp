@@ -24,10 +24,7 @@ std::string_view mode_name(const Mode& mode) {
 
 NodeFit node_fit(const ServiceSpec& spec, const Node& node) {
   if (node.is_drained()) return NodeFit::stop;
-  if (spec.task.placement) {
-    const auto constraints = parse_constraints(spec.task.placement->constraints);
-    if (!constraints || !matches_all(*constraints, node)) return NodeFit::stop;
-  }
+  if (!satisfies_constraints(node, spec.task)) return NodeFit::stop;
   const bool open = node.spec.availability == NodeAvailability::active && node.is_ready();
   return open ? NodeFit::run : NodeFit::hold;
 }

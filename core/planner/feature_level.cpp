@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <map>
 
+#include "core/model/words.hpp"
 #include "core/planner/module.hpp"
 
 namespace skep::planner {
@@ -57,12 +58,9 @@ std::string described(const model::Node& node) {
 Status needs_level(const store::View& view, FeatureLevel level, std::string_view what) {
   const store::Row<model::Cluster> cluster = view.cluster();
   if (!cluster || cluster->feature_level >= level) return {};
-  std::string old;
-  bool several = false;
+  std::vector<std::string> old;
   view.each_node([&](const store::Row<model::Node>& node) {
-    if (!counts(*node) || node->description.feature_level >= level) return;
-    several = !old.empty();
-    old += (several ? ", " : "") + described(*node);
+    if (counts(*node) && node->description.feature_level < level) old.push_back(described(*node));
   });
   if (old.empty()) {
     return fail(ErrorKind::unavailable,
@@ -71,8 +69,8 @@ Status needs_level(const store::View& view, FeatureLevel level, std::string_view
   }
   return fail(ErrorKind::precondition, std::string(what) + " needs all managers to run skep " +
                                            std::string(model::first_version(level)) +
-                                           " or newer; " + old +
-                                           (several ? " don't yet" : " doesn't yet"));
+                                           " or newer; " + model::join(old, ", ") +
+                                           (old.size() > 1 ? " don't yet" : " doesn't yet"));
 }
 
 Status can_manage(const store::View& view, FeatureLevel program, std::string_view who) {

@@ -146,9 +146,8 @@ std::string drain_warning(const store::View& view, const model::Node& node) {
       services.insert(task->service_name);
   });
   if (services.empty()) return {};
-  std::string names;
-  for (const std::string& name : services) model::append_item(names, ", ", name);
-  return "the tasks of " + names + " stop until " + node.description.hostname +
+  return "the tasks of " + model::join({services.begin(), services.end()}, ", ") + " stop until " +
+         node.description.hostname +
          " is active again, because their local volumes are there (see skep volume move)";
 }
 

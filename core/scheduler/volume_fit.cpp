@@ -289,10 +289,7 @@ Result<store::Row<ClusterVolume>> VolumeChooser::volume_of(const Task& task,
 bool is_due_to_leave(const store::View& view, const Task& task) {
   const store::Row<model::Service> service = view.service(task.service);
   if (!service || store::is_silent(view, task.node)) return false;
-  const store::Row<model::ServiceSpec> spec = view.spec_of(*service);
-  if (!spec->task.placement) return false;
-  const auto constraints = model::parse_constraints(spec->task.placement->constraints);
-  return constraints && !model::matches_all(*constraints, *view.node(task.node));
+  return !model::satisfies_constraints(*view.node(task.node), view.spec_of(*service)->task);
 }
 
 bool has_lost_volume(const store::View& view, const Task& task) {

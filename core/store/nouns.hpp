@@ -65,10 +65,14 @@ enum class Kind : uint8_t {
 template <class T>
 struct Noun;
 
+template <Kind kTable, class Proto>
+struct StoredAs {
+  static constexpr Kind kKind = kTable;
+  using Message = Proto;
+};
+
 template <>
-struct Noun<model::Cluster> {
-  static constexpr Kind kKind = Kind::cluster;
-  using Message = proto::Cluster;
+struct Noun<model::Cluster> : StoredAs<Kind::cluster, proto::Cluster> {
   // Includes the trust state: new keys and tokens are prepared from its value at the given version.
   static bool same_spec(const model::Cluster& a, const model::Cluster& b) {
     const auto seen = [](const model::Cluster& c) {
@@ -80,9 +84,7 @@ struct Noun<model::Cluster> {
 };
 
 template <>
-struct Noun<model::Network> {
-  static constexpr Kind kKind = Kind::network;
-  using Message = proto::Network;
+struct Noun<model::Network> : StoredAs<Kind::network, proto::Network> {
   static const std::string& name(const model::Network& row) { return row.spec.name; }
 };
 
@@ -93,28 +95,18 @@ struct FileNoun {
 };
 
 template <>
-struct Noun<model::Config> : FileNoun<model::Config> {
-  static constexpr Kind kKind = Kind::config;
-  using Message = proto::Config;
-};
+struct Noun<model::Config> : FileNoun<model::Config>, StoredAs<Kind::config, proto::Config> {};
 
 template <>
-struct Noun<model::Secret> : FileNoun<model::Secret> {
-  static constexpr Kind kKind = Kind::secret;
-  using Message = proto::Secret;
-};
+struct Noun<model::Secret> : FileNoun<model::Secret>, StoredAs<Kind::secret, proto::Secret> {};
 
 template <>
-struct Noun<model::Node> {
-  static constexpr Kind kKind = Kind::node;
-  using Message = proto::Node;
+struct Noun<model::Node> : StoredAs<Kind::node, proto::Node> {
   static bool same_spec(const model::Node& a, const model::Node& b) { return a.spec == b.spec; }
 };
 
 template <>
-struct Noun<model::Service> {
-  static constexpr Kind kKind = Kind::service;
-  using Message = proto::Service;
+struct Noun<model::Service> : StoredAs<Kind::service, proto::Service> {
   static const std::string& name(const model::Service& row) { return row.name; }
   static bool same_spec(const model::Service& a, const model::Service& b) {
     return a.spec_version == b.spec_version;
@@ -122,21 +114,13 @@ struct Noun<model::Service> {
 };
 
 template <>
-struct Noun<model::Task> {
-  static constexpr Kind kKind = Kind::task;
-  using Message = proto::Task;
-};
+struct Noun<model::Task> : StoredAs<Kind::task, proto::Task> {};
 
 template <>
-struct Noun<model::VolumeClaim> {
-  static constexpr Kind kKind = Kind::volume_claim;
-  using Message = proto::VolumeClaim;
-};
+struct Noun<model::VolumeClaim> : StoredAs<Kind::volume_claim, proto::VolumeClaim> {};
 
 template <>
-struct Noun<model::ClusterVolume> {
-  static constexpr Kind kKind = Kind::volume;
-  using Message = proto::ClusterVolume;
+struct Noun<model::ClusterVolume> : StoredAs<Kind::volume, proto::ClusterVolume> {
   static const std::string& name(const model::ClusterVolume& row) { return row.spec.name; }
   static bool same_spec(const model::ClusterVolume& a, const model::ClusterVolume& b) {
     return a.spec == b.spec;
@@ -144,22 +128,13 @@ struct Noun<model::ClusterVolume> {
 };
 
 template <>
-struct Noun<model::VolumeHold> {
-  static constexpr Kind kKind = Kind::volume_hold;
-  using Message = proto::VolumeHold;
-};
+struct Noun<model::VolumeHold> : StoredAs<Kind::volume_hold, proto::VolumeHold> {};
 
 template <>
-struct Noun<model::StackRevision> {
-  static constexpr Kind kKind = Kind::stack_revision;
-  using Message = proto::StackRevision;
-};
+struct Noun<model::StackRevision> : StoredAs<Kind::stack_revision, proto::StackRevision> {};
 
 template <>
-struct Noun<model::RemovedNode> {
-  static constexpr Kind kKind = Kind::removed_node;
-  using Message = proto::RemovedNode;
-};
+struct Noun<model::RemovedNode> : StoredAs<Kind::removed_node, proto::RemovedNode> {};
 
 template <class... T>
 struct NounList {};

@@ -25,9 +25,7 @@ TaskSpec without_constraints_and_credentials(TaskSpec task) {
 
 bool meets_constraints(const store::View& view, const model::Task& task, const TaskSpec& spec) {
   const store::Row<model::Node> node = view.node(task.node);
-  if (!node || !spec.placement) return true;
-  const auto constraints = model::parse_constraints(spec.placement->constraints);
-  return constraints && model::matches_all(*constraints, *node);
+  return !node || model::satisfies_constraints(*node, spec);
 }
 
 // A task that is tied to its node stays, because its replacement could run nowhere.
