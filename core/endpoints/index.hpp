@@ -16,7 +16,7 @@
 #include <vector>
 
 #include "core/endpoints/entries.hpp"
-#include "core/store/changes.hpp"
+#include "core/store/view.hpp"
 
 namespace skep::endpoints {
 

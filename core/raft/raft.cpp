@@ -10,7 +10,7 @@
 
 #include "core/raft/forced_group.hpp"
 #include "core/raft/quorum.hpp"
-#include "core/raft/validate.hpp"
+#include "core/raft/types.hpp"
 
 namespace skep::raft {
 namespace {

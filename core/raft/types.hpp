@@ -163,6 +163,15 @@ struct Message {
   MessageBody body;
 };
 
+// Validates each peer message once, before the consensus logic sees it.
+//
+// A peer may be old, wiped, confused or broken, and must not be able to crash this process.
+// Everything that later code assumes about a message's structure is checked here, and a malformed
+// message is rejected with an error. Checks that need this member's state (terms, logs,
+// incarnations) are done where that state is kept.
+// Error: invalid.
+Status check_shape(const Message& message);
+
 // --- inputs --------------------------------------------------------------------------------
 
 // Time has moved to the `now` given to step().

@@ -1,6 +1,6 @@
 // Checks the structure of a peer's message, field by field.
 // SPDX-License-Identifier: Apache-2.0
-#include "core/raft/validate.hpp"
+#include "core/raft/types.hpp"
 
 namespace skep::raft {
 namespace {

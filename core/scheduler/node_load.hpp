@@ -17,7 +17,6 @@
 #include <vector>
 
 #include "core/model/generic_resources.hpp"
-#include "core/store/changes.hpp"
 #include "core/store/view.hpp"
 
 namespace skep::scheduler {

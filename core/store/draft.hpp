@@ -18,7 +18,6 @@
 #include <utility>
 #include <vector>
 
-#include "core/store/changes.hpp"
 #include "core/store/transaction.hpp"
 #include "core/store/view.hpp"
 

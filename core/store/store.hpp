@@ -19,7 +19,6 @@
 #include <unordered_map>
 #include <variant>
 
-#include "core/store/changes.hpp"
 #include "core/store/state.hpp"
 #include "core/store/transaction.hpp"
 #include "core/store/view.hpp"

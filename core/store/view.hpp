@@ -18,6 +18,7 @@
 #include <string_view>
 #include <tuple>
 #include <utility>
+#include <variant>
 #include <vector>
 
 #include "core/store/tags.hpp"
@@ -27,6 +28,26 @@ namespace skep::store {
 
 template <class T>
 using Row = std::shared_ptr<const T>;  // null: no such object
+
+// A row before and after a change, as the planner, the dispatcher and the event stream receive it.
+// A null `before` is a creation, a null `after` a deletion.
+template <class T>
+struct Replaced {
+  Row<T> before;
+  Row<T> after;
+
+  // The row after the change, or before it if it was deleted.
+  const T& row() const { return after ? *after : *before; }
+};
+
+using RowChange = OfEachNoun<std::variant, Replaced>;
+
+// One applied transaction.
+struct Applied {
+  uint64_t version = 0;  // the raft index
+  model::WallTime time;
+  std::vector<RowChange> changes;
+};
 
 // Tasks of one service, in order of slot.
 using TasksBySlot = std::set<std::pair<model::Slot, model::TaskId>>;

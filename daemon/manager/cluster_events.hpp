@@ -7,7 +7,7 @@
 #include <optional>
 #include <string>
 
-#include "core/store/changes.hpp"
+#include "core/store/view.hpp"
 #include "daemon/base/log.hpp"
 #include "daemon/manager/control.hpp"
 

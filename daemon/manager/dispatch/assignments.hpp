@@ -15,7 +15,6 @@
 #include <set>
 #include <string>
 
-#include "core/store/changes.hpp"
 #include "core/store/view.hpp"
 #include "daemon/manager/dispatch/endpoint_feed.hpp"
 
