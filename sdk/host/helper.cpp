@@ -78,12 +78,7 @@ class PrintedLines {
   // Marks the end of the output and flushes an unterminated last line.
   void end() {
     if (!begun_.empty()) print(std::exchange(begun_, {}));
-    report_dropped() {
-      if (dropped_ == 0) return;
-      events_.printed("(" + std::to_string(std::exchange(dropped_, 0)) +
-                      " further lines were dropped: it printed more than " +
-                      std::to_string(kLinesPerSecondMax) + " in a second)");
-    }
+    report_dropped();
   }
 
  private:
@@ -92,13 +87,7 @@ class PrintedLines {
   void print(std::string_view line) {
     const auto now = std::chrono::steady_clock::now();
     if (now - second_begin_ >= std::chrono::seconds(1)) {
-      report_dropped() {
-        if (dropped_ == 0) return;
-        events_.printed("(" + std::to_string(std::exchange(dropped_, 0)) +
-                        " further lines were dropped: it printed more than " +
-                        std::to_string(kLinesPerSecondMax) + " in a second)");
-      }
-
+      report_dropped();
       second_begin_ = now;
       in_second_ = 0;
     }
