@@ -316,16 +316,16 @@ void Index::refresh_guests(const store::Row<model::Node>& before,
                            const store::Row<model::Node>& after) {
   std::map<model::IdBits, Entries> all;
   if (before) {
-    for (const model::OverlayGuest& guest : before->guests) all[guest.id.bits] = {};
+    for (const model::OverlayGuest& endpoint : before->guests) all[endpoint.id.bits] = {};
   }
   if (const model::Ipv4 address = live_address(after)) {
-    for (const model::OverlayGuest& guest : after->guests) {
-      if (!guest.address) continue;
-      TaskEntry entry{guest.id, model::ServiceId{guest.id.bits}, guest.names.front(),
-                      node_of_task(after, address), guest.address.address};
+    for (const model::OverlayGuest& endpoint : after->guests) {
+      if (!endpoint.address) continue;
+      TaskEntry entry{endpoint.id, model::ServiceId{endpoint.id.bits}, endpoint.names.front(),
+                      node_of_task(after, address), endpoint.address.address};
       entry.starting = true;
-      entry.former_names.assign(guest.names.begin() + 1, guest.names.end());
-      all[guest.id.bits][guest.network] = std::move(entry);
+      entry.former_names.assign(endpoint.names.begin() + 1, endpoint.names.end());
+      all[endpoint.id.bits][endpoint.network] = std::move(entry);
     }
   }
   for (auto& [key, entries] : all) replace(key, std::move(entries));

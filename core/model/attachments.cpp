@@ -131,8 +131,8 @@ std::vector<std::string> links_of(const NetworkAttachment& network) {
   return split(list->second, ',');
 }
 
-std::string chosen_mac(const TaskSpec& plain, const std::string& target) {
-  for (const NetworkAttachment& network : plain.networks) {
+std::string chosen_mac(const TaskSpec& container, const std::string& target) {
+  for (const NetworkAttachment& network : container.networks) {
     if (network.target == target && network.options.contains(kMacOption))
       return network.options.at(kMacOption);
   }
@@ -189,21 +189,21 @@ bool remove_plain_network(std::vector<NetworkAttachment>& networks, const std::s
   return true;
 }
 
-bool is_on_bridge(const TaskSpec& plain) {
-  return plain.networks.empty() || joins(plain, kBridgeNetwork);
+bool is_on_bridge(const TaskSpec& container) {
+  return container.networks.empty() || joins(container, kBridgeNetwork);
 }
 
-std::vector<std::string> user_networks_of(const TaskSpec& plain) {
+std::vector<std::string> user_networks_of(const TaskSpec& container) {
   std::vector<std::string> ids;
-  for (const NetworkAttachment& one : plain.networks) {
+  for (const NetworkAttachment& one : container.networks) {
     if (!is_node_network(one.target) && one.target != kNoNetwork) ids.push_back(one.target);
   }
   return ids;
 }
 
-TaskInterface plain_interface(const TaskSpec& plain, const std::string& target) {
-  bool has_eth0 = is_on_bridge(plain);
-  for (const NetworkAttachment& network : plain.networks) {
+TaskInterface plain_interface(const TaskSpec& container, const std::string& target) {
+  bool has_eth0 = is_on_bridge(container);
+  for (const NetworkAttachment& network : container.networks) {
     TaskInterface own;
     own.name = chosen_interface_name(network);
     if (own.name == "eth0") has_eth0 = false;

@@ -46,8 +46,8 @@ bool returns_addresses(const store::View& view, const Task& task) {
 std::vector<NetworkAddress> addresses_of_guests(const store::Row<model::Node>& node) {
   std::vector<NetworkAddress> all;
   if (!node) return all;
-  for (const model::OverlayGuest& guest : node->guests) {
-    if (guest.address) all.push_back({guest.network, guest.address});
+  for (const model::OverlayGuest& endpoint : node->guests) {
+    if (endpoint.address) all.push_back({endpoint.network, endpoint.address});
   }
   return all;
 }
@@ -57,9 +57,10 @@ std::vector<NetworkAddress> addresses_of_guests(const store::Row<model::Node>& n
 bool has_its_share(const model::Node& node, model::NetworkId network,
                    const allocator::NumberPool& free) {
   constexpr uint64_t kAlwaysGranted = 16;
-  const auto held = static_cast<uint64_t>(std::ranges::count_if(
-      node.guests,
-      [&](const model::OverlayGuest& guest) { return guest.network == network && guest.address; }));
+  const auto held = static_cast<uint64_t>(
+      std::ranges::count_if(node.guests, [&](const model::OverlayGuest& endpoint) {
+        return endpoint.network == network && endpoint.address;
+      }));
   return node.role == model::NodeRole::worker && held >= kAlwaysGranted && held >= free.size();
 }
 
@@ -116,7 +117,7 @@ class Addresses final : public Module {
     due_nodes_.insert(id);
   }
 
-  void decide(store::Draft& draft, model::WallTime now, Turn& turn) override {
+  void decide(store::Draft& draft, model::WallTime now, Turn& batch) override {
     if (!freed_.empty()) delayed_.emplace_back(now + kAddressReuseDelay, std::exchange(freed_, {}));
     const std::set<model::NetworkId> refilled = reuse_freed(now);
     if (!refilled.empty()) due_nodes_ = waiting_nodes_;
@@ -127,11 +128,11 @@ class Addresses final : public Module {
       const Pool& pool = *pool_of(id);
       while (!pool.free.empty() && !pool.waiting.empty()) serve(draft, *pool.waiting.begin());
     }
-    due_.work_off(draft, turn, [&](Claim claim, store::Budget&) {
+    due_.work_off(draft, batch, [&](Claim claim, store::Budget&) {
       serve(draft, claim);
       return true;
     });
-    take_back(draft, turn);
+    take_back(draft, batch);
     for (const model::NetworkId id : std::exchange(moved_, {})) {
       model::Network network = *draft.network(id);
       network.last_address = pool_of(id)->last;
@@ -209,18 +210,18 @@ class Addresses final : public Module {
   // A worker that never releases the addresses of its ended tasks would use up the subnet. An
   // honest worker may just be slow to stop many tasks, so it loses no address while the network has
   // free ones.
-  void take_back(store::Draft& draft, Turn& turn) {
+  void take_back(store::Draft& draft, Turn& batch) {
     for (const auto& [network, node_id] : over_limit_) {
       const Pool& pool = *pool_of(network);
       const store::Row<model::Node> node = pool.free.empty() ? draft.node(node_id) : nullptr;
       if (!node || node->role != model::NodeRole::worker) continue;
       const auto& ended = pool.ended.at(node_id);
       auto oldest = ended.begin();
-      for (size_t left = ended.size(); left > pool.ended_max && turn.deadlines > 0; --left) {
+      for (size_t left = ended.size(); left > pool.ended_max && batch.deadlines > 0; --left) {
         Task task = *draft.task((oldest++)->second);
         task.status.holds_addresses = false;
         task.addresses.clear();
-        turn.deadlines -= std::min(turn.deadlines, draft.weight_of(task));
+        batch.deadlines -= std::min(batch.deadlines, draft.weight_of(task));
         draft.put(std::move(task));
       }
     }
@@ -307,21 +308,23 @@ class Addresses final : public Module {
     // it.
     std::vector<std::reference_wrapper<model::OverlayGuest>> guests(node.guests.begin(),
                                                                     node.guests.end());
-    std::stable_partition(guests.begin(), guests.end(),
-                          [](const model::OverlayGuest& guest) { return guest.asked.bits != 0; });
-    for (model::OverlayGuest& guest : guests) {
-      Pool* pool = pool_of(guest.network);
-      if (guest.address || pool == nullptr || pool->free.empty()) continue;
-      if (has_its_share(node, guest.network, pool->free)) continue;
-      if (!guest.asked) {
-        guest.address = take(draft, guest.network).address;
-      } else if (pool->free.next_after(guest.asked.bits - 1) == guest.asked.bits) {
-        pool->free.remove(guest.asked.bits);
-        for (const model::Subnet& one : model::subnets_of(*draft.network(guest.network))) {
-          if (one.subnet.contains(guest.asked)) guest.address = {guest.asked, one.subnet.prefix};
+    std::stable_partition(guests.begin(), guests.end(), [](const model::OverlayGuest& endpoint) {
+      return endpoint.asked.bits != 0;
+    });
+    for (model::OverlayGuest& endpoint : guests) {
+      Pool* pool = pool_of(endpoint.network);
+      if (endpoint.address || pool == nullptr || pool->free.empty()) continue;
+      if (has_its_share(node, endpoint.network, pool->free)) continue;
+      if (!endpoint.asked) {
+        endpoint.address = take(draft, endpoint.network).address;
+      } else if (pool->free.next_after(endpoint.asked.bits - 1) == endpoint.asked.bits) {
+        pool->free.remove(endpoint.asked.bits);
+        for (const model::Subnet& one : model::subnets_of(*draft.network(endpoint.network))) {
+          if (one.subnet.contains(endpoint.asked))
+            endpoint.address = {endpoint.asked, one.subnet.prefix};
         }
       }
-      served = served || static_cast<bool>(guest.address);
+      served = served || static_cast<bool>(endpoint.address);
     }
     if (served) draft.put(std::move(node));
   }

@@ -128,8 +128,8 @@ class VolumePass {
       if (may_have_mounted(user) || need_of(view_, user) != Need::now) continue;
       if (volume_.state != model::StorageState::ready) {
         one.obstacle = volume_.trouble.error;
-      } else if (std::string obstacle = clear_the_way(one, user); !obstacle.empty()) {
-        one.obstacle = std::move(obstacle);
+      } else if (std::string reason = clear_the_way(one, user); !reason.empty()) {
+        one.obstacle = std::move(reason);
       } else if (one.state == AttachmentState::waiting) {
         attach(one);
       } else if (one.state == AttachmentState::attached) {
@@ -157,7 +157,7 @@ class VolumePass {
     const auto conflicts = [&](model::VolumeUse use) {
       return model::uses_conflict(volume_.spec.sharing, user.use, use);
     };
-    std::string obstacle;
+    std::string reason;
     for (VolumeAttachment& other : volume_.attachments) {
       if (!other.has_access()) continue;
       const bool excludes = &other != &own && volume_.spec.is_for_one_node();
@@ -175,9 +175,9 @@ class VolumePass {
             excludes && !user.is_hold() && scheduler::is_due_to_leave(view_, *task);
         displaced.insert(gives_way ? rival.id : user.id);
       }
-      if (blocks) obstacle = take_from(other);
+      if (blocks) reason = take_from(other);
     }
-    return obstacle;
+    return reason;
   }
 
   // Fences the holder's node if it is down and a fence is safe. Returns the reason for the wait.

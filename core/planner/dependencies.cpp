@@ -53,8 +53,8 @@ class Dependencies final : public Module {
     }
   }
 
-  void decide(store::Draft& draft, model::WallTime now, Turn& turn) override {
-    due_.work_off(draft, turn, [&](model::ServiceId id, store::Budget& budget) {
+  void decide(store::Draft& draft, model::WallTime now, Turn& batch) override {
+    due_.work_off(draft, batch, [&](model::ServiceId id, store::Budget& budget) {
       const store::Row<model::Service> row = draft.service(id);
       if (!row || !row->wait) return true;
       model::Service service = *row;

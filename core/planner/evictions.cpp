@@ -193,19 +193,19 @@ class Evictions final : public Module {
     });
   }
 
-  void decide(store::Draft& draft, model::WallTime now, Turn& turn) override {
-    of_changed_services_.work_off(draft, turn, [&](model::TaskId id, store::Budget& budget) {
+  void decide(store::Draft& draft, model::WallTime now, Turn& batch) override {
+    of_changed_services_.work_off(draft, batch, [&](model::TaskId id, store::Budget& budget) {
       budget.charge(store::kReadsPerWrite * draft.weight_of(id));
       due_.insert(id);
       return true;
     });
-    inherited_.work_off(draft, turn, [&](model::NodeId id, store::Budget& budget) {
+    inherited_.work_off(draft, batch, [&](model::NodeId id, store::Budget& budget) {
       if (const store::Row<model::Node> node = draft.node(id)) on_node(draft, {nullptr, node});
       draft.each_task_of_node(id,
                               [&](const auto& task) { budget.charge(2 * draft.weight_of(*task)); });
       return true;
     });
-    due_.merge(deadlines_.due(draft, now, turn.deadlines));
+    due_.merge(deadlines_.due(draft, now, batch.deadlines));
     for (const model::TaskId id : std::exchange(due_, {})) {
       deadlines_.erase(id);
       if (const store::Row<Task> task = draft.task(id)) check(draft, *task, now);

@@ -81,21 +81,22 @@ Status add_held_image(store::Draft& draft, const model::HeldImage& image) {
   model::Cluster cluster = *draft.cluster();
   std::set<std::string> needed;
   for (const auto& use : used_images(draft, ImageUse::present_or_rollback)) {
-    if (const auto* held = find_held_image(cluster.images, use.first)) needed.insert(held->digest);
+    if (const auto* stored = find_held_image(cluster.images, use.first))
+      needed.insert(stored->digest);
   }
-  std::erase_if(cluster.images, [&](const model::HeldImage& held) {
-    return (held.replaced && !needed.contains(held.digest)) ||
-           (held.name == image.name && held.digest == image.digest);
+  std::erase_if(cluster.images, [&](const model::HeldImage& stored) {
+    return (stored.replaced && !needed.contains(stored.digest)) ||
+           (stored.name == image.name && stored.digest == image.digest);
   });
   if (cluster.images.size() >= kHeldImagesMax) {
     return fail(
         ErrorKind::exhausted,
         fmt::format(
-            "the managers can hold {} images at most; remove some with `skep image rm --cluster`",
+            "the managers can store {} images at most; remove some with `skep image rm --cluster`",
             kHeldImagesMax));
   }
-  for (model::HeldImage& held : cluster.images) {
-    if (held.name == image.name) held.replaced = true;
+  for (model::HeldImage& stored : cluster.images) {
+    if (stored.name == image.name) stored.replaced = true;
   }
   cluster.images.push_back(image);
   draft.put(std::move(cluster));
@@ -108,13 +109,13 @@ Status remove_held_image(store::Draft& draft, const std::string& reference, Imag
   SKEP_TRY_ASSIGN(const model::ImageReference name, model::parse_image_reference(reference));
   const std::string repository = name.registry + "/" + name.repository + ":";
   model::Cluster cluster = *before;
-  const size_t removed = std::erase_if(cluster.images, [&](const model::HeldImage& held) {
-    if (name.digest.empty()) return held.name == name.full();
-    if (held.digest != name.digest) return false;
-    return name.tag.empty() ? held.name.starts_with(repository)
-                            : held.name == repository + name.tag;
+  const size_t removed = std::erase_if(cluster.images, [&](const model::HeldImage& stored) {
+    if (name.digest.empty()) return stored.name == name.full();
+    if (stored.digest != name.digest) return false;
+    return name.tag.empty() ? stored.name.starts_with(repository)
+                            : stored.name == repository + name.tag;
   });
-  if (removed == 0) return fail(ErrorKind::not_found, "the managers hold no image " + reference);
+  if (removed == 0) return fail(ErrorKind::not_found, "the managers store no image " + reference);
   for (const ImageUse use : {ImageUse::present, spared}) {
     for (const auto& [image, service] : used_images(draft, use)) {
       const bool loses_build =

@@ -166,22 +166,22 @@ Status set_guests(store::Draft& draft, model::NodeId id, std::vector<model::Over
   }
   model::Node updated = *node;
   updated.guests.clear();
-  for (model::OverlayGuest& guest : guests) {
-    SKEP_TRY(model::validate_guest_names(guest.names));
-    if (guest.container.size() > kContainerIdBytes)
+  for (model::OverlayGuest& endpoint : guests) {
+    SKEP_TRY(model::validate_guest_names(endpoint.names));
+    if (endpoint.container.size() > kContainerIdBytes)
       return fail(ErrorKind::invalid, "a container's id has 64 characters");
     const auto is_same = [&](const model::OverlayGuest& other) {
-      return other.container == guest.container && other.network == guest.network;
+      return other.container == endpoint.container && other.network == endpoint.network;
     };
-    const store::Row<model::Network> network = draft.network(guest.network);
+    const store::Row<model::Network> network = draft.network(endpoint.network);
     if (!network || !network->spec.attachable || std::ranges::any_of(updated.guests, is_same))
       continue;
     const auto known = std::ranges::find_if(node->guests, is_same);
-    const bool stays = known != node->guests.end() &&
-                       (!known->address || !guest.asked || guest.asked == known->address.address);
-    guest.id = stays ? known->id : model::TaskId{ids.next()};
-    guest.address = stays ? known->address : model::Cidr();
-    updated.guests.push_back(guest);
+    const bool stays = known != node->guests.end() && (!known->address || !endpoint.asked ||
+                                                       endpoint.asked == known->address.address);
+    endpoint.id = stays ? known->id : model::TaskId{ids.next()};
+    endpoint.address = stays ? known->address : model::Cidr();
+    updated.guests.push_back(endpoint);
   }
   if (store::encoded_bytes(store::upsert(updated)) > kRowBytesMax)
     return fail(ErrorKind::too_large, "the row of " + described(*node) + " would be too large");

@@ -133,7 +133,7 @@ class Placement final : public Module {
                   model::constraint_values_differ(*before, *after);
   }
 
-  void decide(store::Draft& draft, model::WallTime now, Turn& turn) override {
+  void decide(store::Draft& draft, model::WallTime now, Turn& batch) override {
     SKEP_ASSERT(counted_.empty(), "every row that the scheduler put was in the journal");
     if (std::exchange(retry_all_, false) || (retry_at_ && *retry_at_ <= now)) {
       retry_at_.reset();
@@ -142,7 +142,7 @@ class Placement final : public Module {
       for (auto& [key, group] : groups_) offer_freed_nodes(key, group);
     }
     freed_.clear();
-    due_.work_off(draft, turn, [&](const auto& key, store::Budget& budget) {
+    due_.work_off(draft, batch, [&](const auto& key, store::Budget& budget) {
       return place(draft, key.second, now, budget);
     });
   }

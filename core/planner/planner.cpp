@@ -91,16 +91,16 @@ bool Planner::load(const store::View& view) {
 Status Planner::run(store::Draft& draft, model::WallTime now) {
   SKEP_ASSERT(!loading_, "the planner has read all rows before it decides");
   notify_modules(draft);
-  std::vector<Turn> turns(modules_.size(), Turn(turn_reads_));
+  std::vector<Turn> batches(modules_.size(), Turn(turn_reads_));
   std::set<std::string_view> unsettled;
   for (int round = 0; round < kRoundsMax; ++round) {
     unsettled.clear();
     for (size_t i = 0; i < modules_.size(); ++i) {
-      modules_[i]->decide(draft, now, turns[i]);
+      modules_[i]->decide(draft, now, batches[i]);
       if (notify_modules(draft)) unsettled.insert(modules_[i]->name());
     }
     unfinished_ = std::ranges::any_of(
-        turns, [](const Turn& turn) { return turn.unfinished || turn.deadlines == 0; });
+        batches, [](const Turn& batch) { return batch.unfinished || batch.deadlines == 0; });
     if (unsettled.empty()) return {};
   }
   std::string names;

@@ -73,9 +73,9 @@ class Restarts final : public Module {
     if (newly_ended || newly_unwanted || released) stopped_.insert(after->id);
   }
 
-  void decide(store::Draft& draft, model::WallTime now, Turn& turn) override {
-    release_due(draft, now, turn);
-    inherited_.work_off(draft, turn, [&](model::TaskId id, store::Budget& budget) {
+  void decide(store::Draft& draft, model::WallTime now, Turn& batch) override {
+    release_due(draft, now, batch);
+    inherited_.work_off(draft, batch, [&](model::TaskId id, store::Budget& budget) {
       budget.charge(store::kReadsPerWrite * draft.weight_of(id));
       stopped_.insert(id);
       return true;
@@ -86,8 +86,8 @@ class Restarts final : public Module {
   }
 
  private:
-  void release_due(store::Draft& draft, model::WallTime now, Turn& turn) {
-    for (const model::TaskId id : waiting_.due(draft, now, turn.deadlines)) {
+  void release_due(store::Draft& draft, model::WallTime now, Turn& batch) {
+    for (const model::TaskId id : waiting_.due(draft, now, batch.deadlines)) {
       const store::Row<Task> task = draft.task(id);
       if (task && task->ended() && task->start_at > now) continue;
       waiting_.erase(id);

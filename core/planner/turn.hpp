@@ -51,7 +51,7 @@ class DueSet {
   // Calls `check(key, budget)` for the new keys in order, and then for the backlog in rotation.
   // `check` returns whether it is done with the key, and must advance if the budget isn't spent.
   template <class Check>
-  void work_off(const store::Draft& draft, Turn& turn, const Check& check) {
+  void work_off(const store::Draft& draft, Turn& batch, const Check& check) {
     const auto attempt = [&](Key key, size_t share, size_t& allowance) {
       store::Budget budget(draft, std::min(share, allowance));
       if (allowance == 0 || !check(key, budget)) defer(key);
@@ -59,12 +59,12 @@ class DueSet {
     };
     size_t waiting = fresh_.size();
     for (const Key& key : std::exchange(fresh_, {}))
-      attempt(key, std::max(turn.fresh / waiting--, kShareMin), turn.fresh);
-    for (; !backlog_.empty() && turn.backlog > 0; backlog_.pop_front()) {
+      attempt(key, std::max(batch.fresh / waiting--, kShareMin), batch.fresh);
+    for (; !backlog_.empty() && batch.backlog > 0; backlog_.pop_front()) {
       deferred_.erase(backlog_.front());
-      attempt(backlog_.front(), turn.backlog, turn.backlog);
+      attempt(backlog_.front(), batch.backlog, batch.backlog);
     }
-    turn.unfinished |= !backlog_.empty();
+    batch.unfinished |= !backlog_.empty();
   }
 
  private:

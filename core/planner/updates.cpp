@@ -88,21 +88,21 @@ class Updates final : public Module {
     updater.task_failed(failure);
   }
 
-  void decide(store::Draft& draft, model::WallTime now, Turn& turn) override {
+  void decide(store::Draft& draft, model::WallTime now, Turn& batch) override {
     // No command could remove the revisions of a stack without services.
     for (const std::string& stack : std::exchange(left_stacks_, {}))
       forget_empty_stack(draft, stack);
     for (; !by_time_.empty() && by_time_.begin()->first <= now; by_time_.erase(by_time_.begin()))
       due_.insert(by_time_.begin()->second);
     // Half of the backlog's allowance is kept for the updates, however many tasks end.
-    const size_t kept = turn.backlog / 2;
-    turn.backlog -= kept;
-    freed_.work_off(draft, turn, [&](model::NodeId node, store::Budget& budget) {
+    const size_t kept = batch.backlog / 2;
+    batch.backlog -= kept;
+    freed_.work_off(draft, batch, [&](model::NodeId node, store::Budget& budget) {
       offer_room(draft, node, budget);
       return true;
     });
-    turn.backlog += kept;
-    due_.work_off(draft, turn, [&](model::ServiceId id, store::Budget& budget) {
+    batch.backlog += kept;
+    due_.work_off(draft, batch, [&](model::ServiceId id, store::Budget& budget) {
       budget.set_weight(draft.weight_max(id));
       return advance(draft, id, now, budget);
     });

@@ -135,9 +135,9 @@ class VolumeClaims final : public Module {
     }
   }
 
-  void decide(store::Draft& draft, model::WallTime, Turn& turn) override {
+  void decide(store::Draft& draft, model::WallTime, Turn& batch) override {
     for (const auto& [service, slot] : std::exchange(due_, {})) update_claims(draft, service, slot);
-    budgeted_.work_off(draft, turn, [&](const auto& slot, store::Budget& budget) {
+    budgeted_.work_off(draft, batch, [&](const auto& slot, store::Budget& budget) {
       budget.charge(store::kReadsPerWrite + update_claims(draft, slot.first, slot.second));
       return true;
     });
@@ -146,9 +146,9 @@ class VolumeClaims final : public Module {
       next_claim_.emplace();
     }
     if (!next_claim_) return;
-    store::Budget budget(draft, turn.backlog);
-    turn.unfinished |= !drop_unused(draft, budget);
-    turn.backlog -= std::min(turn.backlog, budget.cost());
+    store::Budget budget(draft, batch.backlog);
+    batch.unfinished |= !drop_unused(draft, budget);
+    batch.backlog -= std::min(batch.backlog, budget.cost());
   }
 
  private:

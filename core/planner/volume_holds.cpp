@@ -26,17 +26,17 @@ using model::VolumeHold;
 constexpr size_t kPurposeBytesMax = 200;
 
 // The tasks that have the volume lease's volumes, wanted or not.
-std::vector<store::Row<Task>> held_tasks(const store::View& view, const VolumeHold& hold) {
+std::vector<store::Row<Task>> held_tasks(const store::View& view, const VolumeHold& lease) {
   std::vector<store::Row<Task>> tasks;
   const auto add = [&](const store::Row<Task>& task) {
     const auto is_mounted = [&](const std::string& name) {
       return store::mounts_volume(view, *task, name);
     };
-    if (task && !task->ended() && std::ranges::any_of(hold.volumes, is_mounted))
+    if (task && !task->ended() && std::ranges::any_of(lease.volumes, is_mounted))
       tasks.push_back(task);
   };
-  if (!hold.cluster_volume) view.each_task_of_node(hold.node, add);
-  if (const store::Row<model::ClusterVolume> volume = view.get(hold.cluster_volume)) {
+  if (!lease.cluster_volume) view.each_task_of_node(lease.node, add);
+  if (const store::Row<model::ClusterVolume> volume = view.get(lease.cluster_volume)) {
     for (const model::VolumeAttachment& one : volume->attachments) {
       for (const model::VolumeUser& user : one.users) add(view.task(user.id));
     }
@@ -46,12 +46,12 @@ std::vector<store::Row<Task>> held_tasks(const store::View& view, const VolumeHo
 
 // Chooses the node for a lease on a cluster volume. Prefers the node where the volume is, and then
 // a manager, which saves a hop.
-Status place_hold(const store::View& view, VolumeHold& hold) {
+Status place_hold(const store::View& view, VolumeHold& lease) {
   const auto volume =
-      hold.volumes.size() == 1 ? store::volume_named(view, hold.volumes[0]) : nullptr;
+      lease.volumes.size() == 1 ? store::volume_named(view, lease.volumes[0]) : nullptr;
   if (!volume || volume->state == model::StorageState::removing)
-    return fail(ErrorKind::not_found, "no such cluster volume: " + hold.volumes[0]);
-  hold.cluster_volume = volume->id;
+    return fail(ErrorKind::not_found, "no such cluster volume: " + lease.volumes[0]);
+  lease.cluster_volume = volume->id;
   int best = 0;
   view.each_node([&](const store::Row<model::Node>& node) {
     const model::VolumeAttachment* one = attachment_of(*volume, node->id);
@@ -60,32 +60,32 @@ Status place_hold(const store::View& view, VolumeHold& hold) {
       return;
     }
     best = rank;
-    hold.node = node->id;
+    lease.node = node->id;
   });
-  if (hold.node) return {};
+  if (lease.node) return {};
   return fail(ErrorKind::unavailable,
               "no node with the driver " + volume->spec.driver + " is ready");
 }
 
-Status check_new_hold(const store::View& view, const VolumeHold& hold) {
+Status check_new_hold(const store::View& view, const VolumeHold& lease) {
   Status free;
   view.each<VolumeHold>([&](const store::Row<VolumeHold>& other) {
-    const auto both = std::ranges::find_first_of(hold.volumes, other->volumes);
-    if (both != hold.volumes.end() && (other->node == hold.node || hold.cluster_volume))
-      free = fail(ErrorKind::conflict, "volume " + *both + " is held for " + other->purpose);
+    const auto both = std::ranges::find_first_of(lease.volumes, other->volumes);
+    if (both != lease.volumes.end() && (other->node == lease.node || lease.cluster_volume))
+      free = fail(ErrorKind::conflict, "volume " + *both + " is leased for " + other->purpose);
   });
-  if (!hold.writes || hold.stops_users) return free;
-  for (const store::Row<Task>& task : held_tasks(view, hold)) {
+  if (!lease.writes || lease.stops_users) return free;
+  for (const store::Row<Task>& task : held_tasks(view, lease)) {
     if (task->wanted()) {
       return fail(ErrorKind::conflict,
-                  "volume " + hold.volumes[0] + " is in use by service " + task->service_name);
+                  "volume " + lease.volumes[0] + " is in use by service " + task->service_name);
     }
   }
   return free;
 }
 
 tl::unexpected<Error> hold_has_expired() {
-  return fail(ErrorKind::not_found, "the hold on the volume has expired");
+  return fail(ErrorKind::not_found, "the lease on the volume has expired");
 }
 
 // The claims on a node, including those from before the machine left the cluster and joined again.
@@ -175,7 +175,7 @@ class VolumeHolds final : public Module {
  public:
   explicit VolumeHolds(model::IdSource& ids) : ids_(ids) {}
 
-  std::string_view name() const override { return "volume holds"; }
+  std::string_view name() const override { return "volume leases"; }
   std::optional<model::WallTime> next_deadline() const override { return first_end_; }
 
   // A node that returns may bring back a task.
@@ -186,16 +186,16 @@ class VolumeHolds final : public Module {
   void decide(store::Draft& draft, model::WallTime now, Turn&) override {
     if (!std::exchange(due_, false) && (!first_end_ || now < *first_end_)) return;
     first_end_.reset();
-    std::vector<store::Row<VolumeHold>> holds;
-    draft.each<VolumeHold>([&](const store::Row<VolumeHold>& hold) { holds.push_back(hold); });
-    for (const store::Row<VolumeHold>& hold : holds) {
-      if (hold->expires_at <= now) {
-        draft.erase(hold->id);
+    std::vector<store::Row<VolumeHold>> leases;
+    draft.each<VolumeHold>([&](const store::Row<VolumeHold>& lease) { leases.push_back(lease); });
+    for (const store::Row<VolumeHold>& lease : leases) {
+      if (lease->expires_at <= now) {
+        draft.erase(lease->id);
         continue;
       }
-      first_end_ = std::min(first_end_.value_or(hold->expires_at), hold->expires_at);
-      if (!hold->excludes_tasks()) continue;
-      for (const store::Row<Task>& seen : held_tasks(draft, *hold)) {
+      first_end_ = std::min(first_end_.value_or(lease->expires_at), lease->expires_at);
+      if (!lease->excludes_tasks()) continue;
+      for (const store::Row<Task>& seen : held_tasks(draft, *lease)) {
         if (const store::Row<Task> task = store::live_task(draft, {seen->id}))
           orchestrator::restart(draft, *task, orchestrator::RestartCause::volume_taken, now, ids_);
       }
@@ -214,41 +214,41 @@ std::unique_ptr<Module> make_volume_holds(model::IdSource& ids) {
   return std::make_unique<VolumeHolds>(ids);
 }
 
-Result<model::VolumeHoldId> hold_volumes(store::Draft& draft, VolumeHold hold, model::IdSource& ids,
-                                         model::WallTime now) {
-  if (hold.id) {
-    const store::Row<VolumeHold> known = draft.get(hold.id);
+Result<model::VolumeHoldId> hold_volumes(store::Draft& draft, VolumeHold lease,
+                                         model::IdSource& ids, model::WallTime now) {
+  if (lease.id) {
+    const store::Row<VolumeHold> known = draft.get(lease.id);
     if (!known) return hold_has_expired();
-    hold = *known;
+    lease = *known;
   } else {
-    if (hold.volumes.empty() || hold.volumes.size() > model::kMountsMax)
-      return fail(ErrorKind::invalid, "a hold names 1 to 256 volumes");
-    for (const std::string& name : hold.volumes) SKEP_TRY(model::validate_volume_name(name));
-    hold.purpose = model::printable(hold.purpose.substr(0, kPurposeBytesMax));
-    if (!hold.node) SKEP_TRY(place_hold(draft, hold));
-    SKEP_TRY(check_new_hold(draft, hold));
-    hold.id = {ids.next()};
-    if (const auto row = draft.get(hold.cluster_volume)) {
+    if (lease.volumes.empty() || lease.volumes.size() > model::kMountsMax)
+      return fail(ErrorKind::invalid, "a lease names 1 to 256 volumes");
+    for (const std::string& name : lease.volumes) SKEP_TRY(model::validate_volume_name(name));
+    lease.purpose = model::printable(lease.purpose.substr(0, kPurposeBytesMax));
+    if (!lease.node) SKEP_TRY(place_hold(draft, lease));
+    SKEP_TRY(check_new_hold(draft, lease));
+    lease.id = {ids.next()};
+    if (const auto row = draft.get(lease.cluster_volume)) {
       model::ClusterVolume volume = *row;
-      const auto use = hold.excludes_tasks() ? model::VolumeUse::owns : model::VolumeUse::observes;
-      model::add_user(volume, *draft.node(hold.node), {{hold.id.bits}, use});
+      const auto use = lease.excludes_tasks() ? model::VolumeUse::owns : model::VolumeUse::observes;
+      model::add_user(volume, *draft.node(lease.node), {{lease.id.bits}, use});
       draft.put(std::move(volume));
     }
   }
-  hold.expires_at = now + kHoldLease;
-  draft.put(hold);
-  return hold.id;
+  lease.expires_at = now + kHoldLease;
+  draft.put(lease);
+  return lease.id;
 }
 
 Status end_hold(store::Draft& draft, model::VolumeHoldId id, model::NodeId moved_to) {
-  const store::Row<VolumeHold> hold = draft.get(id);
-  if (!hold) return hold_has_expired();
+  const store::Row<VolumeHold> lease = draft.get(id);
+  if (!lease) return hold_has_expired();
   const store::Row<model::Node> node = draft.node(moved_to);
   if (moved_to && !node) return fail(ErrorKind::not_found, "node " + moved_to.str() + " not found");
   draft.erase(id);
   if (!node) return {};
-  for (const store::Row<VolumeClaim>& before : claims_on(draft, hold->node)) {
-    if (std::ranges::count(hold->volumes, before->volume) == 0) continue;
+  for (const store::Row<VolumeClaim>& before : claims_on(draft, lease->node)) {
+    if (std::ranges::count(lease->volumes, before->volume) == 0) continue;
     VolumeClaim claim = *before;
     claim.node = moved_to;
     claim.former_hostname = std::exchange(claim.hostname, node->description.hostname);
@@ -258,15 +258,15 @@ Status end_hold(store::Draft& draft, model::VolumeHoldId id, model::NodeId moved
   return {};
 }
 
-std::string hold_obstacle(const store::View& view, const VolumeHold& hold) {
-  if (!hold.cluster_volume) {
-    const std::vector<store::Row<Task>> tasks = held_tasks(view, hold);
-    if (!hold.excludes_tasks() || tasks.empty()) return {};
+std::string hold_obstacle(const store::View& view, const VolumeHold& lease) {
+  if (!lease.cluster_volume) {
+    const std::vector<store::Row<Task>> tasks = held_tasks(view, lease);
+    if (!lease.excludes_tasks() || tasks.empty()) return {};
     return "waiting for " + model::task_name(*tasks.front()) + " to stop";
   }
-  const store::Row<model::ClusterVolume> volume = view.get(hold.cluster_volume);
+  const store::Row<model::ClusterVolume> volume = view.get(lease.cluster_volume);
   if (!volume) return "the volume was removed";
-  const Status granted = model::check_grant(*volume, hold.node, {hold.id.bits});
+  const Status granted = model::check_grant(*volume, lease.node, {lease.id.bits});
   if (granted) return {};
   return granted.error().message.empty() ? "attaching the volume" : granted.error().message;
 }

@@ -19,14 +19,14 @@ inline constexpr model::Nanoseconds kHoldLease = std::chrono::seconds(30);
 // gets a node that can attach that volume. Errors: invalid; not_found, also once it has expired;
 // conflict with another volume lease, or if it writes beside a task; unavailable without such a
 // node.
-Result<model::VolumeHoldId> hold_volumes(store::Draft& draft, model::VolumeHold hold,
+Result<model::VolumeHoldId> hold_volumes(store::Draft& draft, model::VolumeHold lease,
                                          model::IdSource& ids, model::WallTime now);
 
 // With `moved_to`, the claims on the volume lease's volumes go to that node. Errors: not_found.
 Status end_hold(store::Draft& draft, model::VolumeHoldId id, model::NodeId moved_to);
 
 // What the volume lease's client must still wait for; empty if it can begin.
-std::string hold_obstacle(const store::View& view, const model::VolumeHold& hold);
+std::string hold_obstacle(const store::View& view, const model::VolumeHold& lease);
 
 // The local volume `name` of the node `from`, and all that a slot uses together with it. Errors:
 // conflict if one of their services can't run on `to`; not_found for `to`.

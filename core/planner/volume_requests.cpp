@@ -95,8 +95,8 @@ Status begin_removal(const store::View& view, ClusterVolume& volume) {
         user = "service " + service->name;
     });
   });
-  view.each<model::VolumeHold>([&](const store::Row<model::VolumeHold>& hold) {
-    if (hold->cluster_volume == volume.id) user = hold->purpose;
+  view.each<model::VolumeHold>([&](const store::Row<model::VolumeHold>& lease) {
+    if (lease->cluster_volume == volume.id) user = lease->purpose;
   });
   if (!user.empty()) return fail(ErrorKind::conflict, "it is in use by " + user);
   if (std::ranges::count(volume.snapshots, StorageState::removing, &model::VolumeSnapshot::state) <

@@ -51,8 +51,8 @@ struct ExpectedVolumes {
         home.policy == model::VolumePolicy::pin && claim.node && claim.node != home.node->id;
   }
 
-  void add_shared(const VolumeGroup& sharers) {
-    for (const auto& [volume, claim] : sharers.claims_at_home) add(*claim, *sharers.home);
+  void add_shared(const VolumeGroup& group) {
+    for (const auto& [volume, claim] : group.claims_at_home) add(*claim, *group.home);
   }
 };
 
@@ -99,11 +99,11 @@ store::Row<Task> removed_sharer(const store::View& view, const Task& task, model
 }
 
 // Whether the task's local volumes let it run on the node.
-bool volumes_allow(const store::View& view, const Task& task, const VolumeGroup& sharers,
+bool volumes_allow(const store::View& view, const Task& task, const VolumeGroup& group,
                    const store::Row<model::Node>& node) {
   if (removed_sharer(view, task, node->id)) return false;
-  const std::optional<Home> home = home_in(view, sharers, task);
-  if (!home) return suits_group(view, sharers, node);
+  const std::optional<Home> home = home_in(view, group, task);
+  if (!home) return suits_group(view, group, node);
   return home->policy == model::VolumePolicy::move || (!home->apart && home->node == node);
 }
 
@@ -122,7 +122,7 @@ class GroupPass {
 
   // Tasks with a volume node go first, so that no other task takes their room.
   Placed run(const std::vector<store::Row<Task>>& tasks) {
-    std::optional<VolumeGroup> sharers;
+    std::optional<VolumeGroup> group;
     std::vector<store::Row<Task>> free;
     VolumeChooser chooser(draft_, now_);
     size_t tried = 0;
@@ -138,14 +138,14 @@ class GroupPass {
       }
       budget_.charge(fit->users / kNodesPerRead);
       demand_.volumes = std::move(*fit);
-      if (!sharers) sharers = shared_.group_of(draft_, volumes_shared_by(draft_, *task));
-      if (!sharers->home && !sharers->services.empty()) {
-        if (place_first_sharer(task, *sharers)) sharers.reset();  // the group has a volume node now
+      if (!group) group = shared_.group_of(draft_, volumes_shared_by(draft_, *task));
+      if (!group->home && !group->services.empty()) {
+        if (place_first_sharer(task, *group)) group.reset();  // the group has a volume node now
         continue;
       }
-      std::optional<Home> home = home_in(draft_, *sharers, *task);
+      std::optional<Home> home = home_in(draft_, *group, *task);
       if (!home) home = home_under_former_name(*task);
-      if (home && keep_at_home(task, *home, *sharers)) continue;
+      if (home && keep_at_home(task, *home, *group)) continue;
       Refusals ignored;
       if (demand_.volumes.is_empty()) {
         free.push_back(std::move(task));
@@ -172,13 +172,13 @@ class GroupPass {
   }
 
   // The task's local volumes that were last used at its volume node, or moved there.
-  ExpectedVolumes volumes_at(const Home& home, const Task& task, const VolumeGroup& sharers) {
+  ExpectedVolumes volumes_at(const Home& home, const Task& task, const VolumeGroup& group) {
     ExpectedVolumes expected;
     for (const std::string& volume : store::slot_volumes(draft_, task)) {
       const auto claim = shared_.nearest_claim(draft_, task, volume, budget_);
       if (claim && node_of(draft_, *claim) == home.node) expected.add(*claim, home);
     }
-    expected.add_shared(sharers);
+    expected.add_shared(group);
     return expected;
   }
 
@@ -194,7 +194,7 @@ class GroupPass {
   }
 
   // Places the task at its volume node, or lets it wait. Returns false if it must go elsewhere.
-  bool keep_at_home(const store::Row<Task>& task, const Home& home, const VolumeGroup& sharers) {
+  bool keep_at_home(const store::Row<Task>& task, const Home& home, const VolumeGroup& group) {
     Refusals refused;
     if (home.node && !home.is_split()) {
       const store::Row<Task> former = removed_sharer(draft_, *task, home.node->id);
@@ -203,7 +203,7 @@ class GroupPass {
             task, "waiting for a task of the removed service " + former->service_name + " to stop");
         return true;
       }
-      if (try_node(task, home.node->id, refused, volumes_at(home, *task, sharers))) return true;
+      if (try_node(task, home.node->id, refused, volumes_at(home, *task, group))) return true;
       if (fits_soon(draft_, demand_, *task, home.node)) {
         leave_pending(task, "waiting for a task on " + home.claim->hostname + " to stop");
         return true;
@@ -225,11 +225,11 @@ class GroupPass {
 
   // Chooses the node for all services that share the task's volumes. Returns whether the task got
   // one.
-  bool place_first_sharer(const store::Row<Task>& task, const VolumeGroup& sharers) {
-    if (!to_avoid_) to_avoid_ = nodes_to_avoid(draft_, sharers, loads_, demand_, unsuitable_);
+  bool place_first_sharer(const store::Row<Task>& task, const VolumeGroup& group) {
+    if (!to_avoid_) to_avoid_ = nodes_to_avoid(draft_, group, loads_, demand_, unsuitable_);
     const Result<std::set<model::NodeId>>& nodes = *to_avoid_;
     if (const std::optional<Home> home = home_of(draft_, *task)) {  // of a volume that isn't shared
-      keep_at_home(task, *home, sharers);
+      keep_at_home(task, *home, group);
     } else if (!nodes) {
       leave_pending(task, nodes.error().message, unsuitable_, /*fits_no_node=*/true);
     } else {
@@ -361,9 +361,9 @@ bool share_place(store::Draft& draft, const Task& old, const Task& next, model::
   demand.volumes = std::move(*fit);
   if (!Refusals().passes(demand, {load, copies_on(draft, demand, old.node, old.id)})) return false;
   const std::vector<std::string> shared = volumes_shared_by(draft, next);
-  const VolumeGroup sharers =
+  const VolumeGroup group =
       shared.empty() ? VolumeGroup() : SharedVolumes(draft).group_of(draft, shared);
-  if (!volumes_allow(draft, next, sharers, node)) return false;
+  if (!volumes_allow(draft, next, group, node)) return false;
   Task placed = at_node(next, old.node, now);
   placed.generic_resources = *load.generic_share(demand.reserved);
   placed.desired = TaskState::ready;
@@ -372,7 +372,7 @@ bool share_place(store::Draft& draft, const Task& old, const Task& next, model::
   placed.volumes = demand.volumes.volumes;
   ExpectedVolumes expected{old.expected_volumes,
                            old.awaits_expected_volumes && old.status.state < TaskState::starting};
-  expected.add_shared(sharers);
+  expected.add_shared(group);
   placed.expected_volumes = std::move(expected.names);
   placed.awaits_expected_volumes = expected.are_awaited;
   enroll(draft, placed);
@@ -391,9 +391,9 @@ bool shares_place(const store::View& view, const Task& task) {
 
 void enforce(store::Draft& draft, model::NodeId node_id, model::WallTime now,
              const std::function<bool(const Task&)>& is_moved) {
-  const store::Row<model::Node> held = draft.node(node_id);
-  if (!held || held->spec.availability != model::NodeAvailability::active) return;
-  const model::Node& node = *held;
+  const store::Row<model::Node> node_row = draft.node(node_id);
+  if (!node_row || node_row->spec.availability != model::NodeAvailability::active) return;
+  const model::Node& node = *node_row;
   std::vector<store::Row<Task>> tasks;
   draft.each_task_of_node(node_id, [&](const store::Row<Task>& task) {
     if (task->wanted() && !task->ended()) tasks.push_back(task);

@@ -79,8 +79,8 @@ Status narrow(const store::View& view, const Task& task, VolumeUse use, const Cl
   for (const model::VolumeUser& user : there.users) {
     const bool conflicts = model::uses_conflict(spec.sharing, use, user.use);
     must_end |= conflicts;
-    const auto hold = user.is_hold() ? view.get(model::VolumeHoldId{user.id.bits}) : nullptr;
-    if (hold && conflicts) return wait_because(spec.name, "is held for " + hold->purpose);
+    const auto lease = user.is_hold() ? view.get(model::VolumeHoldId{user.id.bits}) : nullptr;
+    if (lease && conflicts) return wait_because(spec.name, "is leased for " + lease->purpose);
     if (!conflicts && !spec.is_for_one_node()) continue;
     const store::Row<Task> other = store::live_task(view, user);
     if (!other || in_one_slot(task, *other)) continue;
@@ -210,16 +210,16 @@ Status check_no_local_data(const store::View& view, const Task& task, const std:
 // node is another one.
 Status heed_holds(const store::View& view, const Task& task, VolumeFit& fit) {
   Status free;
-  view.each<model::VolumeHold>([&](const store::Row<model::VolumeHold>& hold) {
-    if (hold->cluster_volume || !hold->excludes_tasks()) return;
+  view.each<model::VolumeHold>([&](const store::Row<model::VolumeHold>& lease) {
+    if (lease->cluster_volume || !lease->excludes_tasks()) return;
     Task there = task;
-    there.node = hold->node;
-    for (const std::string& name : hold->volumes) {
+    there.node = lease->node;
+    for (const std::string& name : lease->volumes) {
       if (!store::mounts_volume(view, there, name)) continue;
-      fit.barred.insert(hold->node);
+      fit.barred.insert(lease->node);
       const std::optional<Home> home = home_of(view, task);
       const model::NodeId own = home && home->node ? home->node->id : task.slot.node;
-      if (!own || own == hold->node) free = wait_because(name, "is held for " + hold->purpose);
+      if (!own || own == lease->node) free = wait_because(name, "is leased for " + lease->purpose);
     }
   });
   return free;

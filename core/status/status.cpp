@@ -220,7 +220,7 @@ class Assessment {
     for (const store::Row<model::Node>& node : ready_) {
       for (const model::Port port : node->description.ports_in_use)
         add(Check::networks, *node, "doesn't serve port " + model::port_text(port),
-            "a process or a plain container had it first; stop that one");
+            "a process or a standalone container had it first; stop that one");
       const auto asked = facts_.vitals.find(node->id);
       if (asked == facts_.vitals.end()) continue;
       const Vitals& vitals = asked->second;

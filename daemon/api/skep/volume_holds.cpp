@@ -42,7 +42,7 @@ Result<model::VolumeHold> named_hold(const Context& context, const Request& requ
   SKEP_TRY_ASSIGN(const store::View* store, need_store(context));
   const auto id = model::VolumeHoldId::parse(request.parameter("id"));
   if (const store::Row<model::VolumeHold> hold = id ? store->get(*id) : nullptr) return *hold;
-  return fail(ErrorKind::not_found, "the hold on the volume has expired");
+  return fail(ErrorKind::not_found, "the lease on the volume has expired");
 }
 
 Answer create_hold(Context& context, const Request& request, Exchange&) {

@@ -86,11 +86,11 @@ TEST_CASE_METHOD(ImageDraft, "a replaced build stays until the next push, or whi
   CHECK(builds() == "cde");
 }
 
-TEST_CASE_METHOD(ImageDraft, "a held image can't be removed while a service needs it") {
+TEST_CASE_METHOD(ImageDraft, "a stored image can't be removed while a service needs it") {
   REQUIRE(push("app:1", 'a') == "");
   REQUIRE(push("twin:1", 'a') == "");
   deploy("app:1@" + digest_of_build('a'));
-  CHECK(remove("app") == "the managers hold no image app");
+  CHECK(remove("app") == "the managers store no image app");
   CHECK(remove("app:1") == "image app:1 is used by service web");
   CHECK(remove("twin@" + digest_of_build('a')) == "");
   CHECK(remove("app:1", planner::ImageUse::present) == "image app:1 is used by service web");
@@ -101,7 +101,7 @@ TEST_CASE_METHOD(ImageDraft, "a held image can't be removed while a service need
   CHECK(builds() == "");
 }
 
-TEST_CASE_METHOD(ImageDraft, "a task keeps its held image, and only its node may read that") {
+TEST_CASE_METHOD(ImageDraft, "a task keeps its stored image, and only its node may read that") {
   const model::NodeId node{{2, 2}};
   const model::NodeId other{{3, 3}};
   REQUIRE(push("app:1", 'a') == "");
@@ -115,9 +115,9 @@ TEST_CASE_METHOD(ImageDraft, "a task keeps its held image, and only its node may
   CHECK(remove("app:1", planner::ImageUse::present) == "image app:1 is used by service web");
 }
 
-TEST_CASE_METHOD(ImageDraft, "the number of held images is limited") {
+TEST_CASE_METHOD(ImageDraft, "the number of stored images is limited") {
   for (size_t i = 0; i < planner::kHeldImagesMax; ++i) {
     REQUIRE(push("app:" + std::to_string(i), 'a') == "");
   }
-  CHECK(push("app:more", 'a').starts_with("the managers can hold 256 images at most"));
+  CHECK(push("app:more", 'a').starts_with("the managers can store 256 images at most"));
 }

@@ -26,7 +26,7 @@ TEST_CASE("a port on one address needs no admin") {
   CHECK(model::host_access(spec).empty());
 }
 
-TEST_CASE("a drain warns of every sharer") {
+TEST_CASE("a drain warns of every service that shares a volume") {
   World world(2);
   for (const char* name : {"a", "b"}) world.create(sharer_spec(name));
   world.agents_obey();
@@ -34,7 +34,7 @@ TEST_CASE("a drain warns of every sharer") {
             .starts_with("the tasks of a, b stop"));
 }
 
-TEST_CASE("a volume that its node finds to be on a server ties no sharer to that node") {
+TEST_CASE("a volume that its node finds to be on a server ties no service to that node") {
   World world(2);
   const auto first = world.tasks(world.create(sharer_spec("a"))).at(0);
   REQUIRE(world.set_availability(0, model::NodeAvailability::pause));

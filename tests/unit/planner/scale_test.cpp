@@ -59,14 +59,15 @@ TEST_CASE(
   CHECK(world.store().task_count() == 0);
 }
 
-TEST_CASE("a small service is placed in its own turn while large ones wait") {
+TEST_CASE("a small service is placed in its own batch while large ones wait") {
   StepwiseWorld world;
   for (const char* name : {"a", "b", "c"}) world.create(name, 1000);
   CHECK(world.count(world.create("small", 3), TaskState::assigned) == 3);
   CHECK(world.unfinished());
 }
 
-TEST_CASE("a failed task and a dead node fit into one short turn beside a thousand pending tasks") {
+TEST_CASE(
+    "a failed task and a dead node fit into one short batch beside a thousand pending tasks") {
   StepwiseWorld world;
   const model::ServiceId web = world.run(World::spec("web", 200));
   model::ServiceSpec blocked = World::spec("blocked", 1000);
@@ -80,7 +81,7 @@ TEST_CASE("a failed task and a dead node fit into one short turn beside a thousa
   CHECK(world.count(web, TaskState::assigned) == 6);
 }
 
-TEST_CASE("pending tasks take all the room that becomes free, however many turns that needs") {
+TEST_CASE("pending tasks take all the room that becomes free, however many batches that needs") {
   StepwiseWorld world(2);
   model::ServiceSpec spec = World::spec("first", 800);
   spec.task.reservations.emplace().nano_cpus = 10'000'000;  // 400 fit on a node
@@ -126,7 +127,7 @@ TEST_CASE("the search in a pool chooses the node that a look at all nodes would"
   }
 }
 
-TEST_CASE("a step of an update of a thousand slots fits into one short turn") {
+TEST_CASE("a step of an update of a thousand slots fits into one short batch") {
   StepwiseWorld world;
   model::ServiceSpec spec = World::spec("web", 1000);
   spec.update.emplace().delay = 1min;
@@ -150,7 +151,7 @@ TEST_CASE("a step of an update of a thousand slots fits into one short turn") {
   CHECK(world.count(web, TaskState::shutdown) == 1000);
 }
 
-TEST_CASE("a job begins its next slot in one short turn, however many it has completed") {
+TEST_CASE("a job begins its next slot in one short batch, however many it has completed") {
   StepwiseWorld world;
   model::ServiceSpec spec = World::spec("job", 0);
   spec.mode = model::ReplicatedJob{1, 400};

@@ -193,7 +193,7 @@ TEST_CASE(
   CHECK(model::update_state_name(*world.store().service(web)->rollout) == "completed");
 }
 
-TEST_CASE("whatever happens between short turns, a new leader finds nothing left to do") {
+TEST_CASE("whatever happens between short batches, a new leader finds nothing left to do") {
   const uint64_t seed = GENERATE(range(0u, 100u));
   CAPTURE(seed);
   RandomEvents(seed).run();

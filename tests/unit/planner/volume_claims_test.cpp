@@ -44,8 +44,9 @@ TEST_CASE_METHOD(ClaimsWorld, "a service that is created again finds its volume"
   CHECK(tasks(run("db")).at(0)->node == node(1));
 }
 
-TEST_CASE_METHOD(ClaimsWorld,
-                 "a node that joins again gets its slot back, and an older namesake doesn't") {
+TEST_CASE_METHOD(
+    ClaimsWorld,
+    "a node that joins again gets its slot back, and an older one of its name doesn't") {
   const model::ServiceId db = run("db");
   REQUIRE(set_availability(0, model::NodeAvailability::active));
   REQUIRE(ask(planner::remove_node, node(1), /*force=*/true, now()));
@@ -70,7 +71,7 @@ TEST_CASE_METHOD(ClaimsWorld, "a claim ends when its node finds that the volume 
   CHECK(store().task(task->id)->status.nonlocal_volumes.size() == 1);
 }
 
-TEST_CASE("the claims of many tasks with many volumes are written in several turns") {
+TEST_CASE("the claims of many tasks with many volumes are written in several batches") {
   World world(1, planner::kTurnReads);
   model::ServiceSpec wanted = World::spec("db", 30);
   for (int i = 0; i < 100; ++i) {

@@ -14,7 +14,7 @@ model::ServiceSpec heavy_spec(uint64_t replicas) {
   return spec;
 }
 
-TEST_CASE("a turn creates few heavy tasks, and a usual service does not wait for them") {
+TEST_CASE("a batch creates few heavy tasks, and a usual service does not wait for them") {
   World world(3, planner::kTurnReads);
   const model::ServiceId heavy = world.create(heavy_spec(200));
   CHECK(world.tasks(heavy).size() < 20);

@@ -35,7 +35,8 @@ struct GuestWorld : World {
 };
 
 TEST_CASE(
-    "a plain container keeps its overlay address while it is listed, also under a new leader") {
+    "a standalone container keeps its overlay address while it is listed, also under a new "
+    "leader") {
   GuestWorld world;
   REQUIRE(world.set(0, {world.guest("a"), world.guest("b", "10.9.0.6")}));
   CHECK(world.addresses(0) == "a=10.9.0.2/29 b=10.9.0.6/29 ");
@@ -84,7 +85,8 @@ TEST_CASE("a node that is down loses its containers' addresses, and can ask for 
   CHECK(world.addresses(0) == "a=10.9.0.2/29 ");
 }
 
-TEST_CASE("a node can't choose a guest's id or address, enter a closed network, or list too much") {
+TEST_CASE(
+    "a node can't choose an endpoint's id or address, enter a closed network, or list too much") {
   GuestWorld world;
   model::OverlayGuest forged = world.guest("a");
   forged.id = {world.open.bits};
@@ -101,7 +103,7 @@ TEST_CASE("a node can't choose a guest's id or address, enter a closed network, 
   }
 }
 
-TEST_CASE("the feed lists a plain container until its node gives it up") {
+TEST_CASE("the feed lists a standalone container until its node gives it up") {
   GuestWorld world;
   world.edit(world.node(0), [](model::Node& node) { node.status.address = "192.0.2.1"; });
   endpoints::Index index(world.store());
@@ -139,7 +141,8 @@ TEST_CASE(
       agent::choose_bridge_subnet(model::Cidr(), used, model::default_bridge_pools()).has_value());
 }
 
-TEST_CASE("a plain container's interfaces keep their names while its other networks come and go") {
+TEST_CASE(
+    "a standalone container's interfaces keep their names while its other networks come and go") {
   model::TaskSpec spec;
   const auto name_on = [&](const char* target) {
     return model::plain_interface(spec, target).name;
