@@ -15,10 +15,10 @@ namespace skep::planner {
 // How long a volume lease lasts after each request. It outlasts an election.
 inline constexpr model::Nanoseconds kHoldLease = std::chrono::seconds(30);
 
-// Creates `hold`, or renews it if it has an id. Without a node it must name one cluster volume, and
-// gets a node that can attach that volume. Errors: invalid; not_found, also once it has expired;
-// conflict with another volume lease, or if it writes beside a task; unavailable without such a
-// node.
+// Creates `lease`, or renews it if it has an id. Without a node it must name one cluster volume,
+// and gets a node that can attach that volume. Errors: invalid; not_found, also once it has
+// expired; conflict with another volume lease, or if it writes beside a task; unavailable without
+// such a node.
 Result<model::VolumeHoldId> hold_volumes(store::Draft& draft, model::VolumeHold lease,
                                          model::IdSource& ids, model::WallTime now);
 

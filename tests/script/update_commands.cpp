@@ -63,6 +63,10 @@ model::UpdateConfig& rollback_of(ServiceSpec& spec) {
   return spec.rollback ? *spec.rollback : spec.rollback.emplace();
 }
 
+model::VolumeDriverConfig& driver_of(ServiceSpec& spec) {
+  return spec.task.container.mounts.at(0).volume.emplace().driver.emplace();
+}
+
 model::ReplicatedJob& job_of(ServiceSpec& spec) {
   return std::get<model::ReplicatedJob>(spec.mode);
 }
@@ -106,9 +110,9 @@ const std::map<std::string, Setting> kSettings = {
     {"and-volume",
      SKEP_SETS(s.task.container.mounts.push_back({model::MountType::volume, v, "/" + v}))},
     {"device",  // of the volume
-     SKEP_SETS(s.task.container.mounts.at(0).volume.emplace().driver.emplace().options["device"] = v)},
+     SKEP_SETS(driver_of(s).options["device"] = v)},
     {"driver",  // of the volume
-     SKEP_SETS(s.task.container.mounts.at(0).volume.emplace().driver.emplace().name = v)},
+     SKEP_SETS(driver_of(s).name = v)},
     {"cluster",
      SKEP_SETS(s.task.container.mounts = {{model::MountType::cluster, v, "/data"}})},
     {"readonly",

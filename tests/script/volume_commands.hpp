@@ -1,12 +1,12 @@
 // The commands of transcripts that concern cluster volumes and volume leases.
 //
-//   driver none|volume|node            all nodes get the drivers "disk" and "share", with that fence
+//   driver none|volume|node            nodes get the drivers "disk" and "share", with that fence
 //   driver plain                       the same, but without cluster volumes
 //   volume create NAME KEY=VALUE...    keys: driver, group, scope, sharing, availability, bytes
 //   volume update NAME KEY=VALUE...
 //   volume rm|forget|release NAME      `forget` is `rm --force`
 //   volume snapshot|rm-snapshot NAME SNAPSHOT
-//   steps [ACTION OUTCOME]             nodes that are up do all steps; ACTION ends so, once a volume
+//   steps [ACTION OUTCOME]             live nodes do all steps; a volume stops when ACTION ends so
 //   refused NAME NODE                  the storage refuses the stage before a mount
 //   hold NAME NODE read|write|stop     NODE 0: a cluster volume
 //   unhold [NODE]                      ends the last hold; its volumes have moved to NODE
