@@ -13,9 +13,9 @@ import sys
 from PIL import Image
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent
-sys.path += [str(ROOT / "tests/integration"), str(ROOT / "tests/endurance")]
-from browser import Browser, link, skep  # noqa: E402
-from playground import playground  # noqa: E402
+sys.path.append(str(ROOT / "tests/nodes"))
+from browser import Browser, link  # noqa: E402
+from harness import node1, playground  # noqa: E402
 
 IDLE = "busybox:1.28.3 sleep 9999"
 SHOP = {
@@ -36,13 +36,13 @@ VIEWS = ("", "services", "services/shop_web", "services/shop_mail", "services/sh
 def deploy(page):
     """A shop with one broken service, and one in the middle of an update."""
     for network in ("front", "back"):
-        skep(f"network create -d overlay {network}")
-    skep("secret create db_password -", stdin="example")
+        node1.skep(f"network create -d overlay {network}")
+    node1.skep("secret create db_password -", input="example")
     for name, options in SHOP.items():
-        skep(f"service create -d --init --name shop_{name} --label com.docker.stack.namespace=shop {options}")
+        node1.skep(f"service create -d --init --name shop_{name} --label com.docker.stack.namespace=shop {options}")
     page.log_in(link())
     page.sees("21 running tasks")
-    skep("service update -d --image httpd:2.4.35 shop_web")
+    node1.skep("service update -d --image httpd:2.4.35 shop_web")
     page.sees("4 new")
     page.refresh()  # fills the gaps that the old tasks have left
     page.sees("SMTP_HOST")

@@ -26,7 +26,7 @@ import base_layer
 from base_layer import USERS, digest_of
 
 HERE = pathlib.Path(__file__).resolve().parent
-sys.path.append(str(HERE.parent / "integration"))
+sys.path.append(str(HERE.parent / "nodes"))
 from traffic import OUTSIDE, OUTSIDE_ADDRESS, inside
 
 REGISTRY = f"{OUTSIDE_ADDRESS}:5000"  # the nodes' mirror of docker.io

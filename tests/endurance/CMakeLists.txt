@@ -7,8 +7,8 @@ set_tests_properties(endurance_apps endurance_large_decision endurance_load endu
   endurance_networks endurance_restarts PROPERTIES RUN_SERIAL ON)
 # Another cluster could stall a skepd, and so raise an alert before its fault.
 set_tests_properties(endurance_monitoring PROPERTIES PROCESSORS 2)
-# These start containers as fast as they can, which would starve another cluster.
-set_tests_properties(endurance_chaos endurance_managers_chaos PROPERTIES PROCESSORS 2)
+# This starts containers as fast as it can, which would starve another cluster.
+set_tests_properties(endurance_chaos PROPERTIES PROCESSORS 2)
 # This starts sixteen Ceph clients at once.
 set_tests_properties(endurance_volume_rbd_kit PROPERTIES PROCESSORS 2)
 

@@ -13,7 +13,7 @@ SKEP=${SKEP:-$tree/out/bin/skep}
 SKEP_PLAYGROUND_DIR=${SKEP_PLAYGROUND_DIR:-/var/tmp/skep-test}
 SKEP_PLAYGROUND_PREFIX=${SKEP_PLAYGROUND_PREFIX:-node}
 export SKEP SKEP_PLAYGROUND_DIR SKEP_PLAYGROUND_PREFIX
-export PYTHONPATH=$tree/tests/integration:$tree/tests/endurance PYTHONDONTWRITEBYTECODE=1
+export PYTHONPATH=$tree/tests/integration:$tree/tests/nodes PYTHONDONTWRITEBYTECODE=1
 
 # Prints why the test can't run here. ctest treats 77 as "skipped".
 skip() { echo "SKIP: $*"; exit 77; }

@@ -7,17 +7,42 @@ at a time. A failed test prints the end of each node's log. `./dev nodes -k WORD
 A file whose tests build on the same services has the mark `cluster` instead, and uses `node1`, `node2` and so on. Its
 tests that do lasting damage come last. pytest.ini explains the marks.
 
+pytest collects soak_NAME.py and release_NAME.py only by name: `./dev soak` and `./dev test --release` run them.
+
 SPDX-License-Identifier: Apache-2.0
 """
 import inspect
 import os
+import random
 import shutil
 
 import pytest
 
-pytest.register_assert_rewrite("harness")
+pytest.register_assert_rewrite("chaos", "encrypted", "harness", "traffic", "volume_files")
 from harness import DOCKER, Cluster, log_tails
 from traffic import Load
+
+USED_SEED = pytest.StashKey()
+
+
+def pytest_addoption(parser):
+    parser.addoption("--seed", type=int, default=os.environ.get("SKEP_SEED") or random.randrange(10**9),
+                     help="repeats the choices of a random test, but not their timing")
+    parser.addoption("--rounds", type=int, help="how many faults a random test causes")
+    parser.addoption("--seconds", type=int, help="the length of the soaks `mesh` and `networks`")
+    parser.addoption("--rate", type=int, default=400, help="connections a second in the soak `mesh`")
+    parser.addoption("--syns", type=int, default=1_000_000, help="the size of the flood in test_flood.py")
+
+
+@pytest.fixture
+def option(pytestconfig):
+    """The options of the command line."""
+    return pytestconfig.option
+
+
+@pytest.fixture
+def seed(pytestconfig):
+    return pytestconfig.stash.setdefault(USED_SEED, pytestconfig.option.seed)
 
 
 @pytest.fixture(scope="module")
@@ -98,7 +123,9 @@ def pytest_runtest_makereport():
         report.sections.extend(log_tails())
 
 
-def pytest_terminal_summary(terminalreporter):
-    """Names the skipped tests in the form that tools/count_tests.py reads."""
+def pytest_terminal_summary(terminalreporter, config):
+    """Names the seed and the skipped tests, in the forms that `./dev test` reads."""
+    if USED_SEED in config.stash:
+        terminalreporter.write_line(f"seed {config.stash[USED_SEED]}")
     for report in terminalreporter.stats.get("skipped", []):
         terminalreporter.write_line(f"SKIP: {report.longrepr[2].removeprefix('Skipped: ')} [{report.nodeid}]")

@@ -10,7 +10,6 @@ import itertools
 import ssl
 import threading
 
-from playground import pid_of
 from traffic import socket_in
 
 SESSION, HEARTBEAT, STATUS, TUNNEL, TUNNEL_DATA = 10, 11, 13, 18, 19
@@ -57,7 +56,7 @@ class FakeWorker:
         self.thread = threading.Thread(target=self.loop.run_forever, daemon=True)
         self.thread.start()
         self.tasks = []
-        link = socket_in(f"/proc/{pid_of(node.number, 'skepd')}/ns/net")
+        link = socket_in(f"/proc/{node.pid()}/ns/net")
         node.stop_skepd()
         link.connect((manager.address, 2377))
         self.run(self.open_session(node, link))

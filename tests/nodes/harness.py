@@ -1,4 +1,4 @@
-"""A playground's cluster and nodes as objects, and the one way to wait for a state.
+"""A playground's cluster and nodes as objects, the Engine API's client, and the one way to wait for a state.
 
 Every command either succeeds and returns its output, or fails the test. A test that expects a failure names the
 message, as in `node.docker("rm web", fails="is running")`, so that a typing mistake can't pass for the refusal.
@@ -6,6 +6,8 @@ message, as in `node.docker("rm web", fails="is running")`, so that a typing mis
 SPDX-License-Identifier: Apache-2.0
 """
 import contextlib
+import hashlib
+import http.client
 import json
 import os
 import pathlib
@@ -13,15 +15,17 @@ import re
 import shlex
 import shutil
 import signal
+import socket
 import subprocess
+import threading
 import time
 
-import pytest
-
-from playground import DIR, POLL_S, PREFIX, SKEP, Lost, Reality, engine, folder, node_numbers
-from traffic import address_of, namespace_of
-
 TREE = pathlib.Path(__file__).resolve().parents[2]
+SKEP = os.environ.get("SKEP", str(TREE / "out/bin/skep"))
+BIN = pathlib.Path(SKEP).parent
+PLUGINS = BIN / "../lib/skep/plugins"
+DIR = os.environ.get("SKEP_PLAYGROUND_DIR", "/var/tmp/skep-test")
+PREFIX = os.environ.get("SKEP_PLAYGROUND_PREFIX", "node")
 # `./dev test` unpacks the client if the machine has none.
 DOCKER = shutil.which("docker") or TREE / "out/docker-cli/usr/bin/docker"
 # The playground's images. Both are busybox; the first serves /who on port 80.
@@ -30,11 +34,27 @@ BUSYBOX = "busybox:1.28.3"
 # Put before a command, it runs on another machine of the nodes' network.
 FROM_OUTSIDE = ("ip", "netns", "exec", "skep-net")
 LOG_LINES_SHOWN = 40
+POLL_S = 0.05
+# Each fault of `skep playground`, and the command that undoes it.
+UNDO = {"crash": "start", "cut": "heal", "kill": "start", "pause": "resume"}
+# For `needs`.
+CEPH = ("ceph-mon", "ceph-osd", "rbd-fuse", "/dev/fuse", "/dev/loop-control")
+
+
+def is_available(name):
+    if not name.startswith("/dev/"):
+        return bool(shutil.which(name))
+    try:
+        os.close(os.open(name, os.O_RDWR))
+        return True
+    except OSError:
+        return False
 
 
 def needs(*programs):
-    """A mark that skips the test unless these programs are installed. Each is a name in PATH, or a path."""
-    missing = [str(one) for one in programs if not shutil.which(one)]
+    """A mark that skips the test unless these programs or devices are there. Each is a name in PATH, or a path."""
+    import pytest  # the benchmarks and the screenshots use this file without pytest
+    missing = [str(one) for one in programs if not is_available(str(one))]
     return pytest.mark.skipif(bool(missing), reason=f"it needs {', '.join(missing)}")
 
 
@@ -107,10 +127,11 @@ def curl(*arguments, **options):
     return run(*FROM_OUTSIDE, "curl", "-sS", "--noproxy", "*", "--max-time", 5, *arguments, **options)
 
 
-def eventually(probe, *wanted, within_s=60):
+def eventually(probe, *wanted, within_s=60, every_s=None):
     """Calls `probe` until it returns `wanted`, or any true value if none is given. Returns that value.
 
     A failed assertion, command or request in `probe` means "not yet". At the deadline it fails the test.
+    The pauses grow, to leave the processors to the nodes. A caller that measures the time fixes them with `every_s`.
     """
     __tracebackhide__ = True
     began = time.monotonic()
@@ -122,11 +143,47 @@ def eventually(probe, *wanted, within_s=60):
         except (AssertionError, Lost):
             if time.monotonic() - began > within_s:
                 raise
-        time.sleep(min(POLL_S + (time.monotonic() - began) / 10, 0.5))  # a long wait leaves the processors to the nodes
+        time.sleep(every_s or min(POLL_S + (time.monotonic() - began) / 10, 0.5))
+
+
+class Repeated(threading.Thread):
+    """Within `with`: a thread calls `once` again and again. An exception ends it, and is raised after the block."""
+
+    def __init__(self, once=None, pause_s=0):
+        super().__init__(daemon=True)
+        self.once = once or self.once  # a subclass may define it
+        self.pause_s, self.over, self.exception = pause_s, threading.Event(), None
+
+    def __enter__(self):
+        self.start()
+        return self
+
+    def __exit__(self, *_):
+        self.over.set()
+        self.join()
+        if self.exception:
+            raise self.exception
+
+    def run(self):
+        try:
+            while not self.over.wait(self.pause_s):
+                self.once()
+        except Exception as exception:
+            self.exception = exception
 
 
 def playground(command, *arguments, **options):
     return run(SKEP, "playground", command, "--dir", DIR, *arguments, **options)
+
+
+def node_numbers():
+    """The numbers of the nodes of the playground that is up."""
+    with open(os.path.join(DIR, "playground.json")) as file:
+        return range(1, 1 + json.load(file)["nodes"])
+
+
+def folder(node):
+    return os.path.join(DIR, f"{PREFIX}{node}")
 
 
 def stop_registry():
@@ -140,18 +197,138 @@ def log_tails():
             for log in sorted(pathlib.Path(DIR).glob("*/skepd.log"))]
 
 
+class Lost(Exception):
+    """No reply arrived: the request may or may not have taken effect."""
+
+
+class Engine(http.client.HTTPConnection):
+    """An Engine API client. Without `keep_alive` it connects for each request, so it survives a killed daemon."""
+
+    def __init__(self, path, timeout=10, keep_alive=False):
+        super().__init__("skep", timeout=timeout)
+        self.path, self.keep_alive = str(path), keep_alive
+
+    def connect(self):
+        self.sock = socket.socket(socket.AF_UNIX)
+        self.sock.settimeout(self.timeout)
+        self.sock.connect(self.path)
+
+    def call(self, method, path, body=None):
+        """Returns (status, answer). Raises `Lost` if the connection broke or the outcome is unknown."""
+        status, text = self.exchange(method, path, body)
+        answer = json.loads(text) if text.strip() else {}
+        if status >= 500:
+            raise Lost(f"{status}: {answer}")
+        return status, answer
+
+    def exchange(self, method, path, body=None):
+        """Returns (status, bytes), whatever the status. A body is sent as JSON unless it is bytes."""
+        try:
+            self.request(method, "/v1.41" + path, body if isinstance(body, bytes | None) else json.dumps(body),
+                         {"Content-Type": "application/json", "Connection": "keep-alive" if self.keep_alive else "close"})
+            reply = self.getresponse()
+            text = reply.read()
+        except (OSError, http.client.HTTPException) as error:
+            self.close()
+            raise Lost(f"{type(error).__name__}: {error}") from error
+        if not self.keep_alive:
+            self.close()
+        return reply.status, text
+
+    def text(self, path):
+        status, text = self.exchange("GET", path)
+        assert status == 200, f"GET {path}: {status} {text}"
+        return text.decode()
+
+    def get(self, path):
+        status, answer = self.call("GET", path)
+        assert status == 200, f"GET {path}: {status} {answer}"
+        return answer
+
+    def change(self, method, path, body=None):
+        """Returns the answer, which must be a success."""
+        status, answer = self.call(method, path, body)
+        assert status < 300, f"{method} {path}: {status} {answer}"
+        return answer
+
+
+def service_spec(name, replicas, image=HTTPD):
+    return {"Name": name, "TaskTemplate": {"ContainerSpec": {"Image": image}},
+            "Mode": {"Replicated": {"Replicas": replicas}}}
+
+
+def container_id(task_id):
+    return hashlib.sha256(task_id.encode()).hexdigest()
+
+
+# One shell per inspection, because entering the node is slow. Each line has a kind, then the object.
+LOOK = r"""
+ctr -n k8s.io containers ls -q | sed 's/^/container /'
+ctr -n k8s.io tasks ls | awk 'NR > 1 {print "process", $1, $3, $2}'
+ctr -n k8s.io snapshots ls | awk '$3 == "Active" {print "snapshot", $1}'
+ctr -n k8s.io leases ls | awk 'NR > 1 {print "lease", $1}'
+ip -o link | awk '{print $2}' | sed -n 's/^\(skv[^@:]*\).*/interface \1/p'
+ls "$RUN/netns" 2>/dev/null | sed 's/^/namespace /'
+awk '{print $5}' /proc/self/mountinfo | grep "^$RUN/netns/" | sed 's/^/mount /'
+awk '{print $5}' /proc/self/mountinfo | grep '^/run/containerd/.*rootfs$' | sed 's/^/rootfs /'
+ls "$DATA/containers" 2>/dev/null | sed 's/^/files /'
+ls "$DATA/logs" 2>/dev/null | sed 's/^/log /'
+ls "$RUN/exec" 2>/dev/null | sed 's/^/exec /'
+find "$DATA" -path '*/started/*' | sed 's/^/started /'
+ls -d /run/containerd/io.containerd.runtime.v2.task/k8s.io/* 2>/dev/null | sed 's/^/bundle /'
+ls -d /sys/fs/cgroup/*/skep/$NODE/* /sys/fs/cgroup/skep/$NODE/* 2>/dev/null |
+  while read -r one; do [ -d "$one" ] && echo "cgroup $one"; done
+true
+"""
+
+
+class Reality:
+    """What containerd, the kernel and the disk have on one node, by kind. It never asks skepd."""
+
+    def __init__(self, node):
+        place = folder(node)
+        script = f"RUN={place}/run DATA={place}/data NODE={PREFIX}{node}\n{LOOK}"
+        self.found = {}
+        for line in Node(node).shell(script, stderr=subprocess.STDOUT).splitlines():
+            kind, rest = line.split(" ", 1)
+            self.found.setdefault(kind, set()).add(rest)
+
+    def kind(self, kind):
+        return self.found.get(kind, set())
+
+    def running(self):
+        """{container id: process id} of the containers whose process runs."""
+        parts = (line.split() for line in self.kind("process"))
+        return {one[0]: int(one[2]) for one in parts if one[1] == "RUNNING"}
+
+    def leftovers(self):
+        # A bundle alone is a few files in memory, which containerd removes at its next start.
+        left = {kind: sorted(found)[:3] for kind, found in self.found.items() if found and kind != "bundle"}
+        if not left and self.kind("bundle"):
+            print(f"left to containerd: {len(self.kind('bundle'))} bundles without a task")
+        return f"left behind: {left}" if left else ""
+
+
 class Node:
     """One machine. A `command` is split as a shell would, further arguments are not, and `options` are those of run()."""
 
-    def __init__(self, number):
+    def __init__(self, number, keep_alive=False):
         self.number = number
         self.name = f"{PREFIX}{number}"
-        self.address = address_of(number)
+        self.address = f"10.77.0.{10 + number}"
         self.folder = pathlib.Path(folder(number))  # also holds data/ and run/
         self.config, self.log, self.socket = (self.folder / name for name in ("skepd.toml", "skepd.log", "skep.sock"))
         self.host = f"unix://{self.socket}"
-        self.namespace = namespace_of(number)
-        self.api = engine(number, timeout=30)
+        self.namespace = f"/run/netns/skep-{self.name}"
+        self.kept_api = keep_alive and Engine(self.socket, 120, keep_alive)
+
+    def __repr__(self):
+        return self.name
+
+    @property
+    def api(self):
+        """A new client, so that threads can share a Node. With `keep_alive`, for benchmarks, always the same one."""
+        return self.kept_api or Engine(self.socket, 30)
 
     def docker(self, command, *arguments, **options):
         return run(DOCKER, "-H", self.host, *shlex.split(command), *arguments, **options)
@@ -175,9 +352,12 @@ class Node:
     def inspect(self, container):
         return self.get(f"/containers/{container}/json")
 
+    def run(self, command, *arguments, **options):
+        """Runs a program as root on the node, with its network, mounts and processes."""
+        return playground("exec", self.number, "--", *shlex.split(command), *arguments, **options)
+
     def shell(self, script, **options):
-        """Runs a script as root on the node, with its network, mounts and processes."""
-        return playground("exec", self.number, "--", "sh", "-c", script, **options)
+        return self.run("sh -c", script, **options)
 
     def get(self, path):
         """The Engine API's answer, which must be 200."""
@@ -185,9 +365,25 @@ class Node:
 
     def post(self, path, body=None):
         """The Engine API's answer, which must be a success."""
-        status, answer = self.api.call("POST", path, body)
-        assert status < 300, answer
-        return answer
+        return self.api.change("POST", path, body)
+
+    def delete(self, path):
+        return self.api.change("DELETE", path)
+
+    @contextlib.contextmanager
+    def editing(self, path):
+        """Yields the spec of a service, a node or the swarm, and stores what the block has made of it."""
+        found = self.get(path)
+        yield found["Spec"]
+        self.post(f"{path}/update?version={found['Version']['Index']}", found["Spec"])
+
+    def scale(self, service, replicas):
+        with self.editing(f"/services/{service}") as spec:
+            spec["Mode"]["Replicated"]["Replicas"] = replicas
+
+    def set_availability(self, node, availability, **deadline):
+        """Tries again if an election or a change of the node comes between."""
+        eventually(lambda: self.skep("node update --availability", availability, node.name), **deadline)
 
     def swarm(self):
         """What the node says about its own membership."""
@@ -202,10 +398,10 @@ class Node:
         return dict(row for row in rows if len(row) == 2)
 
     def leader(self):
-        """The leader that this manager names, as one of `node1` to `node4`."""
+        """The leader that this manager names."""
         managers = self.managers()
         assert "Leader" in managers.values()
-        return next(node for node in (node1, node2, node3, node4) if managers.get(node.name) == "Leader")
+        return next(node for node in all_nodes() if managers.get(node.name) == "Leader")
 
     def wait_for_managers(self, count):
         """Waits until this manager lists that many managers, all reachable and one leading, and all nodes as ready."""
@@ -213,7 +409,7 @@ class Node:
         eventually(self.count_ready, len(node_numbers()))
 
     def promote(self, *nodes):
-        """Waits until they vote: a new manager serves requests and stores images before it does."""
+        """Promotes the nodes, and waits until they vote: a new manager serves requests and stores images before it does."""
         for node in nodes:
             eventually(lambda: self.skep("node promote", node.name))  # the node's row may change meanwhile
         for node in nodes:
@@ -243,6 +439,10 @@ class Node:
         tasks = self.get("/tasks?filters=" + json.dumps({"service": [service]}, separators=",:"))
         return [task for task in tasks if state in (None, task["Status"]["State"])]
 
+    def running(self, service):
+        """The service's tasks that run, and are meant to."""
+        return [task for task in self.tasks(service, "running") if task["DesiredState"] == "running"]
+
     def playground(self, command, *arguments, **options):
         """`skep playground COMMAND` for this node: crash, kill, start, pause, resume, cut or heal."""
         return playground(command, self.number, *arguments, **options)
@@ -253,7 +453,7 @@ class Node:
 
     def leftovers(self):
         """Names what containers have left on the machine, or returns ""."""
-        return Reality(self.number).complaint_if_not_empty()
+        return Reality(self.number).leftovers()
 
     def pids(self, label):
         """The ids, in our PID namespace, of the processes that have this label in `skep playground pids`."""
@@ -290,6 +490,13 @@ class Node:
         self.playground(how)
         self.playground("start")
 
+    def use_small_disk(self, size):
+        """Restarts skepd with its data on a file system of this size."""
+        self.playground("kill")
+        self.shell(f"""set -e; cd {self.folder}; mv data old; mkdir data
+            mount -t tmpfs -o size={size},mode=711 small data; cp -a old/. data/""")
+        self.playground("start")
+
     def stop_skepd(self):
         """Stops skepd as systemd does. The containers go on."""
         os.kill(self.pid(), signal.SIGTERM)
@@ -297,7 +504,11 @@ class Node:
 
 
 # A Node holds only names and paths, so these stand for the nodes of whichever playground is up.
-node1, node2, node3, node4 = map(Node, (1, 2, 3, 4))
+node1, node2, node3, node4, node5, node6 = map(Node, range(1, 7))
+
+
+def all_nodes():
+    return [node1, node2, node3, node4, node5, node6][:len(node_numbers())]
 
 
 class Cluster:
@@ -306,7 +517,7 @@ class Cluster:
     def __init__(self, nodes=3, *options):
         self.remove()
         playground("up", "--hostname-prefix", PREFIX, "--nodes", nodes, *options)
-        self.nodes = [Node(number) for number in range(1, nodes + 1)]
+        self.nodes = all_nodes()
 
     @staticmethod
     def remove():

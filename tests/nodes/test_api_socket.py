@@ -8,8 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from harness import HTTPD, eventually, node1, run
-from playground import DIR
+from harness import DIR, HTTPD, eventually, node1, run
 from traffic import converged
 
 pytestmark = pytest.mark.cluster(1)

@@ -17,8 +17,8 @@ from subprocess import STDOUT
 import pytest
 
 import images
-from harness import TREE, Node, containing, eventually, needs, node1, node2, node3, stop_registry
-from playground import PREFIX, container_id, node_numbers
+from harness import (PREFIX, TREE, Node, container_id, containing, eventually, needs, node1, node2, node3, node_numbers,
+                     stop_registry)
 from traffic import OUTSIDE, Load, address_of, converged, get, replicas, wait_for_nodes
 
 pytestmark = pytest.mark.cluster(3)

@@ -20,8 +20,7 @@ import struct
 
 import pytest
 
-from harness import eventually, node1, node2, run_in
-from playground import PREFIX, node_numbers
+from harness import PREFIX, eventually, node1, node2, node_numbers, run_in
 from traffic import LIBC, OUTSIDE, OUTSIDE_ADDRESS, address_of, converged, create, get, inside, namespace_of, socket_in
 
 pytestmark = pytest.mark.cluster(2)

@@ -1,4 +1,4 @@
-"""Backups, restores and moves between a manager (node 1) and a worker. tests/endurance/backup_faults.py interrupts them.
+"""Backups, restores and moves between a manager (node 1) and a worker. tests/nodes/test_backup_faults.py interrupts them.
 
 SPDX-License-Identifier: Apache-2.0
 """
@@ -9,8 +9,7 @@ import tarfile
 
 import pytest
 
-from harness import HTTPD, Node, eventually, needs, node1, node2
-from playground import PREFIX
+from harness import HTTPD, PREFIX, Node, eventually, needs, node1, node2
 from traffic import converged
 from volume_files import (ARCHIVE, TAR, contents, described, ends, fill, new_volume, path_of, refused, runs_on, serve, start,
                           users_become)

@@ -9,8 +9,7 @@ import signal
 
 import pytest
 
-from harness import BUSYBOX, TREE, Matching, Node, eventually, node1, node2, node3, run
-from playground import SKEP
+from harness import BUSYBOX, SKEP, TREE, Matching, Node, eventually, node1, node2, node3, run
 from traffic import converged
 
 pytestmark = pytest.mark.cluster(3, "--no-cluster")

@@ -11,7 +11,6 @@ import time
 import pytest
 
 from harness import BUSYBOX, eventually
-from playground import pid_of
 
 
 def container_of(task):
@@ -81,7 +80,7 @@ def test_a_container_that_has_used_up_its_processes_becomes_unhealthy(node):
 def test_health_stays_while_containerd_hangs_and_the_node_says_so(node):
     node.docker(f"service create -d --name checked --health-cmd true --health-interval 1s --health-retries 2 {BUSYBOX} sleep 1d")
     container = container_of(eventually(lambda: node.tasks("checked", "running"))[0])
-    with frozen(pid_of(node.number, "containerd")):
+    with frozen(node.pid("containerd")):
         eventually(lambda: "has no result" in node.tasks("checked")[0]["Status"].get("Err", ""), within_s=90)
         eventually(lambda: node.skep("status", fails="takes no new tasks"))
         assert state_of(node, container)["Health"]["Status"] == "healthy"
@@ -99,8 +98,8 @@ def test_containers_with_a_dead_fuse_mount_get_a_new_one(new_cluster):
     node.docker(f"service create -d --name user --restart-condition on-failure --restart-delay 100ms {program}")
     eventually(lambda: node.tasks("user", "running"))
     node.docker("exec plain mkdir /data/kept")
-    os.kill(pid_of(1, "rclone"), signal.SIGKILL)
-    eventually(lambda: pid_of(1, "rclone"), 0)
+    os.kill(node.pid("rclone"), signal.SIGKILL)
+    eventually(lambda: node.pids("rclone"), [])
     node.playground("start")
     node.docker(f"run -d --name later {program}")  # the node's own path works again
     failed = eventually(lambda: node.tasks("user", "failed"))[0]

@@ -1,7 +1,7 @@
 """Tests encryption on two real nodes: first of one network, then of the whole cluster.
 
 `web` has a replica on each node, on the encrypted network `secret` and the clear one `open`. `echo` publishes a UDP
-port, and runs on node 2. tests/endurance/encryption_faults.py has power cuts and NAT.
+port, and runs on node 2. tests/nodes/test_encryption_faults.py has power cuts and NAT.
 
 SPDX-License-Identifier: Apache-2.0
 """
@@ -14,14 +14,13 @@ from subprocess import STDOUT
 
 import pytest
 
-from encrypted import (IN_KERNEL, PORT, Capture, Chatter, datagram_frame, forge, in_vault, listener, mac_of, mtu_of,
-                       offer_wireguard, private_key, received_until, send, wait_for_encrypted_fabrics, wait_for_repair,
-                       wrong_overlay)
-from harness import Node, after, containing, eventually, needs, node1, node2, run
-from playground import SKEP, node_numbers
+from encrypted import (IN_KERNEL, PORT, WIREGUARD, Capture, Chatter, datagram_frame, forge, in_vault, listener, mac_of,
+                       mtu_of, offer_wireguard, private_key, received_until, send, wait_for_encrypted_fabrics,
+                       wait_for_repair, wrong_overlay)
+from harness import SKEP, Node, after, containing, eventually, needs, node1, node2, node_numbers, run
 from traffic import OUTSIDE, OUTSIDE_ADDRESS, converged, socket_in, wrong_port
 
-pytestmark = [pytest.mark.cluster(2, "--no-cluster"), needs() if IN_KERNEL else needs("wireguard-go")]
+pytestmark = [pytest.mark.cluster(2, "--no-cluster"), needs(*WIREGUARD)]
 STACK = f"""
 services:
   web:
@@ -181,7 +180,7 @@ def test_nothing_goes_out_in_clear_while_keys_change():
         eventually(lambda: not {private_key(node) for node in node_numbers()} & set(before))
         eventually(lambda: wrong_overlay([one, other], "secret"), "")
         assert tunnel_sockets() == sockets, "the sockets"
-        if IN_KERNEL:  # with wireguard-go it takes longer, and is in tests/endurance
+        if IN_KERNEL:  # with wireguard-go it takes longer, and is in test_encryption_faults.py
             in_vault(1, "ip link delete skepwg")
             wait_for_repair(1)
             eventually(lambda: wrong_overlay([one, other], "secret"), "")

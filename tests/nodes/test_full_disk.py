@@ -8,7 +8,6 @@ import signal
 import pytest
 
 from harness import BUSYBOX, eventually
-from playground import pid_of
 
 CREATE = "service create -d --stop-signal KILL --restart-delay 100ms"
 
@@ -22,8 +21,8 @@ def use_small_disk(node, options):
     """Moves the data of skepd and of containerd to one tmpfs, which ends with the node."""
     node.stop_skepd()
     set_full_below(node, "1m")
-    os.kill(pid_of(node.number, "containerd"), signal.SIGTERM)
-    eventually(lambda: pid_of(node.number, "containerd"), 0)
+    os.kill(node.pid("containerd"), signal.SIGTERM)
+    eventually(lambda: node.pids("containerd"), [])
     node.shell(f"""set -e; cd {node.folder}; mkdir disk; mount -t tmpfs -o {options} small disk
         for name in data containerd; do cp -a $name disk; mount --bind disk/$name $name; done""")
     node.playground("start")

@@ -10,8 +10,7 @@ from subprocess import STDOUT
 
 import pytest
 
-from harness import node1, run
-from playground import SKEP
+from harness import SKEP, node1, run
 
 # They need no daemon, need this machine's Docker, or don't end.
 NOT_RUN = ("playground", "import", "plugin new", "plugin run", "plugin test", "events")

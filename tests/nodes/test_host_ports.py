@@ -11,8 +11,7 @@ from subprocess import STDOUT
 
 import pytest
 
-from harness import HTTPD, Node, eventually, node1, node2
-from playground import PREFIX
+from harness import HTTPD, PREFIX, Node, eventually, node1, node2
 from traffic import (OUTSIDE, OUTSIDE_ADDRESS, address_of, converged, get, namespace_of, remove_everything, replicas,
                      request, socket_in, wait_for_nodes)
 

@@ -9,8 +9,7 @@ import subprocess
 import pytest
 
 from fake_worker import HEARTBEAT, STATUS, FakeWorker, encode
-from harness import BUSYBOX, DOCKER, Cluster, eventually
-from playground import Lost
+from harness import BUSYBOX, DOCKER, Cluster, Lost, eventually
 
 NESTED = b"[" * 130_000 + b"]" * 130_000
 

@@ -14,8 +14,7 @@ import time
 
 import pytest
 
-from harness import containing, eventually, node1, node2, run_in
-from playground import folder, node_numbers
+from harness import containing, eventually, folder, node1, node2, node_numbers, run_in
 from traffic import (OUTSIDE, OUTSIDE_ADDRESS, address_of, converged, dns_query, get, inside, lookup, namespace_of,
                      socket_in, virtual_ip, wait_for_nodes, wrong_port)
 

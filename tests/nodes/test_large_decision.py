@@ -10,8 +10,7 @@ import time
 import pytest
 
 from fleet import Fleet, expiries
-from harness import HTTPD, after, eventually, node1, node2, node3
-from playground import node_numbers
+from harness import HTTPD, after, eventually, node1, node2, node3, node_numbers
 
 pytestmark = [pytest.mark.cluster(3), pytest.mark.endurance]
 AGENTS, TASKS = 200, 20_000

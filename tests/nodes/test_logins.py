@@ -17,8 +17,7 @@ from subprocess import STDOUT
 
 import pytest
 
-from harness import TREE, after, containing, eventually, node1, node2, playground, run
-from playground import SKEP, Engine
+from harness import SKEP, TREE, Engine, after, containing, eventually, node1, node2, playground, run
 
 pytestmark = pytest.mark.cluster(2)
 ROLES = ("read", "deploy", "admin")

@@ -8,8 +8,7 @@ import time
 
 import pytest
 
-from harness import HTTPD, Cluster, Matching, eventually, needs, node1, node2, node3, run
-from playground import DIR, Lost, service_spec
+from harness import DIR, HTTPD, Cluster, Lost, Matching, eventually, needs, node1, node2, node3, run, service_spec
 from traffic import converged, wait_for_nodes
 
 pytestmark = [pytest.mark.cluster(3), needs("mkfs.ext4", "losetup", "fallocate"), pytest.mark.endurance]

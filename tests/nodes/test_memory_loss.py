@@ -6,8 +6,7 @@ import os
 
 import pytest
 
-from harness import HTTPD, background, eventually, node1, node2
-from playground import SKEP
+from harness import HTTPD, SKEP, background, eventually, node1, node2
 from traffic import converged
 
 pytestmark = pytest.mark.cluster(2)

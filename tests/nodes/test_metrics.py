@@ -1,4 +1,4 @@
-"""Compares the metrics of two nodes with a known load. tests/endurance/monitoring.py has Prometheus and the alerts.
+"""Compares the metrics of two nodes with a known load. tests/nodes/test_monitoring.py has Prometheus and the alerts.
 
 SPDX-License-Identifier: Apache-2.0
 """

@@ -12,8 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from harness import HTTPD, TREE, Matching, eventually, node1, node2, node3
-from playground import PREFIX
+from harness import HTTPD, PREFIX, TREE, Matching, eventually, node1, node2, node3
 from traffic import Load, converged, wait_for_nodes, wrong_port
 
 pytestmark = pytest.mark.cluster(3)

@@ -11,8 +11,7 @@ import re
 import pytest
 
 from damage import KINDS, Victim
-from harness import Matching, eventually, needs, node1
-from playground import PREFIX, folder, pid_of
+from harness import PREFIX, Matching, Node, eventually, folder, needs, node1
 from traffic import TRIES_PER_REPLICA, converged, create, get, namespace_of, remove_everything, virtual_ip, wrong_port
 
 pytestmark = [pytest.mark.cluster(3), needs("bpftool")]
@@ -27,7 +26,7 @@ ROUNDS = (
 
 
 def victim_of(task, tasks, vip):
-    (overlay,) = glob.glob(f"/proc/{pid_of(task.node, 'init')}/root{folder(task.node)}/run/**/skx*", recursive=True)
+    (overlay,) = glob.glob(f"/proc/{Node(task.node).pid('init')}/root{folder(task.node)}/run/**/skx*", recursive=True)
     peer = next(one for one in tasks if one is not task)
     return Victim(namespace_of(task.node), overlay, task.namespace, peer.addresses["front"], vip)
 

@@ -13,8 +13,7 @@ import socket
 
 import pytest
 
-from harness import Node, after, containing, eventually, node1, node2, node3
-from playground import node_numbers, service_spec
+from harness import Node, after, containing, eventually, node1, node2, node3, node_numbers, service_spec
 from traffic import (OUTSIDE, OUTSIDE_ADDRESS, Load, address_of, converged, create, get, lookup, namespace_of,
                      remove_everything, replicas, request, socket_in, virtual_ip, wait_for_nodes, wrong_names, wrong_port,
                      wrong_virtual_ip)

@@ -6,8 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 """
 import pytest
 
-from harness import HTTPD, containing, eventually, node1
-from playground import PREFIX
+from harness import HTTPD, PREFIX, containing, eventually, node1
 from traffic import OUTSIDE, address_of, converged, get, lookup, namespace_of, replicas, socket_in, virtual_ip
 
 pytestmark = pytest.mark.cluster(2)

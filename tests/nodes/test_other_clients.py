@@ -20,7 +20,7 @@ COMPOSE_1 = "/usr/bin/docker-compose"
 @needs(TREE / "out/compose/bin/docker-compose")
 def test_skep_reads_the_corners_of_the_specification_as_compose_does():
     projects = FILES / "compose_project", TREE / "tests/apps/compose"
-    assert "'agree': 2" in run(sys.executable, "-B", FILES / "compose_files.py", *projects)
+    assert "'agree': 2" in run(sys.executable, "-B", TREE / "tests/nodes/compose_files.py", *projects)
 
 
 @pytest.mark.parametrize("program", [pytest.param(COMPOSE, marks=needs(COMPOSE), id="current"),

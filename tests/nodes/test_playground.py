@@ -16,8 +16,7 @@ from subprocess import PIPE
 
 import pytest
 
-from harness import HTTPD, Cluster, Matching, background, curl, eventually, node1, node2, node3, playground, run
-from playground import DIR, SKEP
+from harness import DIR, HTTPD, SKEP, Cluster, Matching, background, curl, eventually, node1, node2, node3, playground, run
 
 WHO = f"2.4.34 {node2.name}"
 NOBODY = 65534

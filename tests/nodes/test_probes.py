@@ -8,8 +8,7 @@ from subprocess import STDOUT
 
 import pytest
 
-from harness import Node, containing, eventually, node1, node2, node3, run_in
-from playground import PREFIX
+from harness import PREFIX, Node, containing, eventually, node1, node2, node3, run_in
 from traffic import OUTSIDE, converged, create, get, lookup, namespace_of, socket_in, virtual_ip, wrong_port
 
 DEAD_S = 20  # the promise

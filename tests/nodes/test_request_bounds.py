@@ -16,14 +16,13 @@ import tarfile
 
 import pytest
 
-from harness import BUSYBOX, HTTPD, eventually
-from playground import pid_of, service_spec
+from harness import BUSYBOX, HTTPD, eventually, service_spec
 
 
 @contextlib.contextmanager
 def little_memory(node):
     """Meanwhile, skepd's resident memory must never grow by 32 MiB."""
-    process = pathlib.Path(f"/proc/{pid_of(node.number, 'skepd')}")
+    process = pathlib.Path(f"/proc/{node.pid()}")
 
     def peak_mib():
         return int(re.search(r"VmHWM:\s*(\d+)", (process / "status").read_text())[1]) // 1024
@@ -37,7 +36,7 @@ def little_memory(node):
 @contextlib.contextmanager
 def little_work(node):
     """Meanwhile, skepd's event loop must use less than a second of processor time."""
-    pid = pid_of(node.number, "skepd")
+    pid = node.pid()
 
     def used_s():
         fields = pathlib.Path(f"/proc/{pid}/task/{pid}/stat").read_text().split()

@@ -17,8 +17,7 @@ from pathlib import Path
 
 import pytest
 
-from harness import containing, eventually, node1, node2, run_in
-from playground import DIR
+from harness import DIR, containing, eventually, node1, node2, run_in
 from traffic import OUTSIDE, converged, create, get, replicas, request, socket_in, wait_for_nodes
 
 pytestmark = pytest.mark.cluster(2)

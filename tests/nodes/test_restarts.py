@@ -7,9 +7,7 @@ import time
 
 import pytest
 
-from encrypted import Repeated
-from harness import HTTPD, Node, eventually, node1, node2, node3
-from playground import Lost, Reality
+from harness import HTTPD, Lost, Node, Reality, Repeated, eventually, node1, node2, node3
 from traffic import converged
 
 pytestmark = [pytest.mark.cluster(3), pytest.mark.endurance]
@@ -20,13 +18,12 @@ class Watcher(Repeated):
     """Collects the states in which the manager lists nodes. There are none while the manager is down."""
 
     def __init__(self):
-        super().__init__()
-        self.manager, self.states = Node(1), set()  # with a connection of its own
+        super().__init__(pause_s=0.05)
+        self.states = set()
 
     def once(self):
         with contextlib.suppress(Lost):
-            self.states.update(one["Status"]["State"] for one in self.manager.get("/nodes"))
-        self.over.wait(0.05)
+            self.states.update(one["Status"]["State"] for one in node1.get("/nodes"))
 
 
 def tasks_and_containers():

@@ -9,8 +9,8 @@ import shlex
 import threading
 
 import pytest
+
 from harness import BUSYBOX, DOCKER, eventually, run
-from playground import pid_of
 from traffic import inside
 
 CREATE = "service create -d --no-resolve-image --replicas 0"
@@ -57,7 +57,7 @@ class Registry(http.server.BaseHTTPRequestHandler):
 @pytest.fixture
 def registry(node):
     """A Registry on the node's loopback interface."""
-    with inside(f"/proc/{pid_of(node.number, 'skepd')}/ns/net"):
+    with inside(f"/proc/{node.pid()}/ns/net"):
         server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), Registry)
     server.logins = set()
     threading.Thread(target=server.serve_forever).start()

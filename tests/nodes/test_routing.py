@@ -17,8 +17,7 @@ from pathlib import Path
 
 import pytest
 
-from harness import HTTPD, containing, eventually, node1, node2, node3, run_in
-from playground import PREFIX, container_id, folder, pid_of
+from harness import HTTPD, PREFIX, Node, container_id, containing, eventually, folder, node1, node2, node3, run_in
 from traffic import (IMAGES, LIBC, OUTSIDE, Load, Replica, address_of, converged, get, inside, kernel_objects, lookup,
                      namespace_of, socket_in, virtual_ip)
 
@@ -126,7 +125,7 @@ def client():
 
 def getent(task, *words):
     """Runs the machine's glibc in the task's network, with the task's files."""
-    files = f"/proc/{pid_of(task.node, 'init')}/root{folder(task.node)}/data/containers/{container_id(task.id)}"
+    files = f"/proc/{Node(task.node).pid('init')}/root{folder(task.node)}/data/containers/{container_id(task.id)}"
     script = ("mount -t tmpfs etc /etc; echo 'hosts: files dns' >/etc/nsswitch.conf; "
               f"cp {files}/hosts {files}/resolv.conf /etc; getent {' '.join(words)} || :")
     return run_in(task.namespace, f"unshare -m sh -ec {shlex.quote(script)}").split()

@@ -9,8 +9,7 @@ import time
 import pytest
 
 import image_archives
-from harness import BUSYBOX, DOCKER, Matching, background, eventually, needs, node1, run
-from playground import SKEP, Engine
+from harness import BUSYBOX, DOCKER, SKEP, Engine, Matching, background, eventually, needs, node1, run
 
 pytestmark = pytest.mark.cluster(1)
 both_clients = pytest.mark.parametrize("client", ["docker", "skep"])

@@ -2,9 +2,10 @@
 set_directory_properties(PROPERTIES EXCLUDE_FROM_ALL ON)
 add_subdirectory(conformance)
 
-foreach(name balancer_guide driver_guide upgrade)
+foreach(name balancer_guide driver_guide)
   skep_isolated_test(release_${name} 1800 bash ${CMAKE_CURRENT_SOURCE_DIR}/${name}_test.sh)
 endforeach()
+skep_isolated_test(release_upgrade 1800 /usr/bin/python3 -B -m pytest ${CMAKE_SOURCE_DIR}/tests/nodes/release_upgrade.py)
 set_tests_properties(release_upgrade PROPERTIES RUN_SERIAL ON)  # no request may fail
 
 # The skepd that this test upgrades to: the same libraries, with an invented feature level.

@@ -7,12 +7,11 @@ SPDX-License-Identifier: Apache-2.0
 """
 import contextlib
 import pathlib
-import re
 import socket
 import time
 
-from playground import NODES, PREFIX, folder, pid_of, playground, wait_until
-from traffic import Load, converged, create, differs, expect, remove_everything, skep, virtual_ip, wrong_port
+from harness import PREFIX, Node, containing, eventually, folder, node1, playground
+from traffic import Load, converged, create, remove_everything, virtual_ip, wrong_port
 
 RATE = 15  # of each load; an emulated processor manages little more
 OPEN_MAX = 2  # connections that a load has open at one moment, which is what a swap may break
@@ -26,25 +25,20 @@ done | sed -n 's/.*skep_ipvs.*/ipvs/p; s/.*clsact.* id [0-9].*/ebpf/p'
 
 
 def in_kernel(node):
-    return set(playground("exec", node, "--", "sh", "-c", TRACES, "sh", folder(node)).split())
-
-
-def write_list(node, balancers):
-    config = pathlib.Path(folder(node), "skepd.toml")
-    config.write_text(re.sub(r"(?m)^balancers = .*", f"balancers = {balancers}", config.read_text()))
+    return set(Node(node).run("sh -c", TRACES, "sh", folder(node)).split())
 
 
 def by_reload(node, balancers):
-    write_list(node, balancers)
-    expect("the reload", skep("plugin reload", node=node), f"lb-{balancers[0]} is the balancer in use\n")
+    Node(node).reconfigure("balancers", balancers)
+    assert Node(node).skep("plugin reload") == f"lb-{balancers[0]} is the balancer in use", "the reload"
 
 
 def by_restart(node, balancers):
     playground("kill", node)
-    write_list(node, balancers)
+    Node(node).reconfigure("balancers", balancers)
     playground("start", node)
-    in_force = pathlib.Path(f"/proc/{pid_of(node, 'init')}/root{folder(node)}/run/balancers")
-    wait_until(30, "the swap", lambda: differs([one.name for one in in_force.iterdir()], [f"lb-{balancers[0]}"]))
+    in_force = pathlib.Path(f"/proc/{Node(node).pid('init')}/root{folder(node)}/run/balancers")
+    eventually(lambda: [one.name for one in in_force.iterdir()], [f"lb-{balancers[0]}"], within_s=30)
 
 
 def swap(how, node, balancers, loads):
@@ -53,23 +47,22 @@ def swap(how, node, balancers, loads):
     how(node, balancers)
     ended = time.monotonic()
     print(f"node {node} went to {balancers[0]} {how.__name__} in {ended - begun:.1f} s")
-    expect(f"the kernel of node {node}", in_kernel(node), {balancers[0]})
-    wait_until(5, "the node's description",
-               lambda: f'"lb-{balancers[0]}"' not in (shown := skep(f"node inspect {PREFIX}{node}")) and shown)
+    assert in_kernel(node) == {balancers[0]}, f"the kernel of node {node}"
+    eventually(lambda: node1.skep(f"node inspect {PREFIX}{node}"), containing(f'"lb-{balancers[0]}"'), within_s=5)
     loads[0].wait_for(20)
     return begun, ended
 
 
 def main():
-    skep("swarm update --dispatcher-heartbeat 20s")  # a slow restart must not move a replica
-    skep("network create -d overlay front")
+    node1.skep("swarm update --dispatcher-heartbeat 20s")  # a slow restart must not move a replica
+    node1.skep("network create -d overlay front")
     create("web", "--replicas 2 --network front -p 8080:80")
     web = converged("web")
-    expect("the replicas' nodes", {one.node for one in web}, set(NODES))
-    wait_until(20, "the port", lambda: wrong_port(8080, web))
+    assert {one.node for one in web} == {1, 2}, "the replicas' nodes"
+    eventually(lambda: wrong_port(8080, web), "", within_s=20)
 
-    steps = playground("exec", 1, "--", "sh", "-c", "cat /proc/[0-9]*/fdinfo/* 2>&1 | sed -n 's/^verified_insns://p'")
-    expect("whether the verifier is quick with lb-ebpf", max(map(int, steps.split())) <= VERIFIER_STEPS_MAX, True)
+    steps = node1.shell("cat /proc/[0-9]*/fdinfo/* 2>&1 | sed -n 's/^verified_insns://p'")
+    assert max(map(int, steps.split())) <= VERIFIER_STEPS_MAX, "whether the verifier is quick with lb-ebpf"
 
     port = Load.connections(8080, 2 * RATE)
     target = (virtual_ip("web", "front"), 80)
@@ -87,7 +80,7 @@ def main():
     for load in loads:
         name = "the published port" if load is port else "the virtual IP"
         load.expect_no_failure(name, excused=was_open_during_a_swap)
-        expect(f"{name}: failures beyond the open connections", load.failures[OPEN_MAX * len(swaps):], [])
+        assert load.failures[OPEN_MAX * len(swaps):] == [], f"{name}: failures beyond the open connections"
         print(f"{name}: every connect succeeded; swaps ended {len(load.failures)} open connections")
     remove_everything()
 

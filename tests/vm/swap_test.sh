@@ -2,6 +2,5 @@
 # Balancers are swapped under load: see swap.py. Needs a kernel with IPVS.
 # SPDX-License-Identifier: Apache-2.0
 source "$(dirname "$0")/../integration/lib.sh"
-export SKEP_PLAYGROUND_NODES=2
-playground_up --nodes $SKEP_PLAYGROUND_NODES >/dev/null
+playground_up --nodes 2 >/dev/null
 python3 -u "$(dirname "$0")/swap.py"

@@ -37,7 +37,7 @@ bench() {
     ! grep -q start_engines "tests/bench/bench_$name.py" || fetch_dockerd
     ! grep -q 'import Browser' "tests/bench/bench_$name.py" || install_missing "$browser_packages"
     [[ ! -d tests/bench/$name ]] || build "tests/bench/$name/all"
-    as_root /usr/bin/python3 "tests/bench/bench_$name.py" "$@"
+    as_root env PYTHONPATH=tests/nodes:tests/bench/scale /usr/bin/python3 "tests/bench/bench_$name.py" "$@"
   elif [[ -d tests/bench/$name ]]; then
     build "bench_$name"
     "out/bin/bench_$name" "$@"
@@ -46,27 +46,45 @@ bench() {
   fi
 }
 
-# A soak test is a script tests/soak/NAME.sh. It prints its random seed, and we print the commit first.
+# A soak test is a simulator with many seeds, a file tests/nodes/soak_NAME.py, which takes the options of
+# tests/nodes/conftest.py, or a script tests/soak/NAME.sh. It prints its random seed, and we print the commit first.
 soak() {
-  local name=${1:-}
+  local name=${1:-} file=/dev/null command pytest=(/usr/bin/python3 -B -m pytest -s)
   if [[ -z $name ]]; then
-    find tests/soak -name '*.sh' -printf '%f\n' | sed 's/\.sh$//' | sort
+    basename -a cluster managers raft two_writers updates tests/nodes/soak_*.py tests/soak/*.sh |
+      sed 's/^soak_//; s/\..*//' | sort
     return
   fi
   shift
-  [[ -f tests/soak/$name.sh ]] || die "there is no soak $name; there are: $(soak | tr '\n' ' ')"
+  case $name in
+    cluster) command=(out/bin/skep_sim_cluster --seeds "${1:-10000}") ;;
+    two_writers) command=(out/bin/skep_sim_cluster volumes --seeds "${1:-10000}") ;;
+    raft) command=(out/bin/skep_sim --seeds "${1:-100000}") ;;
+    updates) command=(out/bin/skep_sim_updates --seeds "${1:-100000}") ;;
+    managers) command=("${pytest[@]}" tests/nodes/test_chaos.py -k three_managers --rounds=50 "$@") ;;
+    *)
+      file=tests/nodes/soak_$name.py
+      command=("${pytest[@]}" "$file" "$@")
+      if [[ ! -f $file ]]; then
+        file=tests/soak/$name.sh
+        command=(bash "$file" "$@")
+      fi
+      [[ -f $file ]] || die "there is no soak $name; there are: $(soak | tr '\n' ' ')"
+      ;;
+  esac
   install_missing "$node_test_packages"
-  ! grep -qi ceph "tests/soak/$name.sh" || install_missing "$ceph_packages"
+  ! grep -qi ceph "$file" || install_missing "$ceph_packages"
   build_in_units
   build "${programs[@]}" skep-plugin-test tests/sim/all
-  fetch_kernel_for "tests/soak/$name.sh"
-  if grep -q start_dockerd "tests/soak/$name.sh"; then
+  fetch_docker_client
+  fetch_kernel_for "$file"
+  if grep -q start_dockerd "$file"; then
     fetch_dockerd
     fetch_firewalls iptables libip4tc2 libip6tc2
   fi
-  ! grep -q tests/apps "tests/soak/$name.sh" || python3 tests/apps/base_layer.py
+  ! grep -qE 'tests/apps|^import images' "$file" || python3 tests/apps/base_layer.py
   say "$name at $(git describe --always --dirty)"
-  as_root tests/isolated.sh bash "tests/soak/$name.sh" "$@"
+  as_root tests/isolated.sh "${command[@]}"
 }
 
 sim() {

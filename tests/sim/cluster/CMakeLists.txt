@@ -6,7 +6,7 @@ add_executable(skep_sim_cluster checks.cpp disk.cpp faults.cpp machines.cpp main
 target_link_libraries(skep_sim_cluster PRIVATE skep_sim_runner skep_manager skep_session skep_volume_queues spdlog::spdlog)
 skep_warnings(skep_sim_cluster)
 
-# Uses fresh seeds and prints the base. tests/soak/cluster.sh runs many more.
+# Uses fresh seeds and prints the base. `./dev soak cluster` runs many more.
 add_test(NAME sim_cluster_seeds COMMAND skep_sim_cluster --seeds 100)
 add_test(NAME sim_cluster_repeats COMMAND skep_sim_cluster --seeds 4 --from 11 --twice)
 add_test(NAME sim_cluster_restarts COMMAND skep_sim_cluster restarts --seeds 20 --from 1)
