@@ -24,12 +24,10 @@ import sys
 import tempfile
 import time
 
-from bench_store import BIN, ROOT, fresh_namespace
+from harness import BIN, Engine, eventually
+from measuring import isolate
 
-sys.path.append(os.path.join(ROOT, "tests/integration"))
-from playground import Engine, wait_until  # noqa: E402
-
-PATIENCE_S = 120
+TIMEOUT_S = 120
 SERVICE_ROUNDS = 10  # for each round of tasks, since they are quick
 
 
@@ -46,7 +44,7 @@ def spec(number, replicas):
 
 def connect(path):
     client = socket.socket(socket.AF_UNIX)
-    client.settimeout(PATIENCE_S)
+    client.settimeout(TIMEOUT_S)
     client.connect(path)
     return client
 
@@ -73,24 +71,22 @@ class Side:
             out.write(f'[plugins.runtime-containerd]\npath = "runtime-containerd.so"\n'
                       f'config.address = "{place}/no-containerd.sock"\n[plugins.net-bridge]\npath = "net-bridge.so"\n'
                       f'config.bridge = "skep{number}"\nconfig.subnet = "172.30.{number}.0/24"\n')
-        # Audit lines are written at any log level, and would bury the figures.
+        # Audit lines are written at any log level, and would bury the results.
         log = stack.enter_context(subprocess.Popen(["grep", "--line-buffered", "-vF", "[audit]"], stdin=subprocess.PIPE))
         stack.callback(log.terminate)  # skepd's helpers may hold the pipe open
         self.daemon = stack.enter_context(subprocess.Popen(
-            [programs + "/skepd", "--config", place + "/skepd.toml", "--data-dir", place + "/data", "--run-dir",
+            [f"{programs}/skepd", "--config", place + "/skepd.toml", "--data-dir", place + "/data", "--run-dir",
              place + "/run", "--log-level", "error"], stdout=log.stdin, stderr=log.stdin))
         stack.callback(self.daemon.terminate)
-        wait_until(PATIENCE_S, "skepd", lambda: not os.path.exists(self.path) and "it has no socket")
-        self.engine = Engine(self.path, PATIENCE_S)
+        eventually(lambda: os.path.exists(self.path), within_s=TIMEOUT_S)
+        self.engine = Engine(self.path, TIMEOUT_S)
         address = f"127.0.0.1:{2370 + number}"
         self.post("/swarm/init", {"ListenAddr": address, "AdvertiseAddr": address, "Availability": "drain"})
         self.post("/networks/create", {"Name": "bench", "Driver": "overlay",
                                        "IPAM": {"Config": [{"Subnet": "10.128.0.0/11"}]}})
 
     def post(self, path, body):
-        status, answer = self.engine.call("POST", path, body)
-        if status >= 300:
-            sys.exit(f"bench: {self.name}: POST {path}: {status} {answer}")
+        self.engine.change("POST", path, body)
 
     def scale(self, replicas):
         for service in self.engine.get("/services"):
@@ -163,7 +159,7 @@ def main():
     parser.add_argument("--tasks", type=int, default=100_000)
     parser.add_argument("--rounds", type=int, default=3)
     options = parser.parse_args()
-    fresh_namespace()
+    isolate()
     with contextlib.ExitStack() as stack:
         sides = [Side(name, programs, stack) for name, programs in (("ours", BIN), ("other", options.against))
                  if programs]

@@ -14,7 +14,7 @@ managers' disks.
 SPDX-License-Identifier: Apache-2.0
 """
 import argparse
-import http.client
+import collections
 import multiprocessing
 import os
 import shutil
@@ -22,145 +22,83 @@ import sqlite3
 import statistics
 import sys
 import tempfile
-import threading
 import time
+from concurrent.futures import ThreadPoolExecutor
 
-from group import (DIR, STEP_LIMIT_S, Engine, all_reachable, call, inside, leader, machine, need_root, playground,
-                   role, up, wait_for)
+from harness import DIR, UNDO, Lost, Node, Repeated, all_nodes, node1, node2, node4, service_spec
+from measuring import machine, poll, start_cluster, timed
 
 CALM_S = 2  # before an event
 WATCH_S = 1.5  # after it, or until the next acknowledgement, whichever is later
 SNAPSHOT_INTERVAL = 300  # entries, while promotions are measured
+refused = []  # the errors of all writes
+# In seconds: the longest gap before an event, the longest one from then on, and the event's duration.
+Gaps = collections.namedtuple("Gaps", "calm event took")
 
 
-class Writer(threading.Thread):
-    """Updates a label in a loop. `answered` holds the times of the acknowledgements."""
+class Writer(Repeated):
+    """Updates a label in a loop. `answered` has the times of the acknowledgements."""
 
     def __init__(self, node):
-        super().__init__(daemon=True)
-        self.engine = Engine(node)
-        self.over = threading.Event()
-        self.answered = []
-        self.failed = []
+        super().__init__()
+        self.node, self.answered = Node(node.number, keep_alive=True), []
 
-    def run(self):
-        count = 0
-        while not self.over.is_set():
-            try:
-                service = self.engine.call("GET", "/services/written")
-                count += 1
-                service["Spec"]["Labels"] = {"count": str(count)}
-                self.engine.call("POST", f"/services/written/update?version={service['Version']['Index']}",
-                                 service["Spec"])
-                self.answered.append(time.monotonic())
-            except (OSError, http.client.HTTPException) as why:
-                self.failed.append(str(why))
-
-    def stop(self):
-        self.over.set()
-        self.join(STEP_LIMIT_S)
-        self.engine.close()
+    def once(self):
+        try:
+            with self.node.editing("/services/written") as spec:
+                spec["Labels"] = {"count": str(len(self.answered) + len(refused))}
+            self.answered.append(time.monotonic())
+        except (AssertionError, Lost) as error:
+            refused.append(str(error))
 
 
 def longest(moments):
     return max((later - earlier for earlier, later in zip(moments, moments[1:])), default=0)
 
 
-class Watch:
-    """Observes a writer before and after an event."""
-
-    calm = []
-    failures = []
-
-    def __init__(self, node):
-        self.writer = Writer(node)
-        self.took = None  # the event's duration in seconds
-
-    def around(self, event, is_over=lambda: True):
-        self.writer.start()
-        wait_for("a first write", lambda: self.writer.answered)
+def gaps_around(node, event, is_over=lambda: True, undo=lambda: None):
+    with Writer(node) as writer:
+        poll(lambda: writer.answered)
         time.sleep(CALM_S)
         moment = time.monotonic()
-        event()
-        limit = moment + STEP_LIMIT_S
-        while self.writer.answered[-1] < moment + WATCH_S or self.took is None:
-            if self.took is None and is_over():
-                self.took = time.monotonic() - moment
-            if time.monotonic() > limit:
-                sys.exit(f"bench: nothing is acknowledged after {STEP_LIMIT_S} s")
-            time.sleep(0.02)
-        return moment
-
-    def gap(self, moment):
-        self.writer.stop()
-        answered = self.writer.answered
-        before = [one for one in answered if one <= moment]
-        Watch.calm.append(longest(before))
-        Watch.failures += self.writer.failed
-        return longest(before[-1:] + [one for one in answered if one > moment])
+        took = timed(event, is_over, every_s=0.02)
+        poll(lambda: writer.answered[-1] >= moment + WATCH_S, every_s=0.02)
+        undo()
+    before = [one for one in writer.answered if one <= moment]
+    gaps = Gaps(longest(before), longest(writer.answered[len(before) - 1:]), took)
+    print(f"a gap of {gaps.event * 1e3:.0f} ms", file=sys.stderr)
+    return gaps
 
 
-def lose_leader(word, back):
-    """Applies the fault `word` to the leader, then undoes it. Returns the writer's gap."""
-    old = leader(1)
-    other = next(node for node in (1, 2, 3) if node != old)
-    watch = Watch(other)
-    moment = watch.around(lambda: playground(word, old))
-    playground(back, old)
-    gap = watch.gap(moment)
-    wait_for("all managers reachable again", lambda: all_reachable(other, 3))
-    wait_for("all nodes ready", lambda: all(node["Status"]["State"] == "ready" for node in call(other, "GET", "/nodes")))
-    return gap
+def lose_leader(fault):
+    old = node1.leader()
+    other = node2 if old == node1 else node1
+    gaps = gaps_around(other, lambda: old.playground(fault), undo=lambda: old.playground(UNDO[fault]))
+    other.wait_for_managers(3)
+    return gaps
 
 
 def promote():
-    """The writer's gap while node4 becomes a manager, and how long that took."""
-    ask = leader(1)
-    watch = Watch(ask)
-    moment = watch.around(lambda: role(ask, "promote", 4), lambda: all_reachable(ask, 4))
-    gap = watch.gap(moment)
-    role(ask, "demote", 4)
-    wait_for("three managers", lambda: all_reachable(ask, 3))
-    return gap, watch.took
+    leader = node1.leader()
+    gaps = gaps_around(leader, lambda: leader.skep("node promote", node4.name), lambda: (
+        leader.get(f"/nodes/{node4.name}").get("ManagerStatus", {}).get("Reachability") == "reachable"))
+    leader.skep("node demote", node4.name)
+    leader.wait_for_managers(3)
+    return gaps
 
 
-def tasks_running():
-    return sorted(task["ID"] for task in call(1, "GET", "/tasks") if task["Status"]["State"] == "running")
-
-
-def processes():
-    """Every container's process on every node: (node, container, pid)."""
-    found = set()
-    for node in (1, 2, 3, 4):
-        for line in inside(node, "ctr -n k8s.io tasks ls").splitlines()[1:]:
-            found.add((node, *line.split()[:2]))
-    return found
-
-
-def service(name, replicas):
-    return {"Name": name, "TaskTemplate": {"ContainerSpec": {"Image": "httpd:2.4.34"}},
-            "Mode": {"Replicated": {"Replicas": replicas}}}
+def tasks_and_processes():
+    return {task["ID"] for task in node1.tasks("web", "running")}, [node.processes() for node in all_nodes()]
 
 
 def fill(count):
-    """Creates `count` more services, with several clients across all managers."""
-    def create(first):
-        engine = Engine(first % 3 + 1)
-        for number in range(first, count, 12):
-            engine.call("POST", "/services/create", service(f"filler{number}", 0))
-        engine.close()
-    threads = [threading.Thread(target=create, args=(first,)) for first in range(12)]
-    for thread in threads:
-        thread.start()
-    for thread in threads:
-        thread.join()
-
-
-def snapshot_often():
-    swarm = call(1, "GET", "/swarm")
-    swarm["Spec"]["Raft"]["SnapshotInterval"] = SNAPSHOT_INTERVAL
-    swarm["Spec"]["Raft"]["LogEntriesForSlowFollowers"] = 10
-    call(1, "POST", f"/swarm/update?version={swarm['Version']['Index']}", swarm["Spec"])
+    """Creates `count` more services through all managers, and makes snapshots frequent."""
+    def create(number):
+        Node(number % 3 + 1).post("/services/create", service_spec(f"filler{number}", 0))
+    with ThreadPoolExecutor(12) as pool:
+        list(pool.map(create, range(count)))
+    with node1.editing("/swarm") as spec:
+        spec["Raft"] |= {"SnapshotInterval": SNAPSHOT_INTERVAL, "LogEntriesForSlowFollowers": 10}
 
 
 def row(what, gaps):
@@ -169,43 +107,25 @@ def row(what, gaps):
         print(f"{what:56} {spread:>20}  n={len(gaps)}", flush=True)
 
 
-def take_calm():
-    calm, Watch.calm = Watch.calm, []
-    return calm
-
-
 def measure(options):
-    up(4)
-    call(1, "POST", "/services/create", service("written", 0))
-    call(1, "POST", "/services/create", service("web", 4))
-    wait_for("the replicas", lambda: len(tasks_running()) == 4)
-    tasks, before = tasks_running(), processes()
-    killed, cut = [], []
-    for run in range(options.runs):
-        for gaps, word, back in ((killed, "kill", "start"), (cut, "cut", "heal")):
-            gaps.append(lose_leader(word, back))
-            print(f"run {run + 1} of {options.runs}: {word}: {gaps[-1] * 1e3:.0f} ms", file=sys.stderr)
-    calm = take_calm()
-    promoted, took = [], []
+    node1.post("/services/create", service_spec("web", 4))
+    poll(node1.count_running, 4)
+    before = tasks_and_processes()
+    lost = [lose_leader(fault) for _ in range(options.runs) for fault in ("kill", "cut")]
     if options.promotions:
         fill(options.services)
-        snapshot_often()
-    for run in range(options.promotions):
-        gap, seconds = promote()
-        promoted.append(gap)
-        took.append(seconds)
-        print(f"promotion {run + 1} of {options.promotions}: {gap * 1e3:.0f} ms", file=sys.stderr)
+    promoted = [promote() for _ in range(options.promotions)]
     print(f"\n{machine()}, 3 managers and a worker on one disk")
     print("longest time without an acknowledged write, milliseconds: median (least-most)")
-    row("nothing happens", calm)
-    row("the leader's daemon is killed (Swarm 12-16 s)", killed)
-    row("the leader is cut off (Swarm 12-16 s)", cut)
-    row(f"nothing happens, {options.services} services more", take_calm())
-    row("a fourth manager is promoted beside them (Swarm 24 s)", promoted)
-    row("  until it votes", took)
-    print(f"writes that were refused: {len(Watch.failures)} {Watch.failures[:1] or ''}")
-    same = tasks == tasks_running() and before == processes()
-    print(f"tasks and processes: {'the same ones' if same else f'NOT the same: {before} {processes()}'}")
+    row("nothing happens", [one.calm for one in lost])
+    row("the leader's daemon is killed (Swarm 12-16 s)", [one.event for one in lost[::2]])
+    row("the leader is cut off (Swarm 12-16 s)", [one.event for one in lost[1::2]])
+    row(f"nothing happens, {options.services} services more", [one.calm for one in promoted])
+    row("a fourth manager is promoted beside them (Swarm 24 s)", [one.event for one in promoted])
+    row("  until it votes", [one.took for one in promoted])
+    print(f"writes that were refused: {len(refused)} {refused[:1] or ''}")
+    now = tasks_and_processes()
+    print(f"tasks and processes: {'the same ones' if now == before else f'NOT the same: {before} {now}'}")
 
 
 # ---- false elections -------------------------------------------------------------------------------------
@@ -234,33 +154,25 @@ def burn():
 
 def false_elections(options):
     """Checks for spurious elections while all cores are busy and the managers handle writes."""
-    up(4)
-    call(1, "POST", "/services/create", service("written", 0))
     nodes = (1, 2, 3)
     before = {node: term_on_disk(node) for node in nodes}
-    led = leader(1)
     busy = [multiprocessing.Process(target=burn, daemon=True) for _ in range(options.busy)]
     for one in busy:
         one.start()
-    writer = Writer(led % 3 + 1)
-    writer.start()
     begun = time.monotonic()
-    try:
+    with Writer(Node(node1.leader().number % 3 + 1)) as writer:
         while (passed := time.monotonic() - begun) < options.false_elections * 60:
             time.sleep(min(10, options.false_elections * 60 - passed))
             print(f"{time.monotonic() - begun:.0f} s: terms {[term_on_disk(node) for node in nodes]}, "
                   f"{len(writer.answered)} writes, {machine()}", file=sys.stderr)
-    finally:
-        for one in busy:
-            one.kill()
-            one.join()
-        writer.stop()
+    for one in busy:
+        one.kill()
     after = {node: term_on_disk(node) for node in nodes}
     elections = max(after.values()) - max(before.values())
     print(f"\n{machine()}, {options.busy} busy processes, {options.false_elections:g} min, 3 managers and a worker")
     print(f"elections: {elections} (terms {before} before, {after} after)")
     print(f"writes: {len(writer.answered)}, longest gap {longest(writer.answered) * 1e3:.0f} ms, "
-          f"refused {len(writer.failed)}")
+          f"refused {len(refused)}")
     if elections:
         sys.exit(1)
 
@@ -274,15 +186,12 @@ def main():
     parser.add_argument("--busy", type=int, default=os.cpu_count(), help="processes that take all they get")
     parser.add_argument("--keep", action="store_true", help="leave the playground up")
     options = parser.parse_args()
-    need_root()
-    try:
-        if options.false_elections:
-            false_elections(options)
-        else:
-            measure(options)
-    finally:
-        if not options.keep:
-            playground("down")
+    start_cluster(4, managers=3, keep=options.keep)
+    node1.post("/services/create", service_spec("written", 0))
+    if options.false_elections:
+        false_elections(options)
+    else:
+        measure(options)
 
 
 if __name__ == "__main__":

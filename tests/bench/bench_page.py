@@ -11,15 +11,12 @@ import argparse
 import contextlib
 import os
 import statistics
-import subprocess
-import sys
 import time
 
 from bench_api import Side, spec
-from bench_store import BIN, ROOT, fresh_namespace
-
-sys.path.append(os.path.join(ROOT, "tests/endurance"))
-from browser import Browser  # noqa: E402
+from browser import Browser
+from harness import BIN, SKEP, run
+from measuring import isolate
 
 PAGES = 10
 
@@ -33,7 +30,7 @@ window.next = shown("tasks running");"""
 
 
 def load_ms(page, side):
-    link = subprocess.check_output([BIN + "/skep", "-H", "unix://" + side.path, "ui"], text=True).strip()
+    link = run(SKEP, "-H", "unix://" + side.path, "ui")
     page.get("about:blank")
     page.execute_cdp_cmd("Network.clearBrowserCache", {})
     page.get(link)
@@ -74,7 +71,7 @@ def main():
     parser.add_argument("--seconds", type=int, default=30, help="of each measurement of processor time")
     options = parser.parse_args()
     tasks, rounds = options.services * options.replicas, range(1, options.rounds + 1)
-    fresh_namespace()
+    isolate()
     with contextlib.ExitStack() as stack:
         side = Side("ours", BIN, stack)
         with Browser() as page:

@@ -16,12 +16,10 @@ import shutil
 import sys
 import time
 
-import group
-
-sys.path += [f"{group.ROOT}/tests/integration", f"{group.ROOT}/tests/bench/scale"]
-import playground
 from curves import draw, short
 from fleet import Fleet, Missed, expiries
+from harness import DIR, TREE, Lost, playground
+from measuring import isolate, machine
 from phases import PHASES, Cluster
 from watch import Watch, cpu_s
 
@@ -36,7 +34,7 @@ NEED_FOLLOWERS = {"restart", "failover"}
 def noting_a_miss(line):
     try:
         yield
-    except (Missed, playground.Lost, OSError, EOFError, SystemExit, AssertionError) as error:
+    except (Missed, Lost, OSError, EOFError, AssertionError) as error:
         line.setdefault("MISSED", str(error) or "skepd has ended")
 
 
@@ -90,7 +88,7 @@ def run_size(nodes, options):
     """Yields each phase with its line. The playground has one more node than managers, for `new_manager`."""
     real = range(1, options.managers + 2)
     try:
-        playground.playground("up", "--nodes", len(real))
+        playground("up", "--nodes", len(real))
         with contextlib.closing(Fleet(real, real[:-1])) as fleet:
             cluster = Cluster(fleet, nodes, real[:-1])
             for phase in phases_for(nodes, options):
@@ -99,9 +97,9 @@ def run_size(nodes, options):
                     run_phase(cluster, phase, options, line)
                 yield phase, line
     finally:
-        for log in pathlib.Path(playground.DIR).glob("*/skepd.log"):
+        for log in pathlib.Path(DIR).glob("*/skepd.log"):
             shutil.copy(log, options.out / f"{nodes}-{log.parent.name}.log")
-        playground.playground("down")
+        playground("down")
 
 
 def save(folder, nodes, phase, line):
@@ -119,11 +117,10 @@ def parse_options():
                         help=f"sizes; without --phases, {PLACEMENT_NODES} runs only the placements")
     parser.add_argument("--phases", **phases, help="only these, and those that they need")
     parser.add_argument("--managers", type=int, default=3)
-    parser.add_argument("--binaries", default=f"{group.ROOT}/out", help="a folder with the managers' bin and lib")
+    parser.add_argument("--binaries", default=f"{TREE}/out", help="a folder with the managers' bin and lib")
     parser.add_argument("--perf", **phases, help="record a profile of the leader in these")
     parser.add_argument("--deadline", type=float, help="of each phase, in seconds; by default it grows with the size")
-    parser.add_argument("--out", type=pathlib.Path, default=f"{group.ROOT}/out/scale", help="for figures and logs")
-    parser.add_argument("--isolated", action="store_true", help=argparse.SUPPRESS)
+    parser.add_argument("--out", type=pathlib.Path, default=f"{TREE}/out/scale", help="for figures and logs")
     options = parser.parse_args()
     if options.managers < 3 and NEED_FOLLOWERS & set(options.phases):
         parser.error("restart and failover need three managers")
@@ -132,10 +129,8 @@ def parse_options():
 
 def main():
     options = parse_options()
-    group.need_root()
-    if not options.isolated:
-        os.environ["SKEP"] = os.path.abspath(f"{options.binaries}/bin/skep")
-        os.execvp("bash", ["bash", f"{group.ROOT}/tests/isolated.sh", sys.executable, *sys.argv, "--isolated"])
+    os.environ["SKEP"] = os.path.abspath(f"{options.binaries}/bin/skep")
+    isolate()
     descriptors = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
     if descriptors < 2 * max(options.nodes):
         sys.exit(f"bench: each node needs two descriptors, and a process may have {descriptors}")
@@ -143,7 +138,7 @@ def main():
     options.out.mkdir(parents=True, exist_ok=True)
     missed = False
     for nodes in options.nodes:
-        print(f"\n{nodes} nodes, {options.managers} managers; {group.machine()}")
+        print(f"\n{nodes} nodes, {options.managers} managers; {machine()}")
         print(" " * 14, *(f"{name:>8}" for name in COLUMNS), flush=True)
         for phase, line in run_size(nodes, options):
             print(f"{phase:14}", *(f"{short(line.get(name, '-')):>8}" for name in COLUMNS),

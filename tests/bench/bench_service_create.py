@@ -17,9 +17,10 @@ import sys
 import tempfile
 import time
 
-from group import DIR, ROOT, leader, machine, need_root, playground, sock, up
+from harness import BIN, DIR, Node, node1
+from measuring import machine, start_cluster
 
-LOAD = os.path.join(ROOT, "out/bin/bench_service_create")
+LOAD = BIN / "bench_service_create"
 FLUSH_S = 0.3  # before each row of each round
 
 
@@ -37,19 +38,19 @@ def flush_rate():
 
 
 def load(run, clients, nodes, unplaceable, length_ms):
-    words = [LOAD, "--clients", str(clients), "--length-ms", str(length_ms), "--prefix", f"run{run}"]
+    arguments = [LOAD, "--clients", str(clients), "--length-ms", str(length_ms), "--prefix", f"run{run}"]
     for node in nodes:
-        words += ["--socket", sock(node)]
-    done = subprocess.run(words + ["--unplaceable"] * unplaceable, check=True, text=True, stdout=subprocess.PIPE)
-    figures = json.loads(done.stdout)
-    if figures["failures"]:
-        sys.exit(f"bench: {figures['failures']} requests failed")
-    return figures
+        arguments += ["--socket", Node(node).socket]
+    done = subprocess.run(arguments + ["--unplaceable"] * unplaceable, check=True, text=True, stdout=subprocess.PIPE)
+    results = json.loads(done.stdout)
+    if results["failures"]:
+        sys.exit(f"bench: {results['failures']} requests failed")
+    return results
 
 
 def measure(options):
-    up(3)
-    led = leader(1)
+    start_cluster(3, managers=3, keep=options.keep)
+    led = node1.leader().number
     other = led % 3 + 1
     rows = []
     for unplaceable in (False, True):
@@ -61,17 +62,17 @@ def measure(options):
     seen = [[] for _ in rows]
     flushes = []
     for run in range(options.rounds):
-        for figures, (what, clients, nodes, unplaceable, _) in zip(seen, rows):
+        for results, (what, clients, nodes, unplaceable, _) in zip(seen, rows):
             flushes.append(flush_rate())
-            figures.append(load(run, clients, nodes, unplaceable, options.length_ms))
-            print(f"round {run + 1}: {what}: {figures[-1]}", file=sys.stderr)
+            results.append(load(run, clients, nodes, unplaceable, options.length_ms))
+            print(f"round {run + 1}: {what}: {results[-1]}", file=sys.stderr)
     flush = statistics.median(flushes)
     print(f"\n{machine()}, 3 managers on one disk, leader node{led}")
     print(f"the disk alone: {flush:.0f} flushes/s ({min(flushes):.0f}-{max(flushes):.0f})")
     print(f"{'services created, medians of ' + str(options.rounds) + ' rounds':54} {'per s':>7} {'p50 ms':>7} "
           f"{'p99 ms':>7}  {'Swarm':>5}  ratio  of flush rate")
-    for figures, (what, _, _, unplaceable, swarm) in zip(seen, rows):
-        rate, middle, worst = (statistics.median(one[key] for one in figures)
+    for results, (what, _, _, unplaceable, swarm) in zip(seen, rows):
+        rate, middle, worst = (statistics.median(one[key] for one in results)
                                for key in ("per_second", "p50_ms", "p99_ms"))
         print(f"{what:54} {rate:7.0f} {middle:7.2f} {worst:7.2f}  {swarm:5}  {rate / swarm:5.2f}  {rate / flush:5.2f}")
 
@@ -82,13 +83,7 @@ def main():
     parser.add_argument("--clients", type=int, default=16)
     parser.add_argument("--length-ms", type=int, default=2000, help="of a row in a round")
     parser.add_argument("--keep", action="store_true", help="leave the playground up")
-    options = parser.parse_args()
-    need_root()
-    try:
-        measure(options)
-    finally:
-        if not options.keep:
-            playground("down")
+    measure(parser.parse_args())
 
 
 if __name__ == "__main__":

@@ -11,102 +11,33 @@ SPDX-License-Identifier: Apache-2.0
 """
 import argparse
 import datetime
-import functools
 import glob
-import http.client
-import json
 import os
 import random
-import socket
 import statistics
 import subprocess
 import sys
 import time
 
-ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
-SKEP = os.path.join(ROOT, "out/bin/skep")
-DIR = "/var/tmp/skep-bench"
+from harness import DIR, Node, node1, service_spec
+from measuring import machine, poll, row, start_cluster, timed, with_digest
+
 IMAGE = "docker.io/library/httpd:2.4.34"
-POLL_S = 0.002
-STEP_LIMIT_S = 120
 NETWORK_OBJECTS = "{ ip -o link; findmnt -t nsfs; } | wc -l"
 # Names of processes that belong to containers, not to skepd.
 NOT_SKEPD = ("containerd-shim", "skep-log")
+manager = Node(1, keep_alive=True)
 
 
-def playground(*words, **options):
-    return subprocess.run([SKEP, "playground", words[0], "--dir", DIR, *words[1:]], check=True, text=True, **options)
+def until_running(name, replicas, action):
+    return timed(action, lambda: len(manager.running(name)) == replicas, every_s=0.002)
 
 
-def inside(node, script):
-    """Runs a shell script inside the node and returns its output."""
-    return playground("exec", str(node), "--", "sh", "-c", script, stdout=subprocess.PIPE).stdout
-
-
-def processes(node):
-    """{label: [pid...]} of the node."""
-    found = {}
-    for line in playground("pids", str(node), stdout=subprocess.PIPE).stdout.splitlines():
-        label, pid = line.rsplit(" ", 1)
-        found.setdefault(label, []).append(int(pid))
-    return found
-
-
-class Engine:
-    """The Engine API over one connection."""
-
-    def __init__(self, path):
-        self.connection = http.client.HTTPConnection("skep", timeout=STEP_LIMIT_S)
-        self.connection.sock = socket.socket(socket.AF_UNIX)
-        self.connection.sock.settimeout(STEP_LIMIT_S)
-        self.connection.sock.connect(path)
-
-    def call(self, method, path, body=None):
-        self.connection.request(method, "/v1.41" + path, body and json.dumps(body),
-                                {"Content-Type": "application/json"} if body else {})
-        answer = self.connection.getresponse()
-        text = answer.read()
-        if answer.status >= 300:
-            sys.exit(f"bench: {method} {path}: {answer.status} {text.decode()}")
-        return json.loads(text) if text else None
-
-    def tasks(self, service):
-        filters = json.dumps({"service": [service]}).replace('"', "%22").replace(" ", "")
-        return self.call("GET", f"/tasks?filters={filters}")
-
-    def running(self, service):
-        return sum(task["Status"]["State"] == "running" and task["DesiredState"] == "running"
-                   for task in self.tasks(service))
-
-    @functools.cache
-    def image(self):
-        """With its digest, as clients deploy it. A bare tag would be pulled at every create."""
-        return IMAGE + "@" + self.call("GET", f"/distribution/{IMAGE}/json")["Descriptor"]["digest"]
-
-    def create(self, name, replicas, **template):
-        self.call("POST", "/services/create", {
-            "Name": name, "TaskTemplate": {"ContainerSpec": {"Image": self.image()}, **template},
-            "Mode": {"Replicated": {"Replicas": replicas}}})
-
-    def scale(self, name, replicas):
-        service = self.call("GET", f"/services/{name}")
-        service["Spec"]["Mode"]["Replicated"]["Replicas"] = replicas
-        self.call("POST", f"/services/{name}/update?version={service['Version']['Index']}", service["Spec"])
-
-
-def wait_for(what, holds, poll_s=POLL_S):
-    limit = time.monotonic() + STEP_LIMIT_S
-    while not holds():
-        if time.monotonic() > limit:
-            raise TimeoutError(f"{what}: not within {STEP_LIMIT_S} s")
-        time.sleep(poll_s)
-
-
-def timed(action, what, holds, poll_s=POLL_S):
-    begun = time.monotonic()
-    action()
-    wait_for(what, holds, poll_s)
-    return time.monotonic() - begun
+def create(name, replicas=1, **template):
+    """Returns the seconds until the replicas run."""
+    spec = service_spec(name, replicas, with_digest(IMAGE))
+    spec["TaskTemplate"] |= template
+    return until_running(name, replicas, lambda: manager.post("/services/create", spec))
 
 
 def containers():
@@ -126,9 +57,9 @@ def holds_process(path):
         return False
 
 
-def remove(engine, name):
-    engine.call("DELETE", f"/services/{name}")
-    wait_for("all containers gone", lambda: containers() == 0, 0.02)
+def remove(name):
+    manager.delete(f"/services/{name}")
+    poll(lambda: containers() == 0, every_s=0.02)
 
 
 # Runs in one shell inside the node. Prints how many nanoseconds starting took; cleanup isn't timed.
@@ -143,75 +74,70 @@ i=0; while [ $i -lt COUNT ]; do i=$((i+1)); { ctr task kill -s KILL b$i; ctr tas
 
 def ctr_start(count, seccomp=True):
     script = CTR_START.replace("COUNT", str(count)).replace("IMAGE", IMAGE)
-    printed = inside(1, script if seccomp else script.replace(" --seccomp", ""))
+    printed = node1.shell(script if seccomp else script.replace(" --seccomp", ""))
     return int(printed.split()[-1]) / 1e9
 
 
-def start_one(engine, options, seccomp):
+def start_one(options, seccomp):
     """(a) create to Running, one replica, image local."""
     skep_s, ctr_s = [], []
-    container = {"Image": engine.image()} | ({} if seccomp else {"Privileges": {"Seccomp": {"Mode": "unconfined"}}})
+    container = {"Image": with_digest(IMAGE)} | ({} if seccomp else {"Privileges": {"Seccomp": {"Mode": "unconfined"}}})
     for run in range(options.runs):
         name = f"one{run}"
-        skep_s.append(timed(lambda: engine.create(name, 1, ContainerSpec=container), "one replica",
-                            lambda: engine.running(name) == 1))
-        remove(engine, name)
+        skep_s.append(create(name, ContainerSpec=container))
+        remove(name)
         ctr_s.append(ctr_start(1, seccomp))
     return skep_s, ctr_s
 
 
-def start_on_overlay(engine, options):
+def start_on_overlay(options):
     """(a) on one worker, alternating: no overlay, an overlay that the node has, one that it must create."""
     def start(name, network):
         template = {"Placement": {"Constraints": [f"node.hostname==node{options.nodes}"]},
                     "Networks": [{"Target": network}] if network else []}
-        return timed(lambda: engine.create(name, 1, **template), name, lambda: engine.running(name) == 1)
+        return create(name, **template)
 
     for network in ("present", "absent"):
-        engine.call("POST", "/networks/create", {"Name": network, "Driver": "overlay"})
+        manager.post("/networks/create", {"Name": network, "Driver": "overlay"})
     start("resident", "present")
-    before = inside(options.nodes, NETWORK_OBJECTS)
+    before = Node(options.nodes).shell(NETWORK_OBJECTS)
     seconds = {None: [], "present": [], "absent": []}
     for _ in range(options.runs):
         for network in random.sample(list(seconds), len(seconds)):
             seconds[network].append(start("timed", network))
-            engine.call("DELETE", "/services/timed")
-            wait_for("its network gone", lambda: inside(options.nodes, NETWORK_OBJECTS) == before, 0.05)
-    remove(engine, "resident")
+            manager.delete("/services/timed")
+            poll(lambda: Node(options.nodes).shell(NETWORK_OBJECTS) == before, every_s=0.05)
+    remove("resident")
     return seconds.values()
 
 
-def start_with_files(engine, options):
+def start_with_files(options):
     """(a) on one worker, alternating: without files, and with two secrets and a config."""
-    def reference(noun, name):
-        made = engine.call("POST", f"/{noun.lower()}s/create", {"Name": name, "Data": "A" * 4096})
-        return {f"{noun}ID": made["ID"], f"{noun}Name": name, "File": {"Name": name, "UID": "0", "GID": "0", "Mode": 0o444}}
+    def reference(kind, name):
+        made = manager.post(f"/{kind.lower()}s/create", {"Name": name, "Data": "A" * 4096})
+        return {f"{kind}ID": made["ID"], f"{kind}Name": name, "File": {"Name": name, "UID": "0", "GID": "0", "Mode": 0o444}}
 
     files = {"Secrets": [reference("Secret", "one"), reference("Secret", "two")], "Configs": [reference("Config", "site")]}
     seconds = [], []
     for _ in range(20 * options.runs):  # the difference is small beside the noise
         for with_files in random.sample((False, True), 2):
-            template = {"ContainerSpec": {"Image": engine.image()} | (files if with_files else {}),
+            template = {"ContainerSpec": {"Image": with_digest(IMAGE)} | (files if with_files else {}),
                         "Placement": {"Constraints": [f"node.hostname==node{options.nodes}"]}}
-            seconds[with_files].append(timed(lambda: engine.create("timed", 1, **template), "one replica",
-                                             lambda: engine.running("timed") == 1))
-            remove(engine, "timed")
+            seconds[with_files].append(create("timed", **template))
+            remove("timed")
     return seconds
 
 
-def scale_many(engine, options):
+def scale_many(options):
     """(b) 1 to many over all nodes, and (c) back to one container."""
     up_s, down_s, ctr_s = [], [], []
     for run in range(options.scale_runs):
         name = f"many{run}"
-        engine.create(name, 1)
-        wait_for("the first replica", lambda: engine.running(name) == 1)
-        up_s.append(timed(lambda: engine.scale(name, options.replicas), "scaling up",
-                          lambda: engine.running(name) == options.replicas))
+        create(name, 1)
+        up_s.append(until_running(name, options.replicas, lambda: manager.scale(name, options.replicas)))
         # Count in the kernel: a task that was told to stop may still have a container.
-        down_s.append(timed(lambda: engine.scale(name, 1), "scaling down",
-                            lambda: containers() == 1, 0.005))
-        remove(engine, name)
+        down_s.append(timed(lambda: manager.scale(name, 1), lambda: containers() == 1, every_s=0.005))
+        remove(name)
         ctr_s.append(ctr_start(options.replicas))
     return up_s, down_s, ctr_s
 
@@ -238,19 +164,19 @@ for _ in range(20000):
 """
 
 
-def health_checks(engine, options):
+def health_checks(options):
     """(e) on a worker: CPU seconds of a probe, and of `ctr task exec`; seconds from the first good probe to an answer."""
     def start(ports=(), **check):
-        engine.call("POST", "/services/create", {"Name": "checked", "EndpointSpec": {"Ports": ports}, "TaskTemplate": {
-            "ContainerSpec": {"Image": engine.image(), "Healthcheck": check},
+        manager.post("/services/create", {"Name": "checked", "EndpointSpec": {"Ports": ports}, "TaskTemplate": {
+            "ContainerSpec": {"Image": with_digest(IMAGE), "Healthcheck": check},
             "Placement": {"Constraints": [f"node.hostname==node{options.nodes}"]}}})
-        wait_for("a healthy task", lambda: engine.running("checked") == 1, 0.2)
-        return engine.tasks("checked")[0]["Status"]["ContainerStatus"]
+        poll(lambda: manager.running("checked"), every_s=0.2)
+        return manager.tasks("checked")[0]["Status"]["ContainerStatus"]
 
     def cost(container, work):
         script = PROBE_COST.replace("PID", str(container["PID"])).replace("WORK", work)
-        ticks, probes = map(int, inside(options.nodes, script).split())
-        remove(engine, "checked")
+        ticks, probes = map(int, Node(options.nodes).shell(script).split())
+        remove("checked")
         return ticks / os.sysconf("SC_CLK_TCK") / probes
 
     skep_s, ctr_s, traffic_s = [], [], []
@@ -264,9 +190,9 @@ def health_checks(engine, options):
             container = start([{"TargetPort": 80, "PublishedPort": 8095}], Test=["CMD-SHELL", PROBE],
                               StartPeriod=60 * 10**9, StartInterval=5 * 10**8)
             answered = float(client.stdout.read())
-        state = Engine(f"{DIR}/node{options.nodes}/skep.sock").call("GET", f"/containers/{container['ContainerID']}/json")["State"]
+        state = Node(options.nodes).inspect(container["ContainerID"])["State"]
         traffic_s.append(answered - datetime.datetime.fromisoformat(state["Health"]["Log"][0]["End"]).timestamp())
-        remove(engine, "checked")
+        remove("checked")
     return skep_s, ctr_s, traffic_s
 
 
@@ -293,16 +219,9 @@ def idle_memory(node, minutes):
     """(d) KiB of a worker's skepd and its helpers after some minutes without work: (PSS, RSS, processes)."""
     print(f"waiting {minutes:g} min for the idle figure", file=sys.stderr)
     time.sleep(minutes * 60)
-    pids = tree_of(processes(node)["skepd"][0])
+    pids = tree_of(Node(node).pid())
     figures = [memory_of(pid) for pid in pids]
     return sum(pss for pss, _ in figures), sum(rss for _, rss in figures), len(pids)
-
-
-def row(name, seconds, peer=None):
-    def spread(values):
-        return f"{statistics.median(values) * 1e3:8.0f}  ({min(values) * 1e3:.0f}-{max(values) * 1e3:.0f})"
-    ratio = f"{statistics.median(seconds) / statistics.median(peer):6.2f}" if peer else "     -"
-    print(f"{name:38} {spread(seconds):>24} {spread(peer) if peer else '-':>24} {ratio}  n={len(seconds)}")
 
 
 def median_difference(seconds, baseline):
@@ -313,21 +232,19 @@ def median_difference(seconds, baseline):
 
 
 def measure(options):
-    engine = Engine(f"{DIR}/node1/skep.sock")
     for node in range(1, options.nodes + 1):
-        inside(node, f"ctr -n k8s.io images pull --hosts-dir {DIR}/node{node}/certs.d {IMAGE} >/dev/null")
-    engine.create("warm", options.nodes * 2)
-    wait_for("warming up", lambda: engine.running("warm") == options.nodes * 2)
-    remove(engine, "warm")
+        Node(node).shell(f"ctr -n k8s.io images pull --hosts-dir {DIR}/node{node}/certs.d {IMAGE} >/dev/null")
+    create("warm", options.nodes * 2)
+    remove("warm")
     ctr_start(1)
-    one, one_ctr = start_one(engine, options, seccomp=True)
-    unconfined, unconfined_ctr = start_one(engine, options, seccomp=False)
-    plain, present, absent = start_on_overlay(engine, options)
-    bare, with_files = start_with_files(engine, options)
-    up, down, many_ctr = scale_many(engine, options)
-    probe, ctr_exec, traffic = health_checks(engine, options)
+    one, one_ctr = start_one(options, seccomp=True)
+    unconfined, unconfined_ctr = start_one(options, seccomp=False)
+    plain, present, absent = start_on_overlay(options)
+    bare, with_files = start_with_files(options)
+    up, down, many_ctr = scale_many(options)
+    probe, ctr_exec, traffic = health_checks(options)
     pss, rss, count = idle_memory(options.nodes, options.idle_minutes)
-    print(f"\n{os.cpu_count()} cores, load {' '.join(f'{x:.1f}' for x in os.getloadavg())}, {options.nodes} nodes")
+    print(f"\n{machine()}, {options.nodes} nodes")
     print(f"{'milliseconds: median (least-most)':38} {'skep':>24} {'ctr run -d':>24}  ratio")
     row("create to Running, one replica", one, one_ctr)
     row("  both without seccomp", unconfined, unconfined_ctr)
@@ -357,14 +274,8 @@ def main():
     parser.add_argument("--idle-minutes", type=float, default=10)
     parser.add_argument("--keep", action="store_true", help="leave the playground up")
     options = parser.parse_args()
-    if os.geteuid() != 0:
-        sys.exit("bench: the playground needs root")
-    try:
-        playground("up", "--nodes", str(options.nodes), stdout=sys.stderr)
-        measure(options)
-    finally:
-        if not options.keep:
-            playground("down", stdout=sys.stderr)
+    start_cluster(options.nodes, keep=options.keep)
+    measure(options)
 
 
 if __name__ == "__main__":

@@ -13,16 +13,16 @@ import argparse
 import json
 import os
 import shutil
-import statistics
 import subprocess
 import sys
 import time
+from statistics import median
 
-ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
-BIN = os.path.join(ROOT, "out/bin")
+from harness import BIN, SKEP, TREE, run
+from measuring import isolate, poll
+
 FOLDER = "/var/tmp/skep-bench-store"
 MEMBERS = (1, 2, 3)
-STEP_LIMIT_S = 60
 READ_KEYS = 1000
 PEER = ""  # path prefix of etcd's programs
 FLUSHES = 200
@@ -32,7 +32,7 @@ def peer():
     """Locates etcd's programs, or extracts them from Debian's packages. Installing those would start a daemon."""
     if shutil.which("etcd") and shutil.which("etcdctl"):
         return ""
-    place = os.path.join(ROOT, "out", "etcd")
+    place = os.path.join(TREE, "out", "etcd")
     if not os.path.exists(place + "/usr/bin/etcd"):
         os.makedirs(place, exist_ok=True)
         subprocess.run(["apt-get", "download", "-q", "etcd-server", "etcd-client"], check=True, cwd=place,
@@ -43,31 +43,10 @@ def peer():
     return place + "/usr/bin/"
 
 
-def fresh_namespace():
-    """Keeps the benchmark off the machine's network."""
-    if os.environ.get("SKEP_BENCH_NAMESPACE") == "1":
-        subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
-        return
-    os.environ["SKEP_BENCH_NAMESPACE"] = "1"
-    os.execvp("unshare", ["unshare", "--net", sys.executable, *sys.argv])
-
-
 def folder(*names):
     path = os.path.join(FOLDER, *names)
     os.makedirs(path, exist_ok=True)
     return path
-
-
-def wait_for(what, holds):
-    limit = time.monotonic() + STEP_LIMIT_S
-    while not holds():
-        if time.monotonic() > limit:
-            sys.exit(f"bench: {what} did not come about in {STEP_LIMIT_S} s")
-        time.sleep(0.1)
-
-
-def median(values):
-    return statistics.median(values)
 
 
 def flush_rate():
@@ -101,9 +80,8 @@ class Skep:
     def socket(self, member):
         return os.path.join(FOLDER, self.name, str(member), "run/skep.sock")
 
-    def cli(self, member, *words, check=True):
-        return subprocess.run([f"{BIN}/skep", "-H", "unix://" + self.socket(member), *words], check=check, text=True,
-                              stdout=subprocess.PIPE, stderr=None if check else subprocess.DEVNULL)
+    def cli(self, member, *arguments):
+        return run(SKEP, "-H", "unix://" + self.socket(member), *arguments)
 
     def start(self):
         for member in MEMBERS:
@@ -118,32 +96,29 @@ class Skep:
                 [f"{BIN}/skepd", "--config", config, "--data-dir", place + "/data", "--run-dir", place + "/run",
                  "--log-level", "warning"], stdout=open(place + "/log", "w"), stderr=subprocess.STDOUT))
         for member in MEMBERS:
-            wait_for(f"the socket of member {member}", lambda m=member: os.path.exists(self.socket(m)))
+            poll(lambda m=member: os.path.exists(self.socket(m)))
         here = lambda member: ("--listen-addr", self.places[member - 1], "--advertise-addr", self.places[member - 1])
         self.cli(1, "swarm", "init", *here(1))
-        token = self.cli(1, "swarm", "join-token", "-q", "manager").stdout.strip()
+        token = self.cli(1, "swarm", "join-token", "-q", "manager")
         for member in MEMBERS[1:]:
             self.cli(member, "swarm", "join", *here(member), "--token", token, self.places[0])
-        wait_for("three managers", lambda: sum(
+        poll(lambda: sum(
             line in ("Leader", "Reachable")
-            for line in self.cli(1, "node", "ls", "--format", "{{.ManagerStatus}}", check=False).stdout.split()) == 3)
+            for line in self.cli(1, "node", "ls", "--format", "{{.ManagerStatus}}").split()) == 3)
         self.load("--fill", str(READ_KEYS))
         self.first += READ_KEYS
 
-    def load(self, *words):
+    def load(self, *arguments):
         return subprocess.run(
             [f"{BIN}/bench_store_skep", "--members", ",".join(self.places), "--credentials",
              f"{FOLDER}/{self.name}/1/data/pki", "--ids", f"{FOLDER}/{self.name}/ids", "--first", str(self.first),
-             *words], check=True, text=True, stdout=subprocess.PIPE).stdout
+             *arguments], check=True, text=True, stdout=subprocess.PIPE).stdout
 
     def run(self, clients, seconds, read):
         got = json.loads(self.load("--clients", str(clients), "--seconds", str(seconds), *(["--read"] if read else [])))
         if not read:
             self.first += 10_000_000
         return got
-
-    def pids(self):
-        return [daemon.pid for daemon in self.daemons]
 
     def stop(self):
         for daemon in self.daemons:
@@ -163,7 +138,7 @@ class Etcd:
 
     def certificates(self):
         place = folder(self.name)
-        run = lambda *words: subprocess.run(["openssl", *words], check=True, cwd=place, stderr=subprocess.DEVNULL)
+        run = lambda *arguments: subprocess.run(["openssl", *arguments], check=True, cwd=place, stderr=subprocess.DEVNULL)
         curve = ("-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes")
         run("req", "-x509", *curve, "-keyout", "ca.key", "-out", "ca.pem", "-subj", "/CN=bench", "-days", "2")
         run("req", *curve, "-keyout", "node.key", "-out", "node.csr", "-subj", "/CN=localhost")
@@ -188,18 +163,18 @@ class Etcd:
                  f"--initial-advertise-peer-urls={peer}", f"--initial-cluster={cluster}",
                  "--initial-cluster-state=new", "--quota-backend-bytes=8589934592", "--log-level=error", *tls],
                 stdout=subprocess.DEVNULL, stderr=open(f"{place}/{m}.log", "w")))
-        wait_for("etcd", lambda: all(
+        poll(lambda: all(
             self.control([c], "endpoint", "health").returncode == 0 for c in self.clients))
         # As with skep, the first member must lead, so that a single client talks to the leader.
         status = json.loads(self.control(self.clients[:1], "endpoint", "status", "-w", "json").stdout)[0]["Status"]
         if status["leader"] != status["header"]["member_id"]:
             self.control(self.clients, "move-leader", f"{status['header']['member_id']:x}").check_returncode()
 
-    def control(self, endpoints, *words):
+    def control(self, endpoints, *arguments):
         place = os.path.join(FOLDER, self.name)
         return subprocess.run(
             [PEER + "etcdctl", "--endpoints=" + ",".join("https://" + e for e in endpoints), f"--cacert={place}/ca.pem",
-             f"--cert={place}/node.pem", f"--key={place}/node.key", *words], text=True, stdout=subprocess.PIPE,
+             f"--cert={place}/node.pem", f"--key={place}/node.key", *arguments], text=True, stdout=subprocess.PIPE,
             stderr=subprocess.DEVNULL, env={**os.environ, "ETCDCTL_API": "3"})
 
     def run(self, clients, seconds, read):
@@ -213,14 +188,11 @@ class Etcd:
             self.first += 10_000_000
         return json.loads(out)
 
-    def pids(self):
-        return [daemon.pid for daemon in self.daemons]
-
     stop = Skep.stop
 
 
 def row(what, clients, ours, theirs):
-    """Prints the medians and whether the goal is met. Returns the ratio."""
+    """Prints the medians and their ratios."""
     ours_rate, theirs_rate = (median([r["per_second"] for r in rows]) for rows in (ours, theirs))
     ours_p99, theirs_p99 = (median([r["p99_ms"] for r in rows]) for rows in (ours, theirs))
     if any(r["failures"] for r in ours + theirs):
@@ -264,7 +236,7 @@ def main():
     options = parser.parse_args()
     global PEER
     PEER = peer()
-    fresh_namespace()
+    isolate()
     shutil.rmtree(FOLDER, ignore_errors=True)
     sides = [side() for side in (Skep, Etcd) if options.side in (None, side.name)]
     try:

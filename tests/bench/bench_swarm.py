@@ -6,51 +6,32 @@ A time runs from the request, or the cut of a worker's link, until the manager l
 
 SPDX-License-Identifier: Apache-2.0
 """
-import argparse
-import time
-
-from bench_containers import IMAGE, docker, enter_namespaces, start_engines, tasks
-from bench_start import row
-from group import call, machine, playground, wait_for
+from bench_containers import compare_with_swarm
+from harness import BUSYBOX
+from measuring import poll, timed
 
 REPLICAS = 9
 STEPS = (f"start {REPLICAS} replicas", "update them one by one", "replace those of a lost node")
 
 
-def running(manager):
-    return {task["ID"]: task["NodeID"] for task in tasks(manager, "web")
-            if task["Status"]["State"] == task["DesiredState"] == "running"}
+def one_round(nodes, _):
+    manager, worker = nodes[0], nodes[-1]
+
+    def running():
+        return {task["ID"]: task["NodeID"] for task in manager.running("web")}
+
+    def until_running(without, action, command):
+        return timed(lambda: action(command), lambda: len(running().keys() - without) == REPLICAS)
+
+    yield until_running((), manager.docker, f"service create -d --name web --replicas {REPLICAS} --no-resolve-image "
+                                            f"--stop-signal KILL {BUSYBOX} sleep 1d")
+    yield until_running(running(), manager.docker, "service update -d --env-add NEW=1 web")
+    lost = worker.swarm()["NodeID"]
+    yield until_running([task for task, node in running().items() if node == lost], worker.playground, "cut")
+    worker.playground("heal")
+    manager.docker("service rm web")
+    poll(lambda: manager.state_of(worker), "ready")
+    poll(lambda: not any(node.get("/containers/json") for node in nodes))
 
 
-def one_round(manager):
-    """Yields the seconds of each step."""
-    def until_running(without, action, *words):
-        begun = time.monotonic()
-        action(*words)
-        wait_for("the tasks", lambda: len(running(manager).keys() - without) == REPLICAS)
-        return time.monotonic() - begun
-
-    yield until_running((), docker, manager, *f"service create -d --name web --replicas {REPLICAS} --no-resolve-image "
-                                              f"--stop-signal KILL {IMAGE} sleep 1d".split())
-    yield until_running(running(manager), docker, manager, *"service update -d --env-add NEW=1 web".split())
-    worker = manager + 2
-    lost = call(worker, "GET", "/info")["Swarm"]["NodeID"]
-    yield until_running([task for task, node in running(manager).items() if node == lost], playground, "cut", worker)
-    playground("heal", worker)
-    docker(manager, "service", "rm", "web")
-    wait_for("the node", lambda: call(manager, "GET", f"/nodes/{lost}")["Status"]["State"] == "ready")
-    wait_for("their end", lambda: not any(call(node, "GET", "/containers/json") for node in range(manager, worker + 1)))
-
-
-parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
-parser.add_argument("--rounds", type=int, default=3)
-options = parser.parse_args()
-enter_namespaces()
-rounds = {manager: [] for manager in start_engines()}
-for _ in range(options.rounds):
-    for manager, own in rounds.items():
-        own.append(list(one_round(manager)))
-print(f"{'milliseconds: median (least-most)':38} {'skep':>24} {'Swarm':>24}  ratio")
-for index, step in enumerate(STEPS):
-    row(step, *([one[index] for one in own] for own in rounds.values()))
-print(machine())
+compare_with_swarm(__doc__, STEPS, one_round)

@@ -9,15 +9,15 @@ the machine's lower bound, without placement, commit to disk or networking.
 SPDX-License-Identifier: Apache-2.0
 """
 import argparse
+import itertools
 import statistics
-import sys
 import time
 
-from group import DIR, SKEP, Engine, inside, machine, need_root, playground, wait_until_idle
+from harness import Node, all_nodes, node1, service_spec
+from measuring import machine, poll, start_cluster, wait_until_idle, with_digest
+from traffic import IMAGES
 
-IMAGES = ("httpd:2.4.34", "httpd:2.4.35")
-POLL_S = 0.005
-LIMIT_S = 120
+manager = Node(1, keep_alive=True)
 
 # Prints the replacement time in nanoseconds. Setup and cleanup aren't timed.
 CTR_REPLACE = """
@@ -35,36 +35,25 @@ done >/dev/null 2>&1
 """
 
 
-def up_to_date(engine, image):
-    """How many replicas run with this image."""
-    tasks = engine.call("GET", '/tasks?filters={%22service%22:[%22web%22],%22desired-state%22:[%22running%22]}')
-    return sum(task["Status"]["State"] == "running" and task["Spec"]["ContainerSpec"]["Image"] == image
-               for task in tasks)
+def wait_for_image(image, replicas):
+    path = '/tasks?filters={"service":["web"],"desired-state":["running"]}'
+    poll(lambda: sum(task["Status"]["State"] == "running" and task["Spec"]["ContainerSpec"]["Image"] == image
+                     for task in manager.get(path)), replicas, every_s=0.005)
 
 
-def wait_for(engine, image, replicas):
-    limit = time.monotonic() + LIMIT_S
-    while up_to_date(engine, image) != replicas:
-        if time.monotonic() > limit:
-            sys.exit(f"bench: {replicas} replicas of {image}: not within {LIMIT_S} s")
-        time.sleep(POLL_S)
-
-
-def update(engine, image, parallelism, replicas):
+def update(image, parallelism, replicas):
     """Seconds from the request to the last new task running."""
-    service = engine.call("GET", "/services/web")
-    spec = service["Spec"]
-    spec["TaskTemplate"]["ContainerSpec"]["Image"] = image
-    spec["UpdateConfig"] = {"Parallelism": parallelism, "Order": "stop-first", "Monitor": 1_000_000}
-    begun = time.monotonic()
-    engine.call("POST", f"/services/web/update?version={service['Version']['Index']}", spec)
-    wait_for(engine, image, replicas)
+    with manager.editing("/services/web") as spec:
+        spec["TaskTemplate"]["ContainerSpec"]["Image"] = image
+        spec["UpdateConfig"] = {"Parallelism": parallelism, "Order": "stop-first", "Monitor": 1_000_000}
+        begun = time.monotonic()
+    wait_for_image(image, replicas)
     return time.monotonic() - begun
 
 
 def ctr_replace(count):
     script = CTR_REPLACE.replace("COUNT", str(count)).replace("OLD", IMAGES[0]).replace("NEW", IMAGES[1])
-    return int(inside(1, script).split()[-1]) / 1e9
+    return int(node1.shell(script).split()[-1]) / 1e9
 
 
 def row(name, seconds, peer):
@@ -74,32 +63,19 @@ def row(name, seconds, peer):
 
 
 def measure(options):
-    engine = Engine(1)
-    # With digests, as clients deploy them. A bare tag would be pulled at every update.
-    images = [tag + "@" + engine.call("GET", f"/distribution/{tag}/json")["Descriptor"]["digest"] for tag in IMAGES]
-    for tag, image in zip(IMAGES, images):  # on every node, before anything is timed
-        inside(1, f"DOCKER_HOST=unix://{DIR}/node1/skep.sock {SKEP} pull -q {tag}")  # ctr needs the tag
-        name = tag.replace(":", "-").replace(".", "-")
-        engine.call("POST", "/services/create", {
-            "Name": name, "TaskTemplate": {"ContainerSpec": {"Image": image}},
-            "Mode": {"Replicated": {"Replicas": options.nodes}}})
-        while engine.call("GET", f"/services/{name}?status=true") and not all(
-                task["Status"]["State"] == "running"
-                for task in engine.call("GET", f"/tasks?filters={{%22service%22:[%22{name}%22]}}")):
-            time.sleep(POLL_S)
-        engine.call("DELETE", f"/services/{name}")
-    engine.call("POST", "/services/create", {
-        "Name": "web", "TaskTemplate": {"ContainerSpec": {"Image": images[0]}},
-        "Mode": {"Replicated": {"Replicas": options.replicas}}})
-    wait_for(engine, images[0], options.replicas)
+    images = [with_digest(tag) for tag in IMAGES]
+    for node, image in itertools.product(all_nodes(), (*IMAGES, *images)):  # ctr needs the tags
+        node.skep("pull -q", image)
+    manager.post("/services/create", service_spec("web", options.replicas, images[0]))
+    wait_for_image(images[0], options.replicas)
     one, five, peer = [], [], []
     for _ in range(options.rounds):
         wait_until_idle()
-        one.append(update(engine, images[1], 1, options.replicas))
+        one.append(update(images[1], 1, options.replicas))
         wait_until_idle()
         peer.append(ctr_replace(options.replicas))
         wait_until_idle()
-        five.append(update(engine, images[0], 5, options.replicas))
+        five.append(update(images[0], 5, options.replicas))
     print(f"\n{machine()}, {options.nodes} nodes, {options.replicas} replicas, until the last new task runs")
     row("update, parallelism 1", one, peer)
     row("update, parallelism 5", five, peer)
@@ -112,12 +88,8 @@ def main():
     parser.add_argument("--replicas", type=int, default=10)
     parser.add_argument("--nodes", type=int, default=3)
     options = parser.parse_args()
-    need_root()
-    try:
-        playground("up", "--nodes", options.nodes)
-        measure(options)
-    finally:
-        playground("down")
+    start_cluster(options.nodes)
+    measure(options)
 
 
 if __name__ == "__main__":

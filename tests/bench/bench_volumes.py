@@ -5,7 +5,7 @@ SPDX-License-Identifier: Apache-2.0
 """
 import argparse
 
-from group import machine, need_root
+from measuring import machine
 from volume_copies import measure_copies
 from volume_failover import measure_failover
 
@@ -15,7 +15,6 @@ parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
 parser.add_argument("--rounds", type=int, default=5)
 parser.add_argument("--only", choices=PARTS)
 options = parser.parse_args()
-need_root()
 print(machine())
 for name, measure in PARTS.items():
     if options.only in (None, name):

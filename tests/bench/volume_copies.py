@@ -17,16 +17,14 @@ import socket
 import statistics
 import subprocess
 import sys
-import time
 from pathlib import Path
 
-from group import DIR, ROOT, SKEP, call, inside, playground, sock, up, wait_until_idle
-
-sys.path.append(f"{ROOT}/tests/integration")
-import traffic  # noqa: E402
+from harness import SKEP, Node, node1, node2, node3
+from measuring import start_cluster, timed, wait_until_idle
+from traffic import address_of, inside, namespace_of
 
 NODES = (1, 2, 3)
-OUTPUT = Path(DIR, "output")
+OUTPUT = node1.folder / "output"
 RATES = (None, "1gbit")
 
 
@@ -40,9 +38,9 @@ def fill(root):
 
 
 def by_hand(source, node, receiver, level=3):
-    with traffic.inside(traffic.namespace_of(node)):
-        listener = socket.create_server((traffic.address_of(node), 0))
-    with listener, traffic.inside(traffic.namespace_of(2)), socket.create_connection(listener.getsockname()) as near:
+    with inside(namespace_of(node)):
+        listener = socket.create_server((address_of(node), 0))
+    with listener, inside(namespace_of(2)), socket.create_connection(listener.getsockname()) as near:
         sender = subprocess.Popen(["bash", "-o", "pipefail", "-c", f"tar -c --xattrs --acls -S . | zstd -{level}"],
                                   cwd=source, stdout=near)
         far, _ = listener.accept()
@@ -52,7 +50,7 @@ def by_hand(source, node, receiver, level=3):
 
 
 def start(command):
-    return subprocess.Popen([SKEP, "-H", f"unix://{sock(1)}", "volume", *command.split(), "--node", "node2"],
+    return subprocess.Popen([SKEP, "-H", node1.host, "volume", *command.split(), "--node", "node2"],
                             stdout=subprocess.DEVNULL)
 
 
@@ -62,8 +60,8 @@ def finish(process):
 
 
 def clean_up():
-    call(3, "DELETE", "/volumes/data?force=1")
-    call(2, "DELETE", "/skep/v1/volumes/data/spare")
+    node3.delete("/volumes/data?force=1")
+    node2.delete("/skep/v1/volumes/data/spare")
     shutil.rmtree(OUTPUT, ignore_errors=True)
     OUTPUT.mkdir()
     wait_until_idle(5)
@@ -72,9 +70,7 @@ def clean_up():
 
 def seconds(work):
     clean_up()
-    begun = time.monotonic()
-    work()
-    return time.monotonic() - begun
+    return timed(work)
 
 
 def megabytes(pid, field):
@@ -85,7 +81,7 @@ def megabytes(pid, field):
 def peak_memory(command):
     """The megabytes on each node."""
     clean_up()
-    daemons = {node: re.search(r"^skepd (\d+)", playground("pids", node), re.M)[1] for node in NODES}
+    daemons = {node: str(Node(node).pid()) for node in NODES}
     before = {node: megabytes(pid, "VmRSS") for node, pid in daemons.items()}
     grown, program = dict.fromkeys(NODES, 0), dict.fromkeys(NODES, 0)
     client = start(command)
@@ -103,21 +99,17 @@ def peak_memory(command):
 def measure_copies(rounds):
     cases = (("backup", f"backup data {OUTPUT}/file", 1, "cat >file && sync file"),
              ("move", "move data node3", 3, "zstd -d | tar -x --xattrs --acls && sync -f ."))
-    try:
-        up(len(NODES), 1)
-        source = Path(call(2, "POST", "/volumes/create", {"Name": "data"})["Mountpoint"])
-        fill(source)
-        for name, command, *_ in cases:
-            print(f"{name}, MB for the program + skepd (goal: under 50): {peak_memory(command)}", flush=True)
-        for rate in RATES:
-            for node in NODES if rate else ():
-                inside(node, "tc qdisc replace dev eth0 root handle 1: htb default 1 && "
-                             f"tc class replace dev eth0 parent 1: classid 1:1 htb rate {rate} burst 512k cburst 512k quantum 65536")
-            for name, command, *target in cases:
-                ways = (lambda: by_hand(source, *target), lambda: by_hand(source, *target, level=1), lambda: finish(start(command)))
-                tar, level_1, skep = map(statistics.median, zip(*([*map(seconds, ways)] for _ in range(rounds))))
-                print(f"{name} of 511 MiB, link {rate or 'unlimited'}, medians of {rounds}: tar | zstd {tar:.2f} s, skep {skep:.2f} s, "
-                      f"speed {tar / skep:.2f} (goal: 0.8), and {level_1 / skep:.2f} of zstd -1", flush=True)
-    finally:
-        shutil.rmtree(OUTPUT, ignore_errors=True)
-        playground("down")
+    start_cluster(len(NODES))
+    source = Path(node2.post("/volumes/create", {"Name": "data"})["Mountpoint"])
+    fill(source)
+    for name, command, *_ in cases:
+        print(f"{name}, MB for the program + skepd (goal: under 50): {peak_memory(command)}", flush=True)
+    for rate in RATES:
+        for node in NODES if rate else ():
+            Node(node).shell("tc qdisc replace dev eth0 root handle 1: htb default 1 && "
+                         f"tc class replace dev eth0 parent 1: classid 1:1 htb rate {rate} burst 512k cburst 512k quantum 65536")
+        for name, command, *target in cases:
+            ways = (lambda: by_hand(source, *target), lambda: by_hand(source, *target, level=1), lambda: finish(start(command)))
+            tar, level_1, skep = map(statistics.median, zip(*([*map(seconds, ways)] for _ in range(rounds))))
+            print(f"{name} of 511 MiB, link {rate or 'unlimited'}, medians of {rounds}: tar | zstd {tar:.2f} s, skep {skep:.2f} s, "
+                  f"speed {tar / skep:.2f} (goal: 0.8), and {level_1 / skep:.2f} of zstd -1", flush=True)

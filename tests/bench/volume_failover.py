@@ -9,11 +9,13 @@ SPDX-License-Identifier: Apache-2.0
 import statistics
 import time
 
-from group import SKEP, call, inside, machine, playground, wait_for, wait_until_idle
+from harness import SKEP, all_nodes, node1, node2, node3
+from measuring import machine, poll, start_cluster, wait_until_idle
+from traffic import node_number
 
 GRACE_S = 2
 GOAL_S = 5
-OTHER_WORKER = {2: 3, 3: 2}
+OTHER_WORKER = {node2: node3, node3: node2}
 
 MAP = """set -e; mkdir -p /run/map /run/disk
 CEPH_ARGS=--rbd-cache=false rbd-fuse -c $CEPH_CONF -r by-hand /run/map
@@ -23,20 +25,13 @@ UNMAP = "umount /run/disk; umount -l /run/map"
 
 
 def running_on():
-    """The number of the node that runs the task, or None."""
-    for task in call(1, "GET", "/tasks"):
-        if task["Status"]["State"] == task["DesiredState"] == "running":
-            return int(call(1, "GET", f"/nodes/{task['NodeID']}")["Description"]["Hostname"].removeprefix("node"))
-    return None
-
-
-def state_of(node):
-    return call(1, "GET", f"/nodes/node{node}")["Status"]["State"]
+    """The node that runs the task, or None."""
+    return next((all_nodes()[node_number(task["NodeID"]) - 1] for task in node1.running("web")), None)
 
 
 def bring_back(node):
-    playground("start", node)
-    wait_for("the node's return", lambda: state_of(node) == "ready" and ":0/0" not in inside(1, "ceph osd blocklist ls 2>&1"))
+    node.playground("start")
+    poll(lambda: node1.state_of(node) == "ready" and ":0/0" not in node1.shell("ceph osd blocklist ls 2>&1"))
 
 
 def by_skep(old):
@@ -44,24 +39,24 @@ def by_skep(old):
 
     def is_down():
         polls.append(time.monotonic())
-        return state_of(old) == "down"
+        return node1.state_of(old) == "down"
 
     wait_until_idle()
     polls.append(time.monotonic())
-    playground("crash", old)
-    wait_for("the node's loss", is_down)
-    wait_for("the task on the other worker", lambda: running_on() == OTHER_WORKER[old])
+    old.playground("crash")
+    poll(is_down)
+    poll(lambda: running_on() == OTHER_WORKER[old])
     seconds = time.monotonic() - (polls[-2] + GRACE_S)
     bring_back(old)
     return seconds
 
 
 def by_hand(old):
-    address = f"10.77.0.{10 + old}:0/0"
-    inside(old, MAP + MOUNT + "date | dd of=/run/disk/file conv=fsync status=none")
+    address = f"{old.address}:0/0"
+    old.shell(MAP + MOUNT + "date | dd of=/run/disk/file conv=fsync status=none")
     wait_until_idle()
-    playground("crash", old)
-    begun, ended = inside(OTHER_WORKER[old], f"""set -e; date +%s.%N
+    old.playground("crash")
+    begun, ended = OTHER_WORKER[old].shell(f"""set -e; date +%s.%N
         ceph osd blocklist add {address} 2>/dev/null
         {MAP}{MOUNT}date +%s.%N
         {UNMAP}; ceph osd blocklist rm {address} 2>/dev/null""").split()
@@ -70,24 +65,21 @@ def by_hand(old):
 
 
 def measure_failover(rounds):
-    """Prints the figures. Makes and removes a playground of its own."""
+    """Prints the times. Makes a playground of its own."""
     ours, theirs = [], []
-    try:
-        playground("up", "--ceph")
-        for node in OTHER_WORKER:
-            inside(node, f"{SKEP} pull -q httpd")
-        inside(1, f"""rbd create --size 1G --image-feature layering by-hand
-            {MAP}mkfs.ext4 -q /run/map/by-hand; umount /run/map
-            {SKEP} volume create --driver rbd --scope single --sharing none --required-bytes 1G site
-            {SKEP} service create -d --name web --constraint node.role==worker --label skep.node-loss-grace={GRACE_S}s \
-                --mount type=cluster,source=site,target=/usr/local/apache2/htdocs httpd""")
-        wait_for("the first task", running_on)
-        for _ in range(rounds):
-            old = running_on()
-            ours.append(by_skep(old))
-            theirs.append(by_hand(old))
-    finally:
-        playground("down")
+    start_cluster(3, "--ceph")
+    for node in OTHER_WORKER:
+        node.shell(f"{SKEP} pull -q httpd")
+    node1.shell(f"""rbd create --size 1G --image-feature layering by-hand
+        {MAP}mkfs.ext4 -q /run/map/by-hand; umount /run/map
+        {SKEP} volume create --driver rbd --scope single --sharing none --required-bytes 1G site
+        {SKEP} service create -d --name web --constraint node.role==worker --label skep.node-loss-grace={GRACE_S}s \
+            --mount type=cluster,source=site,target=/usr/local/apache2/htdocs httpd""")
+    poll(running_on)
+    for _ in range(rounds):
+        old = running_on()
+        ours.append(by_skep(old))
+        theirs.append(by_hand(old))
     print(f"\n{machine()}, failover of a Ceph volume through rbd-fuse")
     for name, seconds in (("end of the grace to a running task", ours), ("fence, map and mount by hand", theirs)):
         print(f"{name:36} {statistics.median(seconds):6.2f} s  ({min(seconds):.2f}-{max(seconds):.2f})  n={rounds}")

@@ -34,7 +34,7 @@ bench() {
     ! grep -q volume_failover "tests/bench/bench_$name.py" || install_missing "$ceph_packages"
     build_programs
     fetch_kernel_for "tests/bench/bench_$name.py"
-    ! grep -q start_engines "tests/bench/bench_$name.py" || fetch_dockerd
+    ! grep -q compare_with_swarm "tests/bench/bench_$name.py" || fetch_dockerd
     ! grep -q 'import Browser' "tests/bench/bench_$name.py" || install_missing "$browser_packages"
     [[ ! -d tests/bench/$name ]] || build "tests/bench/$name/all"
     as_root env PYTHONPATH=tests/nodes:tests/bench/scale /usr/bin/python3 "tests/bench/bench_$name.py" "$@"

@@ -6,34 +6,24 @@ bridge, each with its own address. main.cpp lists their commands, and light_agen
 SPDX-License-Identifier: Apache-2.0
 """
 import json
-import os
 import subprocess
 import time
 import types
 
-import playground
+from harness import FROM_OUTSIDE, TREE, Engine, Lost, Node, node1
+from traffic import OUTSIDE_ADDRESS
 
-PROGRAM = os.path.join(os.path.dirname(os.path.abspath(__file__)), "../../../out/bin/light_agents")
+PROGRAM = TREE / "out/bin/light_agents"
 SUBNET, FIRST_ADDRESS = "198.18.0.0/16", "198.18.0.1"  # reserved for benchmarks
-GATEWAY = "10.77.0.1"
-IN_NAMESPACE = ["ip", "netns", "exec", "skep-net"]
 
 
 class Missed(Exception):
     """The cluster hasn't done what was expected."""
 
 
-def call(node, method, path, body=None):
-    """A request to the Engine API that must succeed."""
-    status, answer = playground.engine(node, 30).call(method, path, body)
-    if status >= 300:
-        raise Missed(f"{method} {path}: {status} {answer}")
-    return answer
-
-
 def expiries(node):
     """How many leases have run out at this manager."""
-    lines = playground.engine(node, 60).text("/metrics").splitlines()
+    lines = Engine(Node(node).socket, 60).text("/metrics").splitlines()
     return next(int(line.split()[1]) for line in lines if line.startswith("skep_lease_expiries_total"))
 
 
@@ -42,23 +32,22 @@ class Fleet:
         """Takes the numbers of all the playground's nodes, and of its managers. Node 1 must be one."""
         self.deadline = time.monotonic() + 60  # of all waits, until it is set again
         self.counts = None  # the last answer
-        subprocess.run([*IN_NAMESPACE, "ip", "address", "add", SUBNET, "dev", "lo"], check=True)
-        self.ids = {node: call(node, "GET", "/info")["Swarm"]["NodeID"] for node in nodes}
+        subprocess.run([*FROM_OUTSIDE, "ip", "address", "add", SUBNET, "dev", "lo"], check=True)
+        self.ids = {node: Node(node).get("/info")["Swarm"]["NodeID"] for node in nodes}
         for node in nodes:
-            playground.playground("exec", node, "--", "ip", "route", "add", SUBNET, "via", GATEWAY)
+            Node(node).run("ip route add", SUBNET, "via", OUTSIDE_ADDRESS)
             self.set_role(1, node, "manager" if node in managers else "worker")
         self.until(lambda: all(self.votes(1, node) for node in managers))
         addresses = [self.manager_status(1, node)["Addr"] for node in managers]
-        self.process = subprocess.Popen([*IN_NAMESPACE, PROGRAM, FIRST_ADDRESS, *addresses], text=True,
+        self.process = subprocess.Popen([*FROM_OUTSIDE, PROGRAM, FIRST_ADDRESS, *addresses], text=True,
                                         stdin=subprocess.PIPE, stdout=subprocess.PIPE)
 
     def set_role(self, asked, node, role):
-        path = f"/nodes/{self.ids[node]}"
-        version = call(asked, "GET", path)["Version"]["Index"]
-        call(asked, "POST", f"{path}/update?version={version}", {"Role": role, "Availability": "drain"})
+        with Node(asked).editing(f"/nodes/{self.ids[node]}") as spec:
+            spec.update(Role=role, Availability="drain")
 
     def manager_status(self, asked, node):
-        return call(asked, "GET", f"/nodes/{self.ids[node]}").get("ManagerStatus") or {}
+        return Node(asked).get(f"/nodes/{self.ids[node]}").get("ManagerStatus") or {}
 
     def votes(self, asked, node):
         return self.manager_status(asked, node).get("Reachability") == "reachable"
@@ -70,15 +59,15 @@ class Fleet:
 
     def until(self, check):
         """Returns the first true result of `check`. The pauses are a small part of the time that has passed."""
-        began, trouble = time.monotonic(), ""
+        began, error = time.monotonic(), ""
         while True:
             try:
                 if result := check():
                     return result
-            except playground.Lost as lost:
-                trouble = f"{lost}; "
+            except Lost as lost:
+                error = f"{lost}; "
             if time.monotonic() > self.deadline:
-                raise Missed(f"not in time; {trouble}the agents have {self.counts and vars(self.counts)}")
+                raise Missed(f"not in time; {error}the agents have {self.counts and vars(self.counts)}")
             time.sleep(min(0.1, 0.001 + (time.monotonic() - began) / 50))
 
     def reach(self, **counts):
@@ -86,7 +75,7 @@ class Fleet:
         self.until(lambda: counts.items() <= vars(self.ask()).items() and not self.ask("reporting").reporting)
 
     def join(self, count):
-        self.ask("join", count, call(1, "GET", "/swarm")["JoinTokens"]["Worker"])
+        self.ask("join", count, node1.get("/swarm")["JoinTokens"]["Worker"])
         self.reach(synced=count)
 
     def received_bytes(self):

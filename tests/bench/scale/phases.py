@@ -10,8 +10,8 @@ import itertools
 import statistics
 import time
 
-import playground
-from fleet import Missed, call
+from fleet import Missed
+from harness import Node, playground, service_spec
 from watch import cpu_s
 
 TASKS_PER_NODE = 100
@@ -42,15 +42,15 @@ class Cluster:
         return [node for node in self.managers if node != self.leader]
 
     def create(self, name, replicas, networks=(), **more):
-        spec = playground.service_spec(name, replicas) | more
+        spec = service_spec(name, replicas) | more
         spec["TaskTemplate"] |= {"RestartPolicy": {"Condition": "any", "Delay": 0},
                                  "Networks": [{"Target": network} for network in networks]}
-        call(self.leader, "POST", "/services/create", spec)
+        Node(self.leader).post("/services/create", spec)
 
     def write(self, node):
         """A small write. Returns the path of what it has made."""
         config = {"Name": f"c{next(self.numbers)}", "Data": "eA=="}
-        return "/configs/" + call(node, "POST", "/configs/create", config)["ID"]
+        return "/configs/" + Node(node).post("/configs/create", config)["ID"]
 
     def net_ms(self, cpu, wall):
         return 1e3 * (cpu - wall * self.idle_cores)
@@ -96,7 +96,7 @@ class Cluster:
 
         def undo():
             self.fleet.ask("thaw")
-            call(self.leader, "DELETE", "/services/placed")
+            Node(self.leader).delete("/services/placed")
             self.fleet.reach(tasks=before.tasks)
         self.undo = undo
         self.create("placed", tasks)
@@ -165,10 +165,9 @@ class Cluster:
         before = self.fleet.ask()
 
         def roll(parallelism):
-            service = call(self.leader, "GET", "/services/s0")
-            spec = service["Spec"] | {"UpdateConfig": {"Parallelism": parallelism, "Monitor": 1}}
-            spec["TaskTemplate"]["ContainerSpec"]["Env"] = ["VERSION=2"]
-            call(self.leader, "POST", f"/services/s0/update?version={service['Version']['Index']}", spec)
+            with Node(self.leader).editing("/services/s0") as spec:
+                spec["UpdateConfig"] = {"Parallelism": parallelism, "Monitor": 1}
+                spec["TaskTemplate"]["ContainerSpec"]["Env"] = ["VERSION=2"]
 
         def finish():
             roll(0)
@@ -179,8 +178,8 @@ class Cluster:
         self.measure_events(lambda last: self.fleet.until(lambda: self.fleet.ask().started >= last.started + 3))
 
     def oversized(self):
-        spec = playground.service_spec("oversized", TASKS_MAX + 1 - self.fleet.ask().running)
-        status, answer = playground.engine(self.leader).call("POST", "/services/create", spec)
+        spec = service_spec("oversized", TASKS_MAX + 1 - self.fleet.ask().running)
+        status, answer = Node(self.leader).api.call("POST", "/services/create", spec)
         if status < 400:
             raise Missed("the request was accepted")
         self.notes["answer"] = answer["message"]
@@ -199,7 +198,7 @@ class Cluster:
     def overlays(self):
         before = self.fleet.ask()
         for number in range(OVERLAYS):
-            network = call(self.leader, "POST", "/networks/create", {"Name": f"n{number}", "Driver": "overlay"})
+            network = Node(self.leader).post("/networks/create", {"Name": f"n{number}", "Driver": "overlay"})
             self.create(f"attached{number}", OVERLAY_REPLICAS, [network["Id"]])
         self.fleet.reach(running=before.running + OVERLAYS * OVERLAY_REPLICAS)
         self.wait_for_silence()
@@ -212,21 +211,21 @@ class Cluster:
     def catch_up(self, node):
         """A manager answers a read from its own store, once that has all that was committed before."""
         path = self.write(self.leader)
-        self.fleet.until(lambda: call(node, "GET", path) and self.fleet.votes(self.leader, node))
+        self.fleet.until(lambda: Node(node).get(path) and self.fleet.votes(self.leader, node))
 
     def restart(self):
         node = self.followers()[0]
-        playground.playground("kill", node)
-        playground.playground("start", node)
+        playground("kill", node)
+        playground("start", node)
         self.catch_up(node)
-        self.notes["its_cpu_s"] = cpu_s(playground.pid_of(node, "skepd"))
+        self.notes["its_cpu_s"] = cpu_s(Node(node).pid())
 
     def new_manager(self):
         def undo():
             self.fleet.set_role(self.leader, self.spare, "worker")
             self.fleet.until(lambda: not self.fleet.manager_status(self.leader, self.spare))
         self.undo = undo
-        pid = playground.pid_of(self.spare, "skepd")
+        pid = Node(self.spare).pid()
         cpu = cpu_s(pid)
         self.fleet.set_role(self.leader, self.spare, "manager")
         self.catch_up(self.spare)
@@ -239,7 +238,7 @@ class Cluster:
     def failover(self):
         before, began = self.fleet.ask(), time.monotonic()
         living = self.fleet.ask("kill", max(1, self.nodes // 100)).agents
-        playground.playground("crash", self.leader)
+        playground("crash", self.leader)
         self.managers.remove(self.leader)
         self.fleet.until(lambda: self.write(self.managers[0]))
         self.notes["writes_again_s"] = time.monotonic() - began

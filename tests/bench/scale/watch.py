@@ -13,7 +13,7 @@ import socket
 import subprocess
 import time
 
-import playground
+from harness import Node
 
 PERIOD_S = 0.01
 # One answered ping, in seconds. `own_stall` is without the wait for a core.
@@ -35,7 +35,7 @@ def probe(node, pid, pipe):
     """Pings for ever. Sends all samples whenever the pipe asks."""
     os.nice(-20)
     api = socket.socket(socket.AF_UNIX)
-    api.connect(os.path.join(playground.folder(node), "skep.sock"))
+    api.connect(str(Node(node).socket))
     samples = []
     while True:
         ran, waited = loop_s(pid)
@@ -57,7 +57,7 @@ class Watch:
     """Watches the node's skepd until it is closed. With `perf_file`, also records a profile of its loop."""
 
     def __init__(self, node, perf_file=None):
-        self.pid = playground.pid_of(node, "skepd")
+        self.pid = Node(node).pid()
         with open(f"/proc/{self.pid}/clear_refs", "w") as file:
             file.write("5")  # resets the peak of its memory
         self.perf = perf_file and subprocess.Popen(
