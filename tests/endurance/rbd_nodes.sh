@@ -56,7 +56,7 @@ fail_over() {
 a_fenced_node_changes_nothing() {
   fail_over "$1"
   ip link set to-a up
-  expect_failure wait $writer
+  ! wait $writer || fail "the write of the fenced node succeeded"
   expect_match 'PRECONDITION: .*fenced' call a stage "$1"
   expect_match 'BUSY: .*still mapped' call a unfence "$1" "$(about a)"
   must a unstage "$1" '"discard": true'

@@ -7,7 +7,7 @@ a_node_without_a_link_can_discard_and_that_client_stays_blocked() {
   fail_over "$1"
   deadline=2s expect_match 'error DEADLINE' call a unstage "$1"
   must a unstage "$1" '"discard": true'
-  expect_failure wait $writer
+  ! wait $writer || fail "the write of the fenced node succeeded"
   ip link set to-a up
   must a unfence "$1" "$(about a)"
   expect "$moved" checksum "$1"
@@ -34,7 +34,8 @@ a_mount_in_another_namespace_keeps_it_staged() {
 a_damaged_file_system_is_not_formatted() {
   must a unstage "$1"
   rbd bench --io-type write --io-size 64K --io-total 64K "$1" >/dev/null
-  local damaged=$(checksum "$1")
+  local damaged
+  damaged=$(checksum "$1")
   expect_match 'no sound ext4' call a stage "$1"
   expect "$damaged" checksum "$1"
 }
@@ -60,7 +61,8 @@ an_address_that_a_fence_would_miss_is_refused() {
 }
 
 a_late_call_spares_a_new_volume_of_the_same_name() {
-  local old="\"handle\": {\"id\": \"$(rbd info "$1" | sed -n 's/^\tid: //p')\"}"
+  local old
+  old="\"handle\": {\"id\": \"$(rbd info "$1" | sed -n 's/^\tid: //p')\"}"
   must a unstage "$1"
   must b remove "$1" "$old"
   must b create "$1"
@@ -93,7 +95,8 @@ a_wrong_setting_is_not_a_missing_volume() {
   done
 }
 
-for scene in ${*:-$(compgen -A function | grep -E '^an?_')}; do
+scenes=${*:-$(compgen -A function | grep -E '^an?_')}
+for scene in $scenes; do
   echo "${scene//_/ }"
   must b create disk
   bring a disk

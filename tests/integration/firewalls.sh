@@ -10,7 +10,7 @@ need_packages() {
   for folder; do [[ -d $tree/out/$folder/usr ]] || skip "out/$folder is missing; ./dev test or ./dev test --all unpacks it"; done
 }
 
-# lay_packages NODE nft|legacy: the second word chooses what `iptables` is.
+# lay_packages NODE nft|legacy: the second argument chooses what `iptables` is.
 lay_packages() {
   on "$1" bash -euc '
     mkdir -p /run/packages/{usr/sbin,etc,work} && cd /run/packages
@@ -29,7 +29,7 @@ lay_packages() {
 # ufw NODE ARGUMENTS...
 ufw() { on "$1" /usr/bin/python3 /usr/sbin/ufw "${@:2}" >/dev/null; }
 
-# With the ports that Swarm's manual names, and no others.
+# Starts ufw with the ports that Swarm's manual names, and no others.
 start_ufw() {
   ufw "$1" allow 2377,7946/tcp
   ufw "$1" allow 4789,7946/udp
@@ -48,7 +48,7 @@ stop_background() {
   wait_until 60 on "$1" sh -c '! test -e "/proc/$(cat "/run/$0.id")"' "$2"
 }
 
-# The same ports. The node gets a bus of its own, which allows everything.
+# Starts firewalld with the same ports. The node gets a bus of its own, which allows everything.
 start_firewalld() {
   if on "$1" mkdir /run/dbus 2>/dev/null; then
     on "$1" dbus-daemon --session --fork --address unix:path=/run/dbus/system_bus_socket >/dev/null 2>&1
@@ -61,7 +61,7 @@ start_firewalld() {
 # dockerd NODE ARGUMENTS...: the docker client, against the node's dockerd.
 dockerd() { on "$1" /usr/bin/docker -H unix:///run/dockerd.sock "${@:2}"; }
 
-# start_dockerd NODE [DAEMON.JSON]: it shares the node's containerd, as on a real machine.
+# start_dockerd NODE [DAEMON.JSON]: dockerd shares the node's containerd, as on a real machine.
 start_dockerd() {
   local folder=$SKEP_PLAYGROUND_DIR/$SKEP_PLAYGROUND_PREFIX$1
   echo "${2:-"{}"}" >"$folder/daemon.json"
@@ -77,33 +77,8 @@ start_outside() {
   wait_until 30 web 10.77.0.1:9999/passwd
 }
 
-# start_pair NODE: the containers `client` and `server` on a bridge, and `stranger` on another.
-start_pair() {
-  local one
-  at "$1" network create app >/dev/null
-  at "$1" network create other >/dev/null
-  for one in client:app server:app stranger:other; do
-    at "$1" run -d --name "${one%:*}" --network "${one#*:}" busybox:1.28.3 httpd -f -h /etc >/dev/null
-  done
-}
-
-# give_ipv6 NODE: it gets the address fd77::1NODE, and its gateway fd77::1.
+# give_ipv6 NODE: the node gets the address fd77::1NODE, and its gateway fd77::1.
 give_ipv6() {
   on "$1" ip address replace "fd77::1$1/64" dev eth0 nodad
   ip -n skep-net address replace fd77::1/64 dev skep-br0 nodad
-}
-
-# gets NODE CONTAINER HOST[:PORT] [SECONDS]
-gets() { at "$1" exec "$2" timeout "${4:-10}" wget -qO /dev/null "http://$3/passwd"; }
-
-# Whether start_pair's containers reach the outside, and each other by name as those of a Compose project do.
-forwards() { gets "$1" client 10.77.0.1:9999 && gets "$1" client server; }
-
-# Neither the other network nor a neighbour with a route reaches the server.
-expect_isolation() {
-  local address
-  address=$(at "$1" exec server hostname -i)
-  expect_failure gets "$1" stranger "$address" 1
-  ip -n skep-net route replace "$address" via "10.77.0.1$1"
-  expect_failure ip netns exec skep-net curl -s --max-time 0.5 "http://$address/passwd"
 }

@@ -1,4 +1,4 @@
-# Shared by the integration scripts: a playground that is always torn down, and assertions.
+# Shared by the walkthroughs and the other tests in bash: a playground that is always torn down, and assertions.
 #
 # A script sources this file, calls `playground_up`, asserts with `expect` and waits with `wait_until`. Nothing sleeps
 # for a guessed time. The first failed assertion prints its line and exits; a trap always removes the playground. SKEP
@@ -43,8 +43,13 @@ expect_match() {
   grep -Eq -- "$pattern" <<<"$got" || fail "\`$*\` said \"$got\", wanted a match of $pattern"
 }
 
-# expect_failure COMMAND...: it must not succeed.
-expect_failure() { if "$@" >/dev/null 2>&1; then fail "\`$*\` succeeded"; fi; }
+# refuses PATTERN COMMAND...: like expect_match, and the command must fail.
+refuses() {
+  local pattern=$1 got
+  shift
+  ! got=$("$@" 2>&1) || fail "\`$*\` succeeded: $got"
+  grep -Eq -- "$pattern" <<<"$got" || fail "\`$*\` said \"$got\", wanted a match of $pattern"
+}
 
 # COMMAND | finds GREP_ARGUMENTS...: unlike `grep -q` it reads to the end, so the command can't die of SIGPIPE.
 finds() { grep "$@" >/dev/null; }
@@ -63,9 +68,7 @@ wait_until() {
 }
 
 playground() {
-  local word=$1
-  shift
-  "$SKEP" playground "$word" --dir "$SKEP_PLAYGROUND_DIR" "$@"
+  "$SKEP" playground "$1" --dir "$SKEP_PLAYGROUND_DIR" "${@:2}"
 }
 
 # on NODE COMMAND...: inside the node (its network, mounts, processes).
@@ -82,14 +85,6 @@ at() {
   shift
   DOCKER_HOST=$(playground env "$node" | sed 's/^export DOCKER_HOST=//') "$SKEP" "$@"
 }
-
-# promote NODE...: through node 1. Waits until they vote: a new manager serves requests and holds images before it does.
-promote() {
-  local node
-  at 1 node promote "${@/#/$SKEP_PLAYGROUND_PREFIX}" >/dev/null
-  for node; do wait_until 60 votes "$node"; done
-}
-votes() { at 1 node ls --format '{{.Hostname}} {{.ManagerStatus}}' | grep -x "$SKEP_PLAYGROUND_PREFIX$1 Reachable"; }
 
 # web NODE-ADDRESS-AND-PATH: an HTTP GET from another machine on the nodes' network.
 web() { ip netns exec skep-net curl -sS --max-time 3 "http://$1"; }

@@ -27,12 +27,6 @@ says() {
   got=$("$@" 2>&1) || fail "\`$*\` ended with $?: $got"
   grep -Eq -- "$pattern" <<<"$got" || fail "\`$*\` said \"$got\", wanted a match of $pattern"
 }
-refuses() {
-  local pattern=$1 got
-  shift
-  ! got=$("$@" 2>&1) || fail "\`$*\` succeeded: $got"
-  grep -Eq -- "$pattern" <<<"$got" || fail "\`$*\` said \"$got\", wanted a match of $pattern"
-}
 exit_code() {
   local code=0
   "$@" >/dev/null 2>&1 || code=$?
@@ -312,7 +306,7 @@ follow_its_task() {
   in_my_web "$first" sh -c "cd $htdocs && echo saved | dd of=page.html conv=fsync 2>/dev/null && echo unsaved >draft"
   playground crash "$first"
   wait_until 60 expect saved web 10.77.0.11:8080/page.html
-  expect_failure in_my_web "$(node_of my_web)" test -s $htdocs/draft  # the power cut was real
+  in_my_web "$(node_of my_web)" test ! -s $htdocs/draft  # the power cut was real
 
   playground start "$first" >/dev/null
   wait_until 10 node_shows "$prefix$first +Ready +Active"

@@ -4,14 +4,17 @@ The page's test, its benchmark and its screenshots use it. Every step waits for 
 
 SPDX-License-Identifier: Apache-2.0
 """
+import functools
+
 from selenium import webdriver
 from selenium.common.exceptions import StaleElementReferenceException
 from selenium.webdriver.chrome.service import Service
 from selenium.webdriver.common.by import By
 
-from harness import containing, eventually, playground
+from harness import POLL_S, containing, eventually, playground
 
 TIMEOUT_S = 90
+soon = functools.partial(eventually, within_s=TIMEOUT_S, every_s=POLL_S)  # the page shows some states only briefly
 
 
 def link(*options):
@@ -45,10 +48,10 @@ class Browser(webdriver.Chrome):
             "return [...document.querySelectorAll(arguments[0])].map((one) => one.innerText).join('\\n')", selector)
 
     def sees(self, text, selector="body"):
-        eventually(lambda: self.text(selector), containing(text), within_s=TIMEOUT_S)
+        soon(lambda: self.text(selector), containing(text))
 
     def counts(self, number, selector):
-        eventually(lambda: len(self.find_elements(By.CSS_SELECTOR, selector)), number, within_s=TIMEOUT_S)
+        soon(lambda: len(self.find_elements(By.CSS_SELECTOR, selector)), number)
 
     def click(self, text, selector="main button, main a"):
         def attempt():
@@ -58,7 +61,7 @@ class Browser(webdriver.Chrome):
                 return found.click() if found else repr(self.text())
             except StaleElementReferenceException:
                 return "it was replaced"
-        eventually(attempt, None, within_s=TIMEOUT_S)
+        soon(attempt, None)
 
     def type(self, *keys):
         """Types into the element that has the focus."""

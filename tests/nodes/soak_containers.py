@@ -30,7 +30,7 @@ LIMIT_S = 90
 CLEAN_LIMIT_S = 40  # less than the 60 s between the agent's sweeps, which must not be needed
 ROUTES_PERIOD_S = 10  # between a node's looks at its routes
 SERVER = f"--stop-timeout 0 {BUSYBOX} httpd -f -h /"
-FILE = f"{DIR}/scratch.file"
+FILE = f"{node1.folder}/scratch.file"
 
 # Each scene is (preparation, commands, promises), as shell text that runs against the node $NODE. A command that prints
 # a line "ok WORD" was acknowledged, and then the promise WORD must come true.
@@ -55,9 +55,9 @@ SCENES = {
              f" --no-resolve-image --stop-grace-period 0s {BUSYBOX} httpd -f; until manager docker top $NAME.1; do :; done",
              f"manager docker exec -i $NAME.1 cat <{FILE} >/dev/null & manager docker logs $NAME.1 &"
              f" manager docker cp {FILE} $NAME.1:/file; manager docker cp $NAME.1:/bin - >/dev/null; wait", {}),
-    "loaded": ("", f"docker load -i {DIR}/scratch.loaded; echo ok image",
+    "loaded": ("", f"docker load -i {node1.folder}/scratch.loaded; echo ok image",
                {"image": "docker run --rm -l once --pull never --network none loaded:1 sh -c :"}),
-    "pushed": ("", f"manager $SKEP image push -i {DIR}/scratch.pushed pushed:1; echo ok image;"
+    "pushed": ("", f"manager $SKEP image push -i {node1.folder}/scratch.pushed pushed:1; echo ok image;"
                    " manager docker service create -d --name $NAME --mode global-job pushed:1 sh -c :",
                {"image": "manager docker run --rm -l once --network none pushed:1 sh -c :"}),
 }
@@ -144,7 +144,7 @@ def leftovers_of(node, copy_was_cut):
 
 def clear(copy_was_cut=False):
     if copy_was_cut:  # a manager keeps its part of a cut push for an hour too, or until the push is repeated
-        succeeds(1, f"$SKEP image push -i {DIR}/scratch.pushed pushed:1")
+        succeeds(1, f"$SKEP image push -i {node1.folder}/scratch.pushed pushed:1")
     succeeds(1, CLEAR_CLUSTER)
     for node in NODES:
         succeeds(node, CLEAR_NODE, limit_s=CLEAN_LIMIT_S)
@@ -181,7 +181,7 @@ def test_kills_around_the_commands_for_containers_and_images(option, seed):
     chance, rounds = random.Random(seed), option.rounds or 50
     Path(FILE).write_bytes(chance.randbytes(1 << 20))
     for name in ("loaded", "pushed"):
-        Path(f"{DIR}/scratch.{name}").write_bytes(image_archives.old(name))
+        Path(f"{node1.folder}/scratch.{name}").write_bytes(image_archives.old(name))
     # Without a kill: this makes the folders that stay, and shows how long scenes take on this machine.
     names, spans_s = list(SCENES), []
     for node in NODES:

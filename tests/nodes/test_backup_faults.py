@@ -1,6 +1,6 @@
 """Interrupts backups, restores and moves on three managers. The client talks to node 1.
 
-A copy is caught in its middle by not reading its output, or by stopping its client.
+A copy is caught in its middle by not reading its output, or by stopping its client. The last tests have clusters of their own.
 
 SPDX-License-Identifier: Apache-2.0
 """
@@ -11,7 +11,8 @@ from pathlib import Path
 
 import pytest
 
-from harness import POLL_S, PREFIX, UNDO, containing, eventually, folder, needs, node1, node2, node3, playground
+from harness import (CEPH, HTTPD, POLL_S, PREFIX, UNDO, containing, eventually, folder, needs, node1, node2, node3,
+                     playground, run)
 from traffic import IMAGES, converged, wait_for_nodes
 from volume_files import ARCHIVE, contents, ends, new_volume, path_of, refused, runs_on, serve, start, users_become
 
@@ -189,3 +190,37 @@ def test_a_node_outside_any_swarm_backs_up_and_restores():
     node2.skep(f"volume backup --stop alone {ARCHIVE}")
     node2.skep(f"volume restore --stop again {ARCHIVE}")
     assert contents(path_of("again", 2)) == before, "the files"
+
+
+def test_the_volumes_of_a_full_worker_are_saved_moved_and_removed(new_cluster):
+    """Regression: each of these needed a write to agent.db, which failed."""
+    new_cluster(2)[2].use_small_disk("30m")
+    serve("db", 2, "data")
+    node2.skep("volume create unused")
+    node1.exec("db.1", "echo kept >/data/file; cat /dev/zero >/data/filler", fails="No space left")
+    ends(start("volume backup data -"), 0)
+    node2.skep("volume rm unused")
+    node1.skep("volume move data", node1.name)
+    eventually(lambda: node1.skep("exec db.1 cat /data/file"), "kept")
+
+
+@needs(*CEPH, "rclone")
+def test_the_volumes_of_other_drivers_are_backed_up_in_use_and_idle(new_cluster):
+    new_cluster(2, "--ceph", "--shared-volumes")
+    for kind, place in (("rexray", f"--node {node2.name}"), ("rbd", "")):
+        restore, task = f"volume restore --replace {place}", f"{kind}.1"
+        node1.skep(f"service create -d --name {kind} --constraint node.role==worker --stop-grace-period 1s "
+                   f"--mount source={kind},target=/data,volume-driver={kind} {HTTPD}")
+        eventually(lambda: node1.exec(task, "mkdir -p /data/folder && echo saved >/data/folder/file"), "", within_s=90)
+        node1.skep(f"volume backup --pause {kind} {ARCHIVE}")
+        node1.exec(task, "mv /data/folder /data/renamed")
+        refused(f"{restore} {kind} {ARCHIVE}", "in use by")
+        refused(f"volume move {kind} {node1.name}", "isn't a local volume")
+        node1.pipeline(f"skep {restore} --stop {kind} <(head -c -20 {ARCHIVE})", fails="truncated")
+        node1.skep(f"{restore} --stop {kind} {ARCHIVE}")
+        assert eventually(lambda: node1.exec(task, "ls -A /data; cat /data/folder/file"), within_s=90) == "folder\nsaved"
+        node1.skep("service rm", kind)
+        eventually(lambda: node2.skep("ps -aq"), "")
+        ARCHIVE.unlink()
+        node1.skep(f"volume backup {kind} {ARCHIVE}")
+        assert run("tar", "-xOf", ARCHIVE, "./folder/file") == "saved"

@@ -23,7 +23,7 @@ import pytest
 
 import images
 from harness import PREFIX, TREE, after, all_nodes, eventually, needs, node1, node2, node3
-from traffic import converged, create, differs, inside, wait_for_nodes
+from traffic import converged, create, inside, wait_for_nodes
 
 os.environ["PATH"] += f":{TREE}/out/prometheus/usr/bin:{TREE}/out/promtool/usr/bin"
 pytestmark = [pytest.mark.cluster(3), pytest.mark.endurance, needs("prometheus", "promtool")]
@@ -172,8 +172,8 @@ def test_a_machine_breaks():
 def test_managers_die():
     for node in (2, 3):
         node1.skep(f"node update --availability pause --role manager {PREFIX}{node}")
-    eventually(lambda: not (differs(numbers("skep_raft_voters"), [3] * 3) or
-               numbers('ALERTS{alertname=~"SkepManagerUnreachable|SkepNoLeader"}')), within_s=90)
+    eventually(lambda: (numbers("skep_raft_voters"), numbers('ALERTS{alertname=~"SkepManagerUnreachable|SkepNoLeader"}')),
+               ([3] * 3, []), within_s=90)
     with fires(ManagerUnreachable=node3.name):
         node3.playground("crash")
     with fires(NoLeader=node1.name):

@@ -15,10 +15,10 @@ import urllib.parse
 
 import pytest
 
-from harness import containing, eventually, needs, node1, node2, node3
+from harness import containing, needs, node1, node2, node3
 
 Keys = pytest.importorskip("selenium.webdriver", reason="Debian's python3-selenium is not installed").Keys
-from browser import TIMEOUT_S, Browser, link
+from browser import Browser, link, soon
 
 pytestmark = [pytest.mark.cluster(3), pytest.mark.endurance, needs("chromedriver")]
 HTML = "<img/src=x/onerror=alert(1)>"
@@ -169,9 +169,9 @@ def test_a_terminal_on_another_node_takes_keys_and_follows_the_window(page):
     page.go("services/far/terminal")
     open_shell(page)
     page.type("exec cat -v\n")
-    eventually(lambda: node1.skep("exec far.1 ps"), containing("cat -v"), within_s=TIMEOUT_S)
+    soon(lambda: node1.skep("exec far.1 ps"), containing("cat -v"))
     page.go("services")
-    eventually(lambda: "cat -v" not in node1.skep("exec far.1 ps"), within_s=TIMEOUT_S)
+    soon(lambda: "cat -v" not in node1.skep("exec far.1 ps"))
     node1.skep("service rm far")
 
 
@@ -467,7 +467,7 @@ def test_a_page_on_another_port_or_host_name_gets_nothing(page):
 
 def test_the_tasks_of_a_killed_node_are_seen_to_move(page):
     node1.skep("service update -d --force --update-delay 0s --update-parallelism 0 web")  # spreads them
-    eventually(lambda: node1.get("/services/web")["UpdateStatus"]["State"], "completed", within_s=TIMEOUT_S)
+    soon(lambda: node1.get("/services/web")["UpdateStatus"]["State"], "completed")
     page.counts(3, ".cell")
     page.counts(1, "[aria-label=node2] .cell.ok")
     page.execute_script("""new MutationObserver(() => (window.moved ||= document.getAnimations().some(({id}) => id === "move")))
@@ -525,7 +525,7 @@ def test_a_dead_node_holds_up_no_list_and_is_removed(page):
 def test_a_manager_without_a_leader_says_so_and_shows_what_it_knows(page):
     page.sees("ready", "[aria-label=node2]")
     node1.skep("node promote node2")
-    eventually(lambda: node1.skep("node ls"), containing("Reachable"), within_s=TIMEOUT_S)
+    soon(lambda: node1.skep("node ls"), containing("Reachable"))
     node2.playground("crash")
     page.sees("no leader", ".banner")
     page.refresh()

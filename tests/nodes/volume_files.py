@@ -9,10 +9,10 @@ import struct
 import subprocess
 from pathlib import Path
 
-from harness import DIR, PREFIX, SKEP, Matching, Node, eventually, folder, node1
+from harness import PREFIX, SKEP, Matching, Node, eventually, folder, node1
 from traffic import IMAGES, converged, replicas
 
-ARCHIVE = Path(DIR, "scratch.tar.zst")
+ARCHIVE = node1.folder / "scratch.tar.zst"
 TAR = "tar --zstd --numeric-owner --sparse --acls --xattrs --xattrs-include=* --warning=no-unknown-keyword".split()
 # As the kernel stores it: the owner, the user 4321, the group, the mask and the others.
 ACL = struct.pack("<I" + "HHi" * 5, 2, 1, 7, -1, 2, 6, 4321, 4, 4, -1, 16, 6, -1, 32, 0, -1)

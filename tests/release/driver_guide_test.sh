@@ -3,8 +3,8 @@
 # It goes from an empty folder to a driver that serves containers and is killed.
 # SPDX-License-Identifier: Apache-2.0
 source "$(dirname "$0")/../integration/lib.sh"
-clang=clang-16
-type -P $clang >/dev/null || clang=clang-19  # Debian 13
+clang='clang-16'
+type -P $clang >/dev/null || clang='clang-19'  # Debian 13
 for tool in cmake ninja python3 readelf patch gcc g++ $clang; do
   command -v $tool >/dev/null || skip "$tool is not installed"
 done

@@ -23,8 +23,8 @@ mv "$work/elsewhere" "$work/sdk"
 export CMAKE_PREFIX_PATH=$work/sdk PATH=$work/sdk/bin:$PATH
 
 mkdir "$work/built"
-gcc=gcc:g++ clang=clang-16:clang++-16
-type -P clang-16 >/dev/null || clang=clang-19:clang++-19  # Debian 13
+gcc=gcc:g++ clang='clang-16':clang++-16
+type -P clang-16 >/dev/null || clang='clang-19':clang++-19  # Debian 13
 if type -P ccache >/dev/null; then
   # The folder's name changes on each run, but the sources don't.
   export CMAKE_C_COMPILER_LAUNCHER=ccache CMAKE_CXX_COMPILER_LAUNCHER=ccache

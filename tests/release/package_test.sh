@@ -101,8 +101,8 @@ follow 'Back up'
 check_manual
 upgrade
 follow Remove
-expect_failure pgrep skep
+refuses '^0$' pgrep -c skep
 expect '' inside 'find /etc /usr -name "*skep*"'
-expect_failure inside 'test -L /usr/bin/docker'
+inside 'test ! -L /usr/bin/docker'
 expect_match kept inside 'find /var/lib/skep'
 echo "package: ok"

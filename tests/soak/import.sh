@@ -142,7 +142,7 @@ wait_until 120 expect $'start\nstart' inside at 3 keeper cat /data/starts
 wait_until 120 expect $'start\nstart' inside at 1 sharer cat /data/starts
 inside at 3 keeper cat /run/secrets/key | cmp - "$scratch.key"
 expect starts inside at 3 keeper ls /data
-expect_failure at 1 volume inspect kept
+refuses 'No such volume' at 1 volume inspect kept
 for service in app proxy monitor; do wait_until 300 expect 3/3 replicas at site_$service; done
 wait_until 60 expect 1/1 replicas at needy
 expect '' at 1 service ls -qf label=swarm-import

@@ -31,8 +31,8 @@ expect hello at 1 exec "$(container nfs)" cat /data/greeting
 expect $((16 << 20)) at 1 exec "$(container nfs)" cat /sys/fs/cgroup/memory.swap.max
 wait_until 30 says nfs 'the swappiness has no effect with cgroup v2'
 wait_until 60 says dead 'Preparing.*mounting //node1/share as cifs'
-expect_failure says dead hunter2
-expect_failure grep -q hunter2 "$SKEP_PLAYGROUND_DIR"/node1/*.log
+refuses '^$' says dead hunter2
+refuses '^$' grep hunter2 "$SKEP_PLAYGROUND_DIR"/node1/*.log
 
 # The server dies under a mounted volume. A new task says so, and the volume can still be given up.
 on 1 nft add rule inet dead in tcp dport 2049 drop
