@@ -19,6 +19,7 @@
 #include "daemon/agent/identity_text.hpp"
 #include "daemon/base/folders.hpp"
 #include "daemon/base/log.hpp"
+#include "daemon/drivers/balancer_driver.hpp"
 #include "sdk/os/descriptor.hpp"
 #include "sdk/os/files.hpp"
 
@@ -180,8 +181,11 @@ Result<StoredStandalone> read_standalone(const Statement& row) {
   return standalone;
 }
 
-bool is_bridge_row(const StoredNetwork& network) {
-  return network.user_defined || network.name == model::kBridgeNetwork;
+// Without the row of the ingress network, a start would remove the node's published ports as
+// leftovers, and they would stay closed until a manager answers. Overlays are known by their users.
+bool needs_copy(const StoredNetwork& network) {
+  return network.user_defined || network.name == model::kBridgeNetwork ||
+         network.name == drivers::kIngressScope;
 }
 
 Result<StoredNetwork> read_network(const Statement& row) {
@@ -254,7 +258,7 @@ Result<std::unique_ptr<AgentDb>> AgentDb::open_and_repair(const std::string& pat
     SKEP_TRY_ASSIGN(db, open(path));
   }
   SKEP_TRY((*db)->merge_standalone_copies());
-  SKEP_TRY((*db)->merge_bridge_copies());
+  SKEP_TRY((*db)->merge_network_copies());
   return db;
 }
 
@@ -292,13 +296,13 @@ Status AgentDb::merge_standalone_copies() {
   }
 }
 
-Status AgentDb::merge_bridge_copies() {
-  SKEP_TRY_ASSIGN(const auto copies, bridge_copies_.load());
+Status AgentDb::merge_network_copies() {
+  SKEP_TRY_ASSIGN(const auto copies, network_copies_.load());
   for (const auto& [id, copy] : copies)
     SKEP_TRY(write("INSERT OR IGNORE INTO network VALUES(?, ?)", Text{id}, Text{copy}));
   SKEP_TRY_ASSIGN(const std::vector<StoredNetwork> rows, networks());
   for (const StoredNetwork& row : rows) {
-    if (is_bridge_row(row) && !copies.contains(row.id)) bridge_copies_.put(row.id, row_text(row));
+    if (needs_copy(row) && !copies.contains(row.id)) network_copies_.put(row.id, row_text(row));
   }
   return {};
 }
@@ -364,12 +368,12 @@ Result<std::vector<StoredNetwork>> AgentDb::networks() {
 Status AgentDb::put(const StoredNetwork& network) {
   const std::string text = row_text(network);
   SKEP_TRY(write("INSERT OR REPLACE INTO network VALUES(?, ?)", Text{network.id}, Text{text}));
-  if (is_bridge_row(network)) bridge_copies_.put(network.id, text);
+  if (needs_copy(network)) network_copies_.put(network.id, text);
   return {};
 }
 
 Status AgentDb::remove_network(const std::string& id) {
-  SKEP_TRY(bridge_copies_.remove(id));
+  SKEP_TRY(network_copies_.remove(id));
   return write("DELETE FROM network WHERE id = ?", Text{id});
 }
 

@@ -8,7 +8,8 @@
 // make any other row durable.
 //
 // The file may be lost. The managers know the tasks, and the drivers the volumes. Standalone
-// containers and bridges have second copies in the folder `records` beside it (decision 0092).
+// containers, bridges and the ingress network have second copies in the folder `records` beside it
+// (decision 0092).
 //
 // Calls run on the loop and block for tens of microseconds. Errors: internal, with SQLite's reason.
 // SPDX-License-Identifier: Apache-2.0
@@ -186,7 +187,7 @@ class AgentDb {
       : connection_(std::move(connection)), path_(std::move(path)) {}
   Status check_all_rows();
   Status merge_standalone_copies();
-  Status merge_bridge_copies();
+  Status merge_network_copies();
   template <class... Values>
   Status write(std::string_view sql, const Values&... values);
   Result<int64_t> reserve_generations();  // returns the last
@@ -194,7 +195,7 @@ class AgentDb {
   storage::Connection connection_;
   std::string path_;
   RowCopies standalone_copies_{storage::folder_of(path_) + "/records/containers"};
-  RowCopies bridge_copies_{storage::folder_of(path_) + "/records/networks"};
+  RowCopies network_copies_{storage::folder_of(path_) + "/records/networks"};
   // The highest revision of any standalone container. Revisions tell whether row or copy is newer.
   uint64_t revision_ = 0;
   int64_t generation_ = 0;           // last used

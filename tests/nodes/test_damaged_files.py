@@ -7,10 +7,11 @@ SPDX-License-Identifier: Apache-2.0
 import contextlib
 import os
 import re
+import sqlite3
 
 import pytest
 
-from harness import BUSYBOX, HTTPD, Cluster, eventually
+from harness import BUSYBOX, HTTPD, Cluster, curl, eventually
 
 DAMAGES = {"missing": os.remove,
            "empty": lambda path: os.truncate(path, 0),
@@ -107,6 +108,36 @@ def test_a_node_recovers_by_itself(pair, row, damage):
             for path in files(node, REPAIRED[row]):
                 DAMAGES[damage](path)
         check_unharmed(node, before)
+
+
+def test_a_task_keeps_its_host_port_while_it_is_adopted(pair, load):
+    manager, worker = pair
+    manager.docker("service create -d --name direct --constraint node.role==worker --stop-signal KILL "
+                   f"-p published=8081,target=80,mode=host {HTTPD}")
+    eventually(lambda: curl(f"{worker.address}:8081/who"))
+    eventually(lambda: manager.tasks("direct", "running"))
+    worker.docker("kill plain")  # no other port keeps the ingress network on the node
+    before = belongings(worker)
+    with load(8081, [worker], 200) as client:
+        with stopped(worker):
+            for path in files(worker, ["agent.db*"]):
+                path.unlink()
+        eventually(lambda: belongings(worker), before)
+        worker.docker("start plain")
+    assert client.failures == []
+    manager.docker("service rm direct")
+    eventually(lambda: len(belongings(worker)[0]), len(before[0]) - 1)
+
+
+def test_published_ports_stay_open_without_a_manager_when_the_latest_rows_are_lost(pair):
+    manager, worker = pair
+    before = belongings(worker)
+    with stopped(manager):
+        with stopped(worker, gracefully=False) as data:
+            with contextlib.closing(sqlite3.connect(data / "agent.db")) as database, database:
+                assert database.execute("DELETE FROM network WHERE more ->> 'name' = 'ingress'").rowcount == 1
+        curl(f"{worker.address}:8080/who")
+    check_unharmed(worker, before)
 
 
 def test_a_container_without_any_record_keeps_its_files(pair):

@@ -48,7 +48,13 @@ void TaskSet::assign(const AssignmentSet& wanted) {
   if (!adoption_pending_) return reconcile(wanted);
   const bool first = !first_wanted_;
   first_wanted_ = wanted;
-  if (first) node_.background.start(adopt_existing());
+  if (!first) return;
+  // The ingress network arrives with the assignment, and closes the ports that it doesn't know.
+  for (const AssignedTask& task : wanted.tasks) {
+    if (!tasks_.contains(task.task.id) && !task.task.ended())
+      node_.sandboxes.adopt_ports(stored_sandbox_of(StoredTask{task, task.task.status}));
+  }
+  node_.background.start(adopt_existing());
 }
 
 void TaskSet::reconcile(const AssignmentSet& wanted) {

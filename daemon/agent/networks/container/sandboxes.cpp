@@ -83,6 +83,11 @@ void Sandboxes::load(const std::vector<StoredSandbox>& stored, bool all_known) {
   }
 }
 
+void Sandboxes::adopt_ports(const StoredSandbox& lost) {
+  std::error_code missing;
+  if (std::filesystem::exists(namespace_path(lost.id), missing)) ports_.restore(lost);
+}
+
 // Runs before any task starts, so that a new task can't get an address that is in use.
 asio::awaitable<void> Sandboxes::adopt_existing(std::vector<StoredSandbox> lost) {
   std::vector<std::string> kept;
@@ -91,7 +96,10 @@ asio::awaitable<void> Sandboxes::adopt_existing(std::vector<StoredSandbox> lost)
     if (sandbox.on_host()) continue;  // nothing to adopt
     const std::string interface = model::task_interfaces(sandbox.spec->networks).front().name;
     Result<InterfaceAddress> has = co_await namespaces_.address(id.str(), interface);
-    if (!has && has.error().kind == ErrorKind::not_found) continue;
+    if (!has && has.error().kind == ErrorKind::not_found) {
+      ports_.remove(id);
+      continue;
+    }
     const StoredEndpoint planned = reserve(sandbox).front();
     kept.push_back(planned.endpoint);
     sandboxes_.at(id).attached = sandbox.attached;

@@ -34,6 +34,8 @@ class Sandboxes {
   // Takes over the sandboxes of agent.db. Unless `all_known`, the database may have lost some, and
   // nothing is removed before adopt_existing().
   void load(const std::vector<StoredSandbox>& stored, bool all_known);
+  // Keeps the host-mode ports of a sandbox without a row open until adopt_existing().
+  void adopt_ports(const StoredSandbox& lost);
   // Adopts those of the `lost` sandboxes that exist, and has all unknown resources removed.
   asio::awaitable<void> adopt_existing(std::vector<StoredSandbox> lost);
   // Attaches all sandboxes again after each reattach(), until it is cancelled. Requires:
