@@ -78,7 +78,14 @@ void Checks::excuse(size_t host, Time until) {
   nodes_[host].excused_until = std::max(nodes_[host].excused_until.value_or(until), until);
 }
 
-void Checks::observe(const store::Store& store) {
+// Only a majority that has just started can elect a leader that doesn't know the cluster's time.
+void Checks::note_manager_start(size_t host, size_t managers) {
+  restarted_[host] = index_;
+  if (restarted_.size() > managers / 2) resumed_at_.reset();
+}
+
+void Checks::observe(size_t host, const store::Store& store) {
+  if (restarted_.contains(host) && store.applied_index() > restarted_[host]) restarted_.erase(host);
   if (store.applied_index() <= index_) return;
   const std::shared_ptr<const store::View> after = store.snapshot();
   check_time(store.last_time());

@@ -33,7 +33,7 @@ class Checks {
   const std::optional<std::string>& failure() const { return failure_; }
 
   // Call with each manager's store after every step. Checks the state if it is a new one.
-  void observe(const store::Store& store);
+  void observe(size_t host, const store::Store& store);
   // The newest committed state, and its raft index.
   const store::View& rows() const { return *rows_; }
   uint64_t index() const { return index_; }
@@ -45,7 +45,8 @@ class Checks {
   void excuse_last_worker(Time until) { last_worker_until_ = std::max(last_worker_until_, until); }
   bool excused(size_t host) const { return nodes_[host].excused_until.has_value(); }
 
-  void note_manager_start() { resumed_at_.reset(); }
+  // Call when the manager on `host` starts. `managers` is their number.
+  void note_manager_start(size_t host, size_t managers);
 
   // Call with what a node's session hands to its agent.
   void follows(size_t host, std::set<endpoints::Topic> topics);
@@ -79,7 +80,9 @@ class Checks {
   std::map<model::ServiceId, ServiceChecks> services_;
   std::shared_ptr<const store::View> rows_ = store::Store().snapshot();
   Time last_worker_until_{};
-  std::optional<Time> resumed_at_;  // the first commit since a manager last started
+  // The managers that have applied no new entry since their start, with the last index at that time.
+  std::map<size_t, uint64_t> restarted_;
+  std::optional<Time> resumed_at_;  // the first commit since those managers were a majority
   Time committed_at_{};
   uint64_t index_ = 0;
   model::WallTime time_;                   // the leader's time, at the last entry

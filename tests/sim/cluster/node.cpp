@@ -88,7 +88,7 @@ void Node::start_manager(asio::io_context& loop) {
       [this](store::Draft& draft) { return found_cluster(draft); }, [](const auto&) {});
   SKEP_ASSERT(started.has_value(), "a manager starts from its own log");
   manager_ = std::move(*started);
-  checks_.note_manager_start();
+  checks_.note_manager_start(host_, managers_);
 }
 
 void Node::start_volumes(asio::io_context& loop) {

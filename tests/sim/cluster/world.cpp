@@ -93,7 +93,7 @@ void World::run_until(Time end) {
     for (size_t host = 0; host < managers_; ++host) {
       manager::Manager* const manager = nodes_[host]->manager();
       if (!manager) continue;
-      checks_.observe(manager->queue().store());
+      checks_.observe(host, manager->queue().store());
       const raft::Term term = manager->queue().member().raft().term();
       if (!manager->queue().leading() || term <= term_) continue;
       term_ = term;
