@@ -44,6 +44,7 @@ include(cmake/skep.cmake)
 include(cmake/proto.cmake)
 
 enable_testing()
+find_package(fmt REQUIRED)
 find_package(PkgConfig REQUIRED)
 find_package(Threads REQUIRED)
 

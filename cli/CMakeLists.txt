@@ -1,10 +1,10 @@
 # The command line. Each heavy library (curl, archive, CLI11) is linked by the one target that owns it.
+link_libraries(fmt::fmt)
 find_package(CURL REQUIRED)
 find_package(nlohmann_json REQUIRED)
 find_package(CLI11 REQUIRED)
 find_package(LibArchive REQUIRED)
 find_package(OpenSSL REQUIRED)
-find_package(fmt REQUIRED)
 
 set(SKEP_HEADERS json)
 
@@ -48,7 +48,7 @@ skep_library(skep_cli_plugin
     plugin/object_book.cpp plugin/project.cpp ${CMAKE_CURRENT_BINARY_DIR}/templates.cpp
   LINK skep_model skep_cli_text skep_cli_grammar skep_plugin_host_lib skep_elf_facts
     skep_driver_harness
-  PRIVATE_LINK fmt::fmt nlohmann_json::nlohmann_json)
+  PRIVATE_LINK nlohmann_json::nlohmann_json)
 
 skep_library(skep_cli_commands
   SOURCES clock.cpp client/daemon.cpp client/registry_login.cpp

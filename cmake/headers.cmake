@@ -14,7 +14,7 @@ set(CMAKE_CXX_COMPILE_OPTIONS_PIE -fPIC)
 
 set(skep_std_headers algorithm array charconv chrono coroutine cstdint cstring deque exception
   functional map memory optional set sstream string string_view system_error tuple unordered_map
-  utility variant vector)
+  utility variant vector fmt/core.h)
 set(skep_system_headers ${skep_std_headers} atomic condition_variable filesystem fstream mutex
   thread)
 set(skep_json_headers ${skep_system_headers} nlohmann/json.hpp)
@@ -62,7 +62,7 @@ if(CMAKE_CXX_COMPILER_ID STREQUAL "Clang")
   # An upgraded package's headers keep their packaging date, which predates our build. Timestamps alone would trigger no
   # rebuild, and the compiler rejects a stale precompiled header.
   execute_process(COMMAND dpkg-query -W "-f=// \${Package} \${Version}\n" libc6-dev linux-libc-dev
-    libstdc++-*-dev libboost*-dev libprotobuf-dev nlohmann-json3-dev catch2
+    libstdc++-*-dev libboost*-dev libfmt-dev libprotobuf-dev nlohmann-json3-dev catch2
     OUTPUT_VARIABLE packages ERROR_QUIET)
   skep_write(packages.hpp "${packages}")
   foreach(kind std json proto plugin daemon leader test)

@@ -1,4 +1,5 @@
 # Compose files: reading them, and their meaning on a cluster. No I/O. libyaml is in yaml.cpp.
+link_libraries(fmt::fmt)
 find_package(nlohmann_json REQUIRED)
 find_library(SKEP_YAML yaml REQUIRED)
 set(SKEP_HEADERS json)

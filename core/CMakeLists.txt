@@ -1,4 +1,5 @@
 # The pure decision logic. One target per module, so a forbidden dependency is a link error.
+link_libraries(fmt::fmt)
 if(SKEP_COVERAGE)
   add_compile_options(-fprofile-instr-generate -fcoverage-mapping)
 endif()

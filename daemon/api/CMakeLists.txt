@@ -1,6 +1,5 @@
 # The Engine API. Beast is in server/connection.cpp, http/websocket.cpp and remote/node_client.cpp, RE2 in handler/filters.cpp.
 find_package(nlohmann_json REQUIRED)
-find_package(fmt REQUIRED)
 # Avoid pkg-config: it adds -pthread, which conflicts with the precompiled headers.
 find_library(SKEP_RE2 re2 REQUIRED)
 add_subdirectory(docker_json)
@@ -23,7 +22,7 @@ skep_library(skep_api
     views/container_view.cpp views/image_view.cpp views/task_views.cpp
   LINK skep_transport skep_netcheck skep_drivers skep_rpc skep_store skep_model Threads::Threads
   PRIVATE_LINK skep_agent skep_compose skep_planner skep_status skep_update skep_dns_names skep_storage skep_docker_json nlohmann_json::nlohmann_json
-    ${SKEP_RE2} skep_page_files skep_async skep_base fmt::fmt)
+    ${SKEP_RE2} skep_page_files skep_async skep_base)
 
 add_executable(skep-socket socket/keeper.cpp)
 target_link_libraries(skep-socket PRIVATE skep_base)

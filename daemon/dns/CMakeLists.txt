@@ -1,6 +1,5 @@
 # DNS for services and tasks: the skep-dns program, and the library that skepd uses to control it.
 find_package(Boost 1.81 REQUIRED)
-find_package(fmt REQUIRED)
 find_package(nlohmann_json REQUIRED)
 pkg_check_modules(SKEP_DNS_NFTABLES REQUIRED IMPORTED_TARGET libnftables)
 
@@ -11,7 +10,7 @@ skep_library(skep_dns_client SOURCES process_link.cpp resolver.cpp
   LINK skep_model Boost::headers Threads::Threads PRIVATE_LINK skep_dns_names skep_async skep_base)
 
 add_executable(skep-dns main.cpp root_process.cpp task_namespace.cpp task_server.cpp upstream.cpp)
-target_link_libraries(skep-dns PRIVATE skep_dns_answer skep_base Boost::headers Threads::Threads fmt::fmt
+target_link_libraries(skep-dns PRIVATE skep_dns_answer skep_base Boost::headers Threads::Threads
   PkgConfig::SKEP_DNS_NFTABLES)
 target_link_options(skep-dns PRIVATE -Wl,--as-needed)
 skep_warnings(skep-dns)

@@ -1,5 +1,4 @@
 # The only module that knows the plugin ABI.
-find_package(fmt REQUIRED)
 find_package(nlohmann_json REQUIRED)
 find_package(Boost 1.81 REQUIRED)
 
@@ -10,4 +9,4 @@ skep_library(skep_drivers
     runtime_driver.cpp network_driver.cpp client.cpp
     volume_driver.cpp balancer_choice.cpp balancer_driver.cpp docker_plugins.cpp content_driver.cpp
   LINK skep_async skep_sdk skep_plugin_host_lib skep_model Boost::headers Threads::Threads
-  PRIVATE_LINK skep_json_schema skep_base fmt::fmt nlohmann_json::nlohmann_json)
+  PRIVATE_LINK skep_json_schema skep_base nlohmann_json::nlohmann_json)

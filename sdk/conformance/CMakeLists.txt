@@ -1,7 +1,6 @@
 # The conformance kit, which is the program skep-plugin-test. `skep` links only the part that calls a driver.
 set(SKEP_HEADERS json)
 find_package(nlohmann_json REQUIRED)
-find_package(fmt REQUIRED)
 
 # Loads a driver and calls it, for the cases, for `skep plugin run` and for the runtime driver's tests.
 skep_library(skep_driver_harness

@@ -2,7 +2,6 @@
 # process itself.
 find_package(OpenSSL REQUIRED)
 find_package(Boost 1.81 REQUIRED)
-find_package(fmt REQUIRED)
 
 skep_library(skep_plugin_host_lib
   SOURCES catalog.cpp helper.cpp instance.cpp note.cpp spawner.cpp
