@@ -30,21 +30,21 @@ namespace {
 constexpr size_t kNodesSearchedAtOnce = 16;  // each takes a thread and a tunnel
 constexpr size_t kArchiveTailBytes = 32;     // more than the digest that follows the last block
 constexpr size_t kNoteBytesMax = 1 << 20;
-constexpr char kHoldsPath[] = "/skep/v1/volume-holds";
-constexpr std::chrono::milliseconds kHoldPoll{50};
-constexpr std::chrono::minutes kHoldWaitMax{15};  // allows for a slow shutdown
+constexpr char kLeasesPath[] = "/skep/v1/volume-leases";
+constexpr std::chrono::milliseconds kLeasePoll{50};
+constexpr std::chrono::minutes kLeaseWaitMax{15};  // allows for a slow shutdown
 // A sixth of a volume lease's duration, so that several renewals may fail, as in an election.
-constexpr std::chrono::seconds kHoldRenewal{5};
+constexpr std::chrono::seconds kLeaseRenewal{5};
 // Two minutes, because the node gives up a stalled copy after that time.
-constexpr int kRenewalsDuringWrite = std::chrono::minutes(2) / kHoldRenewal;
+constexpr int kRenewalsDuringWrite = std::chrono::minutes(2) / kLeaseRenewal;
 
 // Renews a volume lease until it is told to stop. If the renewals fail or run out, the lease
-// expires, and VolumeHold::end() reports that.
-void renew_hold(std::stop_token stop, HijackedConnection keeper, std::atomic<int>* renewals_left) {
+// expires, and VolumeLease::end() reports that.
+void renew_lease(std::stop_token stop, HijackedConnection keeper, std::atomic<int>* renewals_left) {
   std::mutex mutex;
   std::unique_lock lock(mutex);
   std::condition_variable_any timer;
-  while (!timer.wait_for(lock, stop, kHoldRenewal, [&] { return stop.stop_requested(); })) {
+  while (!timer.wait_for(lock, stop, kLeaseRenewal, [&] { return stop.stop_requested(); })) {
     if (--*renewals_left < 0 || !keeper.send("\n")) return;
   }
 }
@@ -185,36 +185,36 @@ Result<VolumeSite> find_volume(const Daemon& daemon, const std::optional<std::st
   return found.exists() || former.empty() ? found : search_homes(own, former, advice);
 }
 
-Result<VolumeHold> VolumeHold::take(const Daemon& manager, const Wish& wish) {
+Result<VolumeLease> VolumeLease::take(const Daemon& manager, const Wish& wish) {
   std::string query = "?node=" + wish.node + "&purpose=" + url_escape(wish.purpose);
   for (const std::string& name : wish.volumes) query += "&volume=" + url_escape(name);
   if (wish.stops_users) query += "&stop=1";
   if (wish.writes) query += "&write=1";
-  SKEP_TRY_ASSIGN(const Json made, manager.post(kHoldsPath + query));
+  SKEP_TRY_ASSIGN(const Json made, manager.post(kLeasesPath + query));
   const std::string id = text_at(made, "/ID");
   SKEP_TRY_ASSIGN(HijackedConnection keeper,
-                  hijack(manager, kHoldsPath + ("/" + id) + "/keep", ""));
-  return VolumeHold(manager, id, std::move(keeper));
+                  hijack(manager, kLeasesPath + ("/" + id) + "/keep", ""));
+  return VolumeLease(manager, id, std::move(keeper));
 }
 
-VolumeHold::VolumeHold(Daemon manager, std::string id, HijackedConnection keeper)
+VolumeLease::VolumeLease(Daemon manager, std::string id, HijackedConnection keeper)
     : manager_(std::move(manager)),
       id_(std::move(id)),
       renewals_left_(std::make_unique<std::atomic<int>>(INT_MAX)),
-      renewer_(&renew_hold, std::move(keeper), renewals_left_.get()) {}
+      renewer_(&renew_lease, std::move(keeper), renewals_left_.get()) {}
 
-Status VolumeHold::during(const std::function<Status()>& write) const {
+Status VolumeLease::during(const std::function<Status()>& write) const {
   *renewals_left_ = kRenewalsDuringWrite;
   Status written = write();
   *renewals_left_ = INT_MAX;
   return written;
 }
 
-Result<std::string> VolumeHold::wait() const {
+Result<std::string> VolumeLease::wait() const {
   std::string shown;
-  for (const model::WallTime since = now(); now() - since < kHoldWaitMax;
-       std::this_thread::sleep_for(kHoldPoll)) {
-    SKEP_TRY_ASSIGN(const Json lease, manager_.get(kHoldsPath + ("/" + id_)));
+  for (const model::WallTime since = now(); now() - since < kLeaseWaitMax;
+       std::this_thread::sleep_for(kLeasePoll)) {
+    SKEP_TRY_ASSIGN(const Json lease, manager_.get(kLeasesPath + ("/" + id_)));
     const std::string reason = model::printable(text_at(lease, "/Obstacle"));
     if (reason.empty()) return text_at(lease, "/Node");
     if (std::exchange(shown, reason) != reason) std::fprintf(stderr, "%s\n", shown.c_str());
@@ -222,8 +222,8 @@ Result<std::string> VolumeHold::wait() const {
   return fail(ErrorKind::deadline, "gave up after 15 minutes: " + shown);
 }
 
-Status VolumeHold::end(const std::string& moved_to) const {
-  SKEP_TRY(manager_.del(kHoldsPath + ("/" + id_) + "?moved-to=" + moved_to));
+Status VolumeLease::end(const std::string& moved_to) const {
+  SKEP_TRY(manager_.del(kLeasesPath + ("/" + id_) + "?moved-to=" + moved_to));
   return {};
 }
 

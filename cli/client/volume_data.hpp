@@ -1,6 +1,6 @@
 // What `volume backup`, `restore` and `move` share: finding a volume, leasing it, and reading it.
 //
-// daemon/api/skep/volume_copies.cpp and volume_holds.cpp describe the requests. All calls block,
+// daemon/api/skep/volume_copies.cpp and volume_leases.cpp describe the requests. All calls block,
 // and print their warnings to standard error.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
@@ -56,7 +56,7 @@ Result<VolumeSite> find_volume(const Daemon& daemon, const std::optional<std::st
 
 // A volume lease that lasts as long as this object: the manager ends the lease when our connection
 // closes. A thread renews the lease, so it expires if this process is suspended.
-class VolumeHold {
+class VolumeLease {
  public:
   struct Wish {
     std::vector<std::string> volumes;
@@ -65,7 +65,7 @@ class VolumeHold {
     bool stops_users = false;
     bool writes = false;
   };
-  static Result<VolumeHold> take(const Daemon& manager, const Wish& wish);
+  static Result<VolumeLease> take(const Daemon& manager, const Wish& wish);
 
   const std::string& id() const { return id_; }
   // Waits until the tasks have stopped and the volume is attached. Returns the id of its node.
@@ -77,7 +77,7 @@ class VolumeHold {
   Status during(const std::function<Status()>& write) const;
 
  private:
-  VolumeHold(Daemon manager, std::string id, HijackedConnection keeper);
+  VolumeLease(Daemon manager, std::string id, HijackedConnection keeper);
 
   Daemon manager_;
   std::string id_;

@@ -69,17 +69,17 @@ class CopyBar {
 
 // Takes a volume lease if the backup or restore needs it. For a cluster volume, also points `site`
 // at the node that the lease chose, and adds the lease's id to `query`.
-Result<std::optional<VolumeHold>> hold_for_copy(const Daemon& daemon, VolumeHold::Wish wish,
+Result<std::optional<VolumeLease>> lease_for_copy(const Daemon& daemon, VolumeLease::Wish wish,
                                                 VolumeSite& site, std::string& query) {
   const bool of_cluster = site.kind == VolumeSite::Kind::cluster;
   if (!of_cluster && (!wish.stops_users || site.node.empty())) return std::nullopt;
   wish.volumes = {site.name};
   if (!of_cluster) wish.node = site.node;
-  SKEP_TRY_ASSIGN(VolumeHold lease, VolumeHold::take(daemon, wish));
+  SKEP_TRY_ASSIGN(VolumeLease lease, VolumeLease::take(daemon, wish));
   SKEP_TRY_ASSIGN(const std::string node, lease.wait());
   if (of_cluster) {
     SKEP_TRY_ASSIGN(site, volume_on(daemon, node, site.name));
-    query += "&hold=" + lease.id();
+    query += "&lease=" + lease.id();
   }
   return std::optional(std::move(lease));
 }
@@ -111,13 +111,13 @@ Result<int> back_up_volume(const Daemon& daemon, const CopyOptions& options,
     std::fputs("WARNING: this is a spare copy that a move has left behind\n", stderr);
   warn_of_other_nodes(site, options);
   std::string query = options.stop ? "users=stop" : options.pause ? "users=pause" : "users=warn";
-  const VolumeHold::Wish wish{.purpose = "a backup", .stops_users = options.stop};
-  SKEP_TRY_ASSIGN(const std::optional<VolumeHold> lease, hold_for_copy(daemon, wish, site, query));
-  const auto write_held = [&](std::string_view bytes) {
+  const VolumeLease::Wish wish{.purpose = "a backup", .stops_users = options.stop};
+  SKEP_TRY_ASSIGN(const std::optional<VolumeLease> lease, lease_for_copy(daemon, wish, site, query));
+  const auto write_leased = [&](std::string_view bytes) {
     return lease ? lease->during([&] { return write(bytes); }) : write(bytes);
   };
   SKEP_TRY_ASSIGN(const VolumeRead read,
-                  read_volume(site, "backup?" + query, write_held, CopyBar(site.name, 0)));
+                  read_volume(site, "backup?" + query, write_leased, CopyBar(site.name, 0)));
   if (lease) SKEP_TRY(lease->end());
   SKEP_TRY(write(read.tail));
   if (!file) return 0;
@@ -129,8 +129,8 @@ Result<int> back_up_volume(const Daemon& daemon, const CopyOptions& options,
 
 // Checks that the restore would be accepted, before any container that uses the volume is stopped.
 Status check_restore(const Daemon& daemon, VolumeSite site, std::string query) {
-  SKEP_TRY_ASSIGN(const std::optional<VolumeHold> lease,
-                  hold_for_copy(daemon, {.purpose = "a restore"}, site, query));
+  SKEP_TRY_ASSIGN(const std::optional<VolumeLease> lease,
+                  lease_for_copy(daemon, {.purpose = "a restore"}, site, query));
   SKEP_TRY(site.daemon.post(site.path("check?" + query)));
   return lease ? lease->end() : Status();
 }
@@ -150,8 +150,8 @@ Result<int> restore_volume(const Daemon& daemon, const CopyOptions& options,
   if (options.replace) query += "&replace=1";
   if (site.kind != VolumeSite::Kind::cluster) warn_of_other_nodes(site, options);
   if (options.stop) SKEP_TRY(check_restore(daemon, site, query));
-  const VolumeHold::Wish wish{.purpose = "a restore", .stops_users = options.stop, .writes = true};
-  SKEP_TRY_ASSIGN(const std::optional<VolumeHold> lease, hold_for_copy(daemon, wish, site, query));
+  const VolumeLease::Wish wish{.purpose = "a restore", .stops_users = options.stop, .writes = true};
+  SKEP_TRY_ASSIGN(const std::optional<VolumeLease> lease, lease_for_copy(daemon, wish, site, query));
   SKEP_TRY(site.daemon.upload_file(site.path("restore?" + query), file.get()));
   std::printf("Restored volume %s on %s%s.\n", site.name.c_str(), site.hostname.c_str(),
               is_new ? ", as a new volume" : "");
@@ -182,17 +182,17 @@ Status check_movable(const VolumeSite& site) {
 
 // Asks the manager which volumes must move together, and returns the lease to request. `from` is
 // the query parameter that names the source node.
-Result<VolumeHold::Wish> wish_to_move(const Daemon& daemon, const std::string& from,
+Result<VolumeLease::Wish> wish_to_move(const Daemon& daemon, const std::string& from,
                                       const VolumeSite& to) {
   SKEP_TRY_ASSIGN(const Json plan, daemon.get(to.path("move?" + from + "&to=" + to.node)));
-  VolumeHold::Wish wish{
+  VolumeLease::Wish wish{
       .node = text_at(plan, "/From"), .purpose = "a move to " + to.hostname, .stops_users = true};
   for (const Json& name : array_at(plan, "/Volumes")) wish.volumes.push_back(text_at(name, ""));
   return wish;
 }
 
 // Finds every reason to refuse that is known before the tasks are stopped.
-Result<std::vector<MovingVolume>> check_move(const Daemon& daemon, const VolumeHold::Wish& wish,
+Result<std::vector<MovingVolume>> check_move(const Daemon& daemon, const VolumeLease::Wish& wish,
                                              VolumeSite to) {
   std::vector<MovingVolume> volumes;
   VolumeRead all;
@@ -255,7 +255,7 @@ Status copy_all(const Daemon& daemon, const std::vector<MovingVolume>& volumes) 
 
 // Moves only the tasks. Their node is lost, and the user has restored the volumes on the target.
 Result<int> move_without_copy(const Daemon& daemon, const std::string& lost, const VolumeSite& to) {
-  SKEP_TRY_ASSIGN(const VolumeHold::Wish wish,
+  SKEP_TRY_ASSIGN(const VolumeLease::Wish wish,
                   wish_to_move(daemon, "lost=" + url_escape(lost), to));
   for (const std::string& name : wish.volumes) {
     SKEP_TRY_ASSIGN(const VolumeSite site, volume_on(daemon, to.node, name));
@@ -266,7 +266,7 @@ Result<int> move_without_copy(const Daemon& daemon, const std::string& lost, con
       std::fprintf(stderr, "WARNING: %s is a spare copy there, as old as its last move\n",
                    name.c_str());
   }
-  SKEP_TRY_ASSIGN(const VolumeHold lease, VolumeHold::take(daemon, wish));
+  SKEP_TRY_ASSIGN(const VolumeLease lease, VolumeLease::take(daemon, wish));
   SKEP_TRY(lease.end(to.node));
   for (const std::string& name : wish.volumes)
     std::printf("The tasks of volume %s now use the one on %s.\n", name.c_str(),
@@ -286,9 +286,9 @@ Result<int> move_volume(const Daemon& daemon, const CopyOptions& options, const 
     std::printf("Volume %s is already on %s.\n", to.name.c_str(), to.hostname.c_str());
     return 0;
   }
-  SKEP_TRY_ASSIGN(const VolumeHold::Wish wish, wish_to_move(daemon, "from=" + from.node, to));
+  SKEP_TRY_ASSIGN(const VolumeLease::Wish wish, wish_to_move(daemon, "from=" + from.node, to));
   SKEP_TRY_ASSIGN(const std::vector<MovingVolume> volumes, check_move(daemon, wish, to));
-  SKEP_TRY_ASSIGN(const VolumeHold lease, VolumeHold::take(daemon, wish));
+  SKEP_TRY_ASSIGN(const VolumeLease lease, VolumeLease::take(daemon, wish));
   SKEP_TRY(lease.wait());
   if (const Status copied = copy_all(daemon, volumes); !copied)
     return fail(copied.error().kind, copied.error().message + "; it stays on " + from.hostname);

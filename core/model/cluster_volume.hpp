@@ -81,7 +81,7 @@ struct VolumeUser {
   UserState state = UserState::waiting;
   bool operator==(const VolumeUser&) const = default;
 
-  bool is_hold() const { return use >= VolumeUse::observes; }
+  bool is_lease() const { return use >= VolumeUse::observes; }
 };
 
 enum class AttachmentState : uint32_t {
@@ -174,12 +174,12 @@ struct VolumeChange {
   bool force = false;        // remove
 };
 
-using VolumeHoldId = Id<struct VolumeHoldTag>;
+using VolumeLeaseId = Id<struct VolumeLeaseTag>;
 
 // A volume lease: it reserves volumes of any kind for a backup, a restore or a move. If its client
 // dies, the lease expires and the tasks come back by themselves.
-struct VolumeHold {
-  VolumeHoldId id;
+struct VolumeLease {
+  VolumeLeaseId id;
   Meta meta{};
   std::vector<std::string> volumes{};  // their names
   NodeId node{};
@@ -188,7 +188,7 @@ struct VolumeHold {
   bool writes = false;
   WallTime expires_at{};
   VolumeId cluster_volume{};  // set by the leader if `volumes` names a cluster volume
-  bool operator==(const VolumeHold&) const = default;
+  bool operator==(const VolumeLease&) const = default;
 
   bool excludes_tasks() const { return stops_users || writes; }
 };

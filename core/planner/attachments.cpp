@@ -40,7 +40,7 @@ using ByNode = std::map<model::NodeId, std::set<model::VolumeId>>;
 enum class Need : uint8_t { now, later, stopping, none };
 
 Need need_of(const store::View& view, const VolumeUser& user) {
-  if (user.is_hold()) return view.get(model::VolumeHoldId{user.id.bits}) ? Need::now : Need::none;
+  if (user.is_lease()) return view.get(model::VolumeLeaseId{user.id.bits}) ? Need::now : Need::none;
   const store::Row<model::Task> task = view.task(user.id);
   if (!task || task->ended()) return Need::none;
   if (!task->wanted()) return Need::stopping;
@@ -172,7 +172,7 @@ class VolumePass {
         // The conflicting task has returned with its node, or was placed at about the same time. It
         // keeps the volume, unless an update is moving it away.
         const bool gives_way =
-            excludes && !user.is_hold() && scheduler::is_due_to_leave(view_, *task);
+            excludes && !user.is_lease() && scheduler::is_due_to_leave(view_, *task);
         displaced.insert(gives_way ? rival.id : user.id);
       }
       if (blocks) reason = take_from(other);
@@ -331,7 +331,7 @@ class Attachments final : public Module {
     wake(change.row().id);
   }
 
-  void on_hold(const store::View&, const Change<model::VolumeHold>& change) override {
+  void on_volume_lease(const store::View&, const Change<model::VolumeLease>& change) override {
     if (!change.after) due_.insert(change.before->cluster_volume);
   }
 

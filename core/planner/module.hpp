@@ -42,7 +42,7 @@ class Module {
   virtual void on_node(const store::View&, const Change<model::Node>&) {}
   virtual void on_service(const store::View&, const Change<model::Service>&) {}
   virtual void on_claim(const store::View&, const Change<model::VolumeClaim>&) {}
-  virtual void on_hold(const store::View&, const Change<model::VolumeHold>&) {}
+  virtual void on_volume_lease(const store::View&, const Change<model::VolumeLease>&) {}
   virtual void on_volume(const store::View&, const Change<model::ClusterVolume>&) {}
   virtual void on_task(const store::View&, const Change<model::Task>&) {}
   // Changes the draft until this module has nothing left to do, or its budget for this batch is
@@ -74,6 +74,6 @@ std::unique_ptr<Module> make_root_rotation();
 std::unique_ptr<Module> make_services(model::IdSource& ids);
 std::unique_ptr<Module> make_updates(model::IdSource& ids);
 std::unique_ptr<Module> make_volume_claims(size_t unused_kept = kUnusedClaimsKept);
-std::unique_ptr<Module> make_volume_holds(model::IdSource& ids);
+std::unique_ptr<Module> make_volume_leases(model::IdSource& ids);
 
 }  // namespace skep::planner

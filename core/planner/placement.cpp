@@ -111,7 +111,7 @@ class Placement final : public Module {
     retry_all_ |= indexes_.shared.on_claim(change) || change.before;
   }
 
-  void on_hold(const store::View&, const Change<model::VolumeHold>& change) override {
+  void on_volume_lease(const store::View&, const Change<model::VolumeLease>& change) override {
     retry_all_ |= !change.after;
   }
 

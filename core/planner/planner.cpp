@@ -44,7 +44,7 @@ Modules standard_modules(model::IdSource& ids) {
   modules.push_back(make_node_keys());
   modules.push_back(make_placement());
   modules.push_back(make_updates(ids));
-  modules.push_back(make_volume_holds(ids));
+  modules.push_back(make_volume_leases(ids));
   modules.push_back(make_attachments(ids));
   modules.push_back(make_root_rotation());
   modules.push_back(make_feature_level());
@@ -130,7 +130,7 @@ bool Planner::notify_modules(store::Draft& draft) {
     notify(modules_, &Module::on_node, draft, change);
     notify(modules_, &Module::on_service, draft, change);
     notify(modules_, &Module::on_claim, draft, change);
-    notify(modules_, &Module::on_hold, draft, change);
+    notify(modules_, &Module::on_volume_lease, draft, change);
     notify(modules_, &Module::on_volume, draft, change);
     notify(modules_, &Module::on_task, draft, change);
   }

@@ -95,7 +95,7 @@ Status begin_removal(const store::View& view, ClusterVolume& volume) {
         user = "service " + service->name;
     });
   });
-  view.each<model::VolumeHold>([&](const store::Row<model::VolumeHold>& lease) {
+  view.each<model::VolumeLease>([&](const store::Row<model::VolumeLease>& lease) {
     if (lease->cluster_volume == volume.id) user = lease->purpose;
   });
   if (!user.empty()) return fail(ErrorKind::conflict, "it is in use by " + user);
@@ -132,7 +132,7 @@ Status release_volume(const store::View& view, ClusterVolume& volume, model::Wal
     const bool has_failed = !one.trouble.error.empty();
     const bool can_fence = one.driver.fence != model::VolumeFence::none;
     const bool is_given_up = std::ranges::none_of(one.users, [&](const auto& user) {
-      return user.is_hold() || store::live_task(view, user);
+      return user.is_lease() || store::live_task(view, user);
     });
     const bool is_silent = store::is_silent(view, one.node);
     const std::string bystander = !is_silent && one.driver.fence == model::VolumeFence::node

@@ -79,7 +79,7 @@ Status narrow(const store::View& view, const Task& task, VolumeUse use, const Cl
   for (const model::VolumeUser& user : there.users) {
     const bool conflicts = model::uses_conflict(spec.sharing, use, user.use);
     must_end |= conflicts;
-    const auto lease = user.is_hold() ? view.get(model::VolumeHoldId{user.id.bits}) : nullptr;
+    const auto lease = user.is_lease() ? view.get(model::VolumeLeaseId{user.id.bits}) : nullptr;
     if (lease && conflicts) return wait_because(spec.name, "is leased for " + lease->purpose);
     if (!conflicts && !spec.is_for_one_node()) continue;
     const store::Row<Task> other = store::live_task(view, user);
@@ -208,9 +208,9 @@ Status check_no_local_data(const store::View& view, const Task& task, const std:
 
 // Keeps the task off the nodes where its volumes are leased. It must wait, unless its own volume
 // node is another one.
-Status heed_holds(const store::View& view, const Task& task, VolumeFit& fit) {
+Status heed_leases(const store::View& view, const Task& task, VolumeFit& fit) {
   Status free;
-  view.each<model::VolumeHold>([&](const store::Row<model::VolumeHold>& lease) {
+  view.each<model::VolumeLease>([&](const store::Row<model::VolumeLease>& lease) {
     if (lease->cluster_volume || !lease->excludes_tasks()) return;
     Task there = task;
     there.node = lease->node;
@@ -233,7 +233,7 @@ Result<VolumeFit> VolumeChooser::fit(const Task& task) {
   VolumeFit fit;
   if (std::ranges::none_of(mounts, &model::Mount::is_volume)) return fit;
   fit.only = task.slot.node;
-  SKEP_TRY(heed_holds(draft_, task, fit));
+  SKEP_TRY(heed_leases(draft_, task, fit));
   for (uint32_t index = 0; index < mounts.size(); ++index) {
     const model::Mount& mount = mounts[index];
     if (!mount.is_volume() || mount.source.empty()) continue;
@@ -320,7 +320,7 @@ bool must_stop_for_volume(const store::View& view, const Task& task) {
     for (const VolumeAttachment& attachment : volume->attachments) {
       for (const model::VolumeUser& user : attachment.users) {
         if (user.id == task.id && is_displaced(*volume, attachment, user)) return true;
-        const auto lease = user.is_hold() ? view.get(model::VolumeHoldId{user.id.bits}) : nullptr;
+        const auto lease = user.is_lease() ? view.get(model::VolumeLeaseId{user.id.bits}) : nullptr;
         if (lease && lease->excludes_tasks()) return true;
       }
     }

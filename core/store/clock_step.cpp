@@ -78,7 +78,7 @@ void ClockStep::move(TableOf<model::VolumeClaim>& claims) const {
   });
 }
 
-void ClockStep::move(TableOf<model::VolumeHold>& holds) const {
+void ClockStep::move(TableOf<model::VolumeLease>& holds) const {
   move_times(holds, [this](auto& hold, auto set) { set(hold.expires_at, timer(hold.expires_at)); });
 }
 

@@ -32,7 +32,7 @@ struct ClockStep {
   void move(TableOf<model::Service>& services) const;
   void move(TableOf<model::Node>& nodes) const;
   void move(TableOf<model::VolumeClaim>& claims) const;
-  void move(TableOf<model::VolumeHold>& holds) const;
+  void move(TableOf<model::VolumeLease>& holds) const;
   void move(Table<uint64_t, Row<AnsweredRequest>>& answers) const;
   // No decision reads the times of other rows.
   template <class Other>

@@ -34,7 +34,7 @@ class Service;
 class StackRevision;
 class Task;
 class VolumeClaim;
-class VolumeHold;
+class VolumeLease;
 }  // namespace skep::proto
 
 namespace skep::store {
@@ -51,7 +51,7 @@ enum class Kind : uint8_t {
   secret = 8,
   volume_claim = 9,
   volume = 10,
-  volume_hold = 11,
+  volume_lease = 11,
   stack_revision = 12,
   removed_node = 13,
 };
@@ -128,7 +128,7 @@ struct Noun<model::ClusterVolume> : StoredAs<Kind::volume, proto::ClusterVolume>
 };
 
 template <>
-struct Noun<model::VolumeHold> : StoredAs<Kind::volume_hold, proto::VolumeHold> {};
+struct Noun<model::VolumeLease> : StoredAs<Kind::volume_lease, proto::VolumeLease> {};
 
 template <>
 struct Noun<model::StackRevision> : StoredAs<Kind::stack_revision, proto::StackRevision> {};
@@ -143,7 +143,7 @@ struct NounList {};
 // erased in reverse order.
 using Nouns = NounList<model::Cluster, model::Network, model::Config, model::Secret, model::Node,
                        model::RemovedNode, model::Service, model::StackRevision, model::VolumeClaim,
-                       model::VolumeHold, model::ClusterVolume, model::Task>;
+                       model::VolumeLease, model::ClusterVolume, model::Task>;
 
 template <class T>
 using IdOf = decltype(T::id);

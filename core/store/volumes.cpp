@@ -35,7 +35,7 @@ bool is_silent(const View& view, model::NodeId id) {
 }
 
 Row<model::Task> live_task(const View& view, const model::VolumeUser& user) {
-  Row<model::Task> task = user.is_hold() ? nullptr : view.task(user.id);
+  Row<model::Task> task = user.is_lease() ? nullptr : view.task(user.id);
   return task && task->wanted() && !task->ended() ? task : nullptr;
 }
 

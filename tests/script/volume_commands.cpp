@@ -5,7 +5,7 @@
 #include <set>
 
 #include "core/model/volume_steps.hpp"
-#include "core/planner/volume_holds.hpp"
+#include "core/planner/volume_leases.hpp"
 #include "core/planner/volume_requests.hpp"
 #include "core/store/volumes.hpp"
 
@@ -46,8 +46,8 @@ std::optional<Result<std::string>> VolumeScript::act(const std::string& verb, st
       {"driver", &VolumeScript::add_drivers},
       {"volume", &VolumeScript::change},
       {"refused", &VolumeScript::refuse_mount},
-      {"hold", &VolumeScript::hold},
-      {"unhold", &VolumeScript::unhold}};
+      {"lease", &VolumeScript::lease},
+      {"end_lease", &VolumeScript::end_lease}};
   if (!requests.contains(verb)) return std::nullopt;
   return world_.ask([&](store::Draft& draft) { return (this->*requests.at(verb))(draft, words); })
       .map([] { return std::string(); });
@@ -110,17 +110,17 @@ Status VolumeScript::refuse_mount(store::Draft& draft, std::istream& words) {
   return {};
 }
 
-Status VolumeScript::hold(store::Draft& draft, std::istream& words) {
-  model::VolumeHold asked{.volumes = {next_word(words)}, .node = node(words), .purpose = "a test"};
+Status VolumeScript::lease(store::Draft& draft, std::istream& words) {
+  model::VolumeLease asked{.volumes = {next_word(words)}, .node = node(words), .purpose = "a test"};
   const std::string how = next_word(words);
   asked.stops_users = how == "stop";
   asked.writes = how == "write";
-  SKEP_TRY_ASSIGN(hold_, planner::hold_volumes(draft, asked, world_.ids(), world_.now()));
+  SKEP_TRY_ASSIGN(lease_, planner::lease_volumes(draft, asked, world_.ids(), world_.now()));
   return {};
 }
 
-Status VolumeScript::unhold(store::Draft& draft, std::istream& words) {
-  return planner::end_hold(draft, hold_, node(words));
+Status VolumeScript::end_lease(store::Draft& draft, std::istream& words) {
+  return planner::end_volume_lease(draft, lease_, node(words));
 }
 
 Result<std::string> VolumeScript::movable(std::istream& words) const {
@@ -175,7 +175,7 @@ std::string VolumeScript::state() const {
         const store::Row<model::Task> task = view.task(user.id);
         text += ", " +
                 (task             ? "slot " + task->slot.str()
-                 : user.is_hold() ? "a hold"
+                 : user.is_lease() ? "a lease"
                                   : "a task") +
                 " " + name_in(kUserStates, user.state);
       }
@@ -186,8 +186,8 @@ std::string VolumeScript::state() const {
               in_quotes(one.trouble.error);
     text += "\n";
   });
-  view.each<model::VolumeHold>([&](const store::Row<model::VolumeHold>& held) {
-    text += "hold on " + held->volumes[0] + in_quotes(planner::hold_obstacle(view, *held)) + "\n";
+  view.each<model::VolumeLease>([&](const store::Row<model::VolumeLease>& held) {
+    text += "lease on " + held->volumes[0] + in_quotes(planner::lease_wait_reason(view, *held)) + "\n";
   });
   return text;
 }

@@ -8,8 +8,8 @@
 //   volume snapshot|rm-snapshot NAME SNAPSHOT
 //   steps [ACTION OUTCOME]             live nodes do all steps; a volume stops when ACTION ends so
 //   refused NAME NODE                  the storage refuses the stage before a mount
-//   hold NAME NODE read|write|stop     NODE 0: a cluster volume
-//   unhold [NODE]                      ends the last hold; its volumes have moved to NODE
+//   lease NAME NODE read|write|stop     NODE 0: a cluster volume
+//   end_lease [NODE]                      ends the last lease; its volumes have moved to NODE
 //   movable NAME FROM TO               lists what a move would take
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
@@ -33,14 +33,14 @@ class VolumeScript {
   Status add_drivers(store::Draft& draft, std::istream& words);
   Status change(store::Draft& draft, std::istream& words);
   Status refuse_mount(store::Draft& draft, std::istream& words);
-  Status hold(store::Draft& draft, std::istream& words);
-  Status unhold(store::Draft& draft, std::istream& words);
+  Status lease(store::Draft& draft, std::istream& words);
+  Status end_lease(store::Draft& draft, std::istream& words);
   std::string steps(std::istream& words);
   Result<std::string> movable(std::istream& words) const;
   model::NodeId node(std::istream& words) const;
 
   test::World& world_;
-  model::VolumeHoldId hold_;
+  model::VolumeLeaseId lease_;
 };
 
 }  // namespace skep::script

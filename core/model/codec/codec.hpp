@@ -51,7 +51,7 @@
   X(User, "user")                   \
   X(VolumeChange, "volume change")  \
   X(VolumeClaim, "volume claim")    \
-  X(VolumeHold, "volume hold")      \
+  X(VolumeLease, "volume lease")      \
   X(VolumeReport, "volume report")
 
 #define SKEP_DECLARE_CODEC(Type, name)                   \

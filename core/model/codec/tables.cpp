@@ -712,7 +712,7 @@ void fields(auto& visit, Is<model::VolumeChange> auto& value) {
   SKEP_FIELD(force);
 }
 
-void fields(auto& visit, Is<model::VolumeHold> auto& value) {
+void fields(auto& visit, Is<model::VolumeLease> auto& value) {
   visit(OrNone{value.id}, SKEP_WIRE(id));
   SKEP_FIELD(meta);
   SKEP_FIELD(volumes);

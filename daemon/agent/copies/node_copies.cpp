@@ -74,7 +74,7 @@ Status check_room(const VolumeSize& needs, const archiver::Head& room) {
 asio::awaitable<Status> NodeCopies::run(VolumeCopy copy) {
   const std::string name = copy.volume.name;
   SKEP_CO_TRY(model::validate_volume_name(name));
-  SKEP_CO_TRY_ASSIGN(const std::string holder, copy.hold.empty() ? random_hex_id() : copy.hold);
+  SKEP_CO_TRY_ASSIGN(const std::string holder, copy.lease.empty() ? random_hex_id() : copy.lease);
   const base::MonoTime limit = base::mono_time() + kEarlierCopyWait;
   while (records_.contains(name) || records_.size() >= kVolumeCopiesMax) {
     if (base::mono_time() >= limit)
@@ -82,7 +82,7 @@ asio::awaitable<Status> NodeCopies::run(VolumeCopy copy) {
                      "volume " + name + ": another copy is in progress, or is being cleaned up");
     co_await ended_.changed_within(limit - base::mono_time());
   }
-  CopyRecord& record = records_[name] = CopyRecord{name, holder, !copy.hold.empty()};
+  CopyRecord& record = records_[name] = CopyRecord{name, holder, !copy.lease.empty()};
   if (excludes_users(copy.users)) node_.volumes.reserve(name, holder);
   const bool reads =
       copy.action == VolumeCopy::Action::measure || copy.action == VolumeCopy::Action::backup;
@@ -102,7 +102,7 @@ asio::awaitable<Status> NodeCopies::run(VolumeCopy copy) {
 }
 
 asio::awaitable<Status> NodeCopies::read(const VolumeCopy& copy, CopyRecord& record) {
-  if (copy.hold.empty()) SKEP_CO_TRY(node_.volumes.find(record.volume));  // mounting would make it
+  if (copy.lease.empty()) SKEP_CO_TRY(node_.volumes.find(record.volume));  // mounting would make it
   SKEP_CO_TRY_ASSIGN(const std::string path, co_await mount(record, Access::read));
   SKEP_CO_TRY(co_await suspend_users(copy, record));
   const model::WallTime since = node_.options.clock();
@@ -140,7 +140,7 @@ asio::awaitable<Status> NodeCopies::write(const VolumeCopy& copy, CopyRecord& re
 asio::awaitable<Result<std::string>> NodeCopies::prepare_target(const VolumeCopy& copy,
                                                                 CopyRecord& record) {
   bool may_replace = copy.replace;
-  if (copy.hold.empty()) {
+  if (copy.lease.empty()) {
     record.created = !node_.volumes.find(record.volume);
     if (record.created) SKEP_CO_TRY(co_await save(record));
     SKEP_CO_TRY_ASSIGN(const Volume volume, co_await node_.volumes.create(copy.volume));

@@ -141,7 +141,7 @@ std::string cluster_volume_json(const store::View& view, ClusterVolume volume, R
     for (const model::VolumeUser& user : one.users) {
       if (const auto task = store::live_task(view, user))
         users[user.id] = task->service_name + "." + task->slot.str();
-      if (const auto hold = view.get(model::VolumeHoldId{user.id.bits}))
+      if (const auto hold = view.get(model::VolumeLeaseId{user.id.bits}))
         users[user.id] = hold->purpose;
     }
   }

@@ -113,7 +113,7 @@ extern const Routes kExecRoutes;
 extern const Routes kAttachRoutes;
 extern const Routes kArchiveRoutes;
 extern const Routes kVolumeCopyRoutes;
-extern const Routes kVolumeHoldRoutes;
+extern const Routes kVolumeLeaseRoutes;
 extern const Routes kImageRoutes;
 extern const Routes kImageTransferRoutes;
 extern const Routes kDiskUsageRoutes;

@@ -253,7 +253,7 @@ Dispatcher::Dispatcher() {
         kNetworkRoutes,        kFileRoutes,         kNetRoutes,           kVolumeRoutes,
         kSnapshotRoutes,       kPluginRoutes,       kDockerPluginRoutes,  kUserRoutes,
         kPlainContainerRoutes, kHeldImageRoutes,    kImageTransferRoutes, kDiskUsageRoutes,
-        kVolumeCopyRoutes,     kVolumeHoldRoutes,   kPageRoutes,          kMetricsRoutes,
+        kVolumeCopyRoutes,     kVolumeLeaseRoutes,   kPageRoutes,          kMetricsRoutes,
         kRolloutRoutes,        kStackRoutes,        kComposeRoutes,       kAbsentRoutes}) {
     for (const Route& route : routes) {
       SKEP_ASSERT(route.needs >= Role::read, "every route names the role that it needs");

@@ -1,8 +1,8 @@
 // skep's own endpoints for the data of this node's volumes, below /skep/v1/volumes/NAME.
 //
-//   POST   /backup?users=&hold=     the archive, in frames
+//   POST   /backup?users=&lease=     the archive, in frames
 //   POST   /measure?users=          the same without the archive
-//   POST   /restore?users=&hold=&replace=&move=&bytes=&files=     the body is the archive
+//   POST   /restore?users=&lease=&replace=&move=&bytes=&files=     the body is the archive
 //   POST   /check                   fails as a restore with the same query would at its beginning
 //   POST   /spare, DELETE /spare    marks it as a spare copy, or no longer
 //
@@ -39,8 +39,8 @@ Result<agent::VolumeCopy> asked_copy(CopyAction action, const Request& request,
   copy.action = action;
   copy.volume.name = request.parameter("name");
   copy.users = rule->second;
-  copy.hold = request.query_value("hold");
-  if (!copy.hold.empty() && !model::TaskId::parse(copy.hold))
+  copy.lease = request.query_value("lease");
+  if (!copy.lease.empty() && !model::TaskId::parse(copy.lease))
     return fail(ErrorKind::invalid, "query hold: not an id");
   copy.while_wanted = [&exchange](asio::awaitable<Status> work) {
     return while_connected(exchange, std::move(work));

@@ -85,7 +85,7 @@ void fields(auto& visit, Is<AddUser> auto& value) {
   SKEP_FIELD_AS(added.root_key_pem, root_key_pem);
 }
 
-void fields(auto& visit, Is<EndHold> auto& value) {
+void fields(auto& visit, Is<EndVolumeLease> auto& value) {
   visit(OrNone{value.id}, SKEP_WIRE(id));
   visit(OrNone{value.moved_to}, SKEP_WIRE(node));
 }
@@ -183,8 +183,8 @@ void fields(auto& visit, Is<Write> auto& value) {
   SKEP_WRITE(RemoveUser, remove_user, write.name);
   SKEP_WRITE(AddImage, add_image, FromModel{write.image});
   SKEP_WRITE(RemoveImage, remove_image, write);
-  SKEP_WRITE(HoldVolumes, hold_volumes, FromModel{write.hold});
-  SKEP_WRITE(EndHold, end_hold, write);
+  SKEP_WRITE(LeaseVolumes, lease_volumes, FromModel{write.lease});
+  SKEP_WRITE(EndVolumeLease, end_volume_lease, write);
   SKEP_WRITE(ClaimVolume, claim_volume, FromModel{write.claim});
   SKEP_WRITE(model::VolumeChange, change_volume, FromModel{write});
   SKEP_WRITE(model::StackChange, change_stack, FromModel{write});

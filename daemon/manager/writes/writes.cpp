@@ -14,7 +14,7 @@
 #include "core/planner/requests.hpp"
 #include "core/planner/rollout_requests.hpp"
 #include "core/planner/stack_requests.hpp"
-#include "core/planner/volume_holds.hpp"
+#include "core/planner/volume_leases.hpp"
 #include "core/planner/volume_requests.hpp"
 #include "daemon/base/log.hpp"
 
@@ -184,11 +184,11 @@ struct Performer {
   Result<std::string> operator()(const model::VolumeChange& write) {
     return planner::change_volume(draft, write, ids, now).map(&model::VolumeId::str);
   }
-  Result<std::string> operator()(const HoldVolumes& write) {
-    return planner::hold_volumes(draft, write.hold, ids, now).map(&model::VolumeHoldId::str);
+  Result<std::string> operator()(const LeaseVolumes& write) {
+    return planner::lease_volumes(draft, write.lease, ids, now).map(&model::VolumeLeaseId::str);
   }
-  Result<std::string> operator()(const EndHold& write) {
-    return nothing(planner::end_hold(draft, write.id, write.moved_to));
+  Result<std::string> operator()(const EndVolumeLease& write) {
+    return nothing(planner::end_volume_lease(draft, write.id, write.moved_to));
   }
   Result<std::string> operator()(const AdmitNode& write) {
     planner::admit_node(draft, write.node, write.role, write.availability,

@@ -102,11 +102,11 @@ struct RemoveImage {
   bool force = false;  // even if a rollback needs it
 };
 // Takes a volume lease, or renews it if it has an id.
-struct HoldVolumes {
-  model::VolumeHold hold;
+struct LeaseVolumes {
+  model::VolumeLease lease;
 };
-struct EndHold {
-  model::VolumeHoldId id;
+struct EndVolumeLease {
+  model::VolumeLeaseId id;
   model::NodeId moved_to{};  // none: the data stays
 };
 // Records a slot's volume node before the slot has run there.
@@ -139,7 +139,7 @@ struct LeaveGroup {
 using Write =
     std::variant<UpdateCluster, UpdateNode, RemoveNode, CreateService, UpdateService, RemoveService,
                  AdmitNode, JoinGroup, LeaveGroup, AddUser, RemoveUser, AddImage, RemoveImage,
-                 model::VolumeChange, HoldVolumes, EndHold, ClaimVolume, model::StackChange,
+                 model::VolumeChange, LeaseVolumes, EndVolumeLease, ClaimVolume, model::StackChange,
                  PromoteCanary, RebalanceService, RollbackService, CreateNetwork,
                  RemoveNetwork SKEP_FILE_KINDS(SKEP_FILE_WRITES)>;
 #undef SKEP_FILE_WRITES

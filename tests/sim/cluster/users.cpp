@@ -275,8 +275,8 @@ std::optional<Users::Change> Users::change_volume(const store::View& view) {
   const uint64_t kind = random_.below(8);
   if (kind == 0) return Change{"remove " + name, model::VolumeChange{Kind::remove, volume.id}};
   if (kind == 1) {
-    const model::VolumeHold hold{.volumes = {name}, .stops_users = random_.per_mille(500)};
-    return Change{"hold " + name, manager::HoldVolumes{hold}};
+    const model::VolumeLease hold{.volumes = {name}, .stops_users = random_.per_mille(500)};
+    return Change{"hold " + name, manager::LeaseVolumes{hold}};
   }
   if (kind <= 4 && checks_.storage().always_fences())
     return Change{"release " + name, model::VolumeChange{Kind::release, volume.id}};

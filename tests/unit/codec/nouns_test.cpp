@@ -168,10 +168,10 @@ TEST_CASE("a cluster volume and a hold round-trip, and an unknown state is refus
                              {"db.1:/data"}};
   survives<proto::ClusterVolume>(volume);
   sample_is_full<proto::ClusterVolume>(volume);
-  const VolumeHold hold{{{1, 2}}, volume.meta, {"data"}, {{3, 4}}, "a move",
+  const VolumeLease hold{{{1, 2}}, volume.meta, {"data"}, {{3, 4}}, "a move",
                         true,     true,        {9},      volume.id};
-  survives<proto::VolumeHold>(hold);
-  sample_is_full<proto::VolumeHold>(hold);
+  survives<proto::VolumeLease>(hold);
+  sample_is_full<proto::VolumeLease>(hold);
   proto::ClusterVolume message;
   codec::encode(volume, &message);
   message.mutable_attachments(0)->set_state(99);

@@ -121,8 +121,8 @@ TEST_CASE("every write round-trips through the wire format") {
       AddImage{{.name = "app:1", .digest = "sha256:a", .size = 5}},
       RemoveImage{"app:1", true},
       model::VolumeChange{model::VolumeChange::Kind::snapshot, {{1, 2}}, 3, {"data", "rbd"}, "s1"},
-      HoldVolumes{{.volumes = {"data"}, .purpose = "a move", .stops_users = true}},
-      EndHold{{{1, 2}}, {{3, 4}}},
+      LeaseVolumes{{.volumes = {"data"}, .purpose = "a move", .stops_users = true}},
+      EndVolumeLease{{{1, 2}}, {{3, 4}}},
       ClaimVolume{{.service = "db", .slot = 1, .volume = "data", .hostname = "node2"}},
       model::StackChange{
           "app", 1, "alice", 2, true, {{.name = "net"}}, {config}, {config}, {service}, {"old"}},

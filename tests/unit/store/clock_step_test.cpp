@@ -19,7 +19,7 @@ TEST_CASE("a wait has as long to go after a step of the clock as before") {
   node.status.down_since = kBeforeStep + -20s;
   model::Task task{.id = {{2, 1}}};
   task.start_at = kBeforeStep + 5s;
-  model::VolumeHold hold{.id = {{3, 1}}};
+  model::VolumeLease hold{.id = {{3, 1}}};
   hold.expires_at = kBeforeStep + 30s;
   Store store;
   store.apply(1, {kBeforeStep + -1s, {upsert(node), upsert(task), upsert(hold)}, {}});

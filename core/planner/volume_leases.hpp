@@ -13,20 +13,20 @@
 namespace skep::planner {
 
 // How long a volume lease lasts after each request. It outlasts an election.
-inline constexpr model::Nanoseconds kHoldLease = std::chrono::seconds(30);
+inline constexpr model::Nanoseconds kVolumeLeaseDuration = std::chrono::seconds(30);
 
 // Creates `lease`, or renews it if it has an id. Without a node it must name one cluster volume,
 // and gets a node that can attach that volume. Errors: invalid; not_found, also once it has
 // expired; conflict with another volume lease, or if it writes beside a task; unavailable without
 // such a node.
-Result<model::VolumeHoldId> hold_volumes(store::Draft& draft, model::VolumeHold lease,
+Result<model::VolumeLeaseId> lease_volumes(store::Draft& draft, model::VolumeLease lease,
                                          model::IdSource& ids, model::WallTime now);
 
 // With `moved_to`, the claims on the volume lease's volumes go to that node. Errors: not_found.
-Status end_hold(store::Draft& draft, model::VolumeHoldId id, model::NodeId moved_to);
+Status end_volume_lease(store::Draft& draft, model::VolumeLeaseId id, model::NodeId moved_to);
 
 // What the volume lease's client must still wait for; empty if it can begin.
-std::string hold_obstacle(const store::View& view, const model::VolumeHold& lease);
+std::string lease_wait_reason(const store::View& view, const model::VolumeLease& lease);
 
 // The local volume `name` of the node `from`, and all that a slot uses together with it. Errors:
 // conflict if one of their services can't run on `to`; not_found for `to`.

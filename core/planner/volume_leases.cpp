@@ -1,7 +1,7 @@
 // The planner module for volume leases, and the requests that take and end one. Leases are few and
 // short, so every query walks all of them.
 // SPDX-License-Identifier: Apache-2.0
-#include "core/planner/volume_holds.hpp"
+#include "core/planner/volume_leases.hpp"
 
 #include <utility>
 
@@ -21,12 +21,12 @@ namespace {
 
 using model::Task;
 using model::VolumeClaim;
-using model::VolumeHold;
+using model::VolumeLease;
 
 constexpr size_t kPurposeBytesMax = 200;
 
 // The tasks that have the volume lease's volumes, wanted or not.
-std::vector<store::Row<Task>> held_tasks(const store::View& view, const VolumeHold& lease) {
+std::vector<store::Row<Task>> tasks_under_lease(const store::View& view, const VolumeLease& lease) {
   std::vector<store::Row<Task>> tasks;
   const auto add = [&](const store::Row<Task>& task) {
     const auto is_mounted = [&](const std::string& name) {
@@ -46,7 +46,7 @@ std::vector<store::Row<Task>> held_tasks(const store::View& view, const VolumeHo
 
 // Chooses the node for a lease on a cluster volume. Prefers the node where the volume is, and then
 // a manager, which saves a hop.
-Status place_hold(const store::View& view, VolumeHold& lease) {
+Status place_lease(const store::View& view, VolumeLease& lease) {
   const auto volume =
       lease.volumes.size() == 1 ? store::volume_named(view, lease.volumes[0]) : nullptr;
   if (!volume || volume->state == model::StorageState::removing)
@@ -67,15 +67,15 @@ Status place_hold(const store::View& view, VolumeHold& lease) {
               "no node with the driver " + volume->spec.driver + " is ready");
 }
 
-Status check_new_hold(const store::View& view, const VolumeHold& lease) {
+Status check_new_lease(const store::View& view, const VolumeLease& lease) {
   Status free;
-  view.each<VolumeHold>([&](const store::Row<VolumeHold>& other) {
+  view.each<VolumeLease>([&](const store::Row<VolumeLease>& other) {
     const auto both = std::ranges::find_first_of(lease.volumes, other->volumes);
     if (both != lease.volumes.end() && (other->node == lease.node || lease.cluster_volume))
       free = fail(ErrorKind::conflict, "volume " + *both + " is leased for " + other->purpose);
   });
   if (!lease.writes || lease.stops_users) return free;
-  for (const store::Row<Task>& task : held_tasks(view, lease)) {
+  for (const store::Row<Task>& task : tasks_under_lease(view, lease)) {
     if (task->wanted()) {
       return fail(ErrorKind::conflict,
                   "volume " + lease.volumes[0] + " is in use by service " + task->service_name);
@@ -84,7 +84,7 @@ Status check_new_hold(const store::View& view, const VolumeHold& lease) {
   return free;
 }
 
-tl::unexpected<Error> hold_has_expired() {
+tl::unexpected<Error> lease_has_expired() {
   return fail(ErrorKind::not_found, "the lease on the volume has expired");
 }
 
@@ -171,9 +171,9 @@ Status add_shared_volumes(const store::View& view,
   return {};
 }
 
-class VolumeHolds final : public Module {
+class VolumeLeases final : public Module {
  public:
-  explicit VolumeHolds(model::IdSource& ids) : ids_(ids) {}
+  explicit VolumeLeases(model::IdSource& ids) : ids_(ids) {}
 
   std::string_view name() const override { return "volume leases"; }
   std::optional<model::WallTime> next_deadline() const override { return first_end_; }
@@ -181,21 +181,21 @@ class VolumeHolds final : public Module {
   // A node that returns may bring back a task.
   void on_node(const store::View&, const Change<model::Node>&) override { due_ = true; }
 
-  void on_hold(const store::View&, const Change<model::VolumeHold>&) override { due_ = true; }
+  void on_volume_lease(const store::View&, const Change<model::VolumeLease>&) override { due_ = true; }
 
   void decide(store::Draft& draft, model::WallTime now, Turn&) override {
     if (!std::exchange(due_, false) && (!first_end_ || now < *first_end_)) return;
     first_end_.reset();
-    std::vector<store::Row<VolumeHold>> leases;
-    draft.each<VolumeHold>([&](const store::Row<VolumeHold>& lease) { leases.push_back(lease); });
-    for (const store::Row<VolumeHold>& lease : leases) {
+    std::vector<store::Row<VolumeLease>> leases;
+    draft.each<VolumeLease>([&](const store::Row<VolumeLease>& lease) { leases.push_back(lease); });
+    for (const store::Row<VolumeLease>& lease : leases) {
       if (lease->expires_at <= now) {
         draft.erase(lease->id);
         continue;
       }
       first_end_ = std::min(first_end_.value_or(lease->expires_at), lease->expires_at);
       if (!lease->excludes_tasks()) continue;
-      for (const store::Row<Task>& seen : held_tasks(draft, *lease)) {
+      for (const store::Row<Task>& seen : tasks_under_lease(draft, *lease)) {
         if (const store::Row<Task> task = store::live_task(draft, {seen->id}))
           orchestrator::restart(draft, *task, orchestrator::RestartCause::volume_taken, now, ids_);
       }
@@ -210,23 +210,23 @@ class VolumeHolds final : public Module {
 
 }  // namespace
 
-std::unique_ptr<Module> make_volume_holds(model::IdSource& ids) {
-  return std::make_unique<VolumeHolds>(ids);
+std::unique_ptr<Module> make_volume_leases(model::IdSource& ids) {
+  return std::make_unique<VolumeLeases>(ids);
 }
 
-Result<model::VolumeHoldId> hold_volumes(store::Draft& draft, VolumeHold lease,
+Result<model::VolumeLeaseId> lease_volumes(store::Draft& draft, VolumeLease lease,
                                          model::IdSource& ids, model::WallTime now) {
   if (lease.id) {
-    const store::Row<VolumeHold> known = draft.get(lease.id);
-    if (!known) return hold_has_expired();
+    const store::Row<VolumeLease> known = draft.get(lease.id);
+    if (!known) return lease_has_expired();
     lease = *known;
   } else {
     if (lease.volumes.empty() || lease.volumes.size() > model::kMountsMax)
       return fail(ErrorKind::invalid, "a lease names 1 to 256 volumes");
     for (const std::string& name : lease.volumes) SKEP_TRY(model::validate_volume_name(name));
     lease.purpose = model::printable(lease.purpose.substr(0, kPurposeBytesMax));
-    if (!lease.node) SKEP_TRY(place_hold(draft, lease));
-    SKEP_TRY(check_new_hold(draft, lease));
+    if (!lease.node) SKEP_TRY(place_lease(draft, lease));
+    SKEP_TRY(check_new_lease(draft, lease));
     lease.id = {ids.next()};
     if (const auto row = draft.get(lease.cluster_volume)) {
       model::ClusterVolume volume = *row;
@@ -235,14 +235,14 @@ Result<model::VolumeHoldId> hold_volumes(store::Draft& draft, VolumeHold lease,
       draft.put(std::move(volume));
     }
   }
-  lease.expires_at = now + kHoldLease;
+  lease.expires_at = now + kVolumeLeaseDuration;
   draft.put(lease);
   return lease.id;
 }
 
-Status end_hold(store::Draft& draft, model::VolumeHoldId id, model::NodeId moved_to) {
-  const store::Row<VolumeHold> lease = draft.get(id);
-  if (!lease) return hold_has_expired();
+Status end_volume_lease(store::Draft& draft, model::VolumeLeaseId id, model::NodeId moved_to) {
+  const store::Row<VolumeLease> lease = draft.get(id);
+  if (!lease) return lease_has_expired();
   const store::Row<model::Node> node = draft.node(moved_to);
   if (moved_to && !node) return fail(ErrorKind::not_found, "node " + moved_to.str() + " not found");
   draft.erase(id);
@@ -258,9 +258,9 @@ Status end_hold(store::Draft& draft, model::VolumeHoldId id, model::NodeId moved
   return {};
 }
 
-std::string hold_obstacle(const store::View& view, const VolumeHold& lease) {
+std::string lease_wait_reason(const store::View& view, const VolumeLease& lease) {
   if (!lease.cluster_volume) {
-    const std::vector<store::Row<Task>> tasks = held_tasks(view, lease);
+    const std::vector<store::Row<Task>> tasks = tasks_under_lease(view, lease);
     if (!lease.excludes_tasks() || tasks.empty()) return {};
     return "waiting for " + model::task_name(*tasks.front()) + " to stop";
   }
@@ -293,7 +293,7 @@ Result<std::vector<std::string>> volumes_to_move(const store::View& view, const 
       }
     }
   }
-  for (const store::Row<Task>& task : held_tasks(view, {.volumes = names, .node = from})) {
+  for (const store::Row<Task>& task : tasks_under_lease(view, {.volumes = names, .node = from})) {
     const std::vector<std::string> follows = store::slot_volumes(view, *task);
     if (!task->wanted() || std::ranges::find_first_of(follows, names) != follows.end()) continue;
     return fail(ErrorKind::conflict, "service " + task->service_name +

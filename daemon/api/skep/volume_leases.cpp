@@ -1,9 +1,9 @@
-// skep's own endpoints for volume leases (core/planner/volume_holds.hpp), below /skep/v1.
+// skep's own endpoints for volume leases (core/planner/volume_leases.hpp), below /skep/v1.
 //
-//   POST   /volume-holds?volume=&volume=&node=&purpose=&stop=&write=     {"ID"}
-//   POST   /volume-holds/ID/keep         hijacked: input renews the lease, and EOF ends it
-//   GET    /volume-holds/ID              {"Node", "Obstacle"}; copy once "Obstacle" is empty
-//   DELETE /volume-holds/ID?moved-to=    fails if the lease has expired
+//   POST   /volume-leases?volume=&volume=&node=&purpose=&stop=&write=     {"ID"}
+//   POST   /volume-leases/ID/keep         hijacked: input renews the lease, and EOF ends it
+//   GET    /volume-leases/ID              {"Node", "Obstacle"}; copy once "Obstacle" is empty
+//   DELETE /volume-leases/ID?moved-to=    fails if the lease has expired
 //   GET    /volumes/NAME/move?from=&to=  {"From", "Volumes"}: what a move must lease and copy
 //   GET    /volume-homes?volume=         [{"Volume", "Node", "Hostname", "User"}]: the nodes that
 //                                        have slots' local volumes. "User" is "db.1", or "" if no
@@ -14,7 +14,7 @@
 // Nodes are named by their ids. With `lost` in place of `from`, the volume moves from its volume
 // node that is down or removed. The value of `lost` is that node's host name, or empty for any.
 // SPDX-License-Identifier: Apache-2.0
-#include "core/planner/volume_holds.hpp"
+#include "core/planner/volume_leases.hpp"
 
 #include <nlohmann/json.hpp>
 #include <set>
@@ -38,16 +38,16 @@ Result<model::NodeId> queried_node(const Request& request, const std::string& na
   return fail(ErrorKind::invalid, "query " + name + ": not the id of a node");
 }
 
-Result<model::VolumeHold> named_hold(const Context& context, const Request& request) {
+Result<model::VolumeLease> named_lease(const Context& context, const Request& request) {
   SKEP_TRY_ASSIGN(const store::View* store, need_store(context));
-  const auto id = model::VolumeHoldId::parse(request.parameter("id"));
-  if (const store::Row<model::VolumeHold> hold = id ? store->get(*id) : nullptr) return *hold;
+  const auto id = model::VolumeLeaseId::parse(request.parameter("id"));
+  if (const store::Row<model::VolumeLease> hold = id ? store->get(*id) : nullptr) return *hold;
   return fail(ErrorKind::not_found, "the lease on the volume has expired");
 }
 
-Answer create_hold(Context& context, const Request& request, Exchange&) {
+Answer create_lease(Context& context, const Request& request, Exchange&) {
   SKEP_CO_TRY(need_store(context));
-  manager::HoldVolumes write;
+  manager::LeaseVolumes write;
   write.hold.volumes = request.query_values("volume");
   SKEP_CO_TRY_ASSIGN(write.hold.node, queried_node(request, "node"));
   write.hold.purpose = request.query_value("purpose");
@@ -60,9 +60,9 @@ Answer create_hold(Context& context, const Request& request, Exchange&) {
 
 // Renews the volume lease whenever the client sends something. An open connection alone doesn't
 // renew it: a suspended client would keep the tasks stopped for ever.
-Answer keep_hold(Context& context, const Request& request, Exchange& exchange) {
-  manager::HoldVolumes renewal;
-  SKEP_CO_TRY_ASSIGN(renewal.hold, named_hold(context, request));
+Answer keep_lease(Context& context, const Request& request, Exchange& exchange) {
+  manager::LeaseVolumes renewal;
+  SKEP_CO_TRY_ASSIGN(renewal.hold, named_lease(context, request));
   const bool is_open = co_await exchange.hijack("text/plain");
   while (is_open) {
     const std::optional<std::string> heartbeat = co_await exchange.read_raw();
@@ -72,26 +72,26 @@ Answer keep_hold(Context& context, const Request& request, Exchange& exchange) {
     if (!renewed)
       base::log_warning("api", "a volume lease isn't renewed: " + renewed.error().message);
   }
-  const manager::EndHold end{renewal.hold.id, model::NodeId()};
-  if (named_hold(context, request)) SKEP_CO_TRY(co_await context.control.write(end));
+  const manager::EndVolumeLease end{renewal.hold.id, model::NodeId()};
+  if (named_lease(context, request)) SKEP_CO_TRY(co_await context.control.write(end));
   co_return Response::sent();
 }
 
-Answer inspect_hold(Context& context, const Request& request, Exchange&) {
-  SKEP_CO_TRY_ASSIGN(const model::VolumeHold hold, named_hold(context, request));
+Answer inspect_lease(Context& context, const Request& request, Exchange&) {
+  SKEP_CO_TRY_ASSIGN(const model::VolumeLease hold, named_lease(context, request));
   SKEP_CO_TRY_ASSIGN(const store::View* store, need_store(context));
   if (store::is_silent(*store, hold.node))
     co_return fail(ErrorKind::unavailable, "the volume's node is down");
   nlohmann::json json;
   json["Node"] = hold.node.str();
-  json["Obstacle"] = planner::hold_obstacle(*store, hold);
+  json["Obstacle"] = planner::lease_wait_reason(*store, hold);
   co_return Response::json(json_text(json));
 }
 
-Answer delete_hold(Context& context, const Request& request, Exchange&) {
-  SKEP_CO_TRY_ASSIGN(const model::VolumeHold hold, named_hold(context, request));
+Answer delete_lease(Context& context, const Request& request, Exchange&) {
+  SKEP_CO_TRY_ASSIGN(const model::VolumeLease hold, named_lease(context, request));
   SKEP_CO_TRY_ASSIGN(const model::NodeId moved_to, queried_node(request, "moved-to"));
-  const manager::EndHold end{hold.id, moved_to};
+  const manager::EndVolumeLease end{hold.id, moved_to};
   SKEP_CO_TRY(co_await context.control.write(end));
   co_return Response::empty(204).about("moved-to", moved_to ? moved_to.str() : "");
 }
@@ -169,11 +169,11 @@ Answer record_home(Context& context, const Request& request, Exchange&) {
 
 }  // namespace
 
-const Routes kVolumeHoldRoutes = {
-    {"POST", "/skep/v1/volume-holds", &create_hold, Role::admin},
-    {"POST", "/skep/v1/volume-holds/{id}/keep", &keep_hold, Role::admin, Fresh::required},
-    {"GET", "/skep/v1/volume-holds/{id}", &inspect_hold, Role::admin, Fresh::preferred},
-    {"DELETE", "/skep/v1/volume-holds/{id}", &delete_hold, Role::admin, Fresh::required},
+const Routes kVolumeLeaseRoutes = {
+    {"POST", "/skep/v1/volume-leases", &create_lease, Role::admin},
+    {"POST", "/skep/v1/volume-leases/{id}/keep", &keep_lease, Role::admin, Fresh::required},
+    {"GET", "/skep/v1/volume-leases/{id}", &inspect_lease, Role::admin, Fresh::preferred},
+    {"DELETE", "/skep/v1/volume-leases/{id}", &delete_lease, Role::admin, Fresh::required},
     {"GET", "/skep/v1/volumes/{name}/move", &plan_move, Role::admin, Fresh::required},
     {"GET", "/skep/v1/volume-homes", &list_homes, Role::read, Fresh::preferred},
     {"POST", "/skep/v1/volume-homes", &record_home, Role::admin},
