@@ -8,7 +8,7 @@
 #include "cli/client/registry_login.hpp"
 #include "cli/clock.hpp"
 #include "cli/commands/commands.hpp"
-#include "cli/commands/held_images.hpp"
+#include "cli/commands/stored_images.hpp"
 #include "cli/output/listing.hpp"
 #include "cli/output/terminal.hpp"
 #include "cli/values.hpp"
@@ -43,7 +43,7 @@ struct ImageListOptions : LsOptions {
 Result<int> list(const ImageListOptions& options, const Words& arguments, const Daemon& daemon) {
   if (options.cluster) {
     if (arguments.empty() && options.filters.empty()) {
-      return list_held_images(options.listing, options.no_trunc, daemon);
+      return list_stored_images(options.listing, options.no_trunc, daemon);
     }
     return fail(ErrorKind::invalid, "--cluster takes no name and no filter");
   }
@@ -220,7 +220,7 @@ void add_remove(const Command& parent, std::string_view name, const Daemon& daem
   command.flag("--cluster", options.cluster, "Remove images that the managers store");
   command.run([&](const Words& names) -> Result<int> {
     if (!options.cluster) return remove(options.force, options.no_prune, names, daemon);
-    return remove_each(daemon, kHeldImagesPath, names, options.force ? "?force=1" : "");
+    return remove_each(daemon, kStoredImagesPath, names, options.force ? "?force=1" : "");
   });
 }
 

@@ -8,7 +8,7 @@
 #include <nlohmann/json.hpp>
 
 #include "cli/client/registry_login.hpp"
-#include "cli/commands/held_images.hpp"
+#include "cli/commands/stored_images.hpp"
 #include "cli/import/steps.hpp"
 #include "cli/output/terminal.hpp"
 #include "core/model/base64.hpp"

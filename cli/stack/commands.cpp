@@ -10,7 +10,7 @@
 #include "cli/client/volume_data.hpp"
 #include "cli/clock.hpp"
 #include "cli/commands/commands.hpp"
-#include "cli/commands/held_images.hpp"
+#include "cli/commands/stored_images.hpp"
 #include "cli/commands/task_rows.hpp"
 #include "cli/output/converge.hpp"
 #include "cli/output/terminal.hpp"

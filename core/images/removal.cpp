@@ -28,14 +28,14 @@ Pressure pressure_of(const DiskLimits& limits, DiskSpace disk, Pressure before) 
   return used * 100 > total * static_cast<double>(percent) ? Pressure::filling : Pressure::none;
 }
 
-std::vector<StoredImage> removable(std::vector<StoredImage> all) {
-  const auto idle = [](const StoredImage& image) {
+std::vector<LocalImage> removable(std::vector<LocalImage> all) {
+  const auto idle = [](const LocalImage& image) {
     return image.idle.value_or(model::Nanoseconds::max());
   };
-  std::erase_if(all, [&](const StoredImage& image) {
+  std::erase_if(all, [&](const LocalImage& image) {
     return image.kept || image.digests.empty() || image.has_container || idle(image) < kIdleMin;
   });
-  std::ranges::stable_sort(all, [&](const StoredImage& a, const StoredImage& b) {
+  std::ranges::stable_sort(all, [&](const LocalImage& a, const LocalImage& b) {
     return idle(a) != idle(b) ? idle(a) > idle(b) : a.created_at < b.created_at;
   });
   return all;
@@ -50,7 +50,7 @@ std::string key_of(std::string_view reference) {
   return std::string(reference.substr(0, kShortIdDigits));
 }
 
-std::vector<std::string> keys_of(const StoredImage& image) {
+std::vector<std::string> keys_of(const LocalImage& image) {
   std::vector<std::string> keys = {key_of(image.id)};
   for (const std::string& tag : image.tags) keys.push_back(key_of(tag));
   for (const std::string& digest : image.digests) keys.push_back(key_of(digest));

@@ -41,7 +41,7 @@ struct DiskSpace {
 
 Pressure pressure_of(const DiskLimits& limits, DiskSpace disk, Pressure before);
 
-struct StoredImage {
+struct LocalImage {
   std::string id;                    // "sha256:..."
   std::vector<std::string> tags;     // in any spelling
   std::vector<std::string> digests;  // "httpd@sha256:..."
@@ -54,11 +54,11 @@ struct StoredImage {
 
 // The images that may go unless a service wants them, in the order of removal: the longest idle
 // first, and then the oldest.
-std::vector<StoredImage> removable(std::vector<StoredImage> all);
+std::vector<LocalImage> removable(std::vector<LocalImage> all);
 
 // A service wants an image if the key of its spec's reference is one of the image's keys. A digest
 // counts under any name, and a tag beside it doesn't count.
 std::string key_of(std::string_view reference);
-std::vector<std::string> keys_of(const StoredImage& image);
+std::vector<std::string> keys_of(const LocalImage& image);
 
 }  // namespace skep::images

@@ -144,7 +144,7 @@ struct User {
 };
 
 // An image that the managers store for the nodes (core/planner/image_requests.hpp).
-struct HeldImage {
+struct StoredImage {
   std::string name;            // in full, with a tag
   std::string digest;          // of its manifest: "sha256:..."
   std::string media_type{};    // of its manifest
@@ -153,7 +153,7 @@ struct HeldImage {
   std::string architecture{};  // "amd64"
   WallTime pushed_at{};
   bool replaced = false;  // the name has moved to a newer build
-  bool operator==(const HeldImage&) const = default;
+  bool operator==(const StoredImage&) const = default;
 };
 
 struct Cluster {
@@ -182,7 +182,7 @@ struct Cluster {
   // Signs the users' and the TCP listeners' certificates. Empty if and only if there are no users.
   std::string user_root_pem{};
   std::string user_root_key_pem{};  // secret
-  std::vector<HeldImage> images{};  // oldest first
+  std::vector<StoredImage> images{};  // oldest first
   bool operator==(const Cluster&) const = default;
 };
 

@@ -18,7 +18,7 @@ std::map<std::string, std::string> used_images(const store::View& view, ImageUse
   std::map<std::string, std::string> used;
   view.each_service([&](const store::Row<model::Service>& service) {
     const auto is_held = [&](const store::Row<model::ServiceSpec>& spec) {
-      return find_held_image(view.cluster()->images, spec->task.container.image) != nullptr;
+      return find_stored_image(view.cluster()->images, spec->task.container.image) != nullptr;
     };
     if (std::ranges::none_of(view.specs_of(service->id), is_held))
       return;  // spares reading its tasks
@@ -42,23 +42,23 @@ std::map<std::string, std::string> used_images(const store::View& view, ImageUse
 }
 
 // Whether the list has this build under the name in `reference`.
-bool has_under_its_name(const std::vector<model::HeldImage>& images, const std::string& reference) {
+bool has_under_its_name(const std::vector<model::StoredImage>& images, const std::string& reference) {
   const size_t at = reference.find('@');
   if (at == std::string::npos) return false;
   const std::string name = model::full_image_name(reference.substr(0, at));
-  return std::ranges::any_of(images, [&](const model::HeldImage& image) {
+  return std::ranges::any_of(images, [&](const model::StoredImage& image) {
     return image.name == name && reference.ends_with(image.digest);
   });
 }
 
 }  // namespace
 
-const model::HeldImage* find_held_image(const std::vector<model::HeldImage>& images,
+const model::StoredImage* find_stored_image(const std::vector<model::StoredImage>& images,
                                         const std::string& reference) {
   const size_t at = reference.find('@');
   const bool by_digest = at != std::string::npos;
   const std::string key = by_digest ? reference.substr(at + 1) : model::full_image_name(reference);
-  const auto found = std::ranges::find_if(images, [&](const model::HeldImage& image) {
+  const auto found = std::ranges::find_if(images, [&](const model::StoredImage& image) {
     return by_digest ? image.digest == key : image.name == key && !image.replaced;
   });
   return found == images.end() ? nullptr : &*found;
@@ -70,32 +70,32 @@ bool has_task_with_image(const store::View& view, model::NodeId node, const std:
   view.each_task_of_node(node, [&](const store::Row<model::Task>& task) {
     const store::Row<model::ServiceSpec> spec = has ? nullptr : view.spec_of(*task);
     if (!spec) return;
-    const model::HeldImage* image = find_held_image(cluster->images, spec->task.container.image);
+    const model::StoredImage* image = find_stored_image(cluster->images, spec->task.container.image);
     has = image != nullptr && image->digest == digest;
   });
   return has;
 }
 
-Status add_held_image(store::Draft& draft, const model::HeldImage& image) {
+Status add_stored_image(store::Draft& draft, const model::StoredImage& image) {
   if (!draft.cluster()) return fail(ErrorKind::not_found, "there is no cluster");
   model::Cluster cluster = *draft.cluster();
   std::set<std::string> needed;
   for (const auto& use : used_images(draft, ImageUse::present_or_rollback)) {
-    if (const auto* stored = find_held_image(cluster.images, use.first))
+    if (const auto* stored = find_stored_image(cluster.images, use.first))
       needed.insert(stored->digest);
   }
-  std::erase_if(cluster.images, [&](const model::HeldImage& stored) {
+  std::erase_if(cluster.images, [&](const model::StoredImage& stored) {
     return (stored.replaced && !needed.contains(stored.digest)) ||
            (stored.name == image.name && stored.digest == image.digest);
   });
-  if (cluster.images.size() >= kHeldImagesMax) {
+  if (cluster.images.size() >= kStoredImagesMax) {
     return fail(
         ErrorKind::exhausted,
         fmt::format(
             "the managers can store {} images at most; remove some with `skep image rm --cluster`",
-            kHeldImagesMax));
+            kStoredImagesMax));
   }
-  for (model::HeldImage& stored : cluster.images) {
+  for (model::StoredImage& stored : cluster.images) {
     if (stored.name == image.name) stored.replaced = true;
   }
   cluster.images.push_back(image);
@@ -103,13 +103,13 @@ Status add_held_image(store::Draft& draft, const model::HeldImage& image) {
   return {};
 }
 
-Status remove_held_image(store::Draft& draft, const std::string& reference, ImageUse spared) {
+Status remove_stored_image(store::Draft& draft, const std::string& reference, ImageUse spared) {
   const store::Row<model::Cluster> before = draft.cluster();
   if (!before) return fail(ErrorKind::not_found, "there is no cluster");
   SKEP_TRY_ASSIGN(const model::ImageReference name, model::parse_image_reference(reference));
   const std::string repository = name.registry + "/" + name.repository + ":";
   model::Cluster cluster = *before;
-  const size_t removed = std::erase_if(cluster.images, [&](const model::HeldImage& stored) {
+  const size_t removed = std::erase_if(cluster.images, [&](const model::StoredImage& stored) {
     if (name.digest.empty()) return stored.name == name.full();
     if (stored.digest != name.digest) return false;
     return name.tag.empty() ? stored.name.starts_with(repository)
@@ -119,7 +119,7 @@ Status remove_held_image(store::Draft& draft, const std::string& reference, Imag
   for (const ImageUse use : {ImageUse::present, spared}) {
     for (const auto& [image, service] : used_images(draft, use)) {
       const bool loses_build =
-          find_held_image(before->images, image) && !find_held_image(cluster.images, image);
+          find_stored_image(before->images, image) && !find_stored_image(cluster.images, image);
       // Even if the build stays under another name, the next deploy would ask a registry for this
       // name.
       const bool loses_name =

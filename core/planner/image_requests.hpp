@@ -16,17 +16,17 @@
 
 namespace skep::planner {
 
-inline constexpr size_t kHeldImagesMax = 256;  // the entries are part of the cluster's row
+inline constexpr size_t kStoredImagesMax = 256;  // the entries are part of the cluster's row
 
 // The image that `reference` means, or null. A digest finds it under any name.
-const model::HeldImage* find_held_image(const std::vector<model::HeldImage>& images,
+const model::StoredImage* find_stored_image(const std::vector<model::StoredImage>& images,
                                         const std::string& reference);
 
 // Whether one of the node's tasks has the stored image with this digest.
 bool has_task_with_image(const store::View& view, model::NodeId node, const std::string& digest);
 
 // Adds a build, and moves its name to it. Errors: exhausted.
-Status add_held_image(store::Draft& draft, const model::HeldImage& image);
+Status add_stored_image(store::Draft& draft, const model::StoredImage& image);
 
 // Whose use of an image prevents its removal.
 enum class ImageUse : uint8_t {
@@ -36,6 +36,6 @@ enum class ImageUse : uint8_t {
 
 // Removes all builds of a name, or the one of NAME@DIGEST. Errors: invalid, not_found, conflict
 // (names a service).
-Status remove_held_image(store::Draft& draft, const std::string& reference, ImageUse spared);
+Status remove_stored_image(store::Draft& draft, const std::string& reference, ImageUse spared);
 
 }  // namespace skep::planner

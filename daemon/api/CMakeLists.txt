@@ -15,7 +15,7 @@ skep_library(skep_api
     logs/log_merge.cpp logs/node_logs.cpp logs/service_logs.cpp logs/task_line.cpp metrics/exposition.cpp
     metrics/families.cpp metrics/metrics_listener.cpp metrics/records.cpp metrics/scrape.cpp page/logins.cpp
     page/page.cpp page/routes.cpp remote/forwarding.cpp remote/node_client.cpp server/connection.cpp server/routing.cpp
-    server/server.cpp server/tcp_listener.cpp server/tls_listener.cpp skep/compose.cpp skep/held_images.cpp skep/net.cpp
+    server/server.cpp server/tcp_listener.cpp server/tls_listener.cpp skep/compose.cpp skep/stored_images.cpp skep/net.cpp
     skep/net_trace.cpp skep/plugins.cpp skep/rollouts.cpp skep/service_stats.cpp skep/snapshots.cpp skep/stacks.cpp
     skep/users.cpp skep/volume_copies.cpp skep/volume_leases.cpp socket/api_socket.cpp status/picture.cpp
     status/watch.cpp usage/container_usage.cpp usage/process_table.cpp usage/usage_history.cpp

@@ -196,7 +196,7 @@ class Control {
   // Returns once a majority has stored it and it is listed. Cancel the coroutine to give up.
   // Errors: the runtime's; exhausted (a disk, or the list); unavailable, with each manager's
   // reason.
-  virtual asio::awaitable<Result<model::HeldImage>> push_image(std::string name,
+  virtual asio::awaitable<Result<model::StoredImage>> push_image(std::string name,
                                                                std::string source) = 0;
   // Asks the other managers, for a few seconds at most.
   virtual asio::awaitable<ImageCopies> image_copies() = 0;

@@ -22,7 +22,7 @@ Node::Node(asio::io_context& loop, base::Config config)
       host_(loop.get_executor(), config_, host_events()),
       manager_(loop, config_.data_dir, state_, addresses_, keyring_, loops_),
       session_(loop.get_executor(), state_, addresses_, keyring_, host_, manager_, loops_),
-      held_images_(loop.get_executor(), config_.data_dir, state_, host_, manager_),
+      stored_images_(loop.get_executor(), config_.data_dir, state_, host_, manager_),
       image_pull_(loop.get_executor(), state_, addresses_, host_, session_),
       role_keeper_(loop.get_executor(), state_, addresses_, keyring_, manager_, loops_.role),
       state_copy_(loop.get_executor(), keyring_, manager_),
@@ -30,7 +30,7 @@ Node::Node(asio::io_context& loop, base::Config config)
       lock_(state_, keyring_, manager_, lifecycle_, loops_),
       recovery_(config_.data_dir, state_, addresses_, keyring_, manager_, session_, lifecycle_),
       control_(state_, addresses_, host_, manager_, session_, lifecycle_, lock_, recovery_,
-               held_images_) {}
+               stored_images_) {}
 
 Node::~Node() = default;
 
@@ -53,7 +53,7 @@ asio::awaitable<Status> Node::start() {
   background_.start(session_.follow_addresses());
   background_.start(lock_.run());
   background_.start(state_copy_.run());
-  held_images_.start();
+  stored_images_.start();
   co_return Status{};
 }
 
@@ -62,7 +62,7 @@ asio::awaitable<void> Node::stop() {
   loops_.role.stop();
   loops_.lock.stop();
   state_copy_.stop();
-  held_images_.stop();
+  stored_images_.stop();
   // Stop the session before the leadership transfer. A session with the new leader would signal
   // that the node is back.
   co_await session_.stop();

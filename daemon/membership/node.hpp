@@ -7,7 +7,7 @@
 //   TaskHost       the drivers and the agent
 //   ManagerHost    the Manager and its raft log
 //   NodeSession    the session with the managers
-//   HeldImages     a manager's copies of pushed images
+//   StoredImages     a manager's copies of pushed images
 //   ImagePull      brings those into this node's runtime
 //   RoleKeeper     promotion and demotion
 //   StateCopy      raft.copy, a recent copy of the cluster's state
@@ -69,7 +69,7 @@ class Node {
   TaskHost host_;
   ManagerHost manager_;
   NodeSession session_;
-  HeldImages held_images_;
+  StoredImages stored_images_;
   ImagePull image_pull_;
   RoleKeeper role_keeper_;
   StateCopy state_copy_;

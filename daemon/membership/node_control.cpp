@@ -14,7 +14,7 @@ namespace skep::membership {
 
 NodeControl::NodeControl(const State& state, const AddressBook& addresses, TaskHost& host,
                          ManagerHost& manager, NodeSession& session, Lifecycle& lifecycle,
-                         SwarmLock& lock, Recovery& recovery, HeldImages& images)
+                         SwarmLock& lock, Recovery& recovery, StoredImages& images)
     : state_(state),
       addresses_(addresses),
       host_(host),

@@ -12,7 +12,7 @@
 #include <string>
 
 #include "daemon/manager/control.hpp"
-#include "daemon/membership/images/held_images.hpp"
+#include "daemon/membership/images/stored_images.hpp"
 #include "daemon/membership/lifecycle.hpp"
 #include "daemon/membership/recovery.hpp"
 #include "daemon/membership/swarm_lock.hpp"
@@ -25,7 +25,7 @@ class NodeControl final : public manager::Control {
  public:
   NodeControl(const State& state, const AddressBook& addresses, TaskHost& host,
               ManagerHost& manager, NodeSession& session, Lifecycle& lifecycle, SwarmLock& lock,
-              Recovery& recovery, HeldImages& images);
+              Recovery& recovery, StoredImages& images);
 
   manager::Membership membership() const override;
   const store::Store* store() const override { return manager_.store(); }
@@ -45,7 +45,7 @@ class NodeControl final : public manager::Control {
   asio::awaitable<Result<std::string>> write(manager::Write write) override;
   asio::awaitable<Result<transport::OwnedTunnel>> open_tunnel(model::NodeId node,
                                                               model::Principal principal) override;
-  asio::awaitable<Result<model::HeldImage>> push_image(std::string name,
+  asio::awaitable<Result<model::StoredImage>> push_image(std::string name,
                                                        std::string source) override {
     return images_.push(std::move(name), std::move(source));
   }
@@ -66,7 +66,7 @@ class NodeControl final : public manager::Control {
   Lifecycle& lifecycle_;
   SwarmLock& lock_;
   Recovery& recovery_;
-  HeldImages& images_;
+  StoredImages& images_;
 };
 
 }  // namespace skep::membership

@@ -10,7 +10,7 @@ import pytest
 from harness import BUSYBOX, HTTPD, after, eventually, node1, node2, node3, node4, run, stop_registry
 
 pytestmark = pytest.mark.cluster(4)
-STORE = "data/held-images"
+STORE = "data/stored-images"
 
 
 @pytest.fixture(scope="module", autouse=True)

@@ -30,7 +30,7 @@
   X(FileSpec, "spec")               \
   X(Issuer, "issuer")               \
   X(Network, "network")             \
-  X(HeldImage, "image")             \
+  X(StoredImage, "image")             \
   X(NetworkAddress, "address")      \
   X(NetworkSpec, "network")         \
   X(Node, "node")                   \

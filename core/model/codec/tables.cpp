@@ -123,7 +123,7 @@ void fields(auto& visit, Is<model::User> auto& value) {
   SKEP_FIELD_AS(created_at, created_at_unix_ns);
 }
 
-void fields(auto& visit, Is<model::HeldImage> auto& value) {
+void fields(auto& visit, Is<model::StoredImage> auto& value) {
   SKEP_FIELD(name);
   SKEP_FIELD(digest);
   SKEP_FIELD(media_type);

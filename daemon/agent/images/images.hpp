@@ -60,11 +60,11 @@ struct ImageRemoval {
 
 using OnPullProgress = std::function<void(const PullProgress&)>;  // may be empty
 
-enum class HeldByManagers : uint8_t { no, yes, unknown };  // unknown: no manager can be asked
+enum class StoredByManagers : uint8_t { no, yes, unknown };  // unknown: no manager can be asked
 // If the managers store the image and this node may read it, brings it into the runtime under that
 // name. Errors: the runtime's; unavailable if no manager can supply it.
 using PullFromManagers =
-    std::function<asio::awaitable<Result<HeldByManagers>>(model::ImageReference, OnPullProgress)>;
+    std::function<asio::awaitable<Result<StoredByManagers>>(model::ImageReference, OnPullProgress)>;
 
 class Images {
  public:

@@ -150,17 +150,17 @@ asio::awaitable<Result<Image>> NodeImages::pull(std::string reference,
                                                 std::function<void(const PullProgress&)> progress) {
   SKEP_CO_TRY_ASSIGN(const model::ImageReference name, model::parse_image_reference(reference));
   const std::string full = name.full();
-  HeldByManagers stored = HeldByManagers::no;
+  StoredByManagers stored = StoredByManagers::no;
   if (from_managers_) {
     SKEP_CO_TRY_ASSIGN(stored, co_await from_managers_(name, progress));
   }
-  if (stored == HeldByManagers::yes) {
+  if (stored == StoredByManagers::yes) {
     publish("pull", model::familiar_image_name(full));
     co_return co_await find(full);
   }
   Result<drivers::ImageInfo> info =
       co_await runtime_.image_pull(full, credentials_for(name.registry, auth), std::move(progress));
-  if (!info && stored == HeldByManagers::unknown) {  // so a task tries again
+  if (!info && stored == StoredByManagers::unknown) {  // so a task tries again
     co_return fail(ErrorKind::unavailable,
                    info.error().message + "; no manager can be asked whether it stores the image");
   }
@@ -244,7 +244,7 @@ asio::awaitable<Status> ImageCollector::measure() {
   co_return Status();
 }
 
-images::StoredImage ImageCollector::facts_of(const Image& image) const {
+images::LocalImage ImageCollector::facts_of(const Image& image) const {
   return {image.id,
           image.tags,
           image.digests,
@@ -256,11 +256,11 @@ images::StoredImage ImageCollector::facts_of(const Image& image) const {
 
 asio::awaitable<Status> ImageCollector::remove_some() {
   SKEP_CO_TRY_ASSIGN(const std::vector<Image> all, co_await store_.list());
-  std::vector<images::StoredImage> unused;
+  std::vector<images::LocalImage> unused;
   for (const Image& image : all) unused.push_back(facts_of(image));
   unused = images::removable(std::move(unused));
   std::vector<std::string> keys;
-  for (const images::StoredImage& image : unused) {
+  for (const images::LocalImage& image : unused) {
     for (std::string& key : images::keys_of(image)) keys.push_back(std::move(key));
   }
   std::set<std::string> wanted;
@@ -268,7 +268,7 @@ asio::awaitable<Status> ImageCollector::remove_some() {
     SKEP_CO_TRY_ASSIGN(wanted, co_await options_.wanted_images(std::move(keys)));
   }
   const auto is_wanted = [&wanted](const std::string& key) { return wanted.contains(key); };
-  for (const images::StoredImage& next : unused) {
+  for (const images::LocalImage& next : unused) {
     const Image& image = *std::ranges::find(all, next.id, &Image::id);
     // A container may have begun to use the image during an earlier wait.
     const bool is_unused = !images::removable({facts_of(image)}).empty();

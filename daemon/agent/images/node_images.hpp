@@ -88,7 +88,7 @@ class ImageCollector {
  private:
   asio::awaitable<Status> measure();
   asio::awaitable<Status> remove_some();
-  images::StoredImage facts_of(const Image& image) const;
+  images::LocalImage facts_of(const Image& image) const;
 
   NodeImages& store_;
   HasContainer has_container_;

@@ -181,7 +181,7 @@ Answer resolve_image(Context& context, const Request& request, Exchange&) {
   const std::optional<agent::RegistryAuth> auth =
       parse_registry_auth(request.registry_auth.value_or("")).value_or(std::nullopt);
   Result<agent::RemoteImage> found;
-  if (const auto held = resolve_held_image(context.control.store(), name)) {
+  if (const auto held = resolve_stored_image(context.control.store(), name)) {
     found = *held;
   } else {
     found = co_await context.images.resolve(name, auth);

@@ -45,7 +45,7 @@ Answer create_service(Context& context, const Request& request, Exchange&) {
   SKEP_CO_TRY_ASSIGN(model::ServiceSpec spec, requested_spec(request));
   SKEP_CO_TRY(login_is_usable(request.registry_auth.value_or("")));
   spec.task.registry_auth = request.registry_auth.value_or("");
-  pin_held_image(*store, nullptr, spec.task);
+  pin_stored_image(*store, nullptr, spec.task);
   std::vector<std::string> warnings =
       co_await context.image_lookups.complete(context.images, nullptr, &spec.task);
   SKEP_CO_TRY(settle_spec(spec, nullptr, cluster->spec, warnings));
@@ -154,7 +154,7 @@ Answer update_service(Context& context, const Request& request, Exchange&) {
     attachment.target = network->id.str();
   }
   const store::Row<model::Cluster> cluster = store->cluster();
-  pin_held_image(*store, &before->task, after.task);
+  pin_stored_image(*store, &before->task, after.task);
   // The store must not be used after this wait.
   std::vector<std::string> warnings =
       co_await context.image_lookups.complete(context.images, &before->task, &after.task);

@@ -126,7 +126,7 @@ extern const Routes kSnapshotRoutes;
 extern const Routes kPluginRoutes;
 extern const Routes kUserRoutes;
 extern const Routes kPageRoutes;
-extern const Routes kHeldImageRoutes;
+extern const Routes kStoredImageRoutes;
 extern const Routes kDockerPluginRoutes;
 // Docker's other endpoints, which answer 501.
 extern const Routes kAbsentRoutes;

@@ -54,20 +54,20 @@ Result<std::optional<agent::RegistryAuth>> parse_registry_auth(const std::string
                                            std::move(login.identity_token)});
 }
 
-std::optional<agent::RemoteImage> resolve_held_image(const store::View* store,
+std::optional<agent::RemoteImage> resolve_stored_image(const store::View* store,
                                                      const std::string& reference) {
   const store::Row<model::Cluster> cluster = store ? store->cluster() : nullptr;
-  const auto* held = cluster ? planner::find_held_image(cluster->images, reference) : nullptr;
+  const auto* held = cluster ? planner::find_stored_image(cluster->images, reference) : nullptr;
   if (!held) return std::nullopt;
   agent::RemoteImage found{held->digest, held->media_type, held->manifest_size, {}};
   found.platforms.push_back({"linux", held->architecture, ""});
   return found;
 }
 
-void pin_held_image(const store::View& store, const model::TaskSpec* before,
+void pin_stored_image(const store::View& store, const model::TaskSpec* before,
                     model::TaskSpec& task) {
   if (is_pinned(task) || (before && before->container.image == task.container.image)) return;
-  if (const auto held = resolve_held_image(&store, task.container.image)) pin_image(task, *held);
+  if (const auto held = resolve_stored_image(&store, task.container.image)) pin_image(task, *held);
 }
 
 // Writes the digest and the platforms exactly as clients do, so that their next deploy changes

@@ -288,7 +288,7 @@ asio::awaitable<Result<std::vector<std::string>>> pin_images(Context& context,
         (keep_digest(&before->task, task) || before->task.container.image == image))
       continue;
     if (fixed) continue;
-    if (const auto held = resolve_held_image(store, image)) {
+    if (const auto held = resolve_stored_image(store, image)) {
       pin_for_stack(task, *held, before.get());
     } else if (deploy.resolve_image != "never") {
       lookups->tags[{image, task.registry_auth}].users.emplace_back(&task, before);

@@ -174,12 +174,12 @@ struct Performer {
     return nothing(planner::remove_user(draft, write.name));
   }
   Result<std::string> operator()(const AddImage& write) {
-    return nothing(planner::add_held_image(draft, write.image));
+    return nothing(planner::add_stored_image(draft, write.image));
   }
   Result<std::string> operator()(const RemoveImage& write) {
     const planner::ImageUse spared =
         write.force ? planner::ImageUse::present : planner::ImageUse::present_or_rollback;
-    return nothing(planner::remove_held_image(draft, write.reference, spared));
+    return nothing(planner::remove_stored_image(draft, write.reference, spared));
   }
   Result<std::string> operator()(const model::VolumeChange& write) {
     return planner::change_volume(draft, write, ids, now).map(&model::VolumeId::str);

@@ -95,7 +95,7 @@ struct RemoveUser {
   std::string name;
 };
 struct AddImage {
-  model::HeldImage image;
+  model::StoredImage image;
 };
 struct RemoveImage {
   std::string reference;

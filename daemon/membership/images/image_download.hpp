@@ -39,7 +39,7 @@ class ImageDownload {
   using Store = std::function<asio::awaitable<Status>(drivers::Source)>;
 
   // `managers` are addresses, the preferred one first.
-  ImageDownload(model::HeldImage image, std::vector<std::string> managers,
+  ImageDownload(model::StoredImage image, std::vector<std::string> managers,
                 transport::NodeCredentials credentials)
       : image_(std::move(image)),
         managers_(std::move(managers)),
@@ -59,7 +59,7 @@ class ImageDownload {
   asio::awaitable<Result<std::optional<std::string>>> next_piece(Attempt& attempt);
   asio::awaitable<void> report_damage();
 
-  model::HeldImage image_;
+  model::StoredImage image_;
   std::vector<std::string> managers_;
   transport::NodeCredentials credentials_;
   std::unique_ptr<transport::RpcClient> client_;  // to the first of managers_; null before a dial

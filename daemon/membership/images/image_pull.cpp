@@ -29,7 +29,7 @@ std::vector<std::string> ImagePull::sources() const {
   return order;
 }
 
-asio::awaitable<Status> ImagePull::download(model::HeldImage image,
+asio::awaitable<Status> ImagePull::download(model::StoredImage image,
                                             agent::OnPullProgress progress) {
   const async::NameLocks::Held lock = co_await locks_.hold(std::string());
   if (!state_.member()) co_return fail(ErrorKind::precondition, "this node has left the cluster");
@@ -54,13 +54,13 @@ asio::awaitable<Status> ImagePull::download(model::HeldImage image,
   co_return Status();
 }
 
-asio::awaitable<Result<agent::HeldByManagers>> ImagePull::pull(model::ImageReference name,
+asio::awaitable<Result<agent::StoredByManagers>> ImagePull::pull(model::ImageReference name,
                                                                agent::OnPullProgress progress) {
   if (!state_.member()) {
     // A restarted daemon resumes its tasks before its membership.
     std::error_code ignored;
     const bool joined = std::filesystem::exists(addresses_.path(), ignored);
-    co_return joined ? agent::HeldByManagers::unknown : agent::HeldByManagers::no;
+    co_return joined ? agent::StoredByManagers::unknown : agent::StoredByManagers::no;
   }
   if (!name.digest.empty()) name.tag.clear();  // the runtime stores it under the digest alone
   rpc::FindImageRequest request;
@@ -68,9 +68,9 @@ asio::awaitable<Result<agent::HeldByManagers>> ImagePull::pull(model::ImageRefer
   const Result<std::string> answer = co_await session_.call(
       transport::Method::find_image, request.SerializeAsString(), kFindImageDeadline);
   rpc::FindImageReply reply;
-  if (!answer || !reply.ParseFromString(*answer)) co_return agent::HeldByManagers::unknown;
-  if (!reply.has_image()) co_return agent::HeldByManagers::no;
-  SKEP_CO_TRY_ASSIGN(const model::HeldImage image, codec::decode(reply.image()));
+  if (!answer || !reply.ParseFromString(*answer)) co_return agent::StoredByManagers::unknown;
+  if (!reply.has_image()) co_return agent::StoredByManagers::no;
+  SKEP_CO_TRY_ASSIGN(const model::StoredImage image, codec::decode(reply.image()));
   SKEP_CO_TRY(co_await download(image, std::move(progress)));
   drivers::ContentDriver& content = host_.agent().resources().images.content();
   // As after any pull, the image is also named by its digest. Only then is it removed when the disk
@@ -85,7 +85,7 @@ asio::awaitable<Result<agent::HeldByManagers>> ImagePull::pull(model::ImageRefer
     co_return fail(ErrorKind::unavailable, named.error().message);
   }
   if (!named) co_return fail(named.error());
-  co_return agent::HeldByManagers::yes;
+  co_return agent::StoredByManagers::yes;
 }
 
 }  // namespace skep::membership

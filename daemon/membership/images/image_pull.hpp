@@ -28,11 +28,11 @@ class ImagePull {
         locks_(std::move(loop)) {}
 
   // See agent::PullFromManagers.
-  asio::awaitable<Result<agent::HeldByManagers>> pull(model::ImageReference name,
+  asio::awaitable<Result<agent::StoredByManagers>> pull(model::ImageReference name,
                                                       agent::OnPullProgress progress);
 
  private:
-  asio::awaitable<Status> download(model::HeldImage image, agent::OnPullProgress progress);
+  asio::awaitable<Status> download(model::StoredImage image, agent::OnPullProgress progress);
   // The managers' addresses, in an order that spreads the nodes over them.
   std::vector<std::string> sources() const;
 

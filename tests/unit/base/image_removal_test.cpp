@@ -12,16 +12,16 @@ namespace {
 constexpr int64_t kGiB = int64_t{1} << 30;
 const std::string kSomeDigest = "sha256:" + std::string(64, 'd');
 
-StoredImage pulled_image(const std::string& id) {
-  StoredImage image;
+LocalImage pulled_image(const std::string& id) {
+  LocalImage image;
   image.id = id;
   image.digests = {"app@" + kSomeDigest};
   return image;
 }
 
-std::vector<std::string> order_of(std::vector<StoredImage> all) {
+std::vector<std::string> order_of(std::vector<LocalImage> all) {
   std::vector<std::string> ids;
-  for (const StoredImage& image : removable(std::move(all))) ids.push_back(image.id);
+  for (const LocalImage& image : removable(std::move(all))) ids.push_back(image.id);
   return ids;
 }
 
@@ -45,7 +45,7 @@ TEST_CASE("a node is full by its free bytes, until twice as many are free") {
 }
 
 TEST_CASE("an image stays if it was loaded or imported, has a container, or was just pulled") {
-  std::vector<StoredImage> all = {pulled_image("loaded"), pulled_image("imported"),
+  std::vector<LocalImage> all = {pulled_image("loaded"), pulled_image("imported"),
                                   pulled_image("used"), pulled_image("new"), pulled_image("idle")};
   all[0].kept = true;
   all[1].digests.clear();
@@ -55,7 +55,7 @@ TEST_CASE("an image stays if it was loaded or imported, has a container, or was 
 }
 
 TEST_CASE("the longest idle image goes first, and of equals the oldest") {
-  std::vector<StoredImage> all = {pulled_image("d"), pulled_image("c"), pulled_image("b"),
+  std::vector<LocalImage> all = {pulled_image("d"), pulled_image("c"), pulled_image("b"),
                                   pulled_image("a")};
   all[0].idle = std::chrono::minutes(2);
   all[1].idle = std::chrono::hours(2);
@@ -65,7 +65,7 @@ TEST_CASE("the longest idle image goes first, and of equals the oldest") {
 }
 
 TEST_CASE("a spec wants an image by any spelling of its tag, by its digest, or by its id") {
-  StoredImage image = pulled_image("sha256:0123456789ab" + std::string(52, 'c'));
+  LocalImage image = pulled_image("sha256:0123456789ab" + std::string(52, 'c'));
   image.tags = {"app:latest"};
   const auto wants = [&](const std::string& spec) {
     return std::ranges::count(keys_of(image), key_of(spec)) > 0;

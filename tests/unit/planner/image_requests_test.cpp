@@ -20,13 +20,13 @@ struct ImageDraft {
 
   // These two return the error's message, or "".
   std::string push(const std::string& name, char build) {
-    const model::HeldImage image{.name = "docker.io/library/" + name,
+    const model::StoredImage image{.name = "docker.io/library/" + name,
                                  .digest = digest_of_build(build)};
-    return test::message_of(planner::add_held_image(draft, image));
+    return test::message_of(planner::add_stored_image(draft, image));
   }
   std::string remove(const std::string& reference,
                      planner::ImageUse spared = planner::ImageUse::present_or_rollback) {
-    return test::message_of(planner::remove_held_image(draft, reference, spared));
+    return test::message_of(planner::remove_stored_image(draft, reference, spared));
   }
 
   // Gives the service `web` its next spec.
@@ -52,11 +52,11 @@ struct ImageDraft {
   // One letter for each listed build.
   std::string builds() const {
     std::string letters;
-    for (const model::HeldImage& image : draft.cluster()->images) letters += image.digest.back();
+    for (const model::StoredImage& image : draft.cluster()->images) letters += image.digest.back();
     return letters;
   }
   char build_of(const std::string& reference) const {
-    const model::HeldImage* image = planner::find_held_image(draft.cluster()->images, reference);
+    const model::StoredImage* image = planner::find_stored_image(draft.cluster()->images, reference);
     return image ? image->digest.back() : '-';
   }
 
@@ -116,7 +116,7 @@ TEST_CASE_METHOD(ImageDraft, "a task keeps its stored image, and only its node m
 }
 
 TEST_CASE_METHOD(ImageDraft, "the number of stored images is limited") {
-  for (size_t i = 0; i < planner::kHeldImagesMax; ++i) {
+  for (size_t i = 0; i < planner::kStoredImagesMax; ++i) {
     REQUIRE(push("app:" + std::to_string(i), 'a') == "");
   }
   CHECK(push("app:more", 'a').starts_with("the managers can store 256 images at most"));

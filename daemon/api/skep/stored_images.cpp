@@ -20,12 +20,12 @@
 namespace skep::api {
 namespace {
 
-Answer list_held_images(Context& context, const Request&, Exchange&) {
+Answer list_stored_images(Context& context, const Request&, Exchange&) {
   SKEP_CO_TRY_ASSIGN(const store::View* store, need_store(context));
   const store::Row<model::Cluster> cluster = store->cluster();
   manager::ImageCopies copies = co_await context.control.image_copies();
   nlohmann::json list = nlohmann::json::array();
-  for (const model::HeldImage& image : cluster->images) {
+  for (const model::StoredImage& image : cluster->images) {
     nlohmann::json& row = list.emplace_back();
     row["Name"] = model::familiar_image_name(image.name);
     row["Digest"] = image.digest;
@@ -54,7 +54,7 @@ asio::awaitable<Result<std::string>> load_pushed_image(Context& context, Exchang
                  "the archive has no image named " + model::familiar_image_name(name));
 }
 
-Answer push_held_image(Context& context, const Request& request, Exchange& exchange) {
+Answer push_stored_image(Context& context, const Request& request, Exchange& exchange) {
   SKEP_CO_TRY(need_store(context));
   SKEP_CO_TRY_ASSIGN(const model::ImageReference reference,
                      model::parse_image_reference(request.parameter("name")));
@@ -71,7 +71,7 @@ Answer push_held_image(Context& context, const Request& request, Exchange& excha
     const std::string& digest = parts.manifest.digest;
     SKEP_CO_TRY(co_await content.tag(digest, name + "@" + digest, drivers::Keep::no));
   }
-  SKEP_CO_TRY_ASSIGN(const model::HeldImage pushed,
+  SKEP_CO_TRY_ASSIGN(const model::StoredImage pushed,
                      co_await while_connected(exchange, context.control.push_image(name, image)));
   nlohmann::json json;
   json["Name"] = model::familiar_image_name(name);
@@ -79,7 +79,7 @@ Answer push_held_image(Context& context, const Request& request, Exchange& excha
   co_return Response::json(json.dump(), 201);
 }
 
-Answer remove_held_image(Context& context, const Request& request, Exchange&) {
+Answer remove_stored_image(Context& context, const Request& request, Exchange&) {
   SKEP_CO_TRY(need_store(context));
   const manager::RemoveImage remove{request.parameter("name"), request.query_flag("force")};
   SKEP_CO_TRY(co_await context.control.write(remove));
@@ -88,11 +88,11 @@ Answer remove_held_image(Context& context, const Request& request, Exchange&) {
 
 }  // namespace
 
-const Routes kHeldImageRoutes = {
-    {"GET", "/skep/v1/images", &list_held_images, Role::read, Fresh::required},
-    {"POST", "/skep/v1/images/{name...}", &push_held_image, Role::admin, Fresh::required,
+const Routes kStoredImageRoutes = {
+    {"GET", "/skep/v1/images", &list_stored_images, Role::read, Fresh::required},
+    {"POST", "/skep/v1/images/{name...}", &push_stored_image, Role::admin, Fresh::required,
      kStreamedBody},
-    {"DELETE", "/skep/v1/images/{name...}", &remove_held_image, Role::admin},
+    {"DELETE", "/skep/v1/images/{name...}", &remove_stored_image, Role::admin},
 };
 
 }  // namespace skep::api

@@ -8,7 +8,7 @@
 
 namespace skep::cli {
 
-inline constexpr char kHeldImagesPath[] = "/skep/v1/images";
+inline constexpr char kStoredImagesPath[] = "/skep/v1/images";
 
 inline constexpr char kLocalDockerSocket[] = "/var/run/docker.sock";
 
@@ -17,6 +17,6 @@ Status push_image(const Daemon& daemon, const std::string& from, const std::stri
 
 void add_image_push(const Command& group, const Daemon& daemon);
 
-Result<int> list_held_images(const ListingOptions& listing, bool no_trunc, const Daemon& daemon);
+Result<int> list_stored_images(const ListingOptions& listing, bool no_trunc, const Daemon& daemon);
 
 }  // namespace skep::cli

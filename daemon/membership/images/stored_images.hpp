@@ -28,17 +28,17 @@
 
 namespace skep::membership {
 
-class HeldImages {
+class StoredImages {
  public:
   // The references must outlive this object.
-  HeldImages(const asio::any_io_executor& loop, const std::string& data_dir, const State& state,
+  StoredImages(const asio::any_io_executor& loop, const std::string& data_dir, const State& state,
              TaskHost& host, ManagerHost& manager);
 
   void start() { background_.start(run()); }
   void stop() { background_.cancel(); }
 
   // See Control::push_image() and Control::image_copies().
-  asio::awaitable<Result<model::HeldImage>> push(std::string name, std::string source);
+  asio::awaitable<Result<model::StoredImage>> push(std::string name, std::string source);
   asio::awaitable<manager::ImageCopies> copies();
 
  private:
@@ -66,12 +66,12 @@ class HeldImages {
                             transport::NodeCredentials credentials, transport::Method method,
                             std::string payload, std::chrono::milliseconds deadline);
 
-  void reserve(const model::HeldImage& image);
-  asio::awaitable<Status> copy_from_runtime(model::HeldImage image,
+  void reserve(const model::StoredImage& image);
+  asio::awaitable<Status> copy_from_runtime(model::StoredImage image,
                                             std::vector<drivers::Blob> blobs);
-  asio::awaitable<Status> wait_for_majority(model::HeldImage image);
+  asio::awaitable<Status> wait_for_majority(model::StoredImage image);
   // Completes the image's folder from the other managers.
-  asio::awaitable<Status> fetch(model::HeldImage image, model::NodeId first);
+  asio::awaitable<Status> fetch(model::StoredImage image, model::NodeId first);
 
   void wake();
   asio::awaitable<void> run();

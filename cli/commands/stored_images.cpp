@@ -1,7 +1,7 @@
 // Pushes and lists the images that the managers store. An archive is streamed from its source to
 // the manager, and never stored here.
 // SPDX-License-Identifier: Apache-2.0
-#include "cli/commands/held_images.hpp"
+#include "cli/commands/stored_images.hpp"
 
 #include <fcntl.h>
 #include <fmt/core.h>
@@ -50,7 +50,7 @@ Result<Json> push_from_engine(const Daemon& daemon, const std::string& path,
 // `name` must have a tag. Otherwise Docker would save all images of the repository.
 Result<Json> push_to_managers(const Daemon& daemon, const ImagePushOptions& options,
                               const std::string& name) {
-  const std::string path = std::string(kHeldImagesPath) + "/" + url_escape(name);
+  const std::string path = std::string(kStoredImagesPath) + "/" + url_escape(name);
   const std::string with_archive = path + "?load=1";
   if (options.input == "-") return daemon.upload_file(with_archive, STDIN_FILENO);
   if (options.input) {
@@ -97,8 +97,8 @@ void add_image_push(const Command& group, const Daemon& daemon) {
   });
 }
 
-Result<int> list_held_images(const ListingOptions& listing, bool no_trunc, const Daemon& daemon) {
-  SKEP_TRY_ASSIGN(const Json images, daemon.get(kHeldImagesPath));
+Result<int> list_stored_images(const ListingOptions& listing, bool no_trunc, const Daemon& daemon) {
+  SKEP_TRY_ASSIGN(const Json images, daemon.get(kStoredImagesPath));
   std::vector<Json> rows;
   for (const Json& image : images) {
     const std::string name = text_at(image, "/Name");

@@ -1,7 +1,7 @@
 // A manager's stored images: serves them to other nodes, pushes new ones, and keeps the local
 // copies in line with the cluster's list.
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/membership/images/held_images.hpp"
+#include "daemon/membership/images/stored_images.hpp"
 
 #include <algorithm>
 #include <utility>
@@ -36,7 +36,7 @@ Status require_manager_row(const store::Store* rows, const transport::Caller& ca
 }  // namespace
 
 // The outcomes of one call to all other managers, so far.
-struct HeldImages::Answers {
+struct StoredImages::Answers {
   explicit Answers(const asio::any_io_executor& loop) : changed(loop) {}
   size_t waiting = 0;
   std::vector<std::string> replies;
@@ -44,13 +44,13 @@ struct HeldImages::Answers {
   async::Signal changed;
 };
 
-HeldImages::HeldImages(const asio::any_io_executor& loop, const std::string& data_dir,
+StoredImages::StoredImages(const asio::any_io_executor& loop, const std::string& data_dir,
                        const State& state, TaskHost& host, ManagerHost& manager)
     : loop_(loop),
       state_(state),
       host_(host),
       manager_(manager),
-      folders_(data_dir + "/held-images"),
+      folders_(data_dir + "/stored-images"),
       locks_(loop),
       woken_(loop),
       background_(loop) {
@@ -60,32 +60,32 @@ HeldImages::HeldImages(const asio::any_io_executor& loop, const std::string& dat
 
 // --- the node RPC --------------------------------------------------------------------------
 
-void HeldImages::add_routes(transport::RpcServer& server) {
+void StoredImages::add_routes(transport::RpcServer& server) {
   using transport::Method;
-  server.handle(Method::find_image, std::bind_front(&HeldImages::find_image, this));
-  server.handle(Method::image_blob, std::bind_front(&HeldImages::image_blob, this));
-  server.handle(Method::keep_image, std::bind_front(&HeldImages::keep_image, this));
-  server.handle(Method::complete_images, std::bind_front(&HeldImages::complete_images, this));
+  server.handle(Method::find_image, std::bind_front(&StoredImages::find_image, this));
+  server.handle(Method::image_blob, std::bind_front(&StoredImages::image_blob, this));
+  server.handle(Method::keep_image, std::bind_front(&StoredImages::keep_image, this));
+  server.handle(Method::complete_images, std::bind_front(&StoredImages::complete_images, this));
 }
 
-bool HeldImages::may_read(const transport::Caller& caller, const std::string& digest) const {
+bool StoredImages::may_read(const transport::Caller& caller, const std::string& digest) const {
   const store::Store* rows = manager_.store();
   return require_manager_row(rows, caller) ||
          (rows != nullptr && planner::has_task_with_image(*rows, caller.identity->node, digest));
 }
 
 // A worker doesn't learn of images that it may not read.
-HeldImages::Handled HeldImages::find_image(transport::Caller caller, std::string payload) {
+StoredImages::Handled StoredImages::find_image(transport::Caller caller, std::string payload) {
   SKEP_CO_TRY_ASSIGN(const auto request, manager::parse_request<rpc::FindImageRequest>(payload));
   if (!manager_.store()) co_return manager::manager_stopping();
   const store::Row<model::Cluster> cluster = manager_.store()->cluster();
-  const model::HeldImage* image = planner::find_held_image(cluster->images, request.reference());
+  const model::StoredImage* image = planner::find_stored_image(cluster->images, request.reference());
   rpc::FindImageReply reply;
   if (image && may_read(caller, image->digest)) codec::encode(*image, reply.mutable_image());
   co_return reply.SerializeAsString();
 }
 
-HeldImages::Handled HeldImages::image_blob(transport::Caller caller, std::string payload) {
+StoredImages::Handled StoredImages::image_blob(transport::Caller caller, std::string payload) {
   SKEP_CO_TRY_ASSIGN(const auto request, manager::parse_request<rpc::ImageBlobRequest>(payload));
   // One node's many calls must not fill the disk's queue.
   const async::NameLocks::Held lock = co_await locks_.hold(caller.identity->node.str());
@@ -110,10 +110,10 @@ HeldImages::Handled HeldImages::image_blob(transport::Caller caller, std::string
   co_return piece;
 }
 
-HeldImages::Handled HeldImages::keep_image(transport::Caller caller, std::string payload) {
+StoredImages::Handled StoredImages::keep_image(transport::Caller caller, std::string payload) {
   SKEP_CO_TRY(require_manager_row(manager_.store(), caller));
   SKEP_CO_TRY_ASSIGN(const auto request, manager::parse_request<rpc::KeepImageRequest>(payload));
-  SKEP_CO_TRY_ASSIGN(const model::HeldImage image, codec::decode(request.image()));
+  SKEP_CO_TRY_ASSIGN(const model::StoredImage image, codec::decode(request.image()));
   // A malformed digest must not be remembered. Other errors mean that there is no copy yet.
   const Result<std::string> own = co_await folders_.read(image.digest, image.digest, 0);
   if (!own && own.error().kind == ErrorKind::invalid) co_return own;
@@ -123,14 +123,14 @@ HeldImages::Handled HeldImages::keep_image(transport::Caller caller, std::string
   co_return std::string();
 }
 
-HeldImages::Handled HeldImages::complete_images(transport::Caller caller, std::string) {
+StoredImages::Handled StoredImages::complete_images(transport::Caller caller, std::string) {
   SKEP_CO_TRY(require_manager_row(manager_.store(), caller));
   rpc::CompleteImagesReply reply;
   for (const std::string& digest : complete_) reply.add_digests(digest);
   co_return reply.SerializeAsString();
 }
 
-std::vector<std::string> HeldImages::others(model::NodeId first) const {
+std::vector<std::string> StoredImages::others(model::NodeId first) const {
   std::vector<std::string> addresses;
   if (!manager_.running() || !state_.member()) return addresses;
   for (const manager::PeerAddress& one : manager_->roster().managers()) {
@@ -140,7 +140,7 @@ std::vector<std::string> HeldImages::others(model::NodeId first) const {
   return addresses;
 }
 
-asio::awaitable<void> HeldImages::ask(std::shared_ptr<Answers> answers, std::string address,
+asio::awaitable<void> StoredImages::ask(std::shared_ptr<Answers> answers, std::string address,
                                       transport::NodeCredentials credentials,
                                       transport::Method method, std::string payload,
                                       std::chrono::milliseconds deadline) {
@@ -160,7 +160,7 @@ asio::awaitable<void> HeldImages::ask(std::shared_ptr<Answers> answers, std::str
   answers->changed.notify();
 }
 
-std::shared_ptr<HeldImages::Answers> HeldImages::ask_others(transport::Method method,
+std::shared_ptr<StoredImages::Answers> StoredImages::ask_others(transport::Method method,
                                                             const std::string& payload,
                                                             std::chrono::milliseconds deadline) {
   auto answers = std::make_shared<Answers>(loop_);
@@ -171,7 +171,7 @@ std::shared_ptr<HeldImages::Answers> HeldImages::ask_others(transport::Method me
   return answers;
 }
 
-asio::awaitable<manager::ImageCopies> HeldImages::copies() {
+asio::awaitable<manager::ImageCopies> StoredImages::copies() {
   const auto answers = ask_others(transport::Method::complete_images, "", kCopiesDeadline);
   manager::ImageCopies counted;
   counted.managers = others().size() + 1;
@@ -187,12 +187,12 @@ asio::awaitable<manager::ImageCopies> HeldImages::copies() {
 
 // --- a push --------------------------------------------------------------------------------
 
-void HeldImages::reserve(const model::HeldImage& image) {
+void StoredImages::reserve(const model::StoredImage& image) {
   reserved_[image.digest] = {image.pushed_at, base::mono_time() + kReservationTime};
   wake();
 }
 
-asio::awaitable<Status> HeldImages::copy_from_runtime(model::HeldImage image,
+asio::awaitable<Status> StoredImages::copy_from_runtime(model::StoredImage image,
                                                       std::vector<drivers::Blob> blobs) {
   const async::NameLocks::Held lock = co_await locks_.hold(image.digest);
   drivers::ContentDriver& content = host_.agent().resources().images.content();
@@ -210,7 +210,7 @@ asio::awaitable<Status> HeldImages::copy_from_runtime(model::HeldImage image,
 }
 
 // The slower managers go on fetching after this has returned.
-asio::awaitable<Status> HeldImages::wait_for_majority(model::HeldImage image) {
+asio::awaitable<Status> StoredImages::wait_for_majority(model::StoredImage image) {
   rpc::KeepImageRequest request;
   codec::encode(image, request.mutable_image());
   const size_t needed = (others().size() + 1) / 2;  // besides this manager
@@ -226,14 +226,14 @@ asio::awaitable<Status> HeldImages::wait_for_majority(model::HeldImage image) {
   co_return Status();
 }
 
-asio::awaitable<Result<model::HeldImage>> HeldImages::push(std::string name, std::string source) {
+asio::awaitable<Result<model::StoredImage>> StoredImages::push(std::string name, std::string source) {
   agent::Images& images = host_.agent().resources().images;
   SKEP_CO_TRY_ASSIGN(const agent::Image local, co_await images.find(source));
   SKEP_CO_TRY_ASSIGN(drivers::ImageManifest parts, co_await images.content().manifest(local.id));
   if (static_cast<uint64_t>(parts.manifest.size) > ImageFolders::kPieceBytes) {
     co_return fail(ErrorKind::too_large, "the image's manifest is larger than 256 KiB");
   }
-  const model::HeldImage image{.name = std::move(name),
+  const model::StoredImage image{.name = std::move(name),
                                .digest = parts.manifest.digest,
                                .media_type = parts.manifest.media_type,
                                .manifest_size = parts.manifest.size,
@@ -254,7 +254,7 @@ asio::awaitable<Result<model::HeldImage>> HeldImages::push(std::string name, std
 
 // --- following the list --------------------------------------------------------------------
 
-asio::awaitable<Status> HeldImages::fetch(model::HeldImage image, model::NodeId first) {
+asio::awaitable<Status> StoredImages::fetch(model::StoredImage image, model::NodeId first) {
   const async::NameLocks::Held lock = co_await locks_.hold(image.digest);
   const bool suspect = suspect_.contains(image.digest);
   if (!suspect && complete_.contains(image.digest)) co_return Status();
@@ -282,11 +282,11 @@ asio::awaitable<Status> HeldImages::fetch(model::HeldImage image, model::NodeId 
   co_return Status();
 }
 
-asio::awaitable<Status> HeldImages::fetch_missing() {
+asio::awaitable<Status> StoredImages::fetch_missing() {
   Status outcome;
   if (!manager_.store()) co_return outcome;
   const store::Row<model::Cluster> cluster = manager_.store()->cluster();
-  for (const model::HeldImage& image : cluster->images) {
+  for (const model::StoredImage& image : cluster->images) {
     const Status fetched = co_await fetch(image, model::NodeId());
     if (!fetched) outcome = fetched;
   }
@@ -294,16 +294,16 @@ asio::awaitable<Status> HeldImages::fetch_missing() {
 }
 
 // A manager that is locked, or whose log has failed, has a list but can't read it.
-bool HeldImages::is_unwanted(const std::string& digest) const {
+bool StoredImages::is_unwanted(const std::string& digest) const {
   const store::Store* rows = manager_.store();
   if (rows == nullptr && manager_.has_log()) return false;
   if (const auto found = reserved_.find(digest); found != reserved_.end()) {
     if (base::mono_time() < found->second.until) return false;
   }
-  return rows == nullptr || !planner::find_held_image(rows->cluster()->images, "@" + digest);
+  return rows == nullptr || !planner::find_stored_image(rows->cluster()->images, "@" + digest);
 }
 
-asio::awaitable<Status> HeldImages::remove_unlisted() {
+asio::awaitable<Status> StoredImages::remove_unlisted() {
   SKEP_CO_TRY_ASSIGN(const std::vector<std::string> digests, co_await folders_.list());
   const store::Store* rows = manager_.store();
   if (!std::exchange(knew_list_, rows != nullptr) || rows == nullptr) {
@@ -311,7 +311,7 @@ asio::awaitable<Status> HeldImages::remove_unlisted() {
     for (const std::string& digest : digests) reserved_.emplace(digest, unknown);
   }
   if (const store::Row<model::Cluster> cluster = rows ? rows->cluster() : nullptr) {
-    for (const model::HeldImage& image : cluster->images) {
+    for (const model::StoredImage& image : cluster->images) {
       const auto found = reserved_.find(image.digest);
       if (found == reserved_.end()) continue;
       const model::WallTime awaited = found->second.pushed_at;
@@ -332,12 +332,12 @@ asio::awaitable<Status> HeldImages::remove_unlisted() {
   co_return Status();
 }
 
-void HeldImages::wake() {
+void StoredImages::wake() {
   outdated_ = true;
   woken_.notify();
 }
 
-asio::awaitable<void> HeldImages::run() {
+asio::awaitable<void> StoredImages::run() {
   std::string last_error;
   for (;;) {
     outdated_ = false;
