@@ -405,7 +405,7 @@ Index::Entries Index::entries_of(const model::Service& service) const {
 
 Index::Entries Index::entries_of(const model::Task& task) const {
   // The sockets of a task that has ended may still be sending.
-  if (!task.node || (task.ended() && !task.status.holds_addresses)) return {};
+  if (!task.node || (task.ended() && !task.status.reserves_addresses)) return {};
   if (!task.status.local_address && task.addresses.empty()) return {};
   const store::Row<model::Service> service = view_.service(task.service);
   const bool may_publish =

@@ -24,7 +24,7 @@ bool is_absolute(std::string_view path) {
   return path.starts_with('/');
 }
 
-bool holds_zero_byte(const std::string& text) {
+bool has_zero_byte(const std::string& text) {
   return text.find('\0') != std::string::npos;
 }
 
@@ -58,7 +58,7 @@ Status validate_volume(const Mount& mount) {
   if (!mount.volume || mount.volume->subpath.empty()) return {};
   const std::string& subpath = mount.volume->subpath;
   if (mount.source.empty()) return refuse_for(mount, "an anonymous volume can't have a Subpath");
-  if (is_absolute(subpath) || holds_zero_byte(subpath) ||
+  if (is_absolute(subpath) || has_zero_byte(subpath) ||
       ("/" + subpath + "/").find("/../") != std::string::npos) {
     return refuse_for(mount, "the Subpath must be a relative path without '..'");
   }
@@ -97,7 +97,7 @@ Status validate_mount(const Mount& mount) {
   if (clean_path(mount.target) == "/") {
     return refuse_for(mount, "invalid specification: destination can't be '/'");
   }
-  if (holds_zero_byte(mount.target) || holds_zero_byte(mount.source)) {
+  if (has_zero_byte(mount.target) || has_zero_byte(mount.source)) {
     return refuse_for(mount, "a path holds a zero byte");
   }
   SKEP_TRY(validate_extra_fields(mount));

@@ -595,7 +595,7 @@ struct TaskStatus {
   Ipv4 local_address;
   // The node has, or may have, the task's interfaces. A terminated task keeps its addresses, its
   // row and its endpoints until the node clears this flag.
-  bool holds_addresses = false;
+  bool reserves_addresses = false;
   // The node found that the task's writable binds are all files or sockets, and none is a folder.
   bool binds_files_only = false;
   // The task has a health check, its own or its image's. It gets no traffic while it is starting.

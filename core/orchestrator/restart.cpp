@@ -123,7 +123,7 @@ bool presumed_stopped(const store::View& view, const Task& task) {
 }
 
 bool may_erase(const store::View& view, const Task& task) {
-  return node_gone(view, task) || (!task.status.holds_addresses && presumed_stopped(view, task));
+  return node_gone(view, task) || (!task.status.reserves_addresses && presumed_stopped(view, task));
 }
 
 bool is_open(const store::View& view, const model::Service& service, model::Slot slot) {

@@ -40,7 +40,7 @@ bool needs_addresses(const store::View& view, const Task& task) {
 // A node that is only down may still run the task. A node that was removed never reports again.
 bool returns_addresses(const store::View& view, const Task& task) {
   if (task.addresses.empty() || !task.ended()) return false;
-  return !task.status.holds_addresses || !view.node(task.node);
+  return !task.status.reserves_addresses || !view.node(task.node);
 }
 
 std::vector<NetworkAddress> addresses_of_guests(const store::Row<model::Node>& node) {
@@ -198,7 +198,7 @@ class Addresses final : public Module {
         if (pool == nullptr) continue;
         auto& ended = pool->ended[task->node];
         ended.erase({task->status.applied_at, task->id});
-        if (task == change.after.get() && task->status.holds_addresses)
+        if (task == change.after.get() && task->status.reserves_addresses)
           ended.emplace(task->status.applied_at, task->id);
         over_limit_.erase({address.network, task->node});
         if (ended.size() > pool->ended_max) over_limit_.emplace(address.network, task->node);
@@ -219,7 +219,7 @@ class Addresses final : public Module {
       auto oldest = ended.begin();
       for (size_t left = ended.size(); left > pool.ended_max && batch.deadlines > 0; --left) {
         Task task = *draft.task((oldest++)->second);
-        task.status.holds_addresses = false;
+        task.status.reserves_addresses = false;
         task.addresses.clear();
         batch.deadlines -= std::min(batch.deadlines, draft.weight_of(task));
         draft.put(std::move(task));

@@ -40,7 +40,7 @@ bool drop_long_names(const model::Node& node, model::NodeDescription& claimed) {
 }
 
 // Another node that a command would mean by this name; null if there is none.
-store::Row<model::Node> hostname_holder(const store::View& view, const model::Node& node,
+store::Row<model::Node> hostname_owner(const store::View& view, const model::Node& node,
                                         const std::string& name) {
   for (const store::Row<model::Node>& other : view.nodes_by_name(name)) {
     // The same machine has joined again.
@@ -67,7 +67,7 @@ bool is_in_a_constraint(const store::View& view, const std::string& hostname) {
 std::string hostname_refusal(const store::View& view, const model::Node& node,
                              const std::string& name) {
   const std::string& present = node.description.hostname;
-  if (const store::Row<model::Node> holder = hostname_holder(view, node, name)) {
+  if (const store::Row<model::Node> holder = hostname_owner(view, node, name)) {
     // pass_on_hostname() finds a node by its suffix.
     const bool may_inherit = present.empty() || present == name + store::hostname_suffix(node.id);
     return "node " + holder->id.str() + " has it;" +
@@ -95,12 +95,12 @@ std::string granted_hostname(const store::View& view, const model::Node& node,
   messages.push_back(refusal_message(node, name, refusal));
   if (!present.empty()) return present;
   const std::string suffixed = name + store::hostname_suffix(node.id);
-  return hostname_holder(view, node, suffixed) ? node.id.str() : suffixed;
+  return hostname_owner(view, node, suffixed) ? node.id.str() : suffixed;
 }
 
 // Another node that a fence of this name would hit; null if there is none, or if the name is the
 // node's own.
-store::Row<model::Node> storage_name_holder(const store::View& view, const model::Node& node,
+store::Row<model::Node> storage_name_owner(const store::View& view, const model::Node& node,
                                             const std::string& name) {
   if (name.empty() || name == node.status.address || name == node.id.str()) return nullptr;
   if (const auto id = model::NodeId::parse(name)) return view.node(*id);
@@ -134,7 +134,7 @@ void accept_description(const store::View& view, model::Node& node,
   claimed.hostname = granted_hostname(view, node, claimed.hostname, messages);
   std::string driver_refusal;
   std::erase_if(claimed.cluster_drivers, [&](const model::ClusterDriver& driver) {
-    const store::Row<model::Node> holder = storage_name_holder(view, node, driver.storage_node);
+    const store::Row<model::Node> holder = storage_name_owner(view, node, driver.storage_node);
     if (!holder) return false;
     driver_refusal = "the driver " + driver.name + " gets no cluster volumes, because node " +
                      holder->id.str() +
@@ -156,7 +156,7 @@ Status accept_node_spec(const store::View& view, model::Node& node, model::NodeS
   if (label) {
     const std::string name = label.mapped();
     SKEP_TRY(model::validate_name("Labels: skep.hostname", name));
-    const store::Row<model::Node> holder = hostname_holder(view, node, name);
+    const store::Row<model::Node> holder = hostname_owner(view, node, name);
     if (holder && name != node.description.hostname) {
       return fail(ErrorKind::conflict, "node " + holder->id.str() + " has the name " + name +
                                            "; remove that node, or choose another name");
@@ -202,7 +202,7 @@ void pass_on_hostname(store::Draft& draft, const model::Node& removed) {
     return (came_later || node->status.address == removed.status.address ||
             node->role == model::NodeRole::manager) &&
            !is_in_a_constraint(draft, node->description.hostname) &&
-           !hostname_holder(draft, *node, name);
+           !hostname_owner(draft, *node, name);
   };
   const model::NodeId replacement = std::ranges::count_if(asking, replaces) == 1
                                         ? (*std::ranges::find_if(asking, replaces))->id

@@ -211,19 +211,19 @@ class ReportAllowance {
 
 // A node that never releases the addresses of its failed tasks would use up the subnet. So beside
 // `reported`, only the slot's two newest ended tasks on that node keep theirs.
-void limit_held_addresses(store::Draft& draft, const model::Task& reported) {
+void limit_reserved_addresses(store::Draft& draft, const model::Task& reported) {
   constexpr size_t kOtherHoldersMax = 2;
   std::vector<store::Row<model::Task>> holders;
   draft.each_task_of_slot(reported.service, reported.slot,
                           [&](const store::Row<model::Task>& task) {
                             if (task->id != reported.id && task->node == reported.node &&
-                                task->ended() && task->status.holds_addresses)
+                                task->ended() && task->status.reserves_addresses)
                               holders.push_back(task);
                           });
   std::ranges::stable_sort(holders, {}, [](const auto& task) { return task->status.applied_at; });
   for (size_t at = 0; at + kOtherHoldersMax < holders.size(); ++at) {
     model::Task released = *holders[at];
-    released.status.holds_addresses = false;
+    released.status.reserves_addresses = false;
     draft.put(std::move(released));
   }
 }
@@ -544,9 +544,9 @@ void report_status(store::Draft& draft, model::NodeId node,
     if (status.state < task->status.state) {
       // The managers rejected the task and its node reports another final state. Record only the
       // release.
-      if (status.state <= TaskState::running || status.holds_addresses) continue;
+      if (status.state <= TaskState::running || status.reserves_addresses) continue;
       status = task->status;
-      status.holds_addresses = false;
+      status.reserves_addresses = false;
     }
     status.message = cut(std::move(status.message));
     status.error = cut(std::move(status.error));
@@ -568,7 +568,7 @@ void report_status(store::Draft& draft, model::NodeId node,
     model::Task updated = *task;
     updated.status = std::move(status);
     draft.put(updated);
-    if (updated.ended() && updated.status.holds_addresses) limit_held_addresses(draft, updated);
+    if (updated.ended() && updated.status.reserves_addresses) limit_reserved_addresses(draft, updated);
   }
 }
 

@@ -42,7 +42,7 @@ class Restarts final : public Module {
     view.each_task_of_node(id, [&](const store::Row<Task>& task) {
       waiting_.over(task->id);
       // A node that is down can't report any more that it has removed the task's interface.
-      if (task->ended() && task->status.holds_addresses && task->addresses.empty())
+      if (task->ended() && task->status.reserves_addresses && task->addresses.empty())
         stopped_.insert(task->id);
     });
   }
@@ -69,7 +69,7 @@ class Restarts final : public Module {
     const bool newly_ended = after->ended() && !(before && before->ended());
     const bool released = after->ended() && before &&
                           (before->addresses != after->addresses ||
-                           before->status.holds_addresses != after->status.holds_addresses);
+                           before->status.reserves_addresses != after->status.reserves_addresses);
     if (newly_ended || newly_unwanted || released) stopped_.insert(after->id);
   }
 

@@ -297,7 +297,7 @@ class GroupPass {
     budget_.charge(expected.names.size() / kNamesPerWrite * store::kReadsPerWrite);
     task.expected_volumes = std::move(expected.names);
     task.awaits_expected_volumes = expected.are_awaited;
-    hold_back_for_volumes(draft_, task, now_);
+    block_for_volumes(draft_, task, now_);
     enroll(draft_, task);
     put(before, std::move(task));
   }

@@ -343,7 +343,7 @@ bool enroll(store::Draft& draft, const Task& task) {
   return true;
 }
 
-void hold_back_for_volumes(const store::View& view, Task& task, model::WallTime now) {
+void block_for_volumes(const store::View& view, Task& task, model::WallTime now) {
   for (const model::TaskVolume& chosen : task.volumes) {
     const store::Row<ClusterVolume> volume = view.get(chosen.id);
     const VolumeUse use = use_of(view.spec_of(task)->task.container.mounts[chosen.mount]);

@@ -68,6 +68,6 @@ bool enroll(store::Draft& draft, const model::Task& task);
 
 // Makes a task that is being placed wait for a task of its slot that it can't run beside. So
 // start-first becomes stop-first.
-void hold_back_for_volumes(const store::View& view, model::Task& task, model::WallTime now);
+void block_for_volumes(const store::View& view, model::Task& task, model::WallTime now);
 
 }  // namespace skep::scheduler

@@ -64,7 +64,7 @@ class KeyFile {
   // Drops the keys with lower numbers. Does nothing if there are none.
   Status forget_before(uint32_t number);
   uint32_t number() const { return keys_.rbegin()->first; }
-  bool holds_old_keys() const { return keys_.size() > 1; }
+  bool has_old_keys() const { return keys_.size() > 1; }
 
   Result<std::string> seal(std::string_view about, std::string_view plain);
   Result<std::string> unseal(std::string_view about, std::string_view sealed);

@@ -105,7 +105,7 @@ class LogStore {
   // Whether `key` is the one that the next start requires.
   virtual bool has_unlock_key(const std::optional<UnlockKey>& key) const = 0;
   // Whether data on disk may still be encrypted with a data key from before the last change.
-  virtual bool holds_old_keys() const = 0;
+  virtual bool has_old_keys() const = 0;
 
   // Why the store no longer accepts writes, or nullopt if it is healthy.
   virtual std::optional<Error> broken() const = 0;

@@ -83,7 +83,7 @@ void Persister::set_unlock_key(std::optional<UnlockKey> key,
     if (!store.has_unlock_key(key)) {
       if (const Status set = store.set_unlock_key(key); !set) old_keys = fail(set.error());
     }
-    if (old_keys) old_keys = store.holds_old_keys();
+    if (old_keys) old_keys = store.has_old_keys();
     post([done, old_keys] { done(old_keys); });
     return true;
   });

@@ -56,7 +56,7 @@ class SqliteLogStore final : public LogStore {
   bool has_unlock_key(const std::optional<UnlockKey>& key) const override {
     return keys_ && !keys_->locked() && keys_->unlock_key() == key;
   }
-  bool holds_old_keys() const override { return keys_ && keys_->holds_old_keys(); }
+  bool has_old_keys() const override { return keys_ && keys_->has_old_keys(); }
   std::optional<Error> broken() const override { return broken_; }
 
  private:

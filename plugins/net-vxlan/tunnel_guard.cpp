@@ -16,9 +16,9 @@
 
 namespace skep::net_vxlan {
 
-// The name of a placeholder VXLAN (PortHolders) has its kind, port and id. When the id changes, the
+// The name of a placeholder VXLAN (PortReservations) has its kind, port and id. When the id changes, the
 // new VXLAN is made before the old one is removed.
-std::map<int64_t, std::string> PortHolders::hold(const std::map<int64_t, Kind>& ports) {
+std::map<int64_t, std::string> PortReservations::reserve(const std::map<int64_t, Kind>& ports) {
   constexpr uint32_t kAnyMtu = 1280;
   std::map<int64_t, std::string> failures;
   if (ports.empty()) {
@@ -139,7 +139,7 @@ void TunnelGuard::save() {
 }
 
 void TunnelGuard::protect(const sdk::Tunnel& tunnel) {
-  ports_[tunnel.port] = tunnel.id == 0 ? PortHolders::Kind::fabric : PortHolders::Kind::overlay;
+  ports_[tunnel.port] = tunnel.id == 0 ? PortReservations::Kind::fabric : PortReservations::Kind::overlay;
   holders_.avoid(tunnel.id);
   write();
 }
@@ -149,13 +149,13 @@ void TunnelGuard::require_ports() {
   if (!unbound_.empty()) throw sdk::Failure(SKEP_E_UNAVAILABLE, unbound_.begin()->second);
 }
 
-void TunnelGuard::hold_ports() {
-  std::map<int64_t, PortHolders::Kind> ports = ports_;
+void TunnelGuard::reserve_ports() {
+  std::map<int64_t, PortReservations::Kind> ports = ports_;
   if (const int64_t shared = shared_port_.port()) {
-    ports.emplace(shared, PortHolders::Kind::overlay);
-    ports.emplace(shared + 1, PortHolders::Kind::fabric);
+    ports.emplace(shared, PortReservations::Kind::overlay);
+    ports.emplace(shared + 1, PortReservations::Kind::fabric);
   }
-  unbound_ = holders_.hold(ports);
+  unbound_ = holders_.reserve(ports);
 }
 
 std::set<int64_t> TunnelGuard::cluster_ports() const {
@@ -168,7 +168,7 @@ std::set<int64_t> TunnelGuard::cluster_ports() const {
 }
 
 void TunnelGuard::write() {
-  hold_ports();
+  reserve_ports();
   // Flushing a table removes its rules and keeps its sets' elements.
   std::string commands = "add table " + table_ + "\nflush table " + table_ + "\n";
   // A table that was changed may have chains, policies and flags that survive a flush.
@@ -307,7 +307,7 @@ void TunnelGuard::remove_unless_member() {
   }
   if (exists()) nftables_.run("delete table " + table_);
   written_ = {};
-  unbound_ = holders_.hold({});
+  unbound_ = holders_.reserve({});
 }
 
 }  // namespace skep::net_vxlan

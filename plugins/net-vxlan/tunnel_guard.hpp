@@ -11,7 +11,7 @@
 // the socket that sent the frame inside, so the socket's owner doesn't tell it from a user's
 // packet. But only a packet that has passed a device has a link header (@ll).
 //
-// Nor may a user receive a tunnel's packets. The guard keeps the ports bound (class PortHolders),
+// Nor may a user receive a tunnel's packets. The guard keeps the ports bound (class PortReservations),
 // and drops what arrives for a port that it can't bind.
 //
 // The table exists while this node has a tunnel, or is a member, which means that the set of nodes
@@ -39,18 +39,18 @@ namespace skep::net_vxlan {
 // The kernel closes a port's socket with its last VXLAN, and any user could then bind the port. So
 // each port has one more VXLAN, which carries nothing and is never replaced. These placeholders
 // live in a namespace of their own, and outlast the process. Not thread-safe.
-class PortHolders {
+class PortReservations {
  public:
   // The two kinds of VXLAN, which can't share a socket.
   enum class Kind { overlay, fabric };
 
   // `path` is the namespace's file.
-  explicit PortHolders(std::string path) : path_(std::move(path)), node_(net::LinkGroup()) {}
+  explicit PortReservations(std::string path) : path_(std::move(path)), node_(net::LinkGroup()) {}
 
   // Reserves these ports and no others. Returns the ports that it can't bind, each with the reason.
   // Throws sdk::Failure.
-  std::map<int64_t, std::string> hold(const std::map<int64_t, Kind>& ports);
-  // An overlay may have any VXLAN id. If the placeholders have `id`, the next hold() gives them
+  std::map<int64_t, std::string> reserve(const std::map<int64_t, Kind>& ports);
+  // An overlay may have any VXLAN id. If the placeholders have `id`, the next reserve() gives them
   // another.
   void avoid(int64_t id) { id_ -= id == id_ ? 1 : 0; }
 
@@ -67,7 +67,7 @@ class PortHolders {
 // changes cancel in the UDP checksum. Filters at the usual priorities see only N (decision 0065).
 //
 // The kernel merges arriving tunnel packets (GRO) only for a port on which a VXLAN listens. The
-// port's placeholder (PortHolders) listens while the node has no overlay. Not thread-safe.
+// port's placeholder (PortReservations) listens while the node has no overlay. Not thread-safe.
 class SharedPort {
  public:
   // Takes the cluster's nodes, by id.
@@ -124,7 +124,7 @@ class TunnelGuard {
   std::string listing() { return nftables_.list("table " + table_); }
   bool exists() { return !listing().empty(); }
   std::set<int64_t> cluster_ports() const;
-  void hold_ports();
+  void reserve_ports();
   void write();
   void write_addresses();
   // The commands that "add" or "delete" the addresses of `these` that `except` lacks.
@@ -134,11 +134,11 @@ class TunnelGuard {
   const std::string table_;
   const std::string door_;  // the WireGuard veth: its packets come from a node with a key
   const std::string file_;
-  PortHolders holders_;
+  PortReservations holders_;
   SharedPort shared_port_;
   net::Nftables nftables_;
   Claims<sdk::ClusterNode> nodes_;
-  std::map<int64_t, PortHolders::Kind> ports_;  // of this node's tunnels
+  std::map<int64_t, PortReservations::Kind> ports_;  // of this node's tunnels
   std::map<int64_t, std::string> unbound_;      // ports that can't be bound, with the reasons
   // The commands that made the table, without addresses and the rules for `unbound_`.
   std::string commands_;

@@ -24,7 +24,7 @@ constexpr int kCopyPollMaxMs = 50;
 constexpr int kCopyGraceMs = 2000;
 
 // Completes `held` when the job ends. `unwanted_ms` have passed since the call was cancelled.
-void follow_copy(Rpc& rpc, const HeldPtr& held, const std::shared_ptr<ArchiveJob>& job,
+void follow_copy(Rpc& rpc, const PendingCallPtr& held, const std::shared_ptr<ArchiveJob>& job,
                  int delay_ms = 1, int unwanted_ms = 0) {
   if (unwanted_ms > kCopyGraceMs) job->kill();
   rpc.after(delay_ms, [=, &rpc] {
@@ -38,7 +38,7 @@ void follow_copy(Rpc& rpc, const HeldPtr& held, const std::shared_ptr<ArchiveJob
 
 }  // namespace
 
-void Containers::copy(HeldPtr held, const char* action) {
+void Containers::copy(PendingCallPtr held, const char* action) {
   json job = held->request();
   const std::string id = id_of(job);
   text_of(job, "path");

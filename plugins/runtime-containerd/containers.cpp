@@ -205,7 +205,7 @@ json Containers::start(const json& request) {
 }
 
 // Completes `held` when the task exits. On timeout, calls `on_timeout` instead.
-void Containers::await_end(HeldPtr held, const std::string& id, int timeout_ms,
+void Containers::await_end(PendingCallPtr held, const std::string& id, int timeout_ms,
                            std::function<void()> on_timeout) {
   const CallHandlePtr handle = rpc_.async<tasks::WaitResponse>(
       "Tasks/Wait", for_task<tasks::WaitRequest>(id), {.timeout_ms = timeout_ms},
@@ -217,7 +217,7 @@ void Containers::await_end(HeldPtr held, const std::string& id, int timeout_ms,
   held->on_abandon([handle] { handle->cancel(); });
 }
 
-void Containers::wait(HeldPtr held) {
+void Containers::wait(PendingCallPtr held) {
   const std::string id = id_of(held->request());
   const std::string cgroup = cgroup_path(request_of(record(id)));
   const CallHandlePtr handle = rpc_.async<tasks::WaitResponse>(
@@ -245,14 +245,14 @@ void Containers::wait(HeldPtr held) {
   held->on_abandon([handle] { handle->cancel(); });
 }
 
-void Containers::kill_then_await(HeldPtr held, const std::string& id) {
+void Containers::kill_then_await(PendingCallPtr held, const std::string& id) {
   rpc_.async<Empty>("Tasks/Kill", kill_all(id), {}, [this, held, id](RpcStatus, Empty&) {
     await_end(held, id, kKillTimeoutMs,
               [held] { held->fail(SKEP_E_DEADLINE, "the container did not end after SIGKILL"); });
   });
 }
 
-void Containers::stop(HeldPtr held) {
+void Containers::stop(PendingCallPtr held) {
   const json& request = held->request();
   const std::string id = id_of(request);
   const int grace_ms = static_cast<int>(std::clamp<int64_t>(

@@ -46,8 +46,8 @@ class Containers {
 
   sdk::json create(const sdk::json& request);
   sdk::json start(const sdk::json& request);
-  void wait(HeldPtr held);
-  void stop(HeldPtr held);
+  void wait(PendingCallPtr held);
+  void stop(PendingCallPtr held);
   sdk::json signal(const sdk::json& request);
   sdk::json remove(const sdk::json& request);
   sdk::json inspect(const sdk::json& request);
@@ -60,7 +60,7 @@ class Containers {
   sdk::json resize(const sdk::json& request);
   sdk::json close_stdin(const sdk::json& request);
   // `action` names the operation of skep.runtime.files/1.
-  void copy(HeldPtr held, const char* action);
+  void copy(PendingCallPtr held, const char* action);
   // Throws Failure(SKEP_E_NOTFOUND) when it does not exist.
   void restore(const std::string& id);
   // Deletes snapshots and leases of this node that no container and no create in flight needs.
@@ -129,9 +129,9 @@ class Containers {
   // that it has lost track of.
   void await_cleanup(const std::set<std::string>& ids);
   sdk::json describe(const ContainerRecord& record, const ProcessRecord* process) const;
-  void await_end(HeldPtr held, const std::string& id, int timeout_ms,
+  void await_end(PendingCallPtr held, const std::string& id, int timeout_ms,
                  std::function<void()> on_timeout);
-  void kill_then_await(HeldPtr held, const std::string& id);
+  void kill_then_await(PendingCallPtr held, const std::string& id);
   // Where the container's subpaths are mounted during create (bind_sources.hpp).
   std::filesystem::path pins_folder(const std::string& id) const;
   // The file holds "TIME BOOT": when the container was started, and in which boot of the machine.

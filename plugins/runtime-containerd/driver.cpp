@@ -61,15 +61,15 @@ struct Session {
 
   // Callbacks use the session directly. The driver's pointer to it is already null during
   // destruction.
-  void check_held() {
+  void check_pending() {
     rpc.after(kCheckIntervalMs, [this] {
-      check_held();  // reschedule first, in case this check throws
+      check_pending();  // reschedule first, in case this check throws
       held.check_all();
     });
   }
 
   Config config;
-  HeldSet held;
+  PendingCalls held;
   Rpc rpc;
   Monitor monitor;
   Leases leases;
@@ -154,9 +154,9 @@ class ContainerdDriver final : public sdk::Driver {
   json content_stat(const json& request) { return session().transfers.stat(request); }
   json content_manifest(const json& request) { return session().transfers.manifest(request); }
   json content_space(const json&) { return session().transfers.space(); }
-  template <json (Transfers::*Transfer)(const Held&)>
+  template <json (Transfers::*Transfer)(const PendingCall&)>
   void transfer(Call call) {
-    hold(call, [this](HeldPtr held) { accepting().transfers.start(held, Transfer); });
+    hold(call, [this](PendingCallPtr held) { accepting().transfers.start(held, Transfer); });
   }
   void content_push(Call call) { hold(call, &Session::registries, &Registries::push); }
 
@@ -171,17 +171,17 @@ class ContainerdDriver final : public sdk::Driver {
   }
   // Takes over `call` as a pending operation. `begin` starts the work that will complete it. If
   // `begin` throws, the call fails with the same code and message.
-  void hold(Call& call, const std::function<void(HeldPtr)>& begin) {
+  void hold(Call& call, const std::function<void(PendingCallPtr)>& begin) {
     if (!session_) return call.fail(SKEP_E_PRECONDITION, "the driver is not configured");
-    const HeldPtr held = session_->held.add(std::move(call));
+    const PendingCallPtr held = session_->held.add(std::move(call));
     held->fail_if_throws([&] { begin(held); });
   }
   template <class Part>
-  void hold(Call& call, Part Session::*part, void (Part::*begin)(HeldPtr)) {
-    hold(call, [&](HeldPtr held) { ((session().*part).*begin)(held); });
+  void hold(Call& call, Part Session::*part, void (Part::*begin)(PendingCallPtr)) {
+    hold(call, [&](PendingCallPtr held) { ((session().*part).*begin)(held); });
   }
   void copy(Call& call, const char* action) {
-    hold(call, [&](HeldPtr held) { session().containers.copy(held, action); });
+    hold(call, [&](PendingCallPtr held) { session().containers.copy(held, action); });
   }
 
   std::unique_ptr<Session> session_;
@@ -200,7 +200,7 @@ json ContainerdDriver::configure(const json& request) {
   session_ = std::make_unique<Session>(std::move(config),
                                        [this](int level, std::string text) { log(level, text); });
   session_->monitor.begin([&sweep = session_->sweep] { sweep.repeat(); });
-  session_->check_held();
+  session_->check_pending();
   return json::object();
 }
 

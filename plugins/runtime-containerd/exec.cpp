@@ -196,7 +196,7 @@ json Execs::resize(const json& request) {
   return json::object();
 }
 
-void Execs::wait(HeldPtr held) {
+void Execs::wait(PendingCallPtr held) {
   const auto wait = for_process<tasks::WaitRequest>(held->request());
   const CallHandlePtr handle = rpc_.async<tasks::WaitResponse>(
       "Tasks/Wait", wait, {.timeout_ms = 0},

@@ -22,7 +22,7 @@ class Execs {
   sdk::json create(const sdk::json& request);
   sdk::json start(const sdk::json& request);
   sdk::json resize(const sdk::json& request);
-  void wait(HeldPtr held);
+  void wait(PendingCallPtr held);
   sdk::json close_stdin(const sdk::json& request);
   sdk::json signal(const sdk::json& request);
 

@@ -39,7 +39,7 @@ bool contains_any(std::string_view text, std::initializer_list<std::string_view>
   return std::any_of(parts.begin(), parts.end(), [&](auto part) { return contains(text, part); });
 }
 
-void fail_pull(Held& held, const std::string& reference, const RpcStatus& status) {
+void fail_pull(PendingCall& held, const std::string& reference, const RpcStatus& status) {
   const std::string& text = status.message;
   const std::string host = registry_of(reference);
   if (status.code == RpcCode::unimplemented) {
@@ -70,7 +70,7 @@ void fail_pull(Held& held, const std::string& reference, const RpcStatus& status
 }  // namespace
 
 struct Images::Progress {
-  HeldPtr held;
+  PendingCallPtr held;
   bool over = false;                    // callback thread only
   std::map<std::string, int64_t> open;  // layer -> its size; callback thread only
 
@@ -103,7 +103,7 @@ void Images::poll(std::shared_ptr<Progress> progress) {
       });
 }
 
-void Images::pull(HeldPtr held) {
+void Images::pull(PendingCallPtr held) {
   const std::string reference = normalise_reference(text_of(held->request(), "image"));
   cri::PullImageRequest request;
   request.mutable_image()->set_image(reference);
@@ -121,7 +121,7 @@ void Images::pull(HeldPtr held) {
   });
 }
 
-void Images::pull_under(const std::string& lease, HeldPtr held, const std::string& reference,
+void Images::pull_under(const std::string& lease, PendingCallPtr held, const std::string& reference,
                         const cri::PullImageRequest& request) {
   CallOptions options;
   options.timeout_ms = static_cast<int>(

@@ -26,7 +26,7 @@ class Images {
  public:
   Images(Rpc& rpc, Leases& leases, ImageStore& store) : rpc_(rpc), leases_(leases), store_(store) {}
 
-  void pull(HeldPtr held);
+  void pull(PendingCallPtr held);
   sdk::json inspect(const sdk::json& request);
   sdk::json list();
   sdk::json remove(const sdk::json& request);
@@ -49,7 +49,7 @@ class Images {
   Known find(const std::string& reference);
   static sdk::json describe(const Known& known);
   void poll(std::shared_ptr<Progress> progress);
-  void pull_under(const std::string& lease, HeldPtr held, const std::string& reference,
+  void pull_under(const std::string& lease, PendingCallPtr held, const std::string& reference,
                   const ::runtime::v1::PullImageRequest& request);
 
   static constexpr size_t kThreadsMax = 1024;  // each lives for a few calls to containerd
@@ -58,7 +58,7 @@ class Images {
   Leases& leases_;
   ImageStore& store_;
   // Declared last, because its threads use the members above.
-  HeldThreads threads_{kThreadsMax, "too many pulls are ending at once"};
+  CallThreads threads_{kThreadsMax, "too many pulls are ending at once"};
 };
 
 }  // namespace skep::containerd

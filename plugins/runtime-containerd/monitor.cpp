@@ -173,7 +173,7 @@ void Monitor::on_broken(const std::string& reason) {
 }
 
 void Monitor::set_health(bool healthy, const std::string& reason) {
-  std::vector<HeldPtr> listeners;
+  std::vector<PendingCallPtr> listeners;
   sdk::json item;
   {
     const std::lock_guard lock(mutex_);
@@ -181,12 +181,12 @@ void Monitor::set_health(bool healthy, const std::string& reason) {
     health_.healthy = healthy;
     health_.reason = reason;
     if (!changed) return;
-    std::erase_if(fingerprints_, [](const HeldPtr& held) { return held->finished(); });
+    std::erase_if(fingerprints_, [](const PendingCallPtr& held) { return held->finished(); });
     listeners = fingerprints_;
     item = fingerprint_item();
   }
   log_(healthy ? SKEP_LOG_INFO : SKEP_LOG_WARNING, healthy ? "containerd answers" : reason);
-  for (const HeldPtr& held : listeners) held->emit(item);
+  for (const PendingCallPtr& held : listeners) held->emit(item);
 }
 
 sdk::json Monitor::fingerprint_item() const {
@@ -196,13 +196,13 @@ sdk::json Monitor::fingerprint_item() const {
   return item;
 }
 
-void Monitor::add_fingerprint(HeldPtr held) {
+void Monitor::add_fingerprint(PendingCallPtr held) {
   const std::lock_guard lock(mutex_);
   held->emit(fingerprint_item());
   fingerprints_.push_back(std::move(held));
 }
 
-void Monitor::add_events(HeldPtr held) {
+void Monitor::add_events(PendingCallPtr held) {
   const std::lock_guard lock(mutex_);
   if (health_.healthy) {
     held->emit({{"seq", ++seq_}, {"type", "gap"}, {"time", now_rfc3339()}});
@@ -223,9 +223,9 @@ void Monitor::disown(const std::string& id) {
 
 void Monitor::broadcast(sdk::json item) {
   const std::lock_guard lock(mutex_);
-  std::erase_if(events_, [](const HeldPtr& held) { return held->finished(); });
+  std::erase_if(events_, [](const PendingCallPtr& held) { return held->finished(); });
   item["seq"] = ++seq_;
-  for (const HeldPtr& held : events_) held->emit(item);
+  for (const PendingCallPtr& held : events_) held->emit(item);
 }
 
 bool Monitor::advance(const std::string& id, Stage stage, const std::string& time) {

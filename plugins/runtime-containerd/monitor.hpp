@@ -33,8 +33,8 @@ class Monitor {
   void begin(std::function<void()> on_return);
   // Adds a stream. Its first item is sent immediately (fingerprint) or once the subscription is
   // established (events). [any-thread]
-  void add_fingerprint(HeldPtr held);
-  void add_events(HeldPtr held);
+  void add_fingerprint(PendingCallPtr held);
+  void add_events(PendingCallPtr held);
   // Starts forwarding this container's events. Call it before creating the task. [any-thread]
   void own(const std::string& id);
   // Call it after the container is fully removed. Its later delete event is still forwarded.
@@ -70,8 +70,8 @@ class Monitor {
 
   mutable std::mutex mutex_;
   Health health_;
-  std::vector<HeldPtr> fingerprints_;
-  std::vector<HeldPtr> events_;
+  std::vector<PendingCallPtr> fingerprints_;
+  std::vector<PendingCallPtr> events_;
   std::set<std::string> own_;
   std::map<std::string, Stage> stages_;
   std::deque<std::string> deleted_;  // the finished ids in stages_, oldest first

@@ -15,24 +15,24 @@ int64_t monotonic_ms() {
 }
 }  // namespace
 
-void Held::reply(const sdk::json& document) {
+void PendingCall::reply(const sdk::json& document) {
   const std::lock_guard lock(mutex_);
   if (call_) call_->reply(document);
   call_.reset();
 }
 
-void Held::fail(int code, std::string_view message) {
+void PendingCall::fail(int code, std::string_view message) {
   const std::lock_guard lock(mutex_);
   if (call_) call_->fail(code, message);
   call_.reset();
 }
 
-void Held::fail(const RpcStatus& status) {
+void PendingCall::fail(const RpcStatus& status) {
   fail_if_throws([&] { throw_if_failed(status); });
   if (status.ok()) fail(SKEP_E_INTERNAL, "an operation failed without a reason");
 }
 
-void Held::fail_if_throws(const std::function<void()>& work) {
+void PendingCall::fail_if_throws(const std::function<void()>& work) {
   try {
     work();
   } catch (const sdk::Failure& failure) {
@@ -44,24 +44,24 @@ void Held::fail_if_throws(const std::function<void()>& work) {
   }
 }
 
-void Held::emit(const sdk::json& item) {
+void PendingCall::emit(const sdk::json& item) {
   const std::lock_guard lock(mutex_);
   if (call_) call_->emit(item);
 }
 
-bool Held::finished() const {
+bool PendingCall::finished() const {
   const std::lock_guard lock(mutex_);
   return !call_;
 }
 
-std::optional<int64_t> Held::remaining_ms() const {
+std::optional<int64_t> PendingCall::remaining_ms() const {
   const std::lock_guard lock(mutex_);
   const int64_t deadline = call_ ? call_->deadline_ms() : -1;
   if (deadline < 0) return std::nullopt;
   return std::max<int64_t>(deadline - monotonic_ms(), 0);
 }
 
-bool Held::check() {
+bool PendingCall::check() {
   std::function<void()> action;
   {
     const std::lock_guard lock(mutex_);
@@ -81,39 +81,39 @@ bool Held::check() {
   return true;
 }
 
-void Held::on_abandon(std::function<void()> action) {
+void PendingCall::on_abandon(std::function<void()> action) {
   const std::lock_guard lock(mutex_);
   abandon_ = std::move(action);
 }
 
-HeldPtr HeldSet::add(sdk::Call call) {
-  auto held = std::make_shared<Held>(std::move(call));
+PendingCallPtr PendingCalls::add(sdk::Call call) {
+  auto held = std::make_shared<PendingCall>(std::move(call));
   const std::lock_guard lock(mutex_);
   held_.push_back(held);
   return held;
 }
 
-void HeldSet::check_all() {
-  std::list<HeldPtr> now;
+void PendingCalls::check_all() {
+  std::list<PendingCallPtr> now;
   {
     const std::lock_guard lock(mutex_);
     now = held_;
   }
-  for (const HeldPtr& held : now) held->check();
+  for (const PendingCallPtr& held : now) held->check();
   const std::lock_guard lock(mutex_);
-  held_.remove_if([](const HeldPtr& held) { return held->finished(); });
+  held_.remove_if([](const PendingCallPtr& held) { return held->finished(); });
 }
 
-void HeldSet::abandon_all(std::string_view reason) {
-  std::list<HeldPtr> now;
+void PendingCalls::abandon_all(std::string_view reason) {
+  std::list<PendingCallPtr> now;
   {
     const std::lock_guard lock(mutex_);
     now.swap(held_);
   }
-  for (const HeldPtr& held : now) held->fail(SKEP_E_CANCELLED, reason);
+  for (const PendingCallPtr& held : now) held->fail(SKEP_E_CANCELLED, reason);
 }
 
-void HeldThreads::run(HeldPtr held, std::function<sdk::json()> work) {
+void CallThreads::run(PendingCallPtr held, std::function<sdk::json()> work) {
   const std::lock_guard lock(mutex_);
   threads_.remove_if([](const std::future<void>& thread) {
     return thread.wait_for(std::chrono::seconds(0)) == std::future_status::ready;

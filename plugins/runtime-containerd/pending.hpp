@@ -18,9 +18,9 @@
 namespace skep::containerd {
 
 // One pending operation. [any-thread]
-class Held {
+class PendingCall {
  public:
-  explicit Held(sdk::Call call) : call_(std::move(call)) {}
+  explicit PendingCall(sdk::Call call) : call_(std::move(call)) {}
   void reply(const sdk::json& document);
   void fail(int code, std::string_view message);
   void fail(const RpcStatus& status);
@@ -45,11 +45,11 @@ class Held {
   std::function<void()> abandon_;
   sdk::json request_ = call_->request;
 };
-using HeldPtr = std::shared_ptr<Held>;
+using PendingCallPtr = std::shared_ptr<PendingCall>;
 
-class HeldSet {
+class PendingCalls {
  public:
-  HeldPtr add(sdk::Call call);
+  PendingCallPtr add(sdk::Call call);
   // Calls check() on every pending operation. Called by a timer.
   void check_all();
   // Ends all pending operations as cancelled.
@@ -57,17 +57,17 @@ class HeldSet {
 
  private:
   std::mutex mutex_;
-  std::list<HeldPtr> held_;
+  std::list<PendingCallPtr> held_;
 };
 
 // Gives pending operations a thread each, for work that may block for long. The destructor waits
 // for them. [any-thread]
-class HeldThreads {
+class CallThreads {
  public:
   // While `most` threads are running, run() throws Failure(SKEP_E_BUSY) with `refusal`.
-  HeldThreads(size_t most, const char* refusal) : most_(most), refusal_(refusal) {}
+  CallThreads(size_t most, const char* refusal) : most_(most), refusal_(refusal) {}
   // Completes `held` with what `work` returns or throws.
-  void run(HeldPtr held, std::function<sdk::json()> work);
+  void run(PendingCallPtr held, std::function<sdk::json()> work);
 
  private:
   const size_t most_;

@@ -25,7 +25,7 @@ constexpr int kStatusTimeoutMs = 2'000;
 constexpr const char* kContainerd2Folders = "/etc/containerd/certs.d:/etc/docker/certs.d";
 
 // Returns the first answer that `ask` gets from one of `hosts`, or throws with all their reasons.
-json ask_in_order(const std::vector<RegistryHost>& hosts, const Held& held,
+json ask_in_order(const std::vector<RegistryHost>& hosts, const PendingCall& held,
                   const std::string& scope, int64_t usual_ms,
                   const std::function<json(RegistryClient&, const RegistryHost&)>& ask) {
   const json auth = held.request().value("auth", json::object());
@@ -56,7 +56,7 @@ json ask_in_order(const std::vector<RegistryHost>& hosts, const Held& held,
 }
 
 // `progress` gets the number of bytes that were read so far.
-RegistryUpload upload_of(Rpc& rpc, const Held& held, const Blob& blob,
+RegistryUpload upload_of(Rpc& rpc, const PendingCall& held, const Blob& blob,
                          std::function<void(int64_t)> progress) {
   const auto open = [&rpc, &held, digest = blob.digest, progress]() -> Pieces {
     const Pieces pieces = read_blob(rpc, digest, 0, [&held] { return held.finished(); });
@@ -70,7 +70,7 @@ RegistryUpload upload_of(Rpc& rpc, const Held& held, const Blob& blob,
 }
 
 // As in Docker, only layers show progress.
-void push_blob(Rpc& rpc, Held& held, RegistryClient& client, const std::string& repository,
+void push_blob(Rpc& rpc, PendingCall& held, RegistryClient& client, const std::string& repository,
                const Blob& blob, bool is_layer) {
   const auto report = [&](const char* status, int64_t current) {
     if (!is_layer) return;
@@ -85,7 +85,7 @@ void push_blob(Rpc& rpc, Held& held, RegistryClient& client, const std::string& 
 
 }  // namespace
 
-void Registries::resolve(HeldPtr held) {
+void Registries::resolve(PendingCallPtr held) {
   const std::string reference = normalise_reference(text_of(held->request(), "image"));
   const size_t slash = reference.find('/');
   if (slash == std::string::npos) throw Failure(SKEP_E_INVALID, "an image id is in no registry");
@@ -107,7 +107,7 @@ void Registries::resolve(HeldPtr held) {
   });
 }
 
-void Registries::login(HeldPtr held) {
+void Registries::login(PendingCallPtr held) {
   const std::string registry = text_of(held->request(), "registry");
   if (registry.empty() || registry.front() == '.' || registry.find('/') != std::string::npos) {
     throw Failure(SKEP_E_INVALID, "registry: not a host");
@@ -121,7 +121,7 @@ void Registries::login(HeldPtr held) {
   });
 }
 
-void Registries::push(HeldPtr held) {
+void Registries::push(PendingCallPtr held) {
   const std::string reference = normalise_reference(text_of(held->request(), "image"));
   if (reference.find("sha256:") != std::string::npos) {
     throw Failure(SKEP_E_INVALID, "only an image's tag can be pushed");

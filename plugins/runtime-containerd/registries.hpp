@@ -25,9 +25,9 @@ class Registries {
   Registries(Rpc& rpc, const Config& config, ImageStore& store)
       : rpc_(rpc), config_(config), store_(store) {}
 
-  void resolve(HeldPtr held);
-  void login(HeldPtr held);
-  void push(HeldPtr held);
+  void resolve(PendingCallPtr held);
+  void login(PendingCallPtr held);
+  void push(PendingCallPtr held);
 
  private:
   static constexpr size_t kThreadsMax = 64;
@@ -38,7 +38,7 @@ class Registries {
   Rpc& rpc_;
   const Config& config_;
   ImageStore& store_;
-  HeldThreads threads_{kThreadsMax, "too many requests to registries are still unanswered"};
+  CallThreads threads_{kThreadsMax, "too many requests to registries are still unanswered"};
 };
 
 }  // namespace skep::containerd

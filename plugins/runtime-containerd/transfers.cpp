@@ -142,14 +142,14 @@ void unpack_image(Rpc& rpc, const std::string& snapshotter, const ImageFacts& im
 constexpr size_t kFifoPieceBytes = 1u << 20;
 constexpr int kFifoPollMs = 200;  // how late a cancellation may be noticed
 
-Unwanted once_finished(const Held& held) {
+Unwanted once_finished(const PendingCall& held) {
   return [&held] { return held.finished(); };
 }
 
 class HostFifo {
  public:
   // Opens the request's FIFO. To write, pass O_RDWR, which prevents SIGPIPE.
-  HostFifo(const Held& held, int mode) : held_(held) {
+  HostFifo(const PendingCall& held, int mode) : held_(held) {
     const std::string path = text_of(held.request(), "fifo");
     struct stat about = {};
     if (::stat(path.c_str(), &about) != 0 || !S_ISFIFO(about.st_mode)) {
@@ -189,7 +189,7 @@ class HostFifo {
     return 0;
   }
 
-  const Held& held_;
+  const PendingCall& held_;
   Descriptor fd_;
 };
 
@@ -224,7 +224,7 @@ json Transfers::space() {
           {"free_bytes", usable_bytes(disk)}};
 }
 
-json Transfers::read(const Held& held) {
+json Transfers::read(const PendingCall& held) {
   const HostFifo fifo(held, O_RDWR);
   const Pieces pieces = read_blob(rpc_, text_of(held.request(), "digest"),
                                   held.request().value("offset", int64_t{0}), once_finished(held));
@@ -232,7 +232,7 @@ json Transfers::read(const Held& held) {
   return json::object();
 }
 
-json Transfers::write(const Held& held) {
+json Transfers::write(const PendingCall& held) {
   const HostFifo fifo(held, O_RDONLY);
   const Leases::Scoped lease(leases_);
   const Blob blob = write_blob(
@@ -259,7 +259,7 @@ void Transfers::put_name(const std::string& name, const Blob& target, Naming nam
   rpc_.call<images::UpdateImageResponse>("Images/Update", update);
 }
 
-json Transfers::tag(const Held& held) {
+json Transfers::tag(const PendingCall& held) {
   const std::string source = text_of(held.request(), "image");
   const std::string name = normalise_reference(text_of(held.request(), "name"));
   if (name.starts_with("sha256:")) throw Failure(SKEP_E_INVALID, "name: an id is no name");
@@ -282,7 +282,7 @@ json Transfers::tag(const Held& held) {
   return json::object();
 }
 
-json Transfers::load(const Held& held) {
+json Transfers::load(const PendingCall& held) {
   const HostFifo fifo(held, O_RDONLY);
   const Unwanted unwanted = once_finished(held);
   Leases::Scoped lease(leases_);
@@ -315,7 +315,7 @@ json Transfers::load(const Held& held) {
   return {{"images", loaded}};
 }
 
-json Transfers::save(const Held& held) {
+json Transfers::save(const PendingCall& held) {
   const HostFifo fifo(held, O_RDWR);
   Leases::Scoped lease(leases_);  // someone may remove an image meanwhile
   std::vector<ArchivedImage> wanted;

@@ -26,14 +26,14 @@ class Transfers {
   sdk::json stat(const sdk::json& request);
   sdk::json manifest(const sdk::json& request);
   sdk::json space();
-  sdk::json read(const Held& held);
-  sdk::json write(const Held& held);
-  sdk::json tag(const Held& held);
-  sdk::json load(const Held& held);
-  sdk::json save(const Held& held);
+  sdk::json read(const PendingCall& held);
+  sdk::json write(const PendingCall& held);
+  sdk::json tag(const PendingCall& held);
+  sdk::json load(const PendingCall& held);
+  sdk::json save(const PendingCall& held);
 
   // Runs one of the methods above on its own thread, and returns at once.
-  void start(HeldPtr held, sdk::json (Transfers::*transfer)(const Held&)) {
+  void start(PendingCallPtr held, sdk::json (Transfers::*transfer)(const PendingCall&)) {
     threads_.run(held, [this, held, transfer] { return (this->*transfer)(*held); });
   }
 
@@ -47,7 +47,7 @@ class Transfers {
   const Config& config_;
   Leases& leases_;
   ImageStore& store_;
-  HeldThreads threads_{kThreadsMax, "too many transfers of images are under way"};
+  CallThreads threads_{kThreadsMax, "too many transfers of images are under way"};
 };
 
 }  // namespace skep::containerd

@@ -548,7 +548,7 @@ void fields(auto& visit, Is<model::TaskStatus> auto& value) {
   SKEP_FIELD(error);
   SKEP_FIELD(container);
   SKEP_FIELD(local_address);
-  SKEP_FIELD(holds_addresses);
+  SKEP_FIELD(reserves_addresses);
   SKEP_FIELD(binds_files_only);
   SKEP_FIELD(nonlocal_volumes);
   SKEP_FIELD(anonymous_volumes);

@@ -74,7 +74,7 @@ asio::awaitable<Result<TaskImage>> TaskImages::ensure(ImageNeed need) {
   if (!outcome) pulls_[need.deploy] = outcome = std::make_shared<Outcome>();
   Result<Image> image;
   {  // One by one, or the loop would parse the replies for all replicas in one iteration.
-    const async::NameLocks::Held lock = co_await locks_.hold("find " + need.image);
+    const async::NameLocks::Guard lock = co_await locks_.hold("find " + need.image);
     image = co_await images_.find(need.image);
   }
   // A runtime may keep no images. Its create then finds the image by its own means.
@@ -103,7 +103,7 @@ asio::awaitable<Result<TaskImage>> TaskImages::ensure(ImageNeed need) {
 
 asio::awaitable<Result<Image>> TaskImages::shared_pull(ImageNeed need, Timeout timeout) {
   const std::shared_ptr<Outcome> outcome = pulls_.at(need.deploy).lock();  // ensure() holds it
-  const async::NameLocks::Held lock = co_await locks_.hold(need.deploy);
+  const async::NameLocks::Guard lock = co_await locks_.hold(need.deploy);
   if (*outcome) co_return **outcome;
   Result<Image> pulled;
   if (timeout == Timeout::none) {

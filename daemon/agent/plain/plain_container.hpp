@@ -75,7 +75,7 @@ class PlainContainer final : private ContainerOwner {
   std::string warnings() const { return container_.warnings(); }
 
  private:
-  using Lock = async::NameLocks::Held;
+  using Lock = async::NameLocks::Guard;
 
   Intent intent() const override;
   ImageNeed image_need() const override;

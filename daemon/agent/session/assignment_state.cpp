@@ -15,25 +15,25 @@
 
 namespace skep::agent {
 
-void HeldTopics::note(const rpc::AssignmentsItem& item) {
+void CachedTopics::note(const rpc::AssignmentsItem& item) {
   if (item.full()) arriving_.clear();
   for (const std::string& topic : item.closed_topics()) arriving_.erase(topic);
   for (const rpc::TopicDigest& one : item.digests()) arriving_[one.topic()] = one.digest();
   if (!item.more()) digests_ = arriving_;
 }
 
-void HeldTopics::offer(rpc::AssignmentsRequest& request) const {
+void CachedTopics::offer(rpc::AssignmentsRequest& request) const {
   constexpr int kTopicsMax = 128;  // a request may have 4 KiB; the others come in full
-  request.clear_held();
+  request.clear_cached();
   for (const auto& [topic, digest] : digests_) {
-    if (request.held_size() == kTopicsMax) return;
-    rpc::TopicDigest* out = request.add_held();
+    if (request.cached_size() == kTopicsMax) return;
+    rpc::TopicDigest* out = request.add_cached();
     out->set_topic(topic);
     out->set_digest(digest);
   }
 }
 
-uint64_t HeldTopics::digest(endpoints::Topic topic) const {
+uint64_t CachedTopics::digest(endpoints::Topic topic) const {
   const auto found = digests_.find(codec::encode_id(topic));
   return found == digests_.end() ? 0 : found->second;
 }

@@ -24,7 +24,7 @@ namespace skep::agent {
 
 // The digests of the topics that the node has. They outlast a stream, so that the next one can go
 // on from them.
-class HeldTopics {
+class CachedTopics {
  public:
   // Call for each item. Its digests count once its state is complete.
   void note(const rpc::AssignmentsItem& item);
@@ -41,7 +41,7 @@ class HeldTopics {
 class AssignmentState {
  public:
   // `offered` is what the stream's request has listed.
-  explicit AssignmentState(HeldTopics offered) : offered_(std::move(offered)) {}
+  explicit AssignmentState(CachedTopics offered) : offered_(std::move(offered)) {}
   AssignmentState() = default;
 
   // Errors: conflict for a gap, invalid for a malformed item. In both cases the caller must reopen
@@ -67,7 +67,7 @@ class AssignmentState {
   Status apply_volumes(const rpc::AssignmentsItem& item);
   Status apply_topics(const rpc::AssignmentsItem& item);
 
-  HeldTopics offered_;  // until the first state is complete
+  CachedTopics offered_;  // until the first state is complete
   uint64_t generation_ = 0;
   bool has_full_ = false;
   bool more_ = false;  // more items of this state will follow

@@ -181,7 +181,7 @@ class AgentSession::State : public std::enable_shared_from_this<State> {
   std::shared_ptr<TunnelDialer> tunnels;
   std::shared_ptr<transport::TlsCache> tls = std::make_shared<transport::TlsCache>();
   StatusQueue queue;
-  HeldTopics known_topics;
+  CachedTopics known_topics;
   LinkPtr current;                            // the link of the established session
   std::map<std::string, LinkPtr> attempts;    // by address; null until it is connected
   std::map<std::string, int64_t> dial_order;  // the lowest is dialled next; an absent address has 0

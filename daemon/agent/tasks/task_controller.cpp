@@ -185,14 +185,14 @@ TaskController::TaskController(NodeContext& node, Report report, StoredTask stor
     if (state == TaskState::running)
       stored_.container.health->condition = health::Condition::healthy;
   }
-  if (stored_.container.intended || stored_.status.holds_addresses ||
+  if (stored_.container.intended || stored_.status.reserves_addresses ||
       node_.sandboxes.knows(sandbox()))
     reserve_endpoints();
 }
 
 void TaskController::reserve_endpoints() {
   stored_.container.endpoints = node_.sandboxes.reserve(sandbox_of(stored_.assigned));
-  stored_.status.holds_addresses = !stored_.assigned.task.addresses.empty();
+  stored_.status.reserves_addresses = !stored_.assigned.task.addresses.empty();
 }
 
 void TaskController::assign(const AssignedTask& assigned) {
@@ -247,7 +247,7 @@ Result<std::vector<SecretFile>> TaskController::secret_files() const {
 
 Status TaskController::save_container() {
   // Once the task's network is released, the managers may reuse its addresses.
-  if (stored_.container.endpoints.empty() && std::exchange(stored_.status.holds_addresses, false))
+  if (stored_.container.endpoints.empty() && std::exchange(stored_.status.reserves_addresses, false))
     publish_status();
   return node_.db->put(stored_);
 }
@@ -599,7 +599,7 @@ void TaskController::advance(TaskState state, std::string_view message, std::str
   // This keeps the task's connections on all nodes until its network is released.
   if (state > TaskState::running && container_.exit() &&
       node_.networks.cluster.is_backend(stored_.assigned.task))
-    stored_.status.holds_addresses = !stored_.container.endpoints.empty();
+    stored_.status.reserves_addresses = !stored_.container.endpoints.empty();
   // A successor starts on this report, so the ports must be free by then.
   if (state > TaskState::running && !stored_.assigned.spec->host_ports.empty()) {
     node_.sandboxes.ports().close(sandbox());

@@ -52,7 +52,7 @@ asio::awaitable<model::VolumeReport> ClusterVolumes::run_step(VolumeQueues::Volu
                                                               model::VolumeStep step) {
   // The managers may have forgotten a volume that the fence covers.
   if (step.action == VolumeAction::unfence) co_await unstage_orphans(VolumeAction::discard);
-  const async::NameLocks::Held lock = co_await table_.lock(volume->spec.name);
+  const async::NameLocks::Guard lock = co_await table_.lock(volume->spec.name);
   const Result<model::VolumeReport> done = co_await perform(*volume, step);
   if (done) co_return *done;
   const model::VolumeReport failed{step, outcome_of(step.action, done.error().kind),
@@ -161,7 +161,7 @@ asio::awaitable<void> ClusterVolumes::unstage_orphans(VolumeAction how) {
     if (is_orphan(name)) names.push_back(name);
   }
   for (const std::string& name : names) {
-    const async::NameLocks::Held lock = co_await table_.lock(name);
+    const async::NameLocks::Guard lock = co_await table_.lock(name);
     if (!is_orphan(name)) continue;
     const StoredVolume& row = table_.at(name);
     const model::ClusterVolume volume{.spec = {name, row.driver}, .handle = row.handle};

@@ -25,7 +25,7 @@ bool outcome_unknown(ErrorKind kind) {
          kind == ErrorKind::unknown_outcome || kind == ErrorKind::cancelled;
 }
 
-drivers::VolumeHolding holding_of(const StoredVolume& row, const std::string& container) {
+drivers::VolumeHolding publish_request_of(const StoredVolume& row, const std::string& container) {
   drivers::VolumeHolding holding;
   holding.volume = row.name;
   holding.handle = row.handle;
@@ -129,7 +129,7 @@ asio::awaitable<Result<Volume>> NodeVolumes::create(VolumeSpec wish) {
     wish.driver = model::volume_driver_name(wish.driver);  // no driver can have it yet
   }
   const std::string name = wish.name;
-  const async::NameLocks::Held lock = co_await table_.lock(name);
+  const async::NameLocks::Guard lock = co_await table_.lock(name);
   const Result<StoredVolume> made = co_await ensure(std::move(wish), std::string());
   if (!made) co_return fail(made.error().within("create " + name));
   const Volume volume = shown(*made);
@@ -213,7 +213,7 @@ asio::awaitable<Status> NodeVolumes::make(std::string name, Driver& driver, Atte
 }
 
 asio::awaitable<Status> NodeVolumes::remove(std::string name, bool force) {
-  const async::NameLocks::Held lock = co_await table_.lock(name);
+  const async::NameLocks::Guard lock = co_await table_.lock(name);
   const auto in_use = [this, &name]() -> Status {
     const StoredVolume* stored = table_.find(name);
     if (!stored || users(*stored).empty()) return {};
@@ -291,7 +291,7 @@ asio::awaitable<Result<PublishedVolume>> NodeVolumes::publish(std::string contai
                                                               model::Mount mount) {
   SKEP_CO_TRY(co_await admit(container, mount));
   const std::string name = name_of(container, mount);
-  const async::NameLocks::Held lock = co_await table_.lock(name);
+  const async::NameLocks::Guard lock = co_await table_.lock(name);
   StoredVolume row;
   if (mount.type == model::MountType::cluster) {
     SKEP_CO_TRY_ASSIGN(row, co_await cluster_.ensure_staged(name, container));
@@ -306,7 +306,7 @@ asio::awaitable<Result<PublishedVolume>> NodeVolumes::publish(std::string contai
     SKEP_CO_TRY(table_.keep(row));
     arriving_.emplace(name, container);
   }
-  drivers::VolumeHolding holding = holding_of(row, container);
+  drivers::VolumeHolding holding = publish_request_of(row, container);
   holding.read_only = mount.read_only;
   const Result<std::string> path = co_await owner->named.driver->publish(std::move(holding));
   const std::string where = "volume " + name + ": " + owner->title();
@@ -376,7 +376,7 @@ asio::awaitable<Status> NodeVolumes::leave_all(std::string container, Leaving wh
   // Try every volume, so that an unavailable driver blocks only its own.
   Status released;
   for (const std::string& name : names) {
-    const async::NameLocks::Held lock = co_await table_.lock(name);
+    const async::NameLocks::Guard lock = co_await table_.lock(name);
     Status left = co_await leave(name, container, why);
     if (!left && released) released = std::move(left);
   }
@@ -406,7 +406,7 @@ asio::awaitable<Status> NodeVolumes::leave(std::string name, std::string contain
   if (!stored) co_return Status();
   StoredVolume row = *stored;
   if (row.holders.contains(container)) {
-    const Status left = co_await (*owner)->named.driver->unpublish(holding_of(row, container));
+    const Status left = co_await (*owner)->named.driver->unpublish(publish_request_of(row, container));
     if (!left && left.error().kind != ErrorKind::not_found) {
       co_return fail(left.error().within("volume " + name + ": " + (*owner)->title()));
     }
@@ -463,7 +463,7 @@ void NodeVolumes::publish_event(const StoredVolume& row, std::string action, mod
 // --- backups, restores and moves
 
 asio::awaitable<Status> NodeVolumes::relabel(std::string name, model::Labels labels) {
-  const async::NameLocks::Held lock = co_await table_.lock(name);
+  const async::NameLocks::Guard lock = co_await table_.lock(name);
   SKEP_CO_TRY(find(name));
   StoredVolume row = table_.at(name);
   if (row.labels == labels) co_return Status();
@@ -510,7 +510,7 @@ asio::awaitable<void> NodeVolumes::settle() {
   for (const std::string& name : names) {
     // Another coroutine is already working on this volume, which may take minutes.
     if (table_.is_locked(name)) continue;
-    const async::NameLocks::Held lock = co_await table_.lock(name);
+    const async::NameLocks::Guard lock = co_await table_.lock(name);
     warn_on_error(co_await settle_one(name), "volume " + name);
   }
 }
@@ -544,7 +544,7 @@ asio::awaitable<bool> NodeVolumes::sweep(std::function<std::set<std::string>()> 
       complete = false;
       continue;
     }
-    const async::NameLocks::Held lock = co_await table_.lock(name);
+    const async::NameLocks::Guard lock = co_await table_.lock(name);
     const StoredVolume* stored = table_.find(name);
     if (!stored) continue;
     // Check again: a task may have returned during the other releases. It can't become a holder

@@ -37,7 +37,7 @@ class VolumeTable {
   }
 
   // A volume's lock protects its row across calls to the driver.
-  asio::awaitable<async::NameLocks::Held> lock(const std::string& name) {
+  asio::awaitable<async::NameLocks::Guard> lock(const std::string& name) {
     return locks_.hold(name);
   }
   bool is_locked(const std::string& name) const { return locks_.is_held(name); }

@@ -46,7 +46,7 @@ Answer expose(LargeRead& read, std::function<void(Exposition&)> fill) {
 }
 
 Answer scrape_node(Context& context, const Request&, Exchange&) {
-  const async::NameLocks::Held alone = co_await context.records.scrapes.hold("node");
+  const async::NameLocks::Guard alone = co_await context.records.scrapes.hold("node");
   co_await refresh_traffic(context);
   Disks disks = co_await measure_disks(context);
   LargeRead read = co_await LargeRead::begin(context);
@@ -61,7 +61,7 @@ Answer scrape_node(Context& context, const Request&, Exchange&) {
 }
 
 Answer scrape_containers(Context& context, const Request&, Exchange&) {
-  const async::NameLocks::Held alone = co_await context.records.scrapes.hold("containers");
+  const async::NameLocks::Guard alone = co_await context.records.scrapes.hold("containers");
   LargeRead read = co_await LargeRead::begin(context);
   const ContainerRows containers = context.containers.list();
   const model::WallTime now = context.options.now();

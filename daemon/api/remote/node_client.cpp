@@ -34,7 +34,7 @@ constexpr size_t kNodesAskedAtOnce = 128;
 constexpr size_t kNodesAskedWithoutDelay = 16;
 constexpr std::chrono::milliseconds kAskingInterval{8};  // longer than a handshake
 constexpr size_t kReplyLinesMax = 16 * 1024;             // bytes of a header, or of a chunk's line
-constexpr size_t kReplyHeldMax = 256 * 1024;             // bytes of a small body, or of a frame
+constexpr size_t kReplyBufferedMax = 256 * 1024;             // bytes of a small body, or of a frame
 
 // The node as messages name it: "node web-1".
 std::string node_noun(const Context& context, model::NodeId node) {
@@ -81,7 +81,7 @@ class TunnelReply final : public NodeReply {
   // Whether the node has taken over the connection. read() then gives its bytes as they are.
   bool hijacked() const { return status() == 101 || parser_.need_eof(); }
   bool is_small() const {
-    return parser_.is_done() || parser_.content_length().value_or(UINT64_MAX) <= kReplyHeldMax;
+    return parser_.is_done() || parser_.content_length().value_or(UINT64_MAX) <= kReplyBufferedMax;
   }
   transport::Tunnel& tunnel() { return *tunnel_; }
   tl::unexpected<Error> broken(const std::string& why) const {
@@ -226,7 +226,7 @@ asio::awaitable<void> relay_output(TunnelReply& reply, Exchange& exchange) {
   while (true) {
     Result<std::optional<std::string>> piece = co_await reply.read();
     if (piece && !*piece) co_return;
-    if (held.size() > kReplyHeldMax) piece = reply.broken("a frame of its output is too long");
+    if (held.size() > kReplyBufferedMax) piece = reply.broken("a frame of its output is too long");
     if (!piece) {
       const std::string& why = piece.error().message;
       std::string last = has_frames ? error_frame(why) : "\r\n" + why + "\r\n";

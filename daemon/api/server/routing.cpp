@@ -148,7 +148,7 @@ bool waits_for_leader(const Route& route, const manager::Control& control) {
 // connections.
 asio::awaitable<void> wait_for_turn(Context& context, Role role) {
   const std::string name(model::role_name(role));
-  const async::NameLocks::Held lock = co_await context.role_turns.hold(name);
+  const async::NameLocks::Guard lock = co_await context.role_turns.hold(name);
   co_await async::yield_to_sockets();
 }
 

@@ -291,7 +291,7 @@ class Tracer {
       say("It ends at {} itself; name a port to follow a published one.", hostname(node));
       return Outcome::leaves;
     }
-    if (const store::Row<model::Task> task = host_port_holder(node)) {
+    if (const store::Row<model::Task> task = host_port_owner(node)) {
       say("Port {} is a host-mode port of task {}.{}.", port_text(*to_.port), task->service_name,
           task->slot.str());
       if (!answers_here(*task) || !admits(store_.spec_of(*task)->task.allowed_clients))
@@ -325,7 +325,7 @@ class Tracer {
   }
 
   // The task that has the host-mode port. Null if no task has it, or if a process has it.
-  store::Row<model::Task> host_port_holder(model::NodeId node) const {
+  store::Row<model::Task> host_port_owner(model::NodeId node) const {
     store::Row<model::Task> holder;
     if (std::ranges::count(store_.node(node)->description.ports_in_use, *to_.port) > 0)
       return holder;

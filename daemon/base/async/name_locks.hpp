@@ -25,13 +25,13 @@ class NameLocks {
   };
 
  public:
-  class Held {
+  class Guard {
    public:
-    Held(std::shared_ptr<State> state, std::string name)
+    Guard(std::shared_ptr<State> state, std::string name)
         : state_(std::move(state)), name_(std::move(name)) {}
-    Held(Held&& other) noexcept = default;
-    Held& operator=(Held&&) = delete;
-    ~Held() {
+    Guard(Guard&& other) noexcept = default;
+    Guard& operator=(Guard&&) = delete;
+    ~Guard() {
       if (!state_) return;
       state_->held.erase(name_);
       state_->freed.notify();
@@ -47,11 +47,11 @@ class NameLocks {
 
   bool is_held(const std::string& name) const { return state_->held.contains(name); }
 
-  boost::asio::awaitable<Held> hold(std::string name) {
+  boost::asio::awaitable<Guard> hold(std::string name) {
     const std::shared_ptr<State> state = state_;
     while (state->held.contains(name)) co_await state->freed.changed();
     state->held.insert(name);
-    co_return Held(state, std::move(name));
+    co_return Guard(state, std::move(name));
   }
 
  private:

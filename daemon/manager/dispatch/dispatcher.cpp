@@ -291,7 +291,7 @@ asio::awaitable<Status> Dispatcher::assignments(transport::Caller caller, std::s
   SKEP_CO_TRY_ASSIGN(const std::shared_ptr<Session> session, session_of(caller, request.session()));
   SKEP_CO_TRY(limits_.admit(session->node, NodeLimits::Call::assignments));
   TopicDigests held;
-  for (const rpc::TopicDigest& one : request.held()) {
+  for (const rpc::TopicDigest& one : request.cached()) {
     SKEP_CO_TRY_ASSIGN(const auto topic,
                        codec::decode_id_or_none<endpoints::Topic>(one.topic(), "topic"));
     held[topic] = one.digest();

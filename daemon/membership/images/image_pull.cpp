@@ -31,7 +31,7 @@ std::vector<std::string> ImagePull::sources() const {
 
 asio::awaitable<Status> ImagePull::download(model::StoredImage image,
                                             agent::OnPullProgress progress) {
-  const async::NameLocks::Held lock = co_await locks_.hold(std::string());
+  const async::NameLocks::Guard lock = co_await locks_.hold(std::string());
   if (!state_.member()) co_return fail(ErrorKind::precondition, "this node has left the cluster");
   drivers::ContentDriver& content = host_.agent().resources().images.content();
   ImageDownload from(std::move(image), sources(), state_.credentials());

@@ -88,7 +88,7 @@ StoredImages::Handled StoredImages::find_image(transport::Caller caller, std::st
 StoredImages::Handled StoredImages::image_blob(transport::Caller caller, std::string payload) {
   SKEP_CO_TRY_ASSIGN(const auto request, manager::parse_request<rpc::ImageBlobRequest>(payload));
   // One node's many calls must not fill the disk's queue.
-  const async::NameLocks::Held lock = co_await locks_.hold(caller.identity->node.str());
+  const async::NameLocks::Guard lock = co_await locks_.hold(caller.identity->node.str());
   if (!may_read(caller, request.image())) {
     co_return fail(ErrorKind::denied, "none of this node's tasks has that image");
   }
@@ -194,7 +194,7 @@ void StoredImages::reserve(const model::StoredImage& image) {
 
 asio::awaitable<Status> StoredImages::copy_from_runtime(model::StoredImage image,
                                                       std::vector<drivers::Blob> blobs) {
-  const async::NameLocks::Held lock = co_await locks_.hold(image.digest);
+  const async::NameLocks::Guard lock = co_await locks_.hold(image.digest);
   drivers::ContentDriver& content = host_.agent().resources().images.content();
   for (const drivers::Blob& blob : blobs) {
     SKEP_CO_TRY_ASSIGN(const bool here, co_await folders_.find(image.digest, blob.digest,
@@ -255,7 +255,7 @@ asio::awaitable<Result<model::StoredImage>> StoredImages::push(std::string name,
 // --- following the list --------------------------------------------------------------------
 
 asio::awaitable<Status> StoredImages::fetch(model::StoredImage image, model::NodeId first) {
-  const async::NameLocks::Held lock = co_await locks_.hold(image.digest);
+  const async::NameLocks::Guard lock = co_await locks_.hold(image.digest);
   const bool suspect = suspect_.contains(image.digest);
   if (!suspect && complete_.contains(image.digest)) co_return Status();
   if (!state_.member()) co_return manager::manager_stopping();
@@ -321,7 +321,7 @@ asio::awaitable<Status> StoredImages::remove_unlisted() {
   for (const std::string& digest : digests) {
     if (!is_unwanted(digest)) continue;
     SKEP_CO_TRY(co_await manager_.fresh());  // an old list may lack a newer push of the image
-    const async::NameLocks::Held lock = co_await locks_.hold(digest);
+    const async::NameLocks::Guard lock = co_await locks_.hold(digest);
     if (!is_unwanted(digest)) continue;
     complete_.erase(digest);
     suspect_.erase(digest);

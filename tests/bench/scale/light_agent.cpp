@@ -131,7 +131,7 @@ agent::TaskReport LightAgent::report_of(model::TaskId id, const Task& task) {
   status.timestamp = task.changed_at;
   status.message = model::task_state_name(task.state);
   status.local_address = {kLocalBridge.bits + task.number};
-  status.holds_addresses = task.on_overlay && task.state <= TaskState::running;
+  status.reserves_addresses = task.on_overlay && task.state <= TaskState::running;
   model::ContainerStatus& container = status.container.emplace();
   container.container_id = std::to_string(id.bits.low);
   container.container_id.resize(64, 'c');

@@ -226,7 +226,7 @@ std::optional<std::string> Checks::unfinished() const {
   });
   rows_->each_task([&](const store::Row<model::Task>& task) {
     const bool leaves = task->desired == model::TaskState::remove || !rows_->service(task->service);
-    const bool holds = task->ended() && task->status.holds_addresses && rows_->node(task->node);
+    const bool holds = task->ended() && task->status.reserves_addresses && rows_->node(task->node);
     if (leaves || holds) what = "a task is not cleared away: " + task_text(*task);
   });
   rows_->each<model::ClusterVolume>([&](const store::Row<model::ClusterVolume>& volume) {

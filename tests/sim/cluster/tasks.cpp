@@ -67,7 +67,7 @@ std::optional<Tasks::Step> Tasks::next_step(const Container& container) {
   const std::string& image = container.assigned.spec->container.image;
   const Time work = machines_.random().per_mille(50) ? 8s : 1s;
   if (state > TaskState::running) {
-    if (container.listed && !container.status.holds_addresses && !container.must_unmount)
+    if (container.listed && !container.status.reserves_addresses && !container.must_unmount)
       return std::nullopt;
     return Step{state, work};
   }
@@ -125,12 +125,12 @@ void Tasks::take(Container& container, TaskState state) {
   container.must_unmount = status.state <= TaskState::running && !task.volumes.empty();
   if (status.state > TaskState::running) {
     if (!container.listed) return void(containers_.erase(model::TaskId(task.id)));
-    status.holds_addresses = false;
+    status.reserves_addresses = false;
   } else {
     machines_.note(What::container, host_,
                    short_name(task) + " " + std::string(model::task_state_name(state)));
   }
-  if (state == TaskState::preparing) status.holds_addresses = !task.addresses.empty();
+  if (state == TaskState::preparing) status.reserves_addresses = !task.addresses.empty();
   if (state == TaskState::ready) status.container.emplace();
   container.dead = container.dead && state <= TaskState::running;
   status.state = state;

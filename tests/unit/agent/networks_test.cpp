@@ -28,10 +28,10 @@ TEST_CASE_METHOD(NetworkedNode,
   CHECK(overlay.networks == Addresses{net.str()});
   CHECK(overlay.nodes.entries.size() == 2);
   CHECK(peers().entries.at(remote.id.str()).node_address == "192.0.2.2");
-  CHECK(world.last(task).holds_addresses);
+  CHECK(world.last(task).reserves_addresses);
   CHECK(resolver.clients.size() == 1);
   world.runtime.end(World::id(task), 1);
-  REQUIRE(world.until([&] { return !world.last(task).holds_addresses; }));
+  REQUIRE(world.until([&] { return !world.last(task).reserves_addresses; }));
   CHECK(overlay.endpoints.empty());
   CHECK(balancer.attached.empty());
   CHECK(resolver.clients.empty());
@@ -215,7 +215,7 @@ TEST_CASE_METHOD(NetworkedNode, "a repair doesn't bring back a task that is bein
     return std::vector<std::string>{"broken"};
   };
   world.run(world.agent->check_networks());
-  REQUIRE(world.until([&] { return !world.last(task).holds_addresses; }));
+  REQUIRE(world.until([&] { return !world.last(task).reserves_addresses; }));
   world.run(world.agent->check_networks());
   world.stop_agent();
   CHECK(world.network.endpoints.empty());
@@ -296,8 +296,8 @@ TEST_CASE_METHOD(NetworkedNode,
   const auto begun = std::chrono::steady_clock::now();
   world.runtime.end(World::id(task), 0);
   REQUIRE(world.is(task, TaskState::complete));
-  CHECK(world.last(task).holds_addresses);
-  REQUIRE(world.until([&] { return !world.last(task).holds_addresses; }));
+  CHECK(world.last(task).reserves_addresses);
+  REQUIRE(world.until([&] { return !world.last(task).reserves_addresses; }));
   CHECK(std::chrono::steady_clock::now() - begun >= world.linger_max);
 }
 

@@ -235,7 +235,7 @@ inline model::Task task() {
   t.status.unhealthy = true;
   t.status.host_ports = {kPort};
   t.status.local_address = {0xac110002};
-  t.status.holds_addresses = true;
+  t.status.reserves_addresses = true;
   t.addresses = {kAddress};
   return t;
 }

@@ -104,7 +104,7 @@ struct FedNode {
   std::unique_ptr<Pacer> pacer = new_pacer();
   std::unique_ptr<Pacer> follower = new_pacer();
   StreamId stream = 0;
-  agent::HeldTopics held;
+  agent::CachedTopics held;
   agent::AssignmentState state;
   std::map<endpoints::Topic, endpoints::Table> tables;
 };
@@ -310,12 +310,12 @@ TEST_CASE_METHOD(FedNode, "a node offers no digests after a leader that sent non
   deliver();
   rpc::AssignmentsRequest request;
   held.offer(request);
-  CHECK(request.held_size() == 2);
+  CHECK(request.cached_size() == 2);
   rpc::AssignmentsItem item;
   item.set_full(true);
   held.note(item);
   held.offer(request);
-  CHECK(request.held_size() == 0);
+  CHECK(request.cached_size() == 0);
 }
 
 TEST_CASE_METHOD(FedNode, "a large service is read in steps, and only if its entries can change") {

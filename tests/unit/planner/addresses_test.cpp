@@ -72,7 +72,7 @@ void random_step(World& world, std::mt19937& random) {
     case 5:
       return random() % 2 == 0 ? world.forget_and_replan() : world.plan_without_commit();
     case 6:
-      if (task && task->node) world.report_holding(*task, TaskState::failed);
+      if (task && task->node) world.report_reserving(*task, TaskState::failed);
       return;
     case 7:
       if (task && task->node) world.report(*task, TaskState::failed);
@@ -99,7 +99,7 @@ TEST_CASE("a worker that keeps the addresses of a large job's tasks does not use
   for (int second = 0; second < 120; ++second) {
     for (const auto& task : world.tasks(job)) {
       if (!task->node || task->ended()) continue;
-      world.report_holding(*task, TaskState::complete);
+      world.report_reserving(*task, TaskState::complete);
       ++completed;
     }
     world.pass(std::chrono::seconds(1));
@@ -175,7 +175,7 @@ TEST_CASE("a task waits on a full network until a node has released an address")
   REQUIRE(world.set_availability(0, model::NodeAvailability::active));
   spec.name = "web";
   const model::ServiceId web = world.create(spec);
-  world.report_holding(*holder, TaskState::rejected);
+  world.report_reserving(*holder, TaskState::rejected);
   world.settle();
   CHECK_FALSE(world.tasks(web)[0]->node);
   CHECK(world.tasks(web)[0]->status.error == "no address left in network a (1 of 1)");

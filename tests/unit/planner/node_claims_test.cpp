@@ -134,7 +134,7 @@ TEST_CASE_METHOD(LyingWorld,
     const auto next =
         std::ranges::find_if(all, [](const auto& task) { return task->node && !task->ended(); });
     REQUIRE(next != all.end());
-    report_holding(**next, model::TaskState::failed);
+    report_reserving(**next, model::TaskState::failed);
     pass(std::chrono::minutes(10));
   }
 }

@@ -131,8 +131,8 @@ class World {
     });
   }
   // As report(), from a node that still has the task's interfaces.
-  void report_holding(const model::Task& task, model::TaskState state) {
-    report_status(task, {.state = state, .holds_addresses = true});
+  void report_reserving(const model::Task& task, model::TaskState state) {
+    report_status(task, {.state = state, .reserves_addresses = true});
   }
   // Long enough for an update of a few slots.
   void settle() {

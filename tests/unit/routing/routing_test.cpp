@@ -40,7 +40,7 @@ struct RoutedService {
   void report(model::TaskId id, TaskState state, bool holds = true) {
     model::TaskStatus status{.state = state,
                              .local_address = {0xac1e0000 + uint32_t(id == old ? 2 : 3)},
-                             .holds_addresses = holds};
+                             .reserves_addresses = holds};
     status.health_checked = health_checked;
     status.unhealthy = unhealthy;
     world.report_status(model::Task(*world.store().task(id)), status);

@@ -128,14 +128,14 @@ TEST_CASE_METHOD(FilledDisk,
   REQUIRE(store->persist(batch({{2}, {1}, {1}}, {entry(2, 4, "four")})));
   REQUIRE(store->tidy());
   CHECK(keys_in_use(disk) == 2);
-  CHECK(store->holds_old_keys());
+  CHECK(store->has_old_keys());
   REQUIRE(save(*store, {{4}, {2}, kAlone}, "under the second key"));
   REQUIRE(store->tidy());
   CHECK(keys_in_use(disk) == 2);  // the entries are still there
   REQUIRE(store->compact({3}));
   REQUIRE(store->tidy());
   CHECK(keys_in_use(disk) == 1);
-  CHECK_FALSE(store->holds_old_keys());
+  CHECK_FALSE(store->has_old_keys());
   CHECK(reloaded(disk).snapshot.state == "under the second key");
 }
 

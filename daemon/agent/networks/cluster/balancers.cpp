@@ -36,7 +36,7 @@ Balancers::~Balancers() {
 asio::awaitable<void> Balancers::choose(BalancerDriver* driver) {
   const auto next = std::ranges::find(members_, driver, &Member::driver);
   SKEP_ASSERT(next != members_.end(), "the chosen balancer is one of those loaded");
-  const async::NameLocks::Held lock = co_await locks_.hold(next->name);
+  const async::NameLocks::Guard lock = co_await locks_.hold(next->name);
   for (Member& member : members_) {
     std::error_code missing;
     const bool left_over = std::filesystem::exists(directory_ / member.name, missing);
@@ -64,7 +64,7 @@ bool Balancers::has_previous() const {
 
 asio::awaitable<Status> Balancers::release_previous(const BalancerDriver* complete) {
   for (Member& member : members_) {
-    const async::NameLocks::Held lock = co_await locks_.hold(member.name);
+    const async::NameLocks::Guard lock = co_await locks_.hold(member.name);
     if (chosen() != complete || !is_previous(member)) continue;
     const Status retired = co_await retire(member);
     if (retired) continue;
@@ -96,7 +96,7 @@ asio::awaitable<Result<T>> Balancers::call_all(std::function<Reply<T>(Member&)> 
   const Result<T> answer = co_await call(*chosen_);
   for (Member& member : members_) {
     if (!is_previous(member)) continue;
-    const async::NameLocks::Held lock = co_await locks_.hold(member.name);
+    const async::NameLocks::Guard lock = co_await locks_.hold(member.name);
     if (!is_previous(member)) continue;
     const Result<T> told = co_await call(member);
     if (!told)

@@ -49,14 +49,14 @@ Status DataPlane::usable() const {
 
 asio::awaitable<Status> DataPlane::prepare() {
   SKEP_CO_TRY(usable());
-  const async::NameLocks::Held lock = co_await locks_.hold("prepare");
+  const async::NameLocks::Guard lock = co_await locks_.hold("prepare");
   SKEP_CO_TRY_ASSIGN(drivers::BalancerDriver * chosen, drivers_.balancer());
   if (chosen != balancers_.chosen()) co_await balancers_.choose(chosen);
   co_return co_await guard_tunnels();
 }
 
 asio::awaitable<Status> DataPlane::guard_tunnels() {
-  const async::NameLocks::Held lock = co_await locks_.hold("nodes");
+  const async::NameLocks::Guard lock = co_await locks_.hold("nodes");
   // After a start, keep the kernel's list of nodes until the managers have answered.
   if (!configured() || directory_.empty()) co_return Status();
   if (std::exchange(key_due_, false)) co_await ask_for_key();
@@ -101,7 +101,7 @@ Result<drivers::Encryption> DataPlane::encryption() const {
 }
 
 asio::awaitable<void> DataPlane::end_guard() {
-  const async::NameLocks::Held lock = co_await locks_.hold("nodes");
+  const async::NameLocks::Guard lock = co_await locks_.hold("nodes");
   if (!configured() || !informed_ || !directory_.empty()) co_return;
   guarded_ = false;
   warn_on_error(co_await nodes_.send(), "removing the tunnels' guard");

@@ -42,7 +42,7 @@ NetworkChanges lone_ingress() {
 }  // namespace
 
 asio::awaitable<Result<HostPorts::List>> SandboxPorts::open(SandboxId id, PortRanges ranges) {
-  const async::NameLocks::Held lock = co_await locks_.hold(id.str());
+  const async::NameLocks::Guard lock = co_await locks_.hold(id.str());
   const SandboxState& sandbox = sandboxes_.at(id);
   HostPorts::List wanted = sandbox.spec->host_ports;
   if (sandbox.on_host()) co_return wanted;  // the process opens them itself

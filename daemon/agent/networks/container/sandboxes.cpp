@@ -179,7 +179,7 @@ void Sandboxes::describe(SandboxState& sandbox) {
 }
 
 asio::awaitable<Status> Sandboxes::open(SandboxId id) {
-  const async::NameLocks::Held lock = co_await locks_.hold(id.str());
+  const async::NameLocks::Guard lock = co_await locks_.hold(id.str());
   using Kind = NetworkNamespaces::Kind;
   const SandboxState& reserved = sandboxes_.at(id);
   if (reserved.on_host()) co_return co_await namespaces_.create(id.str(), Kind::node);
@@ -194,7 +194,7 @@ asio::awaitable<Status> Sandboxes::open(SandboxId id) {
 }
 
 asio::awaitable<Result<Endpoints>> Sandboxes::attach(SandboxId id) {
-  const async::NameLocks::Held lock = co_await locks_.hold(id.str());
+  const async::NameLocks::Guard lock = co_await locks_.hold(id.str());
   SandboxState& sandbox = sandboxes_.at(id);
   if (sandbox.on_host()) co_return sandbox.endpoints;
   if (!sandbox.spec->host_ports.empty()) ports_.expect(id);
@@ -267,7 +267,7 @@ asio::awaitable<Status> Sandboxes::attach_networks(SandboxState& sandbox) {
 }
 
 asio::awaitable<Status> Sandboxes::release(SandboxId id) {
-  const async::NameLocks::Held lock = co_await locks_.hold(id.str());
+  const async::NameLocks::Guard lock = co_await locks_.hold(id.str());
   if (!knows(id)) co_return Status();
   SandboxState& sandbox = sandboxes_.at(id);
   sandbox.attached = false;
@@ -359,7 +359,7 @@ asio::awaitable<void> Sandboxes::keep_attached() {
 // step is idempotent. A failed or interrupted swap is simply restarted.
 asio::awaitable<Status> Sandboxes::swap_balancer() {
   if (!cluster_.plane().usable()) co_return Status();
-  const async::NameLocks::Held lock = co_await locks_.hold("balancer");
+  const async::NameLocks::Guard lock = co_await locks_.hold("balancer");
   SKEP_CO_TRY(co_await cluster_.plane().prepare());
   Balancers& balancers = *cluster_.plane().balancer();
   if (!balancers.has_previous()) co_return Status();
@@ -405,7 +405,7 @@ asio::awaitable<Status> Sandboxes::each_attached(Step step) {
   for (const auto& [id, sandbox] : sandboxes_) ids.push_back(id);
   Status outcome;
   for (const SandboxId id : ids) {
-    const async::NameLocks::Held lock = co_await locks_.hold(id.str());
+    const async::NameLocks::Guard lock = co_await locks_.hold(id.str());
     if (!knows(id) || !sandboxes_.at(id).attached || sandboxes_.at(id).on_host()) continue;
     const Status attached = co_await step(sandboxes_.at(id));
     if (!attached) outcome = fail(attached.error().within("task " + id.str()));
@@ -415,7 +415,7 @@ asio::awaitable<Status> Sandboxes::each_attached(Step step) {
 
 asio::awaitable<void> Sandboxes::sweep() {
   for (const std::string& name : namespaces_.list()) {
-    const async::NameLocks::Held lock = co_await locks_.hold(name);
+    const async::NameLocks::Guard lock = co_await locks_.hold(name);
     if (const auto id = SandboxId::parse(name); id && knows(*id)) continue;
     warn_on_error(co_await namespaces_.remove(name));
   }
@@ -544,7 +544,7 @@ asio::awaitable<Status> Sandboxes::attach_standalone_again(SandboxState& sandbox
 }
 
 asio::awaitable<Result<Endpoints>> Sandboxes::change_networks(SandboxId id, model::TaskSpec spec) {
-  const async::NameLocks::Held lock = co_await locks_.hold(id.str());
+  const async::NameLocks::Guard lock = co_await locks_.hold(id.str());
   const SandboxState& sandbox = sandboxes_.at(id);
   const std::shared_ptr<const model::TaskSpec> before = sandbox.spec;
   const auto wanted = std::make_shared<const model::TaskSpec>(std::move(spec));

@@ -118,7 +118,7 @@ Status UserBridges::load() {
 asio::awaitable<Result<std::string>> UserBridges::create(model::NetworkSpec spec,
                                                          SubnetsInUse used) {
   SKEP_CO_TRY(validate_bridge(spec));
-  const async::NameLocks::Held lock = co_await locks_.hold(kBridgesLock);
+  const async::NameLocks::Guard lock = co_await locks_.hold(kBridgesLock);
   if (networks_.size() >= kCountMax) {
     co_return fail(ErrorKind::exhausted, "a node can have at most " + std::to_string(kCountMax) +
                                              " bridge networks; remove unused ones");
@@ -156,7 +156,7 @@ asio::awaitable<Result<std::string>> UserBridges::create(model::NetworkSpec spec
 }
 
 asio::awaitable<Status> UserBridges::remove(std::string id) {
-  const async::NameLocks::Held lock = co_await locks_.hold(kBridgesLock);
+  const async::NameLocks::Guard lock = co_await locks_.hold(kBridgesLock);
   if (!networks_.contains(id)) co_return no_such_bridge(id);
   SKEP_CO_TRY(co_await driver_.remove(id));
   SKEP_CO_TRY(db_.remove_network(id));
@@ -165,7 +165,7 @@ asio::awaitable<Status> UserBridges::remove(std::string id) {
 }
 
 asio::awaitable<Status> UserBridges::repair(std::string id) {
-  const async::NameLocks::Held lock = co_await locks_.hold(kBridgesLock);
+  const async::NameLocks::Guard lock = co_await locks_.hold(kBridgesLock);
   if (!networks_.contains(id)) co_return no_such_bridge(id);
   const drivers::NetworkRequest request = bridge_request(networks_.at(id));
   SKEP_CO_TRY(co_await driver_.create(request));
