@@ -5,7 +5,7 @@
 
 #include "compose/short_forms.hpp"
 #include "compose/translator.hpp"
-#include "core/model/attachments.hpp"
+#include "core/model/network_attachments.hpp"
 #include "core/model/networks.hpp"
 
 namespace skep::compose {
@@ -78,7 +78,7 @@ Status translate_networks(Translator& stack) {
   return {};
 }
 
-Status translate_attachments(ServiceDraft& service) {
+Status translate_network_attachments(ServiceDraft& service) {
   Translator& stack = service.stack;
   std::map<std::string, Json> joined;  // by name, as Docker's client sorts them
   const Node& mode = service.node.take("network_mode");

@@ -249,7 +249,7 @@ Status translate_service(Translator& stack, const Node& node, std::vector<Build>
   container["Image"] = labels[kImageLabel] = image;
   for (const auto step : {&translate_labels, &decide_written_for, &translate_task, &translate_mode,
                           &translate_restart, &translate_dependencies, &translate_container,
-                          &translate_attachments, &translate_ports, &translate_mounts})
+                          &translate_network_attachments, &translate_ports, &translate_mounts})
     SKEP_TRY(step(service));
   node.take("profiles");
   node.take("expose");  // all ports are open to a service's networks

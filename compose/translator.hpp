@@ -48,7 +48,7 @@ Status decide_written_for(ServiceDraft& service);
 // invalid.
 Status translate_container(ServiceDraft& service);
 Status translate_networks(Translator& stack);
-Status translate_attachments(ServiceDraft& service);
+Status translate_network_attachments(ServiceDraft& service);
 Status translate_ports(ServiceDraft& service);
 Status translate_files(Translator& stack);
 Status translate_mounts(ServiceDraft& service);

@@ -1,4 +1,4 @@
-skep_library(skep_model SOURCES address.cpp attachments.cpp base64.cpp constraint.cpp units.cpp files.cpp ids.cpp image_reference.cpp mounts.cpp
+skep_library(skep_model SOURCES address.cpp network_attachments.cpp base64.cpp constraint.cpp units.cpp files.cpp ids.cpp image_reference.cpp mounts.cpp
   modes.cpp networks.cpp objects.cpp printable.cpp result.cpp time_text.cpp validate.cpp
   words.cpp
   templates/template.cpp templates/value.cpp templates/functions.cpp templates/syntax.cpp task_templates.cpp

@@ -9,7 +9,7 @@
 #include <cctype>
 #include <set>
 
-#include "core/model/attachments.hpp"
+#include "core/model/network_attachments.hpp"
 #include "core/model/validate.hpp"
 #include "core/model/words.hpp"
 
@@ -182,11 +182,11 @@ Status validate_addressing(const NetworkSpec& spec) {
   return {};
 }
 
-Status validate_attachments(const std::vector<NetworkAttachment>& networks) {
+Status validate_network_attachments(const std::vector<NetworkAttachment>& networks) {
   const auto wrong = [](const std::string& why) {
     return fail(ErrorKind::invalid, "TaskTemplate.Networks: " + why);
   };
-  if (networks.size() > kAttachmentsMax) return wrong("more than 256 networks");
+  if (networks.size() > kNetworkAttachmentsMax) return wrong("more than 256 networks");
   for (const NetworkAttachment& network : networks) {
     if (network.target.empty()) return wrong("a network has no Target");
     if (is_node_network(network.target) && !network.aliases.empty()) {

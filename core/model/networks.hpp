@@ -13,7 +13,7 @@ namespace skep::model {
 inline constexpr uint16_t kManagerPortDefault = 2377;
 inline constexpr size_t kPortsMax = 4096;       // per service: its row and spec fit one log entry
 inline constexpr size_t kHostPortsMax = 256;    // per service: each is in every task's status
-inline constexpr size_t kAttachmentsMax = 256;  // per service: each is an interface in every task
+inline constexpr size_t kNetworkAttachmentsMax = 256;  // per service: each is an interface in every task
 inline constexpr size_t kAliasesMax = 256;      // per attachment: each is sent to the nodes
 inline constexpr std::string_view kMtuOption = "com.docker.network.driver.mtu";
 // Docker shows an overlay's VXLAN id in this option, and a user may choose it there.
@@ -59,7 +59,7 @@ std::optional<std::string> intended_option(std::string_view key);
 // the MTU.
 Status validate_addressing(const NetworkSpec& spec);
 // Checks the number of networks, their aliases and their options.
-Status validate_attachments(const std::vector<NetworkAttachment>& networks);
+Status validate_network_attachments(const std::vector<NetworkAttachment>& networks);
 // Checks each port on its own, against the other ports and against the mode.
 Status validate_endpoint(const EndpointSpec& endpoint);
 

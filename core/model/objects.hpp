@@ -412,7 +412,7 @@ struct NetworkAttachment {
   // The network's id, "host" or "bridge". A request may also use a name or an id prefix.
   std::string target;
   std::vector<std::string> aliases;                 // extra names for the service on this network
-  std::map<std::string, std::string> options = {};  // of the interface; see attachments.hpp
+  std::map<std::string, std::string> options = {};  // of the interface; see network_attachments.hpp
   // Copied from the network when the spec is stored, and never shown. With it the spec alone says
   // whether a task is confined.
   bool internal = false;

@@ -6,11 +6,11 @@
 
 #include <algorithm>
 
-#include "core/model/attachments.hpp"
 #include "core/model/docker_paths.hpp"
 #include "core/model/local_volumes.hpp"
 #include "core/model/log_drivers.hpp"
 #include "core/model/modes.hpp"
+#include "core/model/network_attachments.hpp"
 #include "core/model/networks.hpp"
 #include "core/model/spec_parts.hpp"
 #include "core/model/validate.hpp"

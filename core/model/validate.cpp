@@ -13,7 +13,6 @@
 #include <tuple>
 
 #include "core/model/allowed_clients.hpp"
-#include "core/model/attachments.hpp"
 #include "core/model/constraint.hpp"
 #include "core/model/encryption.hpp"
 #include "core/model/generic_resources.hpp"
@@ -23,6 +22,7 @@
 #include "core/model/log_drivers.hpp"
 #include "core/model/modes.hpp"
 #include "core/model/mounts.hpp"
+#include "core/model/network_attachments.hpp"
 #include "core/model/networks.hpp"
 #include "core/model/printable.hpp"
 #include "core/model/stack.hpp"
@@ -292,7 +292,7 @@ Status validate_task(const TaskSpec& task) {
   SKEP_TRY(validate_scheduling_cost(task));
   SKEP_TRY(validate_task_resources(task));
   SKEP_TRY(validate_swap(task));
-  SKEP_TRY(validate_attachments(task.networks));
+  SKEP_TRY(validate_network_attachments(task.networks));
   if (task.log_driver) SKEP_TRY(validate_log_driver(*task.log_driver));
   if (task.restart) SKEP_TRY(validate_restart(*task.restart));
   if (!task.placement) return {};

@@ -308,9 +308,9 @@ std::set<model::TaskId> recall_earlier_mounts(store::Draft& draft,
   return tasks;
 }
 
-class Attachments final : public Module {
+class VolumeAttachments final : public Module {
  public:
-  explicit Attachments(model::IdSource& ids) : ids_(ids) {}
+  explicit VolumeAttachments(model::IdSource& ids) : ids_(ids) {}
 
   std::string_view name() const override { return "attachments"; }
 
@@ -412,8 +412,8 @@ class Attachments final : public Module {
 
 }  // namespace
 
-std::unique_ptr<Module> make_attachments(model::IdSource& ids) {
-  return std::make_unique<Attachments>(ids);
+std::unique_ptr<Module> make_volume_attachments(model::IdSource& ids) {
+  return std::make_unique<VolumeAttachments>(ids);
 }
 
 }  // namespace skep::planner

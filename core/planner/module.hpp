@@ -62,7 +62,7 @@ inline constexpr size_t kUnusedClaimsKept = 10'000;
 
 // Each module is explained in the file of its name. `ids` must outlive the module.
 std::unique_ptr<Module> make_addresses();
-std::unique_ptr<Module> make_attachments(model::IdSource& ids);
+std::unique_ptr<Module> make_volume_attachments(model::IdSource& ids);
 std::unique_ptr<Module> make_data_paths();
 std::unique_ptr<Module> make_dependencies();
 std::unique_ptr<Module> make_evictions(model::IdSource& ids);

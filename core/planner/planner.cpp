@@ -45,7 +45,7 @@ Modules standard_modules(model::IdSource& ids) {
   modules.push_back(make_placement());
   modules.push_back(make_updates(ids));
   modules.push_back(make_volume_leases(ids));
-  modules.push_back(make_attachments(ids));
+  modules.push_back(make_volume_attachments(ids));
   modules.push_back(make_root_rotation());
   modules.push_back(make_feature_level());
   modules.push_back(make_data_paths());

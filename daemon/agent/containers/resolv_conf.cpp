@@ -7,7 +7,7 @@
 #include <iterator>
 #include <sstream>
 
-#include "core/model/attachments.hpp"
+#include "core/model/network_attachments.hpp"
 #include "core/model/networks.hpp"
 #include "core/model/words.hpp"
 #include "sdk/os/files.hpp"

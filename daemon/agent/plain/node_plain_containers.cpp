@@ -8,9 +8,9 @@
 #include <cctype>
 #include <utility>
 
-#include "core/model/attachments.hpp"
 #include "core/model/image_reference.hpp"
 #include "core/model/mounts.hpp"
+#include "core/model/network_attachments.hpp"
 #include "core/model/networks.hpp"
 #include "core/model/words.hpp"
 #include "daemon/agent/identity_text.hpp"

@@ -7,7 +7,7 @@
 #include <array>
 #include <cctype>
 
-#include "core/model/attachments.hpp"
+#include "core/model/network_attachments.hpp"
 #include "core/model/networks.hpp"
 #include "core/model/words.hpp"
 #include "daemon/api/docker_json/tables.hpp"

@@ -6,8 +6,8 @@
 #include <algorithm>
 
 #include "core/model/allowed_clients.hpp"
-#include "core/model/attachments.hpp"
 #include "core/model/host_grants.hpp"
+#include "core/model/network_attachments.hpp"
 #include "core/model/networks.hpp"
 #include "core/model/units.hpp"
 #include "core/model/words.hpp"

@@ -11,7 +11,7 @@
 #include <algorithm>
 #include <set>
 
-#include "core/model/attachments.hpp"
+#include "core/model/network_attachments.hpp"
 #include "core/model/networks.hpp"
 #include "core/model/roles.hpp"
 #include "daemon/agent/networks/kernel_tables.hpp"
@@ -415,7 +415,7 @@ asio::awaitable<Status> resolve_plain_networks(Context& context,
       !networks.front().address && networks.front().options.empty()) {
     co_return Status();
   }
-  if (networks.size() > model::kAttachmentsMax)
+  if (networks.size() > model::kNetworkAttachmentsMax)
     co_return fail(ErrorKind::invalid, "a container can be on at most 256 networks");
   std::vector<model::NetworkAttachment> resolved(1);
   resolved.front().target = model::kNoNetwork;

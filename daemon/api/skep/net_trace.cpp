@@ -8,8 +8,8 @@
 #include <algorithm>
 
 #include "core/model/allowed_clients.hpp"
-#include "core/model/attachments.hpp"
 #include "core/model/encryption.hpp"
+#include "core/model/network_attachments.hpp"
 #include "core/model/networks.hpp"
 #include "core/model/words.hpp"
 #include "daemon/agent/networks/cluster/translate.hpp"

@@ -9,8 +9,8 @@
 #include <cstdlib>
 #include <nlohmann/json.hpp>
 
-#include "core/model/attachments.hpp"
 #include "core/model/mounts.hpp"
+#include "core/model/network_attachments.hpp"
 #include "core/model/time_text.hpp"
 #include "daemon/api/docker_json/plain_container.hpp"
 #include "daemon/api/handler/json_text.hpp"

@@ -10,7 +10,7 @@
 #include <filesystem>
 #include <thread>
 
-#include "core/model/attachments.hpp"
+#include "core/model/network_attachments.hpp"
 #include "daemon/agent/agent_db.hpp"
 #include "daemon/agent/plain/plain_container.hpp"
 #include "tests/unit/agent/networked_node.hpp"

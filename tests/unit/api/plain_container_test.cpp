@@ -5,8 +5,8 @@
 
 #include <catch2/catch.hpp>
 
-#include "core/model/attachments.hpp"
 #include "core/model/host_grants.hpp"
+#include "core/model/network_attachments.hpp"
 #include "core/model/roles.hpp"
 #include "core/model/validate.hpp"
 #include "tests/unit/api/api_world.hpp"

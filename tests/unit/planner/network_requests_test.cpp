@@ -2,7 +2,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include <catch2/catch.hpp>
 
-#include "core/model/attachments.hpp"
+#include "core/model/network_attachments.hpp"
 #include "core/model/networks.hpp"
 #include "core/model/validate.hpp"
 #include "core/planner/rollout_requests.hpp"
@@ -135,8 +135,8 @@ TEST_CASE("pools, the data path port, aliases and the drain label are validated"
   CHECK_FALSE(model::validate_cluster_networking({.subnet_size = 7}));
   CHECK_FALSE(model::validate_cluster_networking({.subnet_size = 30}));
   CHECK_FALSE(model::validate_cluster_networking({.data_path_port = 80}));
-  CHECK(model::validate_attachments({{"a", {"db_1.example.org"}}}));
-  CHECK_FALSE(model::validate_attachments({{"a", {"db..org"}}}));
+  CHECK(model::validate_network_attachments({{"a", {"db_1.example.org"}}}));
+  CHECK_FALSE(model::validate_network_attachments({{"a", {"db..org"}}}));
   CHECK(model::drain_time({}).value() == std::chrono::milliseconds(250));
   CHECK(model::drain_time({{"skep.drain", "0s"}}).value().count() == 0);
   CHECK_FALSE(model::drain_time({{"skep.drain", "-1s"}}));
@@ -228,11 +228,11 @@ TEST_CASE(
        {with("com.docker.network.endpoint.name", "v"), named("lo"), named("all"), named("a/b"),
         named("sixteen_letters_"), sysctls(""), sysctls("net.ipv4.conf.eth0.forwarding=1"),
         sysctls("net.ipv4.conf.IFNAME.forwarding"), sysctls("net.ipv4.conf.IFNAME.a/b=1")}) {
-    CHECK(outcome(model::validate_attachments({bad}))
+    CHECK(outcome(model::validate_network_attachments({bad}))
               .starts_with("400 TaskTemplate.Networks.Driver"));
   }
-  CHECK_FALSE(model::validate_attachments({named("db"), named("db")}));
-  CHECK(outcome(model::validate_attachments({sysctls("net.ipv6.conf.IFNAME.disable_ipv6=0")}))
+  CHECK_FALSE(model::validate_network_attachments({named("db"), named("db")}));
+  CHECK(outcome(model::validate_network_attachments({sysctls("net.ipv6.conf.IFNAME.disable_ipv6=0")}))
             .starts_with("501"));
 }
 

@@ -4,7 +4,7 @@
 #include <catch2/catch.hpp>
 
 #include "core/endpoints/index.hpp"
-#include "core/model/attachments.hpp"
+#include "core/model/network_attachments.hpp"
 #include "core/model/networks.hpp"
 #include "daemon/agent/networks/cluster/host_ports.hpp"
 #include "daemon/agent/networks/container/user_bridges.hpp"

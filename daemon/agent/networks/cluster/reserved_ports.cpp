@@ -6,7 +6,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "core/model/attachments.hpp"
+#include "core/model/network_attachments.hpp"
 #include "daemon/base/log.hpp"
 
 namespace skep::agent {

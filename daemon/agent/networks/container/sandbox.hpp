@@ -13,7 +13,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
-#include "core/model/attachments.hpp"
+#include "core/model/network_attachments.hpp"
 #include "core/model/networks.hpp"
 #include "daemon/agent/agent_db.hpp"
 #include "daemon/agent/identity_text.hpp"

@@ -1,7 +1,7 @@
 // Validates network attachments, and names their interfaces. Names and settings become paths in
 // /proc/sys, so each part is checked character by character.
 // SPDX-License-Identifier: Apache-2.0
-#include "core/model/attachments.hpp"
+#include "core/model/network_attachments.hpp"
 
 #include <algorithm>
 #include <set>
@@ -173,7 +173,7 @@ Status add_plain_network(std::vector<NetworkAttachment>& networks, NetworkAttach
     one.options.erase(kLinksOption);
     one.options.erase(kMacOption);
   }
-  if (const Status valid = validate_attachments(as_service); !valid) {
+  if (const Status valid = validate_network_attachments(as_service); !valid) {
     const std::string& text = valid.error().message;  // begins with a service's field name
     return fail(valid.error().kind, text.substr(text.find(": ") + 2));
   }
