@@ -117,7 +117,7 @@ class Addresses final : public Module {
     due_nodes_.insert(id);
   }
 
-  void decide(store::Draft& draft, model::WallTime now, Turn& batch) override {
+  void decide(store::Draft& draft, model::WallTime now, Batch& batch) override {
     if (!freed_.empty()) delayed_.emplace_back(now + kAddressReuseDelay, std::exchange(freed_, {}));
     const std::set<model::NetworkId> refilled = reuse_freed(now);
     if (!refilled.empty()) due_nodes_ = waiting_nodes_;
@@ -210,7 +210,7 @@ class Addresses final : public Module {
   // A worker that never releases the addresses of its ended tasks would use up the subnet. An
   // honest worker may just be slow to stop many tasks, so it loses no address while the network has
   // free ones.
-  void take_back(store::Draft& draft, Turn& batch) {
+  void take_back(store::Draft& draft, Batch& batch) {
     for (const auto& [network, node_id] : over_limit_) {
       const Pool& pool = *pool_of(network);
       const store::Row<model::Node> node = pool.free.empty() ? draft.node(node_id) : nullptr;

@@ -350,7 +350,7 @@ class VolumeAttachments final : public Module {
     if (store::is_silent(view, task.node)) wake(task.node);
   }
 
-  void decide(store::Draft& draft, model::WallTime now, Turn&) override {
+  void decide(store::Draft& draft, model::WallTime now, Batch&) override {
     const auto displace = [&](model::TaskId id) {
       if (const store::Row<model::Task> task = store::live_task(draft, {id}))
         orchestrator::restart(draft, *task, orchestrator::RestartCause::volume_taken, now, ids_);

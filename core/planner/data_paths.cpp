@@ -45,7 +45,7 @@ class DataPaths final : public Module {
   }
 
   // Sets Node::data_path. Reads only the nodes that claim a changed address.
-  void decide(store::Draft& draft, model::WallTime, Turn&) override {
+  void decide(store::Draft& draft, model::WallTime, Batch&) override {
     std::set<model::Ipv4> taken;
     std::vector<store::Row<model::Node>> nodes;
     for (const model::NodeId id : std::exchange(due_, {})) {

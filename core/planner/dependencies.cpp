@@ -53,7 +53,7 @@ class Dependencies final : public Module {
     }
   }
 
-  void decide(store::Draft& draft, model::WallTime now, Turn& batch) override {
+  void decide(store::Draft& draft, model::WallTime now, Batch& batch) override {
     due_.work_off(draft, batch, [&](model::ServiceId id, store::Budget& budget) {
       const store::Row<model::Service> row = draft.service(id);
       if (!row || !row->wait) return true;

@@ -193,7 +193,7 @@ class Evictions final : public Module {
     });
   }
 
-  void decide(store::Draft& draft, model::WallTime now, Turn& batch) override {
+  void decide(store::Draft& draft, model::WallTime now, Batch& batch) override {
     of_changed_services_.work_off(draft, batch, [&](model::TaskId id, store::Budget& budget) {
       budget.charge(store::kReadsPerWrite * draft.weight_of(id));
       due_.insert(id);

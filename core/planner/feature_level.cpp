@@ -29,7 +29,7 @@ class FeatureLevels final : public Module {
   }
 
   // Raises the cluster's level if all managers support a higher one.
-  void decide(store::Draft& draft, model::WallTime, Turn&) override {
+  void decide(store::Draft& draft, model::WallTime, Batch&) override {
     const store::Row<model::Cluster> cluster = draft.cluster();
     if (!cluster || managers_.empty()) return;
     FeatureLevel lowest = model::kNewestFeatureLevel;

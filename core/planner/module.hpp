@@ -15,7 +15,7 @@
 #include <string_view>
 
 #include "core/model/ids.hpp"
-#include "core/planner/turn.hpp"
+#include "core/planner/batch.hpp"
 #include "core/store/draft.hpp"
 
 namespace skep::planner {
@@ -48,7 +48,7 @@ class Module {
   // Changes the draft until this module has nothing left to do, or its budget for this batch is
   // used up. `now` is the leader's time and is stored in the rows. Must be cheap when there is
   // nothing to do.
-  virtual void decide(store::Draft& draft, model::WallTime now, Turn& batch) = 0;
+  virtual void decide(store::Draft& draft, model::WallTime now, Batch& batch) = 0;
   // When decide() must run again even if no row changes; nullopt: never.
   virtual std::optional<model::WallTime> next_deadline() const { return std::nullopt; }
 };

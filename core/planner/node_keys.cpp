@@ -47,7 +47,7 @@ class NodeKeys final : public Module {
     if (reported != after->public_key && is_public_key(reported)) waiting_.insert(after->id);
   }
 
-  void decide(store::Draft& draft, model::WallTime, Turn&) override {
+  void decide(store::Draft& draft, model::WallTime, Batch&) override {
     for (const model::NodeId id : waiting_) {
       model::Node node = *draft.node(id);
       if (!node.inner_address) node.inner_address = {free_.next_after(0).value_or(0)};

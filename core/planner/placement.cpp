@@ -133,7 +133,7 @@ class Placement final : public Module {
                   model::constraint_values_differ(*before, *after);
   }
 
-  void decide(store::Draft& draft, model::WallTime now, Turn& batch) override {
+  void decide(store::Draft& draft, model::WallTime now, Batch& batch) override {
     SKEP_ASSERT(counted_.empty(), "every row that the scheduler put was in the journal");
     if (std::exchange(retry_all_, false) || (retry_at_ && *retry_at_ <= now)) {
       retry_at_.reset();

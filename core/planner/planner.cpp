@@ -73,7 +73,7 @@ bool Planner::load(const store::View& view) {
   const auto read_on = [&](auto& cursor, auto load_row) {
     if (!cursor) return;
     view.walk(*std::exchange(cursor, std::nullopt), [&](const auto& row) {
-      if (++reads > turn_reads_) {
+      if (++reads > batch_reads_) {
         cursor = row->id;
         return false;
       }
@@ -91,7 +91,7 @@ bool Planner::load(const store::View& view) {
 Status Planner::run(store::Draft& draft, model::WallTime now) {
   SKEP_ASSERT(!loading_, "the planner has read all rows before it decides");
   notify_modules(draft);
-  std::vector<Turn> batches(modules_.size(), Turn(turn_reads_));
+  std::vector<Batch> batches(modules_.size(), Batch(batch_reads_));
   std::set<std::string_view> unsettled;
   for (int round = 0; round < kRoundsMax; ++round) {
     unsettled.clear();
@@ -100,7 +100,7 @@ Status Planner::run(store::Draft& draft, model::WallTime now) {
       if (notify_modules(draft)) unsettled.insert(modules_[i]->name());
     }
     unfinished_ = std::ranges::any_of(
-        batches, [](const Turn& batch) { return batch.unfinished || batch.deadlines == 0; });
+        batches, [](const Batch& batch) { return batch.unfinished || batch.deadlines == 0; });
     if (unsettled.empty()) return {};
   }
   std::string names;

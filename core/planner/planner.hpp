@@ -4,7 +4,7 @@
 // works out the consequences. Each module (core/planner/module.hpp) sees the changes and may make
 // more, which the others see in turn, until a whole round changes nothing. The result is one
 // transaction: a service with its tasks and their placements, or a node failure with all its
-// consequences. A large decision takes several such batches (core/planner/turn.hpp).
+// consequences. A large decision takes several such batches (core/planner/batch.hpp).
 //
 // standard_modules() lists the modules. A new module needs one file, a line there and one in
 // module.hpp.
@@ -32,11 +32,11 @@ Modules standard_modules(model::IdSource& ids);
 
 class Planner {
  public:
-  // Tests lower `turn_reads`, to make small decisions in steps.
-  explicit Planner(model::IdSource& ids, size_t turn_reads = kTurnReads)
-      : Planner([&ids] { return standard_modules(ids); }, turn_reads) {}
-  explicit Planner(std::function<Modules()> make_modules, size_t turn_reads = kTurnReads)
-      : make_modules_(std::move(make_modules)), turn_reads_(turn_reads), loading_(Loading()) {}
+  // Tests lower `batch_reads`, to make small decisions in steps.
+  explicit Planner(model::IdSource& ids, size_t batch_reads = kBatchReads)
+      : Planner([&ids] { return standard_modules(ids); }, batch_reads) {}
+  explicit Planner(std::function<Modules()> make_modules, size_t batch_reads = kBatchReads)
+      : make_modules_(std::move(make_modules)), batch_reads_(batch_reads), loading_(Loading()) {}
 
   // Discards all state and rebuilds it from `view`; the next run() checks everything. Required
   // before the first run(), and after a draft is dropped.
@@ -70,7 +70,7 @@ class Planner {
 
   std::function<Modules()> make_modules_;
   Modules modules_;  // empty until loading begins
-  size_t turn_reads_;
+  size_t batch_reads_;
   std::optional<Loading> loading_;
   bool unfinished_ = false;
 };

@@ -73,7 +73,7 @@ class Restarts final : public Module {
     if (newly_ended || newly_unwanted || released) stopped_.insert(after->id);
   }
 
-  void decide(store::Draft& draft, model::WallTime now, Turn& batch) override {
+  void decide(store::Draft& draft, model::WallTime now, Batch& batch) override {
     release_due(draft, now, batch);
     inherited_.work_off(draft, batch, [&](model::TaskId id, store::Budget& budget) {
       budget.charge(store::kReadsPerWrite * draft.weight_of(id));
@@ -86,7 +86,7 @@ class Restarts final : public Module {
   }
 
  private:
-  void release_due(store::Draft& draft, model::WallTime now, Turn& batch) {
+  void release_due(store::Draft& draft, model::WallTime now, Batch& batch) {
     for (const model::TaskId id : waiting_.due(draft, now, batch.deadlines)) {
       const store::Row<Task> task = draft.task(id);
       if (task && task->ended() && task->start_at > now) continue;

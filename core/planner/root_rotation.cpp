@@ -39,7 +39,7 @@ class RootRotation final : public Module {
   }
 
   // Replaces the old root once every node has a certificate from the new one.
-  void decide(store::Draft& draft, model::WallTime, Turn&) override {
+  void decide(store::Draft& draft, model::WallTime, Batch&) override {
     if (!remaining_nodes_.empty()) return;
     const store::Row<model::Cluster> cluster = draft.cluster();
     if (!cluster || !cluster->root_rotation) return;

@@ -66,7 +66,7 @@ class Services final : public Module {
     if (model::is_global(view.spec_of(*after)->mode)) global_.insert(id);
   }
 
-  void decide(store::Draft& draft, model::WallTime now, Turn& batch) override {
+  void decide(store::Draft& draft, model::WallTime now, Batch& batch) override {
     due_.work_off(draft, batch, [&](model::ServiceId id, store::Budget& budget) {
       budget.set_weight(draft.weight_max(id));
       if (!reconcilers_[id].advance(draft, id, now, ids_, budget)) return false;

@@ -88,7 +88,7 @@ class Updates final : public Module {
     updater.task_failed(failure);
   }
 
-  void decide(store::Draft& draft, model::WallTime now, Turn& batch) override {
+  void decide(store::Draft& draft, model::WallTime now, Batch& batch) override {
     // No command could remove the revisions of a stack without services.
     for (const std::string& stack : std::exchange(left_stacks_, {}))
       forget_empty_stack(draft, stack);

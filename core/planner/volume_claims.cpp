@@ -135,7 +135,7 @@ class VolumeClaims final : public Module {
     }
   }
 
-  void decide(store::Draft& draft, model::WallTime, Turn& batch) override {
+  void decide(store::Draft& draft, model::WallTime, Batch& batch) override {
     for (const auto& [service, slot] : std::exchange(due_, {})) update_claims(draft, service, slot);
     budgeted_.work_off(draft, batch, [&](const auto& slot, store::Budget& budget) {
       budget.charge(store::kReadsPerWrite + update_claims(draft, slot.first, slot.second));

@@ -183,7 +183,7 @@ class VolumeLeases final : public Module {
 
   void on_volume_lease(const store::View&, const Change<model::VolumeLease>&) override { due_ = true; }
 
-  void decide(store::Draft& draft, model::WallTime now, Turn&) override {
+  void decide(store::Draft& draft, model::WallTime now, Batch&) override {
     if (!std::exchange(due_, false) && (!first_end_ || now < *first_end_)) return;
     first_end_.reset();
     std::vector<store::Row<VolumeLease>> leases;

@@ -68,7 +68,7 @@ void DriverProcess::watch() {
   socket_->async_wait(asio::posix::stream_descriptor::wait_read,
                       [self = shared_from_this()](const boost::system::error_code& stopped) {
                         if (stopped || self->lost_) return;
-                        self->helper_->turn();
+                        self->helper_->step();
                         if (!self->lost_) self->watch();
                       });
 }

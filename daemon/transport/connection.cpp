@@ -14,7 +14,7 @@
 #include <boost/asio/use_awaitable.hpp>
 #include <boost/asio/write.hpp>
 
-#include "daemon/transport/server_turns.hpp"
+#include "daemon/transport/handshake_queue.hpp"
 
 namespace skep::transport {
 namespace {
@@ -43,7 +43,7 @@ void Connection::start(OnFrame on_frame, OnClosed on_closed) {
 void Connection::read(std::shared_ptr<Listener> listener) {
   auto on_ready = [self = shared_from_this(),
                    listener = std::move(listener)](const boost::system::error_code& code) mutable {
-    const std::shared_ptr<ServerTurns> turns = self->limits_.turns.lock();
+    const std::shared_ptr<HandshakeQueue> turns = self->limits_.turns.lock();
     if (!turns || code) return self->take(std::move(listener), code);
     turns->read([self, listener] { self->take(listener, {}); });
   };

@@ -31,7 +31,7 @@
 
 namespace skep::transport {
 
-class ServerTurns;
+class HandshakeQueue;
 
 class Connection : public std::enable_shared_from_this<Connection> {
  public:
@@ -47,7 +47,7 @@ class Connection : public std::enable_shared_from_this<Connection> {
     uint32_t frame_bytes_max = kFrameBytesMax;  // of incoming frames
     size_t queue_bytes_max = kQueueBytesMax;
     bool back_pressure = false;
-    std::weak_ptr<ServerTurns> turns{};  // if set, it decides when each read runs
+    std::weak_ptr<HandshakeQueue> turns{};  // if set, it decides when each read runs
   };
 
   // Requires a completed handshake.

@@ -17,8 +17,8 @@
 #include "daemon/base/async/spawn.hpp"
 #include "daemon/base/clock.hpp"
 #include "daemon/transport/address.hpp"
+#include "daemon/transport/handshake_queue.hpp"
 #include "daemon/transport/server_peer.hpp"
-#include "daemon/transport/server_turns.hpp"
 
 namespace skep::transport {
 namespace {
@@ -79,7 +79,7 @@ class RpcServer::State : public std::enable_shared_from_this<State> {
         acceptor_(loop_),
         handshake_slots_(context->options.handshakes),
         manager_handshake_slots_(context->options.handshakes),
-        turns_(std::make_shared<ServerTurns>(loop_, context->options.collect_max)),
+        handshake_queue_(std::make_shared<HandshakeQueue>(loop_, context->options.collect_max)),
         anonymous_slots_(std::make_shared<ConnectionSlots>(context->options.anonymous)),
         member_slots_(std::make_shared<ConnectionSlots>(context->options.members)) {}
 
@@ -94,14 +94,14 @@ class RpcServer::State : public std::enable_shared_from_this<State> {
  private:
   // A handshake in progress, so that its timer or stop() can abort it.
   struct Handshake {
-    explicit Handshake(const asio::any_io_executor& loop) : timer(loop), turn(loop) {}
+    explicit Handshake(const asio::any_io_executor& loop) : timer(loop), may_proceed(loop) {}
     void abort() {
       if (socket) socket->close();
-      turn.notify();
+      may_proceed.notify();
     }
     std::unique_ptr<TlsSocket> socket;
     asio::steady_timer timer;
-    async::Signal turn;
+    async::Signal may_proceed;
   };
 
   asio::awaitable<void> accept();
@@ -117,7 +117,7 @@ class RpcServer::State : public std::enable_shared_from_this<State> {
   bool stopped_ = false;
   ConnectionSlots handshake_slots_;
   ConnectionSlots manager_handshake_slots_;
-  std::shared_ptr<ServerTurns> turns_;
+  std::shared_ptr<HandshakeQueue> handshake_queue_;
   std::shared_ptr<ConnectionSlots> anonymous_slots_;
   std::shared_ptr<ConnectionSlots> member_slots_;
   std::set<std::shared_ptr<Handshake>> handshakes_;
@@ -206,11 +206,11 @@ asio::awaitable<void> RpcServer::State::welcome(tcp::socket socket) {
   handshake->timer.async_wait([handshake](const boost::system::error_code& late) {
     if (!late) handshake->abort();
   });
-  TlsSocket::BeforeStep take_turn = [&, step = 0]() mutable {
+  TlsSocket::BeforeStep wait_in_queue = [&, step = 0]() mutable {
     ++step;
-    return turns_->wait({manager, step > 1 && step <= kHandshakeStepsMax, *slot}, handshake->turn);
+    return handshake_queue_->wait({manager, step > 1 && step <= kHandshakeStepsMax, *slot}, handshake->may_proceed);
   };
-  const Status shaken = co_await handshake->socket->handshake(std::move(take_turn));
+  const Status shaken = co_await handshake->socket->handshake(std::move(wait_in_queue));
   handshake->timer.cancel();
   handshakes_.erase(handshake);
   slots.release(*slot);
@@ -245,7 +245,7 @@ void RpcServer::State::enter(std::unique_ptr<TlsSocket> secured, Caller caller,
     secured->tcp().set_option(tcp::socket::send_buffer_size(kAnonymousSendBufferBytes), ignored);
   }
   Connection::Limits limits = anonymous ? kAnonymousLimits : Connection::Limits();
-  if (anonymous || caller.identity->role == model::NodeRole::worker) limits.turns = turns_;
+  if (anonymous || caller.identity->role == model::NodeRole::worker) limits.turns = handshake_queue_;
   const auto connection = std::make_shared<CountedConnection>(std::move(secured), limits);
   if (anonymous && !connection->acquire_slot(anonymous_slots_, source)) {
     log("connection from " + caller.remote_address + " refused: too many without a certificate");

@@ -50,7 +50,7 @@ struct ServerOptions {
   // A worker needs two or three connections, and each can hold 20 MiB of frames.
   size_t connections_per_worker = 8;
   std::chrono::milliseconds handshake_timeout{10'000};
-  std::chrono::milliseconds collect_max{50};         // see ServerTurns
+  std::chrono::milliseconds collect_max{50};         // see HandshakeQueue
   std::chrono::milliseconds anonymous_life{60'000};  // a join takes seconds
 };
 

@@ -14,9 +14,9 @@ using sdk::json;
 using std::chrono::milliseconds;
 
 constexpr milliseconds kProbeTimeout{2'000};  // two must fit into a probe's 5 s
-constexpr milliseconds kTurnMax{2'000};       // more than a FUSE mount takes on a busy machine
-constexpr milliseconds kTurnGap{100};
-constexpr milliseconds kTurnCheckPeriod{50};
+constexpr milliseconds kLockWaitMax{2'000};       // more than a FUSE mount takes on a busy machine
+constexpr milliseconds kCallGap{100};
+constexpr milliseconds kLockCheckPeriod{50};
 
 std::string unanswered(const Request& request, milliseconds timeout) {
   return "no answer to " + request.method() + " within " + std::to_string(timeout.count()) + " ms";
@@ -81,13 +81,13 @@ std::unique_ptr<Request> Client::finish(const std::string& volume) {
 
 // Mounts and Unmounts run one at a time, with a gap. After each of them a background thread of
 // rclone 1.60 needs the plugin's lock, and rclone deadlocks if the next request gets that lock
-// first. Each request keeps our lock for kTurnMax at most, so that one volume that hangs doesn't
+// first. Each request keeps our lock for kLockWaitMax at most, so that one volume that hangs doesn't
 // block the others.
 void Client::send(const std::string& volume, std::unique_ptr<Request> request) {
   Request& sent = *request;
   std::unique_lock mount_lock(mount_mutex_, std::defer_lock);
   if (sent.method() == "VolumeDriver.Mount" || sent.method() == "VolumeDriver.Unmount") {
-    while (!mount_lock.try_lock_for(kTurnCheckPeriod)) sdk::end_if_unwanted();
+    while (!mount_lock.try_lock_for(kLockCheckPeriod)) sdk::end_if_unwanted();
     std::this_thread::sleep_until(next_mount_at_);
   }
   {
@@ -95,8 +95,8 @@ void Client::send(const std::string& volume, std::unique_ptr<Request> request) {
     open_[volume] = std::move(request);
   }
   if (!mount_lock) return;
-  sent.wait(kTurnMax);
-  next_mount_at_ = std::chrono::steady_clock::now() + kTurnGap;
+  sent.wait(kLockWaitMax);
+  next_mount_at_ = std::chrono::steady_clock::now() + kCallGap;
 }
 
 Answer Client::change(const std::string& verb, const std::string& volume, json arguments) {

@@ -39,7 +39,7 @@ class HelperProcess : public Engine, private host::HelperEvents {
     wanted.limits.address_space_bytes = options.address_space_bytes;
     SKEP_TRY_ASSIGN(helper_, host::Helper::spawn(file, plugin.identity, wanted, *this));
     const bool told =
-        turn_until([this] { return ready_ || refusal_ || gone_; }, Clock::now() + kLoadPatience);
+        step_until([this] { return ready_ || refusal_ || gone_; }, Clock::now() + kLoadPatience);
     if (refusal_) return fail(*refusal_);
     if (gone_) {
       return fail(ErrorKind::plugin_lost,
@@ -61,24 +61,24 @@ class HelperProcess : public Engine, private host::HelperEvents {
     if (!gone_) helper_->set_log_level(level);
   }
   bool wait_until(const std::function<bool()>& done, Clock::time_point until) override {
-    return turn_until([&] { return ledger_.with([&](Ledger&) { return done(); }); }, until);
+    return step_until([&] { return ledger_.with([&](Ledger&) { return done(); }); }, until);
   }
   bool end() override {
     if (gone_) return true;
     helper_->end();
-    if (turn_until([this] { return gone_; }, Clock::now() + patience_)) return true;
+    if (step_until([this] { return gone_; }, Clock::now() + patience_)) return true;
     kill();
     return false;
   }
   void kill() override {
     if (gone_) return;
     helper_->kill();
-    turn_until([this] { return gone_; }, Clock::now() + kProcessEndPatience);
+    step_until([this] { return gone_; }, Clock::now() + kProcessEndPatience);
   }
 
  private:
-  // Polls and calls turn() until `done()`. Runs at least once, to process pending input.
-  bool turn_until(const std::function<bool()>& done, Clock::time_point until) {
+  // Polls and calls step() until `done()`. Runs at least once, to process pending input.
+  bool step_until(const std::function<bool()>& done, Clock::time_point until) {
     for (bool first = true;; first = false) {
       if (!first && done()) return true;
       if (gone_) return done();
@@ -87,7 +87,7 @@ class HelperProcess : public Engine, private host::HelperEvents {
       if (!first && left <= 0) return false;
       pollfd socket{helper_->descriptor(), POLLIN, 0};
       const int wait = first ? 0 : static_cast<int>(std::min<int64_t>(left, 1'000));
-      if (poll(&socket, 1, wait) > 0) helper_->turn();
+      if (poll(&socket, 1, wait) > 0) helper_->step();
     }
   }
 

@@ -34,8 +34,8 @@
 namespace skep::host {
 namespace {
 
-constexpr size_t kTurnMax = size_t{1} << 20;           // bytes read from a socket in one batch
-constexpr size_t kPrintedTurnMax = 64u << 10;          // bytes read from a pipe in one batch
+constexpr size_t kBatchMax = size_t{1} << 20;           // bytes read from a socket in one batch
+constexpr size_t kPrintedBatchMax = 64u << 10;          // bytes read from a pipe in one batch
 constexpr size_t kFinalOutputMax = size_t{128} << 20;  // bytes read from a dead process
 constexpr uint32_t kTakenEvery = 64;                   // items per acknowledgement
 constexpr int64_t kClosedPatienceNs = 200'000'000;     // from socket EOF to process exit
@@ -120,7 +120,7 @@ struct Helper::Parts {
   ~Parts();
 
   Status watch();
-  void turn();
+  void step();
   void send(FrameHead head, std::string_view first = {}, std::string_view second = {},
             std::string_view rest = {});
   void kill() const { pidfd_send_signal(process.get(), SIGKILL, nullptr, 0); }
@@ -345,7 +345,7 @@ void Helper::Parts::await_end() {
   timerfd_settime(alarm.get(), 0, &when, nullptr);
 }
 
-void Helper::Parts::turn() {
+void Helper::Parts::step() {
   if (done) return;
   std::array<epoll_event, 4> ready{};
   const int count = epoll_wait(all.get(), ready.data(), static_cast<int>(ready.size()), 0);
@@ -355,10 +355,10 @@ void Helper::Parts::turn() {
     switch (static_cast<Mark>(event.data.u32)) {
       case Mark::socket:
         if ((event.events & EPOLLOUT) != 0) write_more();
-        if ((event.events & ~uint32_t{EPOLLOUT}) != 0 && !read_socket(kTurnMax)) await_end();
+        if ((event.events & ~uint32_t{EPOLLOUT}) != 0 && !read_socket(kBatchMax)) await_end();
         break;
       case Mark::printed:
-        read_printed(kPrintedTurnMax);
+        read_printed(kPrintedBatchMax);
         break;
       case Mark::process:
         ended = true;
@@ -442,8 +442,8 @@ pid_t Helper::pid() const {
 int Helper::descriptor() const {
   return parts_->all.get();
 }
-void Helper::turn() {
-  parts_->turn();
+void Helper::step() {
+  parts_->step();
 }
 
 void Helper::call(const Operation& operation, uint64_t number, std::string_view key,

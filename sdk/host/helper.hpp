@@ -1,10 +1,10 @@
 // The host's side of a driver in its own process: spawns the process, talks to it over a
 // socketpair, monitors it, and stops it.
 //
-// A Helper has no thread or event loop. The owner calls `turn()` when `descriptor()` is readable,
-// and turn() delivers the driver's pending output to HelperEvents. The daemon does this on its Asio
+// A Helper has no thread or event loop. The owner calls `step()` when `descriptor()` is readable,
+// and step() delivers the driver's pending output to HelperEvents. The daemon does this on its Asio
 // loop; the conformance kit polls. All calls except spawn() must come from one thread. Events come
-// only from turn().
+// only from step().
 //
 // The helper dies with its host, on the death signal or on socket EOF, whichever comes first. The
 // host detects a helper's death immediately, through its pidfd. `lost` then reports the signal or
@@ -78,11 +78,11 @@ class Helper {
   Helper& operator=(const Helper&) = delete;
 
   pid_t pid() const;
-  int descriptor() const;  // poll it and call turn() when readable; never read or write it
+  int descriptor() const;  // poll it and call step() when readable; never read or write it
   // Does all I/O that is possible without blocking, and calls HelperEvents. Each call reads a
   // bounded amount, so that a noisy driver can't starve other work; the descriptor then stays
   // readable. An event handler may call any method of this object except the destructor.
-  void turn();
+  void step();
 
   // Starts an operation; before ready() it is queued. The caller chooses `number` (1 to 2^63 - 1)
   // and never reuses it. `key` (at most SKEP_ID_MAX bytes) orders calls with effect `changes` in
@@ -98,7 +98,7 @@ class Helper {
   // Asks the helper to destroy the instance and exit; lost("exited with code 0") follows. The owner
   // chooses a timeout and calls kill() when it expires.
   void end();
-  void kill();  // SIGKILL; lost() follows from turn()
+  void kill();  // SIGKILL; lost() follows from step()
 
  private:
   struct Parts;

@@ -139,7 +139,7 @@ class Parser {
       piece.kind = Piece::Kind::text;
     } else if (const bool leaves = keyword("break"); leaves || keyword("continue")) {
       if (loops_ == 0) return bad_syntax("break or continue outside of a range");
-      piece.kind = leaves ? Piece::Kind::leave_loop : Piece::Kind::next_turn;
+      piece.kind = leaves ? Piece::Kind::leave_loop : Piece::Kind::next_iteration;
     } else {
       SKEP_TRY(assignment(piece, depth));
     }

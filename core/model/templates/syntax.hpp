@@ -28,7 +28,7 @@ struct Term {
 
 // Text, an action, or a block from its opening action to its {{end}}.
 struct Piece {
-  enum class Kind : uint8_t { text, action, conditional, with, loop, leave_loop, next_turn };
+  enum class Kind : uint8_t { text, action, conditional, with, loop, leave_loop, next_iteration };
   Kind kind = Kind::text;
   size_t line = 1;
   std::string text;

@@ -55,7 +55,7 @@ class Printer {
   }
 
  private:
-  enum class Jump : uint8_t { none, leave_loop, next_turn };
+  enum class Jump : uint8_t { none, leave_loop, next_iteration };
 
   Status spend(size_t bytes) { return spend_steps(budget_, bytes); }
 
@@ -148,8 +148,8 @@ class Printer {
       case Piece::Kind::leave_loop:
         jump_ = Jump::leave_loop;
         break;
-      case Piece::Kind::next_turn:
-        jump_ = Jump::next_turn;
+      case Piece::Kind::next_iteration:
+        jump_ = Jump::next_iteration;
         break;
     }
     return {};

@@ -55,7 +55,7 @@ struct Context {
   // statistics.
   async::BlockingWork kernel_reads{2};
   Records records{loop.get_executor()};
-  async::NameLocks role_turns{loop.get_executor()};  // see wait_for_turn() in routing.cpp
+  async::NameLocks role_locks{loop.get_executor()};  // see wait_for_role_lock() in routing.cpp
 };
 
 using Handler = Answer (*)(Context& context, const Request& request, Exchange& exchange);

@@ -50,15 +50,15 @@ class Pieces {
 
 }  // namespace
 
-struct ReadPool::Turns {
+struct ReadPool::Permits {
   // Counts a caller as waiting, until its read begins or is cancelled.
   struct Waiter {
-    explicit Waiter(Turns& all) : count(++all.waiting) {}
+    explicit Waiter(Permits& all) : count(++all.waiting) {}
     ~Waiter() { --count; }
     size_t& count;
   };
 
-  explicit Turns(asio::any_io_executor loop) : freed(std::move(loop)) {}
+  explicit Permits(asio::any_io_executor loop) : freed(std::move(loop)) {}
 
   // Reads that overlap share a snapshot while the store is unchanged: copying a large store takes
   // milliseconds.
@@ -79,12 +79,12 @@ struct ReadPool::Turns {
 };
 
 ReadPool::ReadPool(asio::any_io_executor loop)
-    : permits_(std::make_shared<Turns>(std::move(loop))), work_(kReadThreads) {}
+    : permits_(std::make_shared<Permits>(std::move(loop))), work_(kReadThreads) {}
 
 asio::awaitable<LargeRead> LargeRead::begin(Context& context) {
-  const std::shared_ptr<ReadPool::Turns> permits = context.reads.permits_;
-  const ReadPool::Turns::Waiter waiter(*permits);
-  while (permits->taken == ReadPool::kTurnsMax) co_await permits->freed.changed();
+  const std::shared_ptr<ReadPool::Permits> permits = context.reads.permits_;
+  const ReadPool::Permits::Waiter waiter(*permits);
+  while (permits->taken == ReadPool::kPermitsMax) co_await permits->freed.changed();
   co_return LargeRead(context);
 }
 
@@ -96,10 +96,10 @@ LargeRead::LargeRead(Context& context)
 }
 
 LargeRead::~LargeRead() {
-  end_turn();
+  return_permit();
 }
 
-void LargeRead::end_turn() {
+void LargeRead::return_permit() {
   if (!permits_) return;
   --permits_->taken;
   permits_->freed.notify();
@@ -118,7 +118,7 @@ asio::awaitable<Status> LargeRead::run(std::function<Status()> work) {
     return outcome;
   };
   const Status outcome = co_await work_.run(work_and_drop);
-  end_turn();
+  return_permit();
   co_return outcome;
 }
 

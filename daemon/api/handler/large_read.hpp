@@ -54,15 +54,15 @@ List list_of(std::vector<Row> rows, Print print) {
 // The threads and the permits that all large reads of one server share.
 class ReadPool {
  public:
-  static constexpr size_t kTurnsMax = 16;  // concurrent reads; each may keep an old snapshot
+  static constexpr size_t kPermitsMax = 16;  // concurrent reads; each may keep an old snapshot
 
   explicit ReadPool(asio::any_io_executor loop);
 
  private:
   friend class LargeRead;
-  struct Turns;
+  struct Permits;
 
-  std::shared_ptr<Turns> permits_;  // shared with the reads, whose frames may outlive the pool
+  std::shared_ptr<Permits> permits_;  // shared with the reads, whose frames may outlive the pool
   async::BlockingWork work_;
 };
 
@@ -71,7 +71,7 @@ class ReadPool {
 // the Context.
 class LargeRead {
  public:
-  // Waits until fewer than kTurnsMax reads are running, and then takes the snapshot.
+  // Waits until fewer than kPermitsMax reads are running, and then takes the snapshot.
   static asio::awaitable<LargeRead> begin(Context& context);
   LargeRead(LargeRead&&) noexcept = default;
   LargeRead& operator=(LargeRead&&) = delete;
@@ -101,10 +101,10 @@ class LargeRead {
   asio::awaitable<bool> deliver(asio::awaitable<bool> write);
   // Call this on a worker thread: freeing the rows of an old snapshot takes too long for the loop.
   void drop_snapshot() { snapshot_ = nullptr; }
-  void end_turn();
+  void return_permit();
 
   async::BlockingWork& work_;
-  std::shared_ptr<ReadPool::Turns> permits_;  // null once the permit is released
+  std::shared_ptr<ReadPool::Permits> permits_;  // null once the permit is released
   Result<std::shared_ptr<const store::View>> snapshot_;
   std::chrono::milliseconds stalled_{0};  // the total time spent waiting for the client
 };

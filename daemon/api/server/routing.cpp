@@ -146,9 +146,9 @@ bool waits_for_leader(const Route& route, const manager::Control& control) {
 // Lets the requests of a role below admin start one at a time, with other work between them. A
 // handler may run for milliseconds before it first waits, and a user may have hundreds of
 // connections.
-asio::awaitable<void> wait_for_turn(Context& context, Role role) {
+asio::awaitable<void> wait_for_role_lock(Context& context, Role role) {
   const std::string name(model::role_name(role));
-  const async::NameLocks::Guard lock = co_await context.role_turns.hold(name);
+  const async::NameLocks::Guard lock = co_await context.role_locks.hold(name);
   co_await async::yield_to_sockets();
 }
 
@@ -166,7 +166,7 @@ asio::awaitable<Response> response_of(const Route& route, Context& context, cons
       }
     }
     if (request.principal.role != Role::admin)
-      co_await wait_for_turn(context, request.principal.role);
+      co_await wait_for_role_lock(context, request.principal.role);
     Result<Response> response = co_await route.handler(context, request, exchange);
     if (!response) co_return error_response(response.error());
     co_return std::move(*response);

@@ -21,10 +21,10 @@ constexpr std::chrono::seconds kSilenceLimit{2};
 constexpr const char* kSilent = "the disk of this manager does not answer";
 // A batch of delivered entries ends with the entry that reaches this size. That is 3 000 erased
 // rows at most.
-constexpr size_t kTurnBytes = 64 << 10;
+constexpr size_t kBatchBytes = 64 << 10;
 // The pause between two batches. Receiving one message takes many iterations of the loop, and
 // without a pause each iteration would wait for a batch.
-constexpr std::chrono::milliseconds kTurnPause{1};
+constexpr std::chrono::milliseconds kBatchPause{1};
 
 raft::Tick now_tick() {
   return {static_cast<uint64_t>(base::mono_now() / kTick)};
@@ -374,13 +374,13 @@ void RaftMember::tell_entries() {
       told_ = before;  // reads must not treat this as fresh
       return step(raft::PersistFailed{{}, applied.error().message});
     }
-    if (started_ && bytes >= kTurnBytes) pause_entries();
+    if (started_ && bytes >= kBatchBytes) pause_entries();
   }
 }
 
 void RaftMember::pause_entries() {
   paused_ = true;
-  pause_timer_.expires_after(kTurnPause);
+  pause_timer_.expires_after(kBatchPause);
   pause_timer_.async_wait(background_.guard([this](const boost::system::error_code& error) {
     if (error) return;
     paused_ = false;

@@ -58,11 +58,11 @@ class AssignmentStreams : public std::enable_shared_from_this<AssignmentStreams>
   AssignmentStreams(boost::asio::io_context& loop, const store::View& view)
       : pacer_(view, [this] { wake(); }), pause_(loop) {}
   void wake();
-  void turn();
+  void run_batch();
 
   Pacer pacer_;
   boost::asio::steady_timer pause_;
-  bool posted_ = false;  // a call of turn() is posted
+  bool posted_ = false;  // a call of run_batch() is posted
 };
 
 namespace asio = boost::asio;
@@ -77,13 +77,13 @@ std::shared_ptr<AssignmentStreams> AssignmentStreams::start(asio::io_context& lo
 void AssignmentStreams::wake() {
   if (std::exchange(posted_, true)) return;
   asio::post(pause_.get_executor(), [weak = weak_from_this()] {
-    if (const auto self = weak.lock()) self->turn();
+    if (const auto self = weak.lock()) self->run_batch();
   });
 }
 
-void AssignmentStreams::turn() {
+void AssignmentStreams::run_batch() {
   posted_ = false;
-  const std::optional<std::chrono::milliseconds> pause = pacer_.turn(base::mono_time());
+  const std::optional<std::chrono::milliseconds> pause = pacer_.run_batch(base::mono_time());
   if (!pause) return;
   if (pause->count() == 0) return wake();
   pause_.expires_after(*pause);

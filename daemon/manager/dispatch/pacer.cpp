@@ -132,7 +132,7 @@ void Pacer::tell(model::NodeId node, const store::RowChange& change) {
   if (!stream.feed.follow(change)) return;
   const auto* task = std::get_if<store::Replaced<model::Task>>(&change);
   Round& round = endpoints_.next_round;
-  if (task && streams_.size() > kTurnItems &&
+  if (task && streams_.size() > kBatchItems &&
       stops_backend(*task, round.topics, sources_.endpoints.index().ingress())) {
     stream.feed.defer(task->after->id);
     round.stops.emplace_back(id, task->after->id);
@@ -147,10 +147,10 @@ void Pacer::enqueue(StreamId id, Stream& stream) {
   wake_();
 }
 
-std::optional<std::chrono::milliseconds> Pacer::turn(base::MonoTime now) {
+std::optional<std::chrono::milliseconds> Pacer::run_batch(base::MonoTime now) {
   constexpr std::chrono::milliseconds kAtOnce{0};
   const endpoints::Index& index = sources_.endpoints.index();
-  closed_.resize(closed_.size() - std::min(closed_.size(), kTurnItems));
+  closed_.resize(closed_.size() - std::min(closed_.size(), kBatchItems));
   if (index.busy()) note_topics(sources_.endpoints.follow({}), directory_);
   // Send nothing before the index is complete: nodes would remove the entries that are missing.
   if (!index.loaded()) return kAtOnce;
@@ -169,7 +169,7 @@ bool Pacer::serve(Lane& lane, base::MonoTime now) {
   size_t items = 0;
   size_t bytes = 0;
   for (size_t visits = 0; !lane.idle() && unsent_bytes_ < kUnsentBytesMax; ++visits) {
-    if (visits == kTurnVisits || items == kTurnItems || bytes >= kTurnBytes) return true;
+    if (visits == kBatchVisits || items == kBatchItems || bytes >= kBatchBytes) return true;
     if (lane.queue.empty()) {
       advance_round(lane);
       continue;

@@ -11,7 +11,7 @@
 // round.
 //
 // Followers have a pacer without streams, which keeps the endpoints ready for an election. No I/O:
-// the caller calls turn() and sends the items.
+// the caller calls run_batch() and sends the items.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -27,19 +27,19 @@ namespace skep::manager {
 
 class Pacer {
  public:
-  // A lane's budget for one call of turn(): a few milliseconds, with the writes that follow.
-  static constexpr size_t kTurnItems = 64;
-  static constexpr size_t kTurnBytes = 128 << 10;
-  static constexpr size_t kTurnVisits = 2'000;
+  // A lane's budget for one call of run_batch(): a few milliseconds, with the writes that follow.
+  static constexpr size_t kBatchItems = 64;
+  static constexpr size_t kBatchBytes = 128 << 10;
+  static constexpr size_t kBatchVisits = 2'000;
   // No item is made while this much waits for the nodes' sockets. A stream has one item at a time.
   static constexpr size_t kUnsentBytesMax = 128 << 20;
   // While this many streams are in the middle of a large state, new ones begin only slowly. If all
   // shared a full link, their heartbeats would time out, and each would have to start again.
   static constexpr size_t kUnfinishedMax = 32;
-  // The time between two calls of turn() while the lanes wait for their rates.
+  // The time between two calls of run_batch() while the lanes wait for their rates.
   static constexpr std::chrono::milliseconds kPause{10};
 
-  // `view` must outlive the pacer. `wake` asks for a turn(), which it must not run itself.
+  // `view` must outlive the pacer. `wake` asks for a run_batch(), which it must not run itself.
   Pacer(const store::View& view, std::function<void()> wake);
 
   // Opens a node's stream, and closes its previous one. `notify` is called when take() has an item
@@ -56,7 +56,7 @@ class Pacer {
   void follow(const std::vector<store::RowChange>& changes);
   // Does a bounded amount of work. Returns the time until the next call; nullopt if no work
   // remains.
-  std::optional<std::chrono::milliseconds> turn(base::MonoTime now);
+  std::optional<std::chrono::milliseconds> run_batch(base::MonoTime now);
 
  private:
   struct Stream {
@@ -100,7 +100,7 @@ class Pacer {
   FeedSources sources_;
   std::function<void()> wake_;
   Streams streams_;
-  std::vector<Streams::node_type> closed_;  // turn() frees a few at a time
+  std::vector<Streams::node_type> closed_;  // run_batch() frees a few at a time
   std::unordered_map<model::NodeId, StreamId> stream_of_;
   std::set<std::pair<model::NodeId, model::VolumeId>> volumes_;  // each node's cluster volumes
   StreamId last_stream_ = 0;

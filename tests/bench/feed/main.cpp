@@ -32,7 +32,7 @@ struct FeedBench {
     now += Pacer::kPause;
     while (true) {
       std::optional<std::chrono::milliseconds> pause;
-      timed([&] { pause = pacer->turn(now); });
+      timed([&] { pause = pacer->run_batch(now); });
       if (notified.empty() && (!pause || pause->count() > 0)) return pause.has_value();
       for (const StreamId id : std::exchange(notified, {})) {
         ++items;

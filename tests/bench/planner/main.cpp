@@ -31,8 +31,8 @@ using namespace std::chrono_literals;
 using model::TaskState;
 
 constexpr size_t kSamples = 21;
-constexpr size_t kReportsPerTurn = 1000;  // the batch size of a leader's queue
-constexpr size_t kServicesPerTurn = 100;
+constexpr size_t kReportsPerBatch = 1000;  // the batch size of a leader's queue
+constexpr size_t kServicesPerBatch = 100;
 
 double cpu_ms() {
   timespec time{};
@@ -181,7 +181,7 @@ class Cluster {
   void nodes_obey() {
     while (!orders_.empty()) {
       ask([&](store::Draft& draft) {
-        for (size_t i = 0; i < kReportsPerTurn && !orders_.empty(); ++i, orders_.pop_front()) {
+        for (size_t i = 0; i < kReportsPerBatch && !orders_.empty(); ++i, orders_.pop_front()) {
           const store::Row<model::Task> task = draft.task(orders_.front());
           if (task && has_order(*task) && !draft.node(task->node)->status.down_since)
             report(draft, *task, std::min(task->desired, TaskState::shutdown));
@@ -204,7 +204,7 @@ class Cluster {
   void create_services() {
     while (services_.size() < shape_.services) {
       turn([&](store::Draft& draft) {
-        for (size_t i = 0; i < kServicesPerTurn && services_.size() < shape_.services; ++i) {
+        for (size_t i = 0; i < kServicesPerBatch && services_.size() < shape_.services; ++i) {
           const auto spec =
               spec_of("web" + std::to_string(services_.size()), shape_.tasks / shape_.services);
           services_.push_back(planner::create_service(draft, spec, ids_).value());

@@ -177,7 +177,7 @@ struct Process {
     while (!done()) {
       pollfd waiting{helper->descriptor(), POLLIN, 0};
       if (poll(&waiting, 1, 10'000) != 1) give_up("the helper says nothing");
-      helper->turn();
+      helper->step();
     }
   }
   void trip(const host::Operation& operation, std::string_view request) {

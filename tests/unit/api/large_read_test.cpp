@@ -83,7 +83,7 @@ TEST_CASE("a client that leaves in the middle of a list holds nothing") {
 TEST_CASE("when all permits are taken, a client that doesn't read is cut off and can tell") {
   BusyWorld world;
   std::vector<Client> stalled;
-  for (size_t i = 0; i < ReadPool::kTurnsMax; ++i) stalled.push_back(world.begin_list("HTTP/1.1"));
+  for (size_t i = 0; i < ReadPool::kPermitsMax; ++i) stalled.push_back(world.begin_list("HTTP/1.1"));
   Client late = world.begin_list("HTTP/1.1");
   const std::string last_chunk = "]\r\n0\r\n\r\n";
   CHECK(world.body_of(late).ends_with(last_chunk));
@@ -97,7 +97,7 @@ TEST_CASE("when all permits are taken, a client that doesn't read is cut off and
 TEST_CASE("when all permits are taken, a client that reads slowly is cut off too") {
   BusyWorld world;
   std::vector<Client> slow;
-  for (size_t i = 0; i < ReadPool::kTurnsMax; ++i) slow.push_back(world.begin_list("HTTP/1.1"));
+  for (size_t i = 0; i < ReadPool::kPermitsMax; ++i) slow.push_back(world.begin_list("HTTP/1.1"));
   Client late = world.connect();
   asio::write(late, asio::buffer(std::string("GET /tasks HTTP/1.0\r\n\r\n")));
   // Each round leaves the server waiting for a second, and then takes a tenth of each list at most.

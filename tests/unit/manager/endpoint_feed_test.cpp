@@ -63,7 +63,7 @@ struct FedNode {
   }
   // Lets the pacer finish its work, and passes on one item. Returns its size, or 0 without an item.
   size_t deliver_item() {
-    while (pacer->turn(now += Pacer::kPause)) continue;
+    while (pacer->run_batch(now += Pacer::kPause)) continue;
     const std::optional<std::string> text = pacer->take(stream);
     if (!text) return 0;
     pacer->sent(stream);
@@ -361,7 +361,7 @@ struct FedCrowd : FedNode {
   }
   // Runs the pacer for as long as no pause is due.
   size_t read_at_once() {
-    while (pacer->turn(now) == std::chrono::milliseconds(0)) continue;
+    while (pacer->run_batch(now) == std::chrono::milliseconds(0)) continue;
     return read();
   }
 
@@ -373,8 +373,8 @@ TEST_CASE_METHOD(FedCrowd, "many changes cost each node few items, and a batch s
   size_t items = 0;
   for (uint32_t number = 3; number < 103; ++number) {
     apply({store::upsert(task(number, there))});
-    pacer->turn(now += std::chrono::milliseconds(1));
-    CHECK(notified.size() <= Pacer::kTurnItems);
+    pacer->run_batch(now += std::chrono::milliseconds(1));
+    CHECK(notified.size() <= Pacer::kBatchItems);
     items += read();
   }
   deliver();
@@ -411,9 +411,9 @@ TEST_CASE_METHOD(FedNode, "few nodes get a large state at a time, but slow ones 
   deliver();
   size_t served = 0;
   for (uint64_t node = 0; node < 100; ++node) pacer->open({{9, node}}, {}, [&] { ++served; });
-  while (pacer->turn(now) == std::chrono::milliseconds(0)) continue;
+  while (pacer->run_batch(now) == std::chrono::milliseconds(0)) continue;
   CHECK(served == Pacer::kUnfinishedMax + 1);
-  while (pacer->turn(now += Pacer::kPause)) continue;
+  while (pacer->run_batch(now += Pacer::kPause)) continue;
   CHECK(served == 100);
 }
 
@@ -437,8 +437,8 @@ TEST_CASE_METHOD(FedCrowd, "nodes that don't read hold a bounded number of bytes
   web.name.resize(200'000, 'w');
   apply({store::upsert(web)});
   size_t bytes = 0;
-  for (size_t turn = 0, taken = 0; turn < kNodes; ++turn) {
-    pacer->turn(now += Pacer::kPause);
+  for (size_t batch = 0, taken = 0; batch < kNodes; ++batch) {
+    pacer->run_batch(now += Pacer::kPause);
     while (taken < notified.size()) bytes += pacer->take(notified[taken++])->size();
   }
   CHECK(bytes < Pacer::kUnsentBytesMax + AssignmentFeed::kItemBytes);

@@ -24,7 +24,7 @@ namespace {
 class Restless final : public planner::Module {
  public:
   std::string_view name() const override { return "restless"; }
-  void decide(store::Draft& draft, model::WallTime, planner::Turn&) override {
+  void decide(store::Draft& draft, model::WallTime, planner::Batch&) override {
     const store::Row<model::Service> service = draft.service_by_name("restless");
     if (!service) return;
     model::Service changed = *service;

@@ -12,11 +12,11 @@ namespace {
 using namespace std::chrono_literals;
 using model::TaskState;
 
-constexpr size_t kShortTurn = 120;
+constexpr size_t kShortBatch = 120;
 
 // A batch has room for about twenty tasks, and each call runs only one batch.
 struct StepwiseWorld : World {
-  explicit StepwiseWorld(size_t count = 40) : World(count, kShortTurn) { finish(); }
+  explicit StepwiseWorld(size_t count = 40) : World(count, kShortBatch) { finish(); }
 
   void settle() {
     for (uint64_t before = 0; std::exchange(before, entries()) != entries();) {
@@ -41,7 +41,7 @@ TEST_CASE(
   StepwiseWorld world;
   const model::ServiceId web = world.create("web", 800);
   const auto interrupt = [&] {
-    for (int turn = 0; turn < 9; ++turn) world.pass(1ms);
+    for (int batch = 0; batch < 9; ++batch) world.pass(1ms);
     REQUIRE(world.unfinished());
     world.plan_without_commit();
     world.settle();
@@ -172,8 +172,8 @@ TEST_CASE("a job isn't complete for its dependants while it has slots yet to be 
   model::ServiceSpec spec = World::spec("job", 0);
   spec.mode = GENERATE(model::Mode(model::GlobalJob{}), model::Mode(model::ReplicatedJob{0, 200}));
   const model::ServiceId job = world.create(spec);
-  for (int turn = 0; world.count(job, TaskState::complete) < 200; ++turn) {
-    REQUIRE(turn < 1000);
+  for (int batch = 0; world.count(job, TaskState::complete) < 200; ++batch) {
+    REQUIRE(batch < 1000);
     REQUIRE(world.store().service(waiting)->wait);
     world.ask([&](store::Draft& draft) {
       for (const auto& task : world.tasks(job)) {

@@ -72,7 +72,7 @@ TEST_CASE_METHOD(ClaimsWorld, "a claim ends when its node finds that the volume 
 }
 
 TEST_CASE("the claims of many tasks with many volumes are written in several batches") {
-  World world(1, planner::kTurnReads);
+  World world(1, planner::kBatchReads);
   model::ServiceSpec wanted = World::spec("db", 30);
   for (int i = 0; i < 100; ++i) {
     const std::string name = "data" + std::to_string(i);
@@ -100,8 +100,8 @@ TEST_CASE_METHOD(ClaimsWorld, "only the oldest unused claims are dropped") {
   store::Draft draft(store());
   const auto claims_module = planner::make_volume_claims(2);
   claims_module->start(draft);
-  planner::Turn turn;
-  claims_module->decide(draft, now(), turn);
+  planner::Batch batch;
+  claims_module->decide(draft, now(), batch);
   CHECK(claims(draft) == Names{"used@node2", "b@node2", "c@node2"});
 }
 

@@ -15,7 +15,7 @@ model::ServiceSpec heavy_spec(uint64_t replicas) {
 }
 
 TEST_CASE("a batch creates few heavy tasks, and a usual service does not wait for them") {
-  World world(3, planner::kTurnReads);
+  World world(3, planner::kBatchReads);
   const model::ServiceId heavy = world.create(heavy_spec(200));
   CHECK(world.tasks(heavy).size() < 20);
   CHECK(world.spread(world.create("usual", 3)).size() == 3);

@@ -8,8 +8,8 @@ namespace skep::test {
 
 using model::TaskState;
 
-World::World(size_t nodes, std::optional<size_t> turn_reads)
-    : planner_(ids_, turn_reads.value_or(planner::kTurnReads)), stepwise_(turn_reads) {
+World::World(size_t nodes, std::optional<size_t> batch_reads)
+    : planner_(ids_, batch_reads.value_or(planner::kBatchReads)), stepwise_(batch_reads) {
   planner_.reset(store_);
   ask([&](store::Draft& draft) {
     model::Cluster cluster;

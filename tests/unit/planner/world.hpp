@@ -42,8 +42,8 @@ class CountingIds final : public model::IdSource {
 
 class World {
  public:
-  // With a `turn_reads` of its own, each call runs a single batch and may leave work for the next.
-  explicit World(size_t nodes, std::optional<size_t> turn_reads = std::nullopt);
+  // With a `batch_reads` of its own, each call runs a single batch and may leave work for the next.
+  explicit World(size_t nodes, std::optional<size_t> batch_reads = std::nullopt);
 
   // Calls `request(draft, arguments...)`, plans and applies. Returns what the request returned.
   template <class Request, class... Arguments>

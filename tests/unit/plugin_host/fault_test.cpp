@@ -122,9 +122,9 @@ TEST_CASE("a helper's memory has a limit") {
 TEST_CASE("an invalid completion is detected in the helper and logged") {
   ReadyDriver driver("fake-crashes");
   CHECK(driver.misbehave("twice").reply == "\"first\"");
-  CHECK(driver.turn_until([&] { return driver.told("operation 1 was completed more than once"); }));
+  CHECK(driver.step_until([&] { return driver.told("operation 1 was completed more than once"); }));
   CHECK(driver.misbehave("after_return").status == SKEP_E_BUSY);
-  CHECK(driver.turn_until([&] { return driver.told("operation 2 was completed more than once"); }));
+  CHECK(driver.step_until([&] { return driver.told("operation 2 was completed more than once"); }));
   CHECK(driver.misbehave("unknown").reply == "{}");
   CHECK(driver.told("operation 3735928559 was completed more than once, or was never started"));
   CHECK(driver.misbehave("forge_item").reply == "{}");
@@ -149,16 +149,16 @@ TEST_CASE("a call that hangs or spins blocks no other, and a kill ends it") {
 TEST_CASE("with every thread hung in the driver, calls queue and control frames get through") {
   ReadyDriver driver("fake-crashes");
   const uint64_t stream = driver.begin(CRASHES(misbehave), "\"emit_without_end\"");
-  REQUIRE(driver.turn_until([&] { return driver.item_count > 0; }));
+  REQUIRE(driver.step_until([&] { return driver.item_count > 0; }));
   // 32 run at most: the stream, 31 of these, and the others queue.
   for (int count = 0; count < 40; ++count) driver.begin(CRASHES(misbehave), "\"hang\"");
   const uint64_t queued = driver.begin(CRASHES(echo), "1");
-  CHECK_FALSE(driver.turn_until([&] { return driver.ends.contains(queued); }, milliseconds(200)));
+  CHECK_FALSE(driver.step_until([&] { return driver.ends.contains(queued); }, milliseconds(200)));
   driver.helper->cancel(stream);
   CHECK(driver.end_of(stream).status == SKEP_E_CANCELLED);
   // The shutdown request is read too. It waits for the hanging calls until the host gives up.
   driver.helper->end();
-  CHECK_FALSE(driver.turn_until([&] { return driver.is_lost; }, milliseconds(200)));
+  CHECK_FALSE(driver.step_until([&] { return driver.is_lost; }, milliseconds(200)));
   driver.helper->kill();
   CHECK(driver.how_lost() == "killed by signal 9 (Killed)");
 }
@@ -170,7 +170,7 @@ TEST_CASE("a driver that closes the host's socket is lost with the next frame") 
   const auto until = steady_clock::now() + skep::test::kPatience;
   while (!driver.is_lost && steady_clock::now() < until) {
     driver.begin(CRASHES(echo), "1");
-    driver.turn_until([&] { return driver.is_lost; }, milliseconds(50));
+    driver.step_until([&] { return driver.is_lost; }, milliseconds(50));
   }
   // The helper exits by itself, unless the host times out first.
   CHECK((driver.how_lost() == "exited with code 3" ||
@@ -184,9 +184,9 @@ TEST_CASE("a driver that closes the host's socket is lost with the next frame") 
 TEST_CASE("a driver that prints endlessly is throttled and keeps serving") {
   ReadyDriver driver("fake-crashes");
   driver.begin(CRASHES(misbehave), "\"print_without_end\"");
-  REQUIRE(driver.turn_until([&] { return driver.printed_count > 1000; }));
+  REQUIRE(driver.step_until([&] { return driver.printed_count > 1000; }));
   CHECK(driver.lives());
-  CHECK(driver.turn_until([&] {
+  CHECK(driver.step_until([&] {
     return std::any_of(driver.output.begin(), driver.output.end(), [](const std::string& line) {
       return line.find("further lines were dropped") != std::string::npos;
     });
@@ -198,11 +198,11 @@ TEST_CASE("a driver that logs endlessly keeps serving") {
   for (int count = 0; count < 3; ++count) {
     driver.begin(CRASHES(misbehave), "\"log_without_end\"");
   }
-  REQUIRE(driver.turn_until([&] { return driver.log_count > 5000; }));
+  REQUIRE(driver.step_until([&] { return driver.log_count > 5000; }));
   // Provoke partially written log lines, with replies queued behind them.
   const std::string document(20'000, 'd');
   for (int count = 0; count < 200; ++count) driver.begin(CRASHES(echo), document);
-  REQUIRE(driver.turn_until([&] { return driver.is_lost || driver.ends.size() == 200; }));
+  REQUIRE(driver.step_until([&] { return driver.is_lost || driver.ends.size() == 200; }));
   CHECK(driver.ends[driver.last].reply == document);
   for (const uint64_t stream : {1, 2, 3}) driver.helper->cancel(stream);
   CHECK(driver.end_of(1).status == SKEP_E_CANCELLED);

@@ -74,7 +74,7 @@ class HelperDriver : public host::HelperEvents {
   }
 
   // Polls until `done` or the timeout. Returns whether it is done.
-  bool turn_until(const std::function<bool()>& done,
+  bool step_until(const std::function<bool()>& done,
                   std::chrono::milliseconds at_most = kPatience) {
     const auto end = std::chrono::steady_clock::now() + at_most;
     while (!done()) {
@@ -83,12 +83,12 @@ class HelperDriver : public host::HelperEvents {
       if (left.count() <= 0) return false;
       pollfd waiting{helper->descriptor(), POLLIN, 0};
       poll(&waiting, 1, static_cast<int>(left.count()));
-      helper->turn();
+      helper->step();
     }
     return true;
   }
   void until_ready() {
-    REQUIRE(turn_until([this] { return is_ready || is_lost || refusal; }));
+    REQUIRE(step_until([this] { return is_ready || is_lost || refusal; }));
     INFO(how);
     REQUIRE(is_ready);
   }
@@ -106,7 +106,7 @@ class HelperDriver : public host::HelperEvents {
   }
   // Waits for operation `number` to complete.
   End end_of(uint64_t number, std::chrono::milliseconds at_most = kPatience) {
-    if (!turn_until([&] { return is_lost || ends.contains(number); }, at_most)) return {};
+    if (!step_until([&] { return is_lost || ends.contains(number); }, at_most)) return {};
     return ends.contains(number) ? ends[number] : End{number, SKEP_E_PLUGIN_LOST, {}, how};
   }
   End misbehave(const std::string& way, std::chrono::milliseconds at_most = kPatience) {
@@ -114,7 +114,7 @@ class HelperDriver : public host::HelperEvents {
   }
   bool lives() { return end_of(begin(CRASHES(echo), "1")).reply == "1"; }
   std::string how_lost() {
-    REQUIRE(turn_until([this] { return is_lost; }));
+    REQUIRE(step_until([this] { return is_lost; }));
     return how;
   }
   bool told(const std::string& what) const {

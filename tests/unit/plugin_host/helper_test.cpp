@@ -112,24 +112,24 @@ TEST_CASE("many concurrent calls all complete, although the socket takes only so
   const std::string document(10'000, 'd');
   constexpr uint64_t kCount = 500;
   for (uint64_t number = 0; number < kCount; ++number) driver.begin(CRASHES(echo), document);
-  CHECK(driver.turn_until([&] { return driver.ends.size() == kCount; }));
+  CHECK(driver.step_until([&] { return driver.ends.size() == kCount; }));
   for (const auto& [number, end] : driver.ends) CHECK(end.reply == document);
 }
 
 TEST_CASE("calls with one key run serially and in order, and others overlap") {
   ReadyDriver driver("fake-behaviour");
   for (int count = 0; count < 4; ++count) driver.begin(BEHAVIOUR(sleeps), "", "k");
-  REQUIRE(driver.turn_until([&] { return driver.ends.size() == 4; }));
+  REQUIRE(driver.step_until([&] { return driver.ends.size() == 4; }));
   CHECK(driver.ends[4].reply == "1");  // at most one was inside
   CHECK(driver.order == std::vector<uint64_t>{1, 2, 3, 4});
   for (const char* key : {"a", "b", "c", "d"}) driver.begin(BEHAVIOUR(sleeps), "4", key);
-  REQUIRE(driver.turn_until([&] { return driver.ends.size() == 8; }));
+  REQUIRE(driver.step_until([&] { return driver.ends.size() == 8; }));
   CHECK(driver.ends[8].reply == "4");
   // Read-only calls aren't serialised by key.
   auto reading = BEHAVIOUR(sleeps);
   reading.effect = Effect::reads;
   for (int count = 0; count < 6; ++count) driver.begin(reading, "6", "k");
-  REQUIRE(driver.turn_until([&] { return driver.ends.size() == 14; }));
+  REQUIRE(driver.step_until([&] { return driver.ends.size() == 14; }));
   CHECK(driver.ends[14].reply == "6");
 }
 
@@ -139,7 +139,7 @@ TEST_CASE("32 calls run at a time, and the rest queue") {
   for (uint64_t number = 0; number < kCount; ++number) {
     driver.begin(BEHAVIOUR(sleeps), "32", "k" + std::to_string(number));
   }
-  REQUIRE(driver.turn_until([&] { return driver.ends.size() == kCount; }));
+  REQUIRE(driver.step_until([&] { return driver.ends.size() == kCount; }));
   CHECK(driver.ends[kCount].reply == "32");
 }
 
@@ -174,7 +174,7 @@ TEST_CASE("a stream is paused after 256 unread items and resumes when they are r
   CHECK(first < 2000);
   // A stream that ignores the pause blocks on the socket, so its memory doesn't grow.
   const uint64_t stream = driver.begin(CRASHES(misbehave), "\"emit_without_end\"");
-  REQUIRE(driver.turn_until([&] { return driver.item_count > 20'000; }));
+  REQUIRE(driver.step_until([&] { return driver.item_count > 20'000; }));
   CHECK(driver.lives());
   driver.helper->cancel(stream);
   CHECK(driver.end_of(stream).status == SKEP_E_CANCELLED);
@@ -208,9 +208,9 @@ TEST_CASE("metrics arrive aggregated, and output arrives line by line") {
   ReadyDriver driver("fake-crashes");
   driver.misbehave("count");
   const std::map<std::string, int64_t> wanted = {{"turns", 5}, {"level.now", -4}};
-  CHECK(driver.turn_until([&] { return driver.figures == wanted; }));
+  CHECK(driver.step_until([&] { return driver.figures == wanted; }));
   driver.misbehave("print");
-  REQUIRE(driver.turn_until([&] { return driver.output.size() >= 3; }));
+  REQUIRE(driver.step_until([&] { return driver.output.size() >= 3; }));
   const std::set<std::string> lines(driver.output.begin(), driver.output.end());
   CHECK(lines == std::set<std::string>{"to standard error", "to standard output", "bad ? byte"});
 }
@@ -239,7 +239,7 @@ TEST_CASE("a helper starts with the lowest allowed limits and serves concurrent 
     for (const char* key : {"a", "b", "c", "d", "e", "f", "g", "h"}) {
       driver.begin(BEHAVIOUR(sleeps), "", key);
     }
-    CHECK(driver.turn_until([&] { return driver.ends.size() == 8; }));
+    CHECK(driver.step_until([&] { return driver.ends.size() == 8; }));
     for (const auto& [number, end] : driver.ends) CHECK(end.status == SKEP_OK);
   }
 }
@@ -250,7 +250,7 @@ TEST_CASE("a stopped helper destroys its instance and exits cleanly") {
   driver.helper->end();
   CHECK(driver.how_lost() == "exited with code 0");
   CHECK(driver.ends[1].status == SKEP_E_CANCELLED);
-  driver.helper->turn();  // nothing more comes
+  driver.helper->step();  // nothing more comes
   driver.begin(BEHAVIOUR(echo), "{}");
   CHECK(driver.ends.size() == 1);
 }

@@ -36,11 +36,11 @@ class Quiet : public host::HelperEvents {
   bool answered = false;
 };
 
-void turn_until(host::Helper& helper, const bool& done) {
+void step_until(host::Helper& helper, const bool& done) {
   while (!done) {
     pollfd waiting{helper.descriptor(), POLLIN, 0};
     poll(&waiting, 1, -1);
-    helper.turn();
+    helper.step();
   }
 }
 
@@ -53,7 +53,7 @@ Status go(const std::string& path, const std::string& way) {
   Quiet events;
   SKEP_TRY_ASSIGN(std::unique_ptr<host::Helper> helper,
                   host::Helper::spawn(file, identity, options, events));
-  turn_until(*helper, events.is_ready);
+  step_until(*helper, events.is_ready);
   host::Operation operation;
   operation.interface = SKEP_TEST_CRASHES;
   operation.offset = offsetof(skep_test_crashes, misbehave);
@@ -61,7 +61,7 @@ Status go(const std::string& path, const std::string& way) {
   // A reply to this later call shows that the driver has entered the first.
   operation.offset = offsetof(skep_test_crashes, echo);
   helper->call(operation, 2, {}, host::kNoDeadline, "1");
-  turn_until(*helper, events.answered);
+  step_until(*helper, events.answered);
   std::printf("%d\n", helper->pid());
   std::fflush(stdout);
   for (;;) poll(nullptr, 0, -1);

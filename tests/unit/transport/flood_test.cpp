@@ -7,8 +7,8 @@
 
 #include "daemon/base/async/in_steps.hpp"
 #include "daemon/base/async/signal.hpp"
+#include "daemon/transport/handshake_queue.hpp"
 #include "daemon/transport/server_peer.hpp"
-#include "daemon/transport/server_turns.hpp"
 #include "tests/unit/transport/world.hpp"
 
 namespace skep::transport::flood_test {
@@ -148,7 +148,7 @@ TEST_CASE("a manager gets through when nodes hold all slots for handshakes") {
 
 TEST_CASE("a busy server takes managers first, then begun handshakes, then the newest") {
   asio::io_context loop;
-  const auto turns = std::make_shared<ServerTurns>(loop.get_executor(), 1h);
+  const auto turns = std::make_shared<HandshakeQueue>(loop.get_executor(), 1h);
   std::list<async::Signal> signals;
   std::vector<uint64_t> order;
   for (uint64_t n = 1; n <= 100; ++n) {
@@ -158,7 +158,7 @@ TEST_CASE("a busy server takes managers first, then begun handshakes, then the n
   }
   loop.run();
   REQUIRE(order.size() == 100);
-  const auto waited = order.begin() + ServerTurns::kStepsPerIteration;
+  const auto waited = order.begin() + HandshakeQueue::kStepsPerIteration;
   CHECK(std::vector(waited, waited + 4) == std::vector<uint64_t>{50, 60, 100, 99});
 }
 
@@ -180,12 +180,12 @@ TEST_CASE("a manager's request doesn't wait behind those of a crowd") {
                    [&](const std::exception_ptr&, const auto& answer) { answered += !!answer; });
   }
   flood.world.until([&] { return answered == kCrowd + 1; });
-  CHECK(served_before.value() <= ServerTurns::kReadsPerIteration);
+  CHECK(served_before.value() <= HandshakeQueue::kReadsPerIteration);
 }
 
 TEST_CASE("reads are served although new ones keep coming") {
   asio::io_context loop;
-  const auto turns = std::make_shared<ServerTurns>(loop.get_executor(), 1ms);
+  const auto turns = std::make_shared<HandshakeQueue>(loop.get_executor(), 1ms);
   int served = 0;
   for (int iteration = 0; iteration < 50'000 && served < 1'000; ++iteration) {
     for (int i = 0; i < 128; ++i) turns->read([&] { ++served; });

@@ -22,11 +22,11 @@ namespace skep::planner {
 
 // A module's allowance for one batch, in reads (core/store/budget.hpp): about 600 new tasks, or ten
 // milliseconds.
-inline constexpr size_t kTurnReads = 3000;
+inline constexpr size_t kBatchReads = 3000;
 
 // What one module may still do in this batch.
-struct Turn {
-  explicit Turn(size_t reads = kTurnReads)
+struct Batch {
+  explicit Batch(size_t reads = kBatchReads)
       : fresh(reads), backlog(reads), deadlines(reads / store::kReadsPerWrite + 1) {}
 
   size_t fresh;      // reads for work that came up in this batch
@@ -51,7 +51,7 @@ class DueSet {
   // Calls `check(key, budget)` for the new keys in order, and then for the backlog in rotation.
   // `check` returns whether it is done with the key, and must advance if the budget isn't spent.
   template <class Check>
-  void work_off(const store::Draft& draft, Turn& batch, const Check& check) {
+  void work_off(const store::Draft& draft, Batch& batch, const Check& check) {
     const auto attempt = [&](Key key, size_t share, size_t& allowance) {
       store::Budget budget(draft, std::min(share, allowance));
       if (allowance == 0 || !check(key, budget)) defer(key);

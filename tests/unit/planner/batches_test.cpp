@@ -22,7 +22,7 @@ using model::TaskState;
 class RandomEvents {
  public:
   explicit RandomEvents(uint64_t seed)
-      : random_(seed), world_(3, seed % 4 == 0 ? planner::kTurnReads : random_.between(2, 30)) {
+      : random_(seed), world_(3, seed % 4 == 0 ? planner::kBatchReads : random_.between(2, 30)) {
     REQUIRE(world_.add_network("net"));
   }
 
@@ -145,8 +145,8 @@ class RandomEvents {
   }
 
   void finish() {
-    for (int turn = 0; world_.unfinished(); ++turn) {
-      if (turn > 1000) FAIL("the planner never finishes:\n" << rows());
+    for (int batch = 0; world_.unfinished(); ++batch) {
+      if (batch > 1000) FAIL("the planner never finishes:\n" << rows());
       world_.pass(0s);
     }
   }

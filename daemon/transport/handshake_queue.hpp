@@ -26,7 +26,7 @@
 
 namespace skep::transport {
 
-class ServerTurns : public std::enable_shared_from_this<ServerTurns> {
+class HandshakeQueue : public std::enable_shared_from_this<HandshakeQueue> {
  public:
   static constexpr int kStepsPerIteration = 12;
   static constexpr int kReadsPerIteration = 256;
@@ -42,7 +42,7 @@ class ServerTurns : public std::enable_shared_from_this<ServerTurns> {
   };
 
   // After collecting reads for `collect_max`, the server runs them for one iteration.
-  ServerTurns(boost::asio::any_io_executor loop, std::chrono::milliseconds collect_max)
+  HandshakeQueue(boost::asio::any_io_executor loop, std::chrono::milliseconds collect_max)
       : loop_(std::move(loop)), collect_max_(collect_max) {}
 
   // Returns when a step of a handshake may run. To give up earlier, notify `wake`.
