@@ -202,7 +202,7 @@ Result<std::vector<MovingVolume>> check_move(const Daemon& daemon, const VolumeL
     SKEP_TRY(check_movable(from));
     const auto no_archive = [](std::string_view) { return Status(); };
     SKEP_TRY_ASSIGN(const VolumeRead size,
-                    read_volume(from, "measure?users=refuse-plain", no_archive, CopyBar(name, 0)));
+                    read_volume(from, "measure?users=refuse-standalone", no_archive, CopyBar(name, 0)));
     all.bytes += size.bytes;
     all.files += size.files;
     to.name = name;

@@ -139,7 +139,7 @@ std::string chosen_mac(const TaskSpec& container, const std::string& target) {
   return "";
 }
 
-Status add_plain_network(std::vector<NetworkAttachment>& networks, NetworkAttachment added) {
+Status add_standalone_network(std::vector<NetworkAttachment>& networks, NetworkAttachment added) {
   TaskSpec next;
   next.networks = networks;
   if (joins(next, kHostNetwork) || added.target == kHostNetwork)
@@ -181,7 +181,7 @@ Status add_plain_network(std::vector<NetworkAttachment>& networks, NetworkAttach
   return {};
 }
 
-bool remove_plain_network(std::vector<NetworkAttachment>& networks, const std::string& target) {
+bool remove_standalone_network(std::vector<NetworkAttachment>& networks, const std::string& target) {
   const auto is_it = [&](const NetworkAttachment& one) { return one.target == target; };
   if (networks.empty() ? target != kBridgeNetwork : std::erase_if(networks, is_it) == 0)
     return false;
@@ -201,14 +201,14 @@ std::vector<std::string> user_networks_of(const TaskSpec& container) {
   return ids;
 }
 
-TaskInterface plain_interface(const TaskSpec& container, const std::string& target) {
+TaskInterface standalone_interface(const TaskSpec& container, const std::string& target) {
   bool has_eth0 = is_on_bridge(container);
   for (const NetworkAttachment& network : container.networks) {
     TaskInterface own;
     own.name = chosen_interface_name(network);
     if (own.name == "eth0") has_eth0 = false;
     if (network.target != target || own.name.empty()) continue;
-    static_cast<void>(add_interface_sysctls(network, own));  // validated by add_plain_network()
+    static_cast<void>(add_interface_sysctls(network, own));  // validated by add_standalone_network()
     return own;
   }
   return {has_eth0 ? "eth0" : kGatewayInterface};

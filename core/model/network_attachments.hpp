@@ -57,15 +57,15 @@ std::string chosen_mac(const TaskSpec& container, const std::string& target);
 
 // Adds a network, or replaces the settings for it. Errors: invalid; unimplemented for links on the
 // node's bridge. Then `networks` is unchanged.
-Status add_plain_network(std::vector<NetworkAttachment>& networks, NetworkAttachment added);
+Status add_standalone_network(std::vector<NetworkAttachment>& networks, NetworkAttachment added);
 // Removes the network `target` from the list. Returns whether the container was on that network.
-bool remove_plain_network(std::vector<NetworkAttachment>& networks, const std::string& target);
+bool remove_standalone_network(std::vector<NetworkAttachment>& networks, const std::string& target);
 bool is_on_bridge(const TaskSpec& container);
 // The ids of the overlays and user-defined bridges of a container or a task.
 std::vector<std::string> user_networks_of(const TaskSpec& container);
 // The container's interface on the overlay or user-defined bridge `target`. For any other `target`,
 // its interface on the node's bridge.
-TaskInterface plain_interface(const TaskSpec& container, const std::string& target);
+TaskInterface standalone_interface(const TaskSpec& container, const std::string& target);
 
 // "80/tcp", "53/udp" or "80". Errors: invalid; unimplemented for SCTP.
 Result<Port> parse_port_text(std::string_view text);

@@ -260,7 +260,7 @@ struct NodeDescription {
   std::vector<ClusterDriver> cluster_drivers{};  // healthy or not
   bool low_on_disk = false;  // the node gets only the tasks that no other node can take
   // Of its standalone containers, sorted; host-mode tasks avoid them.
-  std::vector<Port> plain_ports{};
+  std::vector<Port> standalone_ports{};
   bool operator==(const NodeDescription&) const = default;
 };
 

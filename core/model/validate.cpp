@@ -464,9 +464,9 @@ Status validate_container_spec(const ContainerSpec& container) {
   return validate_file_references(container);
 }
 
-Status validate_plain_task(const TaskSpec& task) {
+Status validate_standalone_task(const TaskSpec& task) {
   const ContainerSpec& container = task.container;
-  // A service has no links or MACs; add_plain_network() has checked them.
+  // A service has no links or MACs; add_standalone_network() has checked them.
   TaskSpec as_service = task;
   // A service has these labels on itself, not on its container.
   for (const std::string_view own : {kRouterLabel, kAllowLabel})

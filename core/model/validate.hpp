@@ -46,7 +46,7 @@ bool is_health_command(const std::vector<std::string>& test);
 Status validate_container_spec(const ContainerSpec& container);
 // Validates everything that a standalone container is made from. Errors start with the field's last
 // name only.
-Status validate_plain_task(const TaskSpec& task);
+Status validate_standalone_task(const TaskSpec& task);
 // An empty name is accepted: the manager generates one.
 Status validate_service_spec(const ServiceSpec& spec);
 // The settings that the spec's labels and mode stand for.

@@ -96,7 +96,7 @@ bool has_platform(const Demand& demand, const Offer& offer) {
 bool has_free_host_ports(const Demand& demand, const Offer& offer) {
   return std::ranges::none_of(demand.spec->task.host_ports, [&](const model::PortConfig& port) {
     return offer.load.host_ports.contains(port.on_node()) ||
-           std::ranges::binary_search(description_of(offer).plain_ports, port.on_node());
+           std::ranges::binary_search(description_of(offer).standalone_ports, port.on_node());
   });
 }
 

@@ -23,7 +23,7 @@
 #include "daemon/agent/lifecycle/steps.hpp"
 #include "daemon/agent/networks/kernel_tables.hpp"
 #include "daemon/agent/networks/network_audit.hpp"
-#include "daemon/agent/plain/node_plain_containers.hpp"
+#include "daemon/agent/standalone/node_standalone_containers.hpp"
 #include "daemon/agent/tasks/task_set.hpp"
 #include "daemon/base/async/sleep.hpp"
 #include "daemon/base/folders.hpp"
@@ -433,7 +433,7 @@ class NodeAgent final : public Agent {
   const std::unique_ptr<Containers> containers_ = make_containers(node_);
   ImageCollector collector_{node_.images, std::bind_front(&NodeAgent::has_container_of, this),
                             node_.options};
-  NodePlainContainers standalone_{node_};
+  NodeStandaloneContainers standalone_{node_};
   const std::unique_ptr<ContainerAccess> access_ = make_container_access(node_);
   NodeCopies copies_{node_, standalone_};
   TaskSet tasks_;

@@ -60,9 +60,9 @@ namespace skep::agent {
 SKEP_STORED_FIELDS(StoredEndpoint, network, endpoint, handle, address, mac, gateway)
 SKEP_STORED_FIELDS(StoredContainer, endpoints, intended, handle, image_config, health)
 SKEP_STORED_FIELDS(StoredTask, assigned.service_labels, container, error_source)
-SKEP_STORED_FIELDS(PlainSpec, restart, restarts_max, auto_remove, stdin_once, exposed_ports,
+SKEP_STORED_FIELDS(StandaloneSpec, restart, restarts_max, auto_remove, stdin_once, exposed_ports,
                    as_given, network_of, port_ranges)
-SKEP_STORED_FIELDS(PlainRecord, name, spec, image_id, anonymous_volumes, port_numbers, stage,
+SKEP_STORED_FIELDS(StandaloneRecord, name, spec, image_id, anonymous_volumes, port_numbers, stage,
                    stopped_by_user, restarts, exit_code, oom_killed, error, created_at, started_at,
                    finished_at)
 SKEP_STORED_FIELDS(StoredStandalone, record, container)
@@ -93,7 +93,7 @@ constexpr const char* kSchema =
     "BEGIN; PRAGMA user_version=2;"
     "CREATE TABLE IF NOT EXISTS task(id TEXT PRIMARY KEY, task BLOB NOT NULL, spec BLOB NOT NULL,"
     " status BLOB NOT NULL, more TEXT NOT NULL) WITHOUT ROWID;"
-    "CREATE TABLE IF NOT EXISTS plain(id TEXT PRIMARY KEY, spec BLOB NOT NULL, more TEXT NOT NULL);"
+    "CREATE TABLE IF NOT EXISTS standalone(id TEXT PRIMARY KEY, spec BLOB NOT NULL, more TEXT NOT NULL);"
     "CREATE TABLE IF NOT EXISTS network(id TEXT PRIMARY KEY, more TEXT NOT NULL) WITHOUT ROWID;"
     "CREATE TABLE IF NOT EXISTS counter(name TEXT PRIMARY KEY, value INTEGER) WITHOUT ROWID;"
     "CREATE TABLE IF NOT EXISTS volume(name TEXT PRIMARY KEY, more TEXT NOT NULL) WITHOUT ROWID;"
@@ -279,13 +279,13 @@ Status AgentDb::merge_standalone_copies() {
   for (const auto& [id, copy] : copies) {
     const size_t end = copy.find('\n');
     SKEP_TRY(write(
-        "INSERT INTO plain VALUES(?1, ?2, ?3) ON CONFLICT(id) DO UPDATE SET spec = ?2, more = ?3"
+        "INSERT INTO standalone VALUES(?1, ?2, ?3) ON CONFLICT(id) DO UPDATE SET spec = ?2, more = ?3"
         " WHERE json_extract(?3, '$.revision') > json_extract(more, '$.revision')",
         Text{id}, copy.substr(end + 1), Text{copy.substr(0, end)}));
   }
   SKEP_TRY_ASSIGN(
       Statement row,
-      connection_.prepare("SELECT id, spec, more, json_extract(more, '$.revision') FROM plain"));
+      connection_.prepare("SELECT id, spec, more, json_extract(more, '$.revision') FROM standalone"));
   while (true) {
     SKEP_TRY_ASSIGN(const bool has_row, row.next());
     if (!has_row) return {};
@@ -339,7 +339,7 @@ Status AgentDb::remove(model::TaskId id) {
 }
 
 Result<std::vector<StoredStandalone>> AgentDb::standalone_containers() {
-  return read_all(connection_, "SELECT id, spec, more FROM plain ORDER BY id", read_standalone);
+  return read_all(connection_, "SELECT id, spec, more FROM standalone ORDER BY id", read_standalone);
 }
 
 Status AgentDb::put(const StoredStandalone& standalone) {
@@ -347,18 +347,18 @@ Status AgentDb::put(const StoredStandalone& standalone) {
   json fields = standalone;
   fields["revision"] = ++revision_;
   const std::string more = row_text(fields);
-  SKEP_TRY(write("INSERT OR REPLACE INTO plain VALUES(?, ?, ?)", Text{standalone.record.id}, spec,
+  SKEP_TRY(write("INSERT OR REPLACE INTO standalone VALUES(?, ?, ?)", Text{standalone.record.id}, spec,
                  Text{more}));
   // A container that is still being created gets no copy. On a full disk the copy might never be
   // updated, and a restore from it would remove the container.
-  if (standalone.record.stage != PlainStage::creating)
+  if (standalone.record.stage != StandaloneStage::creating)
     standalone_copies_.put(standalone.record.id, more + "\n" + spec);
   return {};
 }
 
 Status AgentDb::remove_standalone(const std::string& id) {
   SKEP_TRY(standalone_copies_.remove(id));
-  return write("DELETE FROM plain WHERE id = ?", Text{id});
+  return write("DELETE FROM standalone WHERE id = ?", Text{id});
 }
 
 Result<std::vector<StoredNetwork>> AgentDb::networks() {

@@ -26,7 +26,7 @@
 #include "core/model/objects.hpp"
 #include "core/model/result.hpp"
 #include "daemon/agent/assignments.hpp"
-#include "daemon/agent/plain/plain_spec.hpp"
+#include "daemon/agent/standalone/standalone_spec.hpp"
 #include "daemon/base/async/blocking_work.hpp"
 #include "daemon/storage/file_system.hpp"
 #include "daemon/storage/sqlite_connection.hpp"
@@ -73,7 +73,7 @@ struct StoredTask {
 };
 
 struct StoredStandalone {
-  PlainRecord record;
+  StandaloneRecord record;
   StoredContainer container{};
 };
 

@@ -9,7 +9,7 @@
 #include "daemon/agent/images/images.hpp"
 #include "daemon/agent/networks/networks.hpp"
 #include "daemon/agent/node_events.hpp"
-#include "daemon/agent/plain/plain_containers.hpp"
+#include "daemon/agent/standalone/standalone_containers.hpp"
 #include "daemon/agent/volumes/volume_copies.hpp"
 #include "daemon/agent/volumes/volumes.hpp"
 
@@ -21,7 +21,7 @@ struct NodeResources {
   Volumes& volumes;
   Networks& networks;
   NodeEvents& events;
-  PlainContainers& plain;
+  StandaloneContainers& standalone;
   ContainerAccess& access;
   VolumeCopies& copies;
 };

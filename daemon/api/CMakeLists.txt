@@ -7,7 +7,7 @@ add_subdirectory(page)
 skep_library(skep_api
   SOURCES engine/absent.cpp engine/archive.cpp engine/attach.cpp engine/containers.cpp engine/disk_usage.cpp
     engine/events.cpp engine/exec.cpp engine/files.cpp engine/image_transfers.cpp engine/images.cpp engine/networks.cpp
-    engine/nodes.cpp engine/plain_containers.cpp engine/plugins.cpp engine/services.cpp engine/stats.cpp
+    engine/nodes.cpp engine/standalone_containers.cpp engine/plugins.cpp engine/services.cpp engine/stats.cpp
     engine/swarm.cpp engine/system.cpp engine/tasks.cpp engine/volumes.cpp handler/event_log.cpp handler/filters.cpp
     handler/host_facts.cpp handler/image_lookups.cpp handler/large_read.cpp handler/lookup.cpp
     handler/process_streams.cpp handler/progress_lines.cpp handler/service_specs.cpp handler/subnet_rights.cpp

@@ -74,7 +74,7 @@ def test_an_overlay_driver_that_fails_at_the_start_holds_up_only_overlays(new_cl
     eventually(lambda: serves(node, 8000), within_s=30)
 
 
-def test_a_service_is_told_of_a_plain_containers_port_and_gets_it_afterwards(node):
+def test_a_service_is_told_of_a_standalone_containers_port_and_gets_it_afterwards(node):
     node.docker(f"run -d --name first -p 8090:80 -p 8091:80 {HTTPD}")
     node.docker(f"service create -d --name mesh -p 8090:80 {HTTPD}")
     eventually(lambda: "port 8090/tcp is in use on" in node.docker("service ps --no-trunc mesh"))

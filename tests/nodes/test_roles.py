@@ -145,7 +145,7 @@ def test_a_failing_update_brings_back_no_privilege_that_an_administrator_has_dro
     deploy("service update -d --update-failure-action rollback --entrypoint /nope tamed", fails="until its last update has succeeded")
 
 
-def test_a_plain_container_gets_no_exec_that_is_meant_for_a_task(node, deploy):
+def test_a_standalone_container_gets_no_exec_that_is_meant_for_a_task(node, deploy):
     node.docker(f"service create -d --name web --hostname task {BUSYBOX} sleep 1000")
     eventually(lambda: node.docker("exec web.1 hostname"), "task")
     plain = deploy(f"run -d --name web.1 {BUSYBOX} sleep 1000")

@@ -25,7 +25,7 @@ def test_a_node_sends_no_connections_to_tasks_that_it_cannot_reach(cluster):
     eventually(tasks_that_answer, 3)
 
 
-def test_a_plain_container_cannot_take_the_port_of_encrypted_networks(cluster):
+def test_a_standalone_container_cannot_take_the_port_of_encrypted_networks(cluster):
     cluster[2].docker(f"run -d -p 7946:53/udp {HTTPD}", fails="allocated to encrypted networks")
     cluster[2].docker(f"run -d --name ranged -p 7946:80 -p 7946-7947:53/udp {HTTPD}")
     assert cluster[2].docker("port ranged 53/udp") == "0.0.0.0:7947"

@@ -18,7 +18,7 @@ def test_a_prune_leaves_a_moved_volume_until_it_was_mounted(cluster):
     eventually(lambda: "moved" in cluster[3].skep("volume prune --all --force"))
 
 
-def test_a_plain_container_does_not_get_the_old_data_of_a_moved_volume(cluster):
+def test_a_standalone_container_does_not_get_the_old_data_of_a_moved_volume(cluster):
     cluster[2].docker(f"run --name earlier -v left:/data {BUSYBOX} ls /data")
     cluster[1].skep(f"volume move left {cluster[3].name}")
     cluster[3].docker(f"run -v left:/data {BUSYBOX} touch /data/newer")

@@ -21,7 +21,7 @@
 #include "core/health/health.hpp"
 #include "core/model/objects.hpp"
 #include "core/model/result.hpp"
-#include "daemon/agent/plain/plain_spec.hpp"
+#include "daemon/agent/standalone/standalone_spec.hpp"
 
 namespace skep::agent {
 
@@ -83,7 +83,7 @@ struct Container {
   std::vector<ContainerNetwork> networks;
   std::vector<model::PortConfig> host_ports;  // the node's ports that lead to it now
   std::vector<ContainerMount> mounts;
-  std::shared_ptr<const PlainRecord> plain{};  // null for a task's container
+  std::shared_ptr<const StandaloneRecord> standalone{};  // null for a task's container
 
   bool has_process() const {
     return state == ContainerState::running || state == ContainerState::paused;

@@ -19,7 +19,7 @@
 
 #include "daemon/agent/containers/container_request.hpp"
 #include "daemon/agent/errors.hpp"
-#include "daemon/agent/plain/plain_spec.hpp"
+#include "daemon/agent/standalone/standalone_spec.hpp"
 #include "daemon/base/async/signal.hpp"
 #include "daemon/base/log.hpp"
 #include "sdk/os/fail.hpp"
@@ -171,7 +171,7 @@ std::string StdioStreams::input_mark(const std::string& id) const {
 
 Status StdioStreams::mark_input_taken(const std::string& id) const {
   const std::shared_ptr<const Container> row = table_.get(id);
-  if (!row || !row->plain || !row->plain->spec.stdin_once || row->spec.tty) return {};
+  if (!row || !row->standalone || !row->standalone->spec.stdin_once || row->spec.tty) return {};
   const std::string path = input_mark(id);
   const Descriptor mark(::open(path.c_str(), O_WRONLY | O_CREAT | O_CLOEXEC, 0600));
   if (!mark) return fail_errno(path);

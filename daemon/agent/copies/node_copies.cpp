@@ -12,7 +12,7 @@
 #include "core/model/words.hpp"
 #include "daemon/agent/errors.hpp"
 #include "daemon/agent/identity_text.hpp"
-#include "daemon/agent/plain/plain_container.hpp"
+#include "daemon/agent/standalone/standalone_container.hpp"
 #include "daemon/agent/volumes/volumes.hpp"
 #include "daemon/base/async/sleep.hpp"
 #include "daemon/base/async/spawn.hpp"
@@ -38,7 +38,7 @@ constexpr int kRecoveryAttempts = 12;  // for over a minute, which lets drivers 
 constexpr char kRecordSuffix[] = ".json";
 
 bool excludes_users(VolumeUsers users) {
-  return users != VolumeUsers::warn && users != VolumeUsers::refuse_plain;
+  return users != VolumeUsers::warn && users != VolumeUsers::refuse_standalone;
 }
 
 // Why a copy can't begin while `user` runs, or null.
@@ -47,13 +47,13 @@ const char* objection(VolumeUsers rule, const Container& user) {
     case VolumeUsers::warn:
     case VolumeUsers::pause:
       break;
-    case VolumeUsers::refuse_plain:
-      return user.plain ? ", which is no task and can't move: stop it first" : nullptr;
+    case VolumeUsers::refuse_standalone:
+      return user.standalone ? ", which is no task and can't move: stop it first" : nullptr;
     case VolumeUsers::refuse:
       return ": stop it first, as `restore --stop` does";
     case VolumeUsers::stop:
-      if (!user.plain) return ", a task, which only a manager can stop: run this on a manager";
-      if (user.plain->spec.auto_remove) return ", which a stop would remove, because of its --rm";
+      if (!user.standalone) return ", a task, which only a manager can stop: run this on a manager";
+      if (user.standalone->spec.auto_remove) return ", which a stop would remove, because of its --rm";
   }
   return nullptr;
 }
@@ -218,7 +218,7 @@ asio::awaitable<Status> NodeCopies::suspend_users(const VolumeCopy& copy, CopyRe
     ids.insert(user->id);
     model::append_item(names, ", ", user->name);
   }
-  if (ids.empty() || copy.users == VolumeUsers::refuse_plain) co_return Status();
+  if (ids.empty() || copy.users == VolumeUsers::refuse_standalone) co_return Status();
   if (copy.users == VolumeUsers::warn) {
     co_await copy.warning("the volume is in use by " + names +
                           ", so the backup may be inconsistent: use --stop or --pause");
@@ -257,7 +257,7 @@ asio::awaitable<Status> NodeCopies::set_paused(std::string id, bool paused) {
 }
 
 asio::awaitable<Status> NodeCopies::set_stopped(std::string id, bool stopped) {
-  const Result<PlainContainer*> owner = standalone_.owner(id);
+  const Result<StandaloneContainer*> owner = standalone_.owner(id);
   if (!owner) co_return Status();
   const std::string name = (*owner)->record().name;
   asio::awaitable<Result<bool>> change = stopped ? (*owner)->stop({}) : (*owner)->start();

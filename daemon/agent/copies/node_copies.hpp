@@ -12,7 +12,7 @@
 #include <vector>
 
 #include "daemon/agent/lifecycle/step.hpp"
-#include "daemon/agent/plain/plain_containers.hpp"
+#include "daemon/agent/standalone/standalone_containers.hpp"
 #include "daemon/agent/volumes/archive_process.hpp"
 
 namespace skep::agent {
@@ -31,7 +31,7 @@ struct CopyRecord {
 
 class NodeCopies final : public VolumeCopies {
  public:
-  NodeCopies(NodeContext& node, PlainContainers& standalone)
+  NodeCopies(NodeContext& node, StandaloneContainers& standalone)
       : node_(node), standalone_(standalone) {}
 
   // Reserves the volumes of interrupted copies. Call once, before any container is started.
@@ -78,7 +78,7 @@ class NodeCopies final : public VolumeCopies {
   void forget(std::string volume);
 
   NodeContext& node_;
-  PlainContainers& standalone_;
+  StandaloneContainers& standalone_;
   const std::string folder_ = node_.options.data_dir + "/copies/";
   const std::string run_folder_ = node_.options.run_dir + "/copies/";  // used on a full disk
   std::map<std::string, CopyRecord> records_;                          // by volume

@@ -54,7 +54,7 @@ ContainerController::~ContainerController() {
 void ContainerController::adopt(Phase phase) {
   if (!stored().intended) return;
   Container row = new_row();
-  if (phase != Phase::ended && !row.plain) row.networks = node_.networks.shown(stored().endpoints);
+  if (phase != Phase::ended && !row.standalone) row.networks = node_.networks.shown(stored().endpoints);
   node_.table.put(std::move(row));
   shown_ = true;
   if (phase == Phase::running) begin_watch();
@@ -285,7 +285,7 @@ void ContainerController::note_exit(ProcessExit exit) {
     row.exit_code = exit.exit_code;
     row.oom_killed = exit.oom_killed;
     row.finished_at = exit.finished_at;
-    if (!row.plain) row.networks.clear();
+    if (!row.standalone) row.networks.clear();
   });
   if (exit.oom_killed && !oom_announced_) publish("oom");
   publish("die", {{"exitCode", std::to_string(exit.exit_code)}});

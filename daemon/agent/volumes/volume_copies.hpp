@@ -25,7 +25,7 @@ struct VolumeSize {
 // other container can mount it meanwhile.
 enum class VolumeUsers : uint8_t {
   warn,
-  refuse_plain,  // tasks may run
+  refuse_standalone,  // tasks may run
   refuse,
   pause,
   stop,  // standalone containers; a running task is refused

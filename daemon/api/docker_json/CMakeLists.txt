@@ -4,5 +4,5 @@ find_package(nlohmann_json REQUIRED)
 set(SKEP_HEADERS std)
 skep_library(skep_docker_json
   SOURCES field_table.cpp cluster_volume.cpp difference.cpp endpoint.cpp file.cpp mounts.cpp network.cpp node.cpp requests.cpp
-    service.cpp stack.cpp swarm.cpp task.cpp task_template.cpp unsupported.cpp plain_container.cpp
+    service.cpp stack.cpp swarm.cpp task.cpp task_template.cpp unsupported.cpp standalone_container.cpp
   LINK skep_model PRIVATE_LINK nlohmann_json::nlohmann_json)

@@ -1,5 +1,5 @@
 // This node's containers: list, inspect, logs, wait. The requests that change them are in
-// plain_containers.cpp.
+// standalone_containers.cpp.
 //
 // `wait` sends its headers before the result, since clients block until they arrive.
 // SPDX-License-Identifier: Apache-2.0
@@ -132,10 +132,10 @@ Answer inspect_container(Context& context, const Request& request, Exchange&) {
                      context.containers.find(request.parameter("id")));
   agent::Container shown = *container;
   if (request.principal.role == Role::read) shown.env.clear();
-  if (request.principal.role == Role::read && shown.plain) {
-    agent::PlainRecord record = *shown.plain;
+  if (request.principal.role == Role::read && shown.standalone) {
+    agent::StandaloneRecord record = *shown.standalone;
     record.spec.as_given.clear();  // it has the options of volumes
-    shown.plain = std::make_shared<const agent::PlainRecord>(std::move(record));
+    shown.standalone = std::make_shared<const agent::StandaloneRecord>(std::move(record));
   }
   model::hide_from(request.principal.role, shown.spec);
   co_return Response::json(container_to_json(shown));

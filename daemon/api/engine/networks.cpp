@@ -15,7 +15,7 @@
 #include "core/model/networks.hpp"
 #include "core/model/roles.hpp"
 #include "daemon/agent/networks/kernel_tables.hpp"
-#include "daemon/agent/plain/plain_container.hpp"
+#include "daemon/agent/standalone/standalone_container.hpp"
 #include "daemon/api/docker_json/docker_json.hpp"
 #include "daemon/api/handler/context.hpp"
 #include "daemon/api/handler/filters.hpp"
@@ -79,7 +79,7 @@ std::vector<NetworkView> all_networks(const NetworkSources& sources) {
         return network.id == end.network_id ||
                (network.scope == "local" && network.name == end.name);
       });
-      if (view == views.end() || (container->plain && end.endpoint_id.empty())) continue;
+      if (view == views.end() || (container->standalone && end.endpoint_id.empty())) continue;
       const std::string address =
           end.address.empty() ? "" : end.address + "/" + std::to_string(end.prefix_length);
       view->containers[container->id] = {container->name, end.endpoint_id, end.mac, address};
@@ -354,8 +354,8 @@ Status aim_at(const NetworkView& network, model::NetworkAttachment& settings) {
 // Applies `edit` to the networks of a standalone container. Returns the container's id.
 asio::awaitable<Result<std::string>> edit_networks(Context& context, const Request& request,
                                                    std::string container,
-                                                   agent::PlainContainer::NetworksEdit edit) {
-  SKEP_CO_TRY_ASSIGN(agent::PlainContainer* const owner, plain_owner(context, request, container));
+                                                   agent::StandaloneContainer::NetworksEdit edit) {
+  SKEP_CO_TRY_ASSIGN(agent::StandaloneContainer* const owner, standalone_owner(context, request, container));
   std::string id = owner->record().id;
   SKEP_CO_TRY(co_await owner->change_networks(std::move(edit)));
   co_return id;
@@ -367,14 +367,14 @@ Answer connect_network(Context& context, const Request& request, Exchange&) {
   SKEP_CO_TRY_ASSIGN(const NetworkView view,
                      co_await find_view(context, request.parameter("id"), ""));
   SKEP_CO_TRY(aim_at(view, asked.settings));
-  const agent::PlainContainer::NetworksEdit edit =
+  const agent::StandaloneContainer::NetworksEdit edit =
       [&](std::vector<model::NetworkAttachment>& networks, bool runs) -> Status {
     std::vector<model::NetworkAttachment> others = networks;
-    if (runs && model::remove_plain_network(others, asked.settings.target)) {
+    if (runs && model::remove_standalone_network(others, asked.settings.target)) {
       return fail(ErrorKind::denied, "endpoint with name " + asked.container +
                                          " already exists in network " + view.name);
     }
-    return model::add_plain_network(networks, asked.settings);
+    return model::add_standalone_network(networks, asked.settings);
   };
   SKEP_CO_TRY_ASSIGN(const std::string id,
                      co_await edit_networks(context, request, asked.container, edit));
@@ -390,11 +390,11 @@ Answer disconnect_network(Context& context, const Request& request, Exchange&) {
   // A stopped container may still list a network that was removed. The client then names it by its
   // id.
   const std::string target = view ? target_of_view(*view) : request.parameter("id");
-  const agent::PlainContainer::NetworksEdit edit =
+  const agent::StandaloneContainer::NetworksEdit edit =
       [&](std::vector<model::NetworkAttachment>& networks, bool) -> Status {
     if (target == model::kHostNetwork)
       return fail(ErrorKind::invalid, "a container can't be disconnected from the network host");
-    if (target != model::kNoNetwork && model::remove_plain_network(networks, target)) return {};
+    if (target != model::kNoNetwork && model::remove_standalone_network(networks, target)) return {};
     if (!view) return fail(view.error());
     return fail(ErrorKind::conflict,
                 "container " + asked.container + " is not connected to network " + view->name);
@@ -407,7 +407,7 @@ Answer disconnect_network(Context& context, const Request& request, Exchange&) {
 
 }  // namespace
 
-asio::awaitable<Status> resolve_plain_networks(Context& context,
+asio::awaitable<Status> resolve_standalone_networks(Context& context,
                                                std::vector<model::NetworkAttachment>& networks) {
   if (networks.empty()) co_return Status();
   const std::string first = networks.front().target;
@@ -424,7 +424,7 @@ asio::awaitable<Status> resolve_plain_networks(Context& context,
     const bool is_bare = networks.size() == 1 && network.options.empty() && !network.address;
     if (is_bare && target_of_view(view) == model::kNoNetwork) break;  // named by its id
     SKEP_CO_TRY(aim_at(view, network));
-    SKEP_CO_TRY(model::add_plain_network(resolved, network));
+    SKEP_CO_TRY(model::add_standalone_network(resolved, network));
   }
   networks = std::move(resolved);
   co_return Status();

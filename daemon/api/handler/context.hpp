@@ -45,7 +45,7 @@ struct Context {
   EventLog& events;
   ReadPool& reads;
   const Options& options;
-  agent::PlainContainers& plain;
+  agent::StandaloneContainers& standalone;
   agent::ContainerAccess& access;
   agent::VolumeCopies& copies;
   Page& page;
@@ -103,7 +103,7 @@ extern const Routes kStackRoutes;
 extern const Routes kComposeRoutes;
 extern const Routes kTaskRoutes;
 extern const Routes kContainerRoutes;
-extern const Routes kPlainContainerRoutes;
+extern const Routes kStandaloneContainerRoutes;
 extern const Routes kServiceLogRoutes;
 extern const Routes kNodeLogRoutes;
 extern const Routes kStatsRoutes;
@@ -138,13 +138,13 @@ Result<const store::View*> need_store(const Context& context);
 // Turns the networks that a client named for a new standalone container into the list of its spec
 // (core/model/network_attachments.hpp). Errors: not_found; denied (an overlay that isn't attachable);
 // invalid.
-asio::awaitable<Status> resolve_plain_networks(Context& context,
+asio::awaitable<Status> resolve_standalone_networks(Context& context,
                                                std::vector<model::NetworkAttachment>& networks);
 
 // The standalone container that `reference` names, or else the route's {id}. The user needs the
 // role that it takes to create such a container. Use the pointer for one call, with no other
 // co_await before it. Errors: not_found; conflict for a task's container; denied.
-Result<agent::PlainContainer*> plain_owner(Context& context, const Request& request,
+Result<agent::StandaloneContainer*> standalone_owner(Context& context, const Request& request,
                                            const std::string& reference = "");
 
 // Writes an audit line, at any log level, that the request's user did `what`. Every request that

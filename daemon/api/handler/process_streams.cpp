@@ -69,16 +69,16 @@ struct StreamRelay {
 
 Status may_enter(const Context& context, const Request& request, const agent::Container& container,
                  std::string_view what) {
-  std::string_view access = container.plain ? model::host_access(container.plain->spec.task)
+  std::string_view access = container.standalone ? model::host_access(container.standalone->spec.task)
                                             : model::host_access(container.spec);
   for (const agent::ContainerNetwork& network : container.networks) {
     if (network.name == model::kHostNetwork) access = "the host network";
   }
-  if (access.empty() && container.plain && !container.plain->spec.network_of.empty()) {
+  if (access.empty() && container.standalone && !container.standalone->spec.network_of.empty()) {
     // Check the container that owns the network namespace. That one uses no other container's, so
     // the recursion ends. Compare the id: once the owner is removed, another container could have
     // its id as a name.
-    const std::string& id = container.plain->spec.network_of;
+    const std::string& id = container.standalone->spec.network_of;
     if (const auto owner = context.containers.find(id); owner && (*owner)->id == id)
       return may_enter(context, request, **owner, std::string(what) + " a sidecar of");
   }

@@ -161,16 +161,16 @@ asio::awaitable<Result<store::Row<model::Task>>> locate_container(Context& conte
 // Refuses a name that fits both a container and a task. Otherwise the role deploy could name a
 // standalone container "web.1", and get the execs that are meant for the task.
 asio::awaitable<Status> check_no_task_has_name(Context& context, const store::View& rows,
-                                               const agent::Container& plain) {
+                                               const agent::Container& standalone) {
   store::Row<model::Task> task;
-  if (may_be_container_id(plain.name)) {  // only this search reads all tasks
-    SKEP_CO_TRY_ASSIGN(task, co_await locate_container(context, plain.name));
+  if (may_be_container_id(standalone.name)) {  // only this search reads all tasks
+    SKEP_CO_TRY_ASSIGN(task, co_await locate_container(context, standalone.name));
   } else {
-    SKEP_CO_TRY_ASSIGN(task, find_container_task(rows, plain.name));
+    SKEP_CO_TRY_ASSIGN(task, find_container_task(rows, standalone.name));
   }
   if (!task) co_return Status();
   co_return fail(ErrorKind::invalid,
-                 plain.name + " is ambiguous: use " + plain.id.substr(0, 12) +
+                 standalone.name + " is ambiguous: use " + standalone.id.substr(0, 12) +
                      " for the standalone container, or rename it to reach the task");
 }
 
@@ -232,7 +232,7 @@ asio::awaitable<Result<std::optional<Response>>> forward_request(const Route& ro
   } else if (rows && route.pattern.starts_with("/containers/{id}")) {
     const std::string& reference = request.parameter("id");
     const auto local = context.containers.find(reference);
-    if (local && (*local)->plain && !(*local)->id.starts_with(reference)) {
+    if (local && (*local)->standalone && !(*local)->id.starts_with(reference)) {
       SKEP_CO_TRY(co_await check_no_task_has_name(context, *rows, **local));
     }
     if (local || local.error().kind != ErrorKind::not_found) co_return answer;

@@ -252,7 +252,7 @@ Dispatcher::Dispatcher() {
         kAttachRoutes,         kArchiveRoutes,      kImageRoutes,         kEventRoutes,
         kNetworkRoutes,        kFileRoutes,         kNetRoutes,           kVolumeRoutes,
         kSnapshotRoutes,       kPluginRoutes,       kDockerPluginRoutes,  kUserRoutes,
-        kPlainContainerRoutes, kStoredImageRoutes,    kImageTransferRoutes, kDiskUsageRoutes,
+        kStandaloneContainerRoutes, kStoredImageRoutes,    kImageTransferRoutes, kDiskUsageRoutes,
         kVolumeCopyRoutes,     kVolumeLeaseRoutes,   kPageRoutes,          kMetricsRoutes,
         kRolloutRoutes,        kStackRoutes,        kComposeRoutes,       kAbsentRoutes}) {
     for (const Route& route : routes) {

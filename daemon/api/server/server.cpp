@@ -99,7 +99,7 @@ struct ApiServer::Impl {
         reads(io.get_executor()),
         page(io, control, options, dispatcher),
         context{io,     control, node.containers, node.images, node.volumes, node.networks, drivers,
-                events, reads,   options,         node.plain,  node.access,  node.copies,   page} {}
+                events, reads,   options,         node.standalone,  node.access,  node.copies,   page} {}
 
   struct Listener {
     Protocol::acceptor acceptor;

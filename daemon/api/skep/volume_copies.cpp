@@ -32,7 +32,7 @@ Result<agent::VolumeCopy> asked_copy(CopyAction action, const Request& request,
   using enum agent::VolumeUsers;
   std::map<std::string_view, agent::VolumeUsers> rules = {{"refuse", refuse}, {"stop", stop}};
   if (action == CopyAction::measure || action == CopyAction::backup)
-    rules.insert({{"warn", warn}, {"refuse-plain", refuse_plain}, {"pause", pause}});
+    rules.insert({{"warn", warn}, {"refuse-standalone", refuse_standalone}, {"pause", pause}});
   const auto rule = rules.find(request.query_value("users"));
   if (rule == rules.end()) return fail(ErrorKind::invalid, "query users: unknown or missing");
   agent::VolumeCopy copy;

@@ -12,7 +12,7 @@
 #include "core/model/mounts.hpp"
 #include "core/model/network_attachments.hpp"
 #include "core/model/time_text.hpp"
-#include "daemon/api/docker_json/plain_container.hpp"
+#include "daemon/api/docker_json/standalone_container.hpp"
 #include "daemon/api/handler/json_text.hpp"
 #include "sdk/os/json.hpp"
 
@@ -43,8 +43,8 @@ std::string age_in_words(model::Nanoseconds age) {
   return plural(days / 365, "years");
 }
 
-bool in_stage(const Container& c, agent::PlainStage stage) {
-  return c.plain && c.plain->stage == stage;
+bool in_stage(const Container& c, agent::StandaloneStage stage) {
+  return c.standalone && c.standalone->stage == stage;
 }
 
 std::string health_words(const Container& c) {
@@ -63,7 +63,7 @@ std::string status_words(const Container& c, model::WallTime now) {
       return "Up " + age_in_words(now - c.started_at) + " (Paused)";
     case ContainerState::exited:
       return fmt::format("{} ({}) {} ago",
-                         in_stage(c, agent::PlainStage::restarting) ? "Restarting" : "Exited",
+                         in_stage(c, agent::StandaloneStage::restarting) ? "Restarting" : "Exited",
                          c.exit_code, age_in_words(now - c.finished_at));
     case ContainerState::dead:
       return "Dead";
@@ -78,8 +78,8 @@ Json list_or_null(const std::vector<std::string>& values) {
 // The driver options that the user gave, without skep's own options and the default interface name.
 Json driver_options_json(const Container& container, const agent::ContainerNetwork& network) {
   Json options;
-  if (!container.plain) return options;
-  for (const model::NetworkAttachment& one : container.plain->spec.task.networks) {
+  if (!container.standalone) return options;
+  for (const model::NetworkAttachment& one : container.standalone->spec.task.networks) {
     if (one.target != network.network_id && one.target != network.name) continue;
     for (const auto& [key, value] : one.options) {
       const bool is_default = key == model::kInterfaceNameOption && value.starts_with("eth");
@@ -113,8 +113,8 @@ Json networks_json(const Container& container) {
 }
 
 std::string network_mode(const Container& container) {
-  if (container.plain && !container.plain->spec.network_of.empty())
-    return "container:" + container.plain->spec.network_of;
+  if (container.standalone && !container.standalone->spec.network_of.empty())
+    return "container:" + container.standalone->spec.network_of;
   return container.networks.empty() ? "none" : container.networks.front().name;
 }
 
@@ -211,7 +211,7 @@ Json health_json(const health::State& state) {
 }
 
 Json state_json(const Container& c) {
-  const bool restarting = in_stage(c, agent::PlainStage::restarting);
+  const bool restarting = in_stage(c, agent::StandaloneStage::restarting);
   Json json = {{"Status", container_state(c)},
                {"Running", c.state == ContainerState::running ||
                                c.state == ContainerState::paused || restarting},
@@ -322,7 +322,7 @@ Json host_config_json(const Container& c) {
 }
 
 // Adds to the result of `inspect` what only a standalone container has.
-void add_plain_members(const agent::PlainRecord& record, Json& json) {
+void add_standalone_fields(const agent::StandaloneRecord& record, Json& json) {
   json["RestartCount"] = record.restarts;
   json["Config"]["StdinOnce"] = record.spec.stdin_once;
   json["HostConfig"]["AutoRemove"] = record.spec.auto_remove;
@@ -352,8 +352,8 @@ Json network_settings_json(const Container& c) {
 }  // namespace
 
 std::string_view container_state(const Container& container) {
-  if (in_stage(container, agent::PlainStage::restarting)) return "restarting";
-  if (in_stage(container, agent::PlainStage::removing)) return "removing";
+  if (in_stage(container, agent::StandaloneStage::restarting)) return "restarting";
+  if (in_stage(container, agent::StandaloneStage::removing)) return "removing";
   switch (container.state) {
     case ContainerState::created:
       return "created";
@@ -400,7 +400,7 @@ std::string container_to_json(const Container& c) {
                {"Mounts", mounts_json(c)},
                {"Config", config_json(c)},
                {"NetworkSettings", network_settings_json(c)}};
-  if (c.plain) add_plain_members(*c.plain, json);
+  if (c.standalone) add_standalone_fields(*c.standalone, json);
   return json_text(json);
 }
 

@@ -17,7 +17,7 @@ std::string_view container_health(const agent::Container& container);
 // container, whose user or image can set any label.
 inline std::string task_label(const agent::Container& container, const std::string& name) {
   const auto found = container.labels.find("com.docker.swarm." + name);
-  return container.plain || found == container.labels.end() ? "" : found->second;
+  return container.standalone || found == container.labels.end() ? "" : found->second;
 }
 // One row of the list of containers.
 std::string summary_to_json(const agent::Container& container, model::WallTime now);

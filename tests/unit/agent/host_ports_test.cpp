@@ -4,7 +4,7 @@
 
 #include <filesystem>
 
-#include "daemon/agent/plain/plain_container.hpp"
+#include "daemon/agent/standalone/standalone_container.hpp"
 #include "tests/unit/agent/networked_node.hpp"
 
 namespace skep::agent::test {
@@ -106,12 +106,12 @@ TEST_CASE_METHOD(NodeWithPort, "a port that changes to host mode is reserved dur
 TEST_CASE_METHOD(NodeWithPort,
                  "a standalone container's port is checked against all of a large change") {
   start();
-  PlainRequest asked;
+  StandaloneRequest asked;
   asked.spec.task = *with_port(2).spec;
-  const std::string id = world.run(world.agent->resources().plain.create(asked)).value().id;
+  const std::string id = world.run(world.agent->resources().standalone.create(asked)).value().id;
   publish(port.number);
   tell({ingress, false, published, std::vector<model::IdBits>(1'000'000, {77, 1})});
-  const auto started = world.run(world.agent->resources().plain.owner(id).value()->start());
+  const auto started = world.run(world.agent->resources().standalone.owner(id).value()->start());
   REQUIRE_FALSE(started);
   CHECK_THAT(started.error().message, Catch::Contains("a service publishes it"));
 }
@@ -119,16 +119,16 @@ TEST_CASE_METHOD(NodeWithPort,
 TEST_CASE_METHOD(NodeWithPort, "a standalone container's port is reserved until it stays stopped") {
   world.start_agent();
   world.agent->assign_nothing();
-  PlainRequest asked;
+  StandaloneRequest asked;
   asked.spec.task = *with_port(1).spec;
   asked.spec.restart = RestartRule::always;
-  const std::string id = world.run(world.agent->resources().plain.create(asked)).value().id;
-  PlainContainer& container = *world.agent->resources().plain.owner(id).value();
+  const std::string id = world.run(world.agent->resources().standalone.create(asked)).value().id;
+  StandaloneContainer& container = *world.agent->resources().standalone.owner(id).value();
   CHECK_FALSE(is_held());
   REQUIRE(world.run(container.start()));
   world.runtime.end(id, 1);
   REQUIRE(world.until([&] { return container.record().restarts == 1; }));
-  const PlainContainer::Stop usual;
+  const StandaloneContainer::Stop usual;
   REQUIRE(world.run(container.restart(usual)));
   connect();  // the node joins a cluster
   REQUIRE(world.is(task, TaskState::running));

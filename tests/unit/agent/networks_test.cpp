@@ -12,7 +12,7 @@
 
 #include "core/model/network_attachments.hpp"
 #include "daemon/agent/agent_db.hpp"
-#include "daemon/agent/plain/plain_container.hpp"
+#include "daemon/agent/standalone/standalone_container.hpp"
 #include "tests/unit/agent/networked_node.hpp"
 
 namespace skep::agent::test {
@@ -459,16 +459,16 @@ TEST_CASE_METHOD(NetworkedNode, "a container without a network can't ask the nod
   model::NetworkSpec spec;
   spec.name = "front";
   const std::string bridge = world.run(node.networks.create_bridge(spec)).value();
-  PlainRequest asked;
+  StandaloneRequest asked;
   asked.spec.task.container.image = "httpd";
   asked.spec.task.networks = {{"none"}};
-  REQUIRE(model::add_plain_network(asked.spec.task.networks, {bridge}));
-  PlainContainer& container =
-      *node.plain.owner(world.run(node.plain.create(asked)).value().id).value();
+  REQUIRE(model::add_standalone_network(asked.spec.task.networks, {bridge}));
+  StandaloneContainer& container =
+      *node.standalone.owner(world.run(node.standalone.create(asked)).value().id).value();
   REQUIRE(world.run(container.start()));
   CHECK_FALSE(resolver.last_client.confined);
   const auto disconnect = [&](std::vector<model::NetworkAttachment>& networks, bool) {
-    model::remove_plain_network(networks, bridge);
+    model::remove_standalone_network(networks, bridge);
     return Status();
   };
   REQUIRE(world.run(container.change_networks(disconnect)));

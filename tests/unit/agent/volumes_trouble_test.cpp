@@ -5,7 +5,7 @@
 #include <catch2/catch.hpp>
 #include <filesystem>
 
-#include "daemon/agent/plain/plain_container.hpp"
+#include "daemon/agent/standalone/standalone_container.hpp"
 #include "tests/unit/agent/volumes_world.hpp"
 
 namespace skep::agent::test {
@@ -36,21 +36,21 @@ TEST_CASE(
     "a standalone container whose record can't be written doesn't change, but can be removed") {
   StartedWorld world;
   world.agent->assign_nothing();
-  auto& plain = world.agent->resources().plain;
-  PlainRequest asked;
+  auto& standalone = world.agent->resources().standalone;
+  StandaloneRequest asked;
   asked.spec.task.container.image = "httpd";
-  PlainContainer& container = *plain.owner(world.run(plain.create(asked)).value().id).value();
+  StandaloneContainer& container = *standalone.owner(world.run(standalone.create(asked)).value().id).value();
   REQUIRE(world.run(container.start()));
   alter_database(world,
-                 "CREATE TRIGGER full BEFORE INSERT ON plain "
+                 "CREATE TRIGGER full BEFORE INSERT ON standalone "
                  "BEGIN SELECT RAISE(FAIL, 'the disk is full'); END");
-  CHECK_FALSE(world.run(container.update([](PlainSpec& spec) {
+  CHECK_FALSE(world.run(container.update([](StandaloneSpec& spec) {
     spec.restart = RestartRule::always;
     return Status();
   })));
   CHECK_FALSE(container.rename("other"));
   const auto row = world.agent->resources().containers.list().at(0);
-  CHECK(row->plain->spec.restart == RestartRule::no);
+  CHECK(row->standalone->spec.restart == RestartRule::no);
   CHECK(row->name != "other");
   CHECK(world.run(container.stop({"SIGKILL", model::Nanoseconds(0)})));
   CHECK(world.run(container.remove({true, true})));

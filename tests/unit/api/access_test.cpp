@@ -253,9 +253,9 @@ TEST_CASE("deploy can neither create nor start a standalone container that reach
   CHECK_FALSE(needs_admin(R"("NetworkMode":"container:plain")"));
   CHECK(needs_admin(R"("NetworkMode":"container:hosted")"));
   CHECK(needs_admin(R"("NetworkMode":"container:bound")"));
-  agent::PlainRecord record;
+  agent::StandaloneRecord record;
   record.spec.task.container = other.spec;
-  other.plain = std::make_shared<const agent::PlainRecord>(record);
+  other.standalone = std::make_shared<const agent::StandaloneRecord>(record);
   CHECK(world.needs_admin("/containers/bound/start", ""));
   CHECK(world.needs_admin("/containers/bound/update", "{}"));
 }
@@ -266,7 +266,7 @@ TEST_CASE("a standalone container can't pose as a task by its labels") {
   container.labels["com.docker.swarm.task.id"] = "t1";
   const std::string tasks = R"({"is-task":["true"]})";
   CHECK(world.ask_filtered("GET", "/containers/json", tasks).body != "[]");
-  container.plain = std::make_shared<const agent::PlainRecord>();
+  container.standalone = std::make_shared<const agent::StandaloneRecord>();
   CHECK(world.ask_filtered("GET", "/containers/json", tasks).body == "[]");
 }
 

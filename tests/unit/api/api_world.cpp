@@ -186,12 +186,12 @@ class FakeAccess final : public agent::ContainerAccess {
   }
 };
 
-class FakePlainContainers final : public agent::PlainContainers {
+class FakeStandaloneContainers final : public agent::StandaloneContainers {
  public:
-  asio::awaitable<Result<agent::CreatedPlain>> create(agent::PlainRequest) override {
+  asio::awaitable<Result<agent::CreatedStandalone>> create(agent::StandaloneRequest) override {
     co_return fail(not_here());
   }
-  Result<agent::PlainContainer*> owner(const std::string&) override { return fail(not_here()); }
+  Result<agent::StandaloneContainer*> owner(const std::string&) override { return fail(not_here()); }
   Status rename(const std::string&, std::string) override { return fail(not_here()); }
 };
 
@@ -337,12 +337,12 @@ struct ApiWorld::Node {
         reads(loop.get_executor()),
         page(loop, control, options, dispatcher),
         context{loop, control, containers, images, world.volumes, networks, *drivers,
-                log,  reads,   options,    plain,  access,        copies,   page} {}
+                log,  reads,   options,    standalone,  access,        copies,   page} {}
 
   Options options = options_of_test();
   FakeControl control;
   FakeContainers containers;
-  FakePlainContainers plain;
+  FakeStandaloneContainers standalone;
   FakeAccess access;
   FakeCopies copies;
   FakeImages images;

@@ -145,8 +145,8 @@ void SandboxPorts::describe(model::NodeDescription& node) const {
     // Numbers that the node chose change often, and each change is a write on every manager.
     const bool chosen =
         port.number >= model::kHostPortChosenMin && port.number <= model::kHostPortChosenMax;
-    if (!chosen && node.plain_ports.size() < kStandalonePortsListedMax)
-      node.plain_ports.push_back(port);
+    if (!chosen && node.standalone_ports.size() < kStandalonePortsListedMax)
+      node.standalone_ports.push_back(port);
   }
   node.ports_in_use.assign(in_use.begin(), in_use.end());
 }

@@ -31,7 +31,7 @@ class SandboxPorts {
   void close(SandboxId id);
   void remove(SandboxId id);
 
-  // Sets `ports_in_use` and `plain_ports`.
+  // Sets `ports_in_use` and `standalone_ports`.
   void describe(model::NodeDescription& node) const;
   // Outside a cluster: stands in for the managers' feed. Call it when lone_network() may have
   // changed.

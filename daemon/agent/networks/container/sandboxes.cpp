@@ -170,11 +170,11 @@ void Sandboxes::describe(SandboxState& sandbox) {
   // A container without a network may still reach 127.0.0.11. Forwarding its queries would let data
   // out.
   if (model::joins(spec, model::kNoNetwork)) client.confined = true;
-  sandbox.interfaces.assign(1, model::plain_interface(spec, model::kBridgeNetwork));
+  sandbox.interfaces.assign(1, model::standalone_interface(spec, model::kBridgeNetwork));
   for (const std::string& network : client.zones) {
     for (const std::string& link : model::links_of(sandbox.attachment_to(network)))
       client.links.emplace(link.substr(link.find(':') + 1), link.substr(0, link.find(':')));
-    sandbox.interfaces.push_back(model::plain_interface(spec, network));
+    sandbox.interfaces.push_back(model::standalone_interface(spec, network));
   }
 }
 

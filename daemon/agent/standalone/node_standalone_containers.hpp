@@ -1,4 +1,4 @@
-// Implements PlainContainers: keeps a PlainContainer for each standalone container, and their names
+// Implements StandaloneContainers: keeps a StandaloneContainer for each standalone container, and their names
 // unique.
 //
 // A request is completed here before it is stored: its image becomes an id, and each anonymous
@@ -11,23 +11,23 @@
 #include <string>
 #include <vector>
 
-#include "daemon/agent/plain/plain_container.hpp"
-#include "daemon/agent/plain/plain_containers.hpp"
+#include "daemon/agent/standalone/standalone_container.hpp"
+#include "daemon/agent/standalone/standalone_containers.hpp"
 
 namespace skep::agent {
 
-class NodePlainContainers final : public PlainContainers {
+class NodeStandaloneContainers final : public StandaloneContainers {
  public:
   // `node` must outlive this object.
-  explicit NodePlainContainers(NodeContext& node) : node_(node) {}
+  explicit NodeStandaloneContainers(NodeContext& node) : node_(node) {}
   // Creates the owner of a container, which does nothing yet. Add the stored containers before
   // begin().
-  PlainContainer& add(StoredStandalone stored);
+  StandaloneContainer& add(StoredStandalone stored);
   // Call once, after the drivers' state is restored.
   void begin();
 
-  asio::awaitable<Result<CreatedPlain>> create(PlainRequest request) override;
-  Result<PlainContainer*> owner(const std::string& id) override;
+  asio::awaitable<Result<CreatedStandalone>> create(StandaloneRequest request) override;
+  Result<StandaloneContainer*> owner(const std::string& id) override;
   Status rename(const std::string& id, std::string name) override;
 
  private:
@@ -40,7 +40,7 @@ class NodePlainContainers final : public PlainContainers {
   NodeContext& node_;
   bool flush_due_ = false;
   async::Signal flush_asked_{node_.loop};
-  std::map<std::string, std::unique_ptr<PlainContainer>> owners_;  // by id
+  std::map<std::string, std::unique_ptr<StandaloneContainer>> owners_;  // by id
 };
 
 }  // namespace skep::agent

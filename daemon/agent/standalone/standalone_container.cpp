@@ -1,7 +1,7 @@
 // The state machine of one standalone container.
 // The requests come first, then the work that they share.
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/agent/plain/plain_container.hpp"
+#include "daemon/agent/standalone/standalone_container.hpp"
 
 #include <algorithm>
 #include <utility>
@@ -21,17 +21,17 @@ constexpr std::chrono::milliseconds kRestartDelayFirst{100};
 constexpr std::chrono::milliseconds kRestartDelayMax{60'000};
 constexpr std::chrono::seconds kSteadyRun{10};
 
-SandboxId sandbox_id(const PlainRecord& record) {
+SandboxId sandbox_id(const StandaloneRecord& record) {
   return {bits_of_hex(record.id)};
 }
 
-Sandbox sandbox_of(const PlainRecord& record) {
+Sandbox sandbox_of(const StandaloneRecord& record) {
   return {.id = sandbox_id(record),
           .spec = std::make_shared<const model::TaskSpec>(record.spec.task),
           .standalone = Sandbox::Names{record.id, record.name}};
 }
 
-ContainerConfig standalone_config(const PlainRecord& record) {
+ContainerConfig standalone_config(const StandaloneRecord& record) {
   return {record.id,
           record.name,
           sandbox_id(record),
@@ -42,7 +42,7 @@ ContainerConfig standalone_config(const PlainRecord& record) {
 }
 
 // The container's published ports, with the numbers that they have now.
-std::vector<model::PortConfig> open_ports(const PlainRecord& record) {
+std::vector<model::PortConfig> open_ports(const StandaloneRecord& record) {
   std::vector<model::PortConfig> ports = record.spec.task.host_ports;
   ports.resize(std::min(ports.size(), record.port_numbers.size()));
   for (size_t at = 0; at < ports.size(); ++at) ports[at].published = record.port_numbers[at];
@@ -51,16 +51,16 @@ std::vector<model::PortConfig> open_ports(const PlainRecord& record) {
 
 // A container keeps its ports from its start until it stays stopped.
 void keep_or_free_ports(Sandboxes& sandboxes, const StoredStandalone& stored) {
-  const PlainStage stage = stored.record.stage;
-  if (stage == PlainStage::running || stage == PlainStage::restarting) {
+  const StandaloneStage stage = stored.record.stage;
+  if (stage == StandaloneStage::running || stage == StandaloneStage::restarting) {
     sandboxes.ports().keep(sandbox_of(stored.record));
-  } else if (stage != PlainStage::starting) {
+  } else if (stage != StandaloneStage::starting) {
     sandboxes.ports().free(sandbox_id(stored.record));
   }
 }
 
-bool wants_restart(const PlainRecord& record) {
-  const PlainSpec& spec = record.spec;
+bool wants_restart(const StandaloneRecord& record) {
+  const StandaloneSpec& spec = record.spec;
   if (record.stopped_by_user || spec.restart == RestartRule::no) return false;
   if (spec.restart != RestartRule::on_failure) return true;
   const bool has_failed = record.exit_code != 0 || !record.error.empty();
@@ -79,58 +79,58 @@ int64_t exit_code_for(const Error& failed_start) {
 }  // namespace
 
 StoredSandbox stored_sandbox_of(const StoredStandalone& stored) {
-  const PlainStage stage = stored.record.stage;
-  const bool may_run = stage == PlainStage::starting || stage == PlainStage::running;
+  const StandaloneStage stage = stored.record.stage;
+  const bool may_run = stage == StandaloneStage::starting || stage == StandaloneStage::running;
   const Endpoints& endpoints = stored.container.endpoints;
   return {sandbox_of(stored.record), endpoints, may_run, bridge_address(endpoints),
           open_ports(stored.record)};
 }
 
-PlainContainer::PlainContainer(NodeContext& node, std::function<void()> flush_db,
+StandaloneContainer::StandaloneContainer(NodeContext& node, std::function<void()> flush_db,
                                StoredStandalone stored)
     : node_(node),
       flush_db_(std::move(flush_db)),
       stored_(std::move(stored)),
       container_(node_, *this, stored_.container, standalone_config(stored_.record)) {}
 
-asio::awaitable<Status> PlainContainer::create() {
+asio::awaitable<Status> StandaloneContainer::create() {
   const Lock lock = co_await locks_.hold(record().id);
   Status made = co_await container_.create();
   // Another node may need a volume that was mounted only to be filled.
   if (made) made = co_await container_.undo(Undo::hand_over);
-  if (made) made = enter(PlainStage::idle);
+  if (made) made = enter(StandaloneStage::idle);
   if (made) co_return made;
-  enter_or_warn(PlainStage::removing);
+  enter_or_warn(StandaloneStage::removing);
   warn_on_error(co_await settle(), record().name);
   co_return made;
 }
 
-void PlainContainer::adopt() {
-  PlainRecord& own = stored_.record;
+void StandaloneContainer::adopt() {
+  StandaloneRecord& own = stored_.record;
   released_ = false;
-  if (own.stage == PlainStage::creating) own.stage = PlainStage::removing;
+  if (own.stage == StandaloneStage::creating) own.stage = StandaloneStage::removing;
   // As in Docker, `always` restarts even a container that a user had stopped; `unless-stopped`
   // doesn't.
-  if (own.stage == PlainStage::idle && own.spec.restart == RestartRule::always && own.started_at) {
+  if (own.stage == StandaloneStage::idle && own.spec.restart == RestartRule::always && own.started_at) {
     own.stopped_by_user = false;
-    own.stage = PlainStage::restarting;
+    own.stage = StandaloneStage::restarting;
   }
   // A run, a stop or a restart was interrupted, and its client won't come back.
-  if (own.stage == PlainStage::idle && own.spec.auto_remove) own.stage = PlainStage::removing;
+  if (own.stage == StandaloneStage::idle && own.spec.auto_remove) own.stage = StandaloneStage::removing;
   keep_or_free_ports(node_.sandboxes, stored_);
   using Phase = ContainerController::Phase;
   container_.adopt(has_process() ? Phase::running : Phase::ended);
   if (has_process()) node_.background.start(node_.stdio.end_abandoned_input(own.id));
 }
 
-asio::awaitable<void> PlainContainer::run() {
+asio::awaitable<void> StandaloneContainer::run() {
   while (true) {
     Status done;
     {
       const Lock lock = co_await locks_.hold(record().id);
       done = co_await settle();
       if (gone_ && waiting_ == 0) co_return;
-      if (done && record().stage == PlainStage::restarting && base::mono_time() >= restart_at_) {
+      if (done && record().stage == StandaloneStage::restarting && base::mono_time() >= restart_at_) {
         ++stored_.record.restarts;
         const Status started = co_await launch();
         if (started) continue;
@@ -149,7 +149,7 @@ asio::awaitable<void> PlainContainer::run() {
       using asio::experimental::awaitable_operators::operator||;
       co_await (node_.runtime_recovered.changed_within(node_.options.retry_max) ||
                 container_.changed().changed());
-    } else if (record().stage == PlainStage::restarting) {
+    } else if (record().stage == StandaloneStage::restarting) {
       co_await container_.changed().changed_within(restart_at_ - base::mono_time());
     } else if (!has_process() || !container_.exit()) {
       co_await container_.changed().changed();
@@ -157,7 +157,7 @@ asio::awaitable<void> PlainContainer::run() {
   }
 }
 
-asio::awaitable<Result<PlainContainer::Lock>> PlainContainer::take_lock(bool kills) {
+asio::awaitable<Result<StandaloneContainer::Lock>> StandaloneContainer::take_lock(bool kills) {
   ++waiting_;
   if (kills && has_process() && locks_.is_held(record().id)) {
     // A failure is only logged: the stop that follows either fails too, or has nothing to do.
@@ -172,7 +172,7 @@ asio::awaitable<Result<PlainContainer::Lock>> PlainContainer::take_lock(bool kil
   co_return Result<Lock>(std::move(lock));
 }
 
-asio::awaitable<Result<bool>> PlainContainer::start() {
+asio::awaitable<Result<bool>> StandaloneContainer::start() {
   SKEP_CO_TRY_ASSIGN(const Lock lock, co_await take_lock());
   if (node_.table.get(record().id)->state == ContainerState::paused)
     co_return fail(ErrorKind::conflict, "cannot start a paused container, try unpause instead");
@@ -181,17 +181,17 @@ asio::awaitable<Result<bool>> PlainContainer::start() {
   co_return true;
 }
 
-asio::awaitable<Result<bool>> PlainContainer::stop(Stop how) {
+asio::awaitable<Result<bool>> StandaloneContainer::stop(Stop how) {
   const bool kills = how.grace == model::Nanoseconds(0);
   SKEP_CO_TRY_ASSIGN(const Lock lock, co_await take_lock(kills));
-  if (record().stage == PlainStage::idle) co_return false;
+  if (record().stage == StandaloneStage::idle) co_return false;
   SKEP_CO_TRY(co_await halt(std::move(how)));
   plan_next();
   SKEP_CO_TRY(co_await settle());
   co_return true;
 }
 
-asio::awaitable<Status> PlainContainer::restart(Stop how) {
+asio::awaitable<Status> StandaloneContainer::restart(Stop how) {
   SKEP_CO_TRY_ASSIGN(const Lock lock, co_await take_lock());
   SKEP_CO_TRY(co_await halt(std::move(how)));
   node_.sandboxes.ports().keep(sandbox_of(stored_.record));  // it is idle only for a moment
@@ -203,22 +203,22 @@ asio::awaitable<Status> PlainContainer::restart(Stop how) {
   co_return Status();
 }
 
-asio::awaitable<Status> PlainContainer::remove(Removal how) {
+asio::awaitable<Status> StandaloneContainer::remove(Removal how) {
   discarded_ = how.force || !has_process();
   container_.changed().notify();
   const Result<Lock> lock = co_await take_lock(how.force);
   if (gone_) co_return Status();
-  discarded_ = lock && (how.force || record().stage == PlainStage::idle);
+  discarded_ = lock && (how.force || record().stage == StandaloneStage::idle);
   if (!lock) co_return fail(lock.error());
   if (!discarded_) co_return fail(still_runs(record().name));
   const Stop at_once{"SIGKILL", model::Nanoseconds(0)};
   SKEP_CO_TRY(co_await halt(at_once));
   if (!how.volumes && !record().spec.auto_remove) stored_.record.anonymous_volumes.clear();
-  enter_or_warn(PlainStage::removing);  // on a full disk, the removal is what makes room
+  enter_or_warn(StandaloneStage::removing);  // on a full disk, the removal is what makes room
   co_return co_await settle();
 }
 
-asio::awaitable<Status> PlainContainer::set_paused(bool paused) {
+asio::awaitable<Status> StandaloneContainer::set_paused(bool paused) {
   SKEP_CO_TRY_ASSIGN(const Lock lock, co_await take_lock());
   const auto refusal = [this](const char* state) {
     return fail(ErrorKind::conflict, "container " + record().name + " is " + state);
@@ -237,13 +237,13 @@ asio::awaitable<Status> PlainContainer::set_paused(bool paused) {
   co_return Status();
 }
 
-asio::awaitable<Status> PlainContainer::update(std::function<Status(PlainSpec&)> edit) {
+asio::awaitable<Status> StandaloneContainer::update(std::function<Status(StandaloneSpec&)> edit) {
   SKEP_CO_TRY_ASSIGN(const Lock lock, co_await take_lock());
   StoredStandalone wanted = stored_;
-  PlainSpec& spec = wanted.record.spec;
+  StandaloneSpec& spec = wanted.record.spec;
   SKEP_CO_TRY(edit(spec));
-  if (record().stage == PlainStage::restarting && !wants_restart(wanted.record))
-    wanted.record.stage = PlainStage::idle;
+  if (record().stage == StandaloneStage::restarting && !wants_restart(wanted.record))
+    wanted.record.stage = StandaloneStage::idle;
   // The record comes first, because the runtime can't take a new limit off a running container.
   SKEP_CO_TRY(node_.db->put(wanted));
   if (has_process() && spec.task != record().spec.task) {
@@ -264,7 +264,7 @@ asio::awaitable<Status> PlainContainer::update(std::function<Status(PlainSpec&)>
   co_return Status();
 }
 
-asio::awaitable<Status> PlainContainer::change_networks(NetworksEdit edit) {
+asio::awaitable<Status> StandaloneContainer::change_networks(NetworksEdit edit) {
   SKEP_CO_TRY_ASSIGN(const Lock lock, co_await take_lock());
   if (!record().spec.network_of.empty()) {
     co_return fail(ErrorKind::invalid,
@@ -279,7 +279,7 @@ asio::awaitable<Status> PlainContainer::change_networks(NetworksEdit edit) {
   co_return changed;
 }
 
-asio::awaitable<Status> PlainContainer::set_networks(model::TaskSpec wanted) {
+asio::awaitable<Status> StandaloneContainer::set_networks(model::TaskSpec wanted) {
   const size_t endpoints = stored_.container.endpoints.size();
   const std::string address = own_address(record().spec.task, stored_.container.endpoints);
   if (has_process()) {
@@ -299,7 +299,7 @@ asio::awaitable<Status> PlainContainer::set_networks(model::TaskSpec wanted) {
   co_return Status();
 }
 
-void PlainContainer::note_endpoints() {
+void StandaloneContainer::note_endpoints() {
   // Without a process, the container's network is being released. If the container is being removed
   // too, a write would bring its files back.
   if (!has_process()) return;
@@ -313,7 +313,7 @@ void PlainContainer::note_endpoints() {
 
 // Rewrites the container's files in /etc, in place because they are mounted. A container's name
 // servers change only together with its address.
-Status PlainContainer::write_network_files() {
+Status StandaloneContainer::write_network_files() {
   const ContainerConfig config = standalone_config(record());
   const Endpoints& endpoints = stored_.container.endpoints;
   const ContainerFiles files{container_files_folder(node_.options, config.id)};
@@ -325,7 +325,7 @@ Status PlainContainer::write_network_files() {
                        endpoints.front().gateway);
 }
 
-Status PlainContainer::rename(std::string name) {
+Status StandaloneContainer::rename(std::string name) {
   SKEP_TRY(node_.sandboxes.rename(sandbox_id(record()), name));
   const std::string before = std::exchange(stored_.record.name, std::move(name));
   const Status saved = enter(record().stage);
@@ -339,13 +339,13 @@ Status PlainContainer::rename(std::string name) {
   return saved;
 }
 
-asio::awaitable<Status> PlainContainer::settle() {
+asio::awaitable<Status> StandaloneContainer::settle() {
   if (has_process() && container_.exit()) {
     note_exit();
     plan_next();
   }
   if (gone_ || has_process()) co_return Status();
-  if (record().stage != PlainStage::removing) co_return co_await release();
+  if (record().stage != StandaloneStage::removing) co_return co_await release();
   container_.reconfigure(standalone_config(record()));
   SKEP_CO_TRY(co_await container_.undo(Undo::remove));
   SKEP_CO_TRY(node_.db->remove_standalone(record().id));
@@ -353,7 +353,7 @@ asio::awaitable<Status> PlainContainer::settle() {
   co_return Status();
 }
 
-asio::awaitable<Status> PlainContainer::start_for_user() {
+asio::awaitable<Status> StandaloneContainer::start_for_user() {
   stored_.record.stopped_by_user = false;
   stored_.record.restarts = 0;
   delay_ = std::chrono::milliseconds(0);
@@ -366,9 +366,9 @@ asio::awaitable<Status> PlainContainer::start_for_user() {
   co_return started;
 }
 
-asio::awaitable<Status> PlainContainer::launch() {
-  PlainRecord& own = stored_.record;
-  own.stage = PlainStage::starting;  // stored when the preparation begins
+asio::awaitable<Status> StandaloneContainer::launch() {
+  StandaloneRecord& own = stored_.record;
+  own.stage = StandaloneStage::starting;  // stored when the preparation begins
   released_ = false;
   container_.reconfigure(standalone_config(own));
   const Status begun = co_await begin_process();
@@ -377,12 +377,12 @@ asio::awaitable<Status> PlainContainer::launch() {
   own.oom_killed = false;
   if (begun) {
     own.started_at = node_.table.get(own.id)->started_at;
-    enter_or_warn(PlainStage::running);
+    enter_or_warn(StandaloneStage::running);
   }
   co_return begun;
 }
 
-asio::awaitable<Status> PlainContainer::begin_process() {
+asio::awaitable<Status> StandaloneContainer::begin_process() {
   if (record().spec.network_of.empty())
     stored_.container.endpoints = node_.sandboxes.reserve(sandbox_of(stored_.record));
   SKEP_CO_TRY(co_await container_.prepare());
@@ -402,7 +402,7 @@ asio::awaitable<Status> PlainContainer::begin_process() {
   co_return Status();
 }
 
-asio::awaitable<Status> PlainContainer::release() {
+asio::awaitable<Status> StandaloneContainer::release() {
   if (released_) co_return Status();
   node_.sandboxes.ports().close(sandbox_id(record()));
   stored_.record.port_numbers.clear();
@@ -416,7 +416,7 @@ asio::awaitable<Status> PlainContainer::release() {
   co_return done;
 }
 
-asio::awaitable<Status> PlainContainer::halt(Stop how) {
+asio::awaitable<Status> StandaloneContainer::halt(Stop how) {
   stored_.record.stopped_by_user = true;
   if (has_process()) {
     enter_or_warn(record().stage);  // a container that has filled the disk must stop too
@@ -425,12 +425,12 @@ asio::awaitable<Status> PlainContainer::halt(Stop how) {
       co_return fail(ErrorKind::unavailable, "the runtime hasn't reported the container's exit");
     note_exit();
   }
-  enter_or_warn(PlainStage::idle);
+  enter_or_warn(StandaloneStage::idle);
   co_return Status();
 }
 
-void PlainContainer::note_exit() {
-  PlainRecord& own = stored_.record;
+void StandaloneContainer::note_exit() {
+  StandaloneRecord& own = stored_.record;
   const ProcessExit& exit = *container_.exit();
   own.exit_code = exit.exit_code;
   own.error = exit.failure;
@@ -440,15 +440,15 @@ void PlainContainer::note_exit() {
   if (own.finished_at - own.started_at >= kSteadyRun) delay_ = std::chrono::milliseconds(0);
 }
 
-void PlainContainer::plan_next() {
+void StandaloneContainer::plan_next() {
   if (!wants_restart(record()))
-    return enter_or_warn(record().spec.auto_remove ? PlainStage::removing : PlainStage::idle);
+    return enter_or_warn(record().spec.auto_remove ? StandaloneStage::removing : StandaloneStage::idle);
   delay_ = std::clamp(delay_ * 2, kRestartDelayFirst, kRestartDelayMax);
   restart_at_ = base::mono_time() + delay_;
-  enter_or_warn(PlainStage::restarting);
+  enter_or_warn(StandaloneStage::restarting);
 }
 
-Status PlainContainer::enter(PlainStage stage) {
+Status StandaloneContainer::enter(StandaloneStage stage) {
   stored_.record.stage = stage;
   keep_or_free_ports(node_.sandboxes, stored_);
   node_.table.change(record().id, [this](Container& row) { complete_row(row); });
@@ -459,15 +459,15 @@ Status PlainContainer::enter(PlainStage stage) {
 
 // Like enter(), but only logs a failure. For changes that have happened whether or not they can be
 // stored.
-void PlainContainer::enter_or_warn(PlainStage stage) {
+void StandaloneContainer::enter_or_warn(StandaloneStage stage) {
   const Status saved = enter(stage);
   if (!saved) base::log_error("agent", record().name + ": " + saved.error().message);
 }
 
-void PlainContainer::complete_row(Container& row) const {
-  const PlainRecord& own = record();
-  const bool is_new = !row.plain;
-  row.plain = std::make_shared<const PlainRecord>(own);
+void StandaloneContainer::complete_row(Container& row) const {
+  const StandaloneRecord& own = record();
+  const bool is_new = !row.standalone;
+  row.standalone = std::make_shared<const StandaloneRecord>(own);
   row.name = own.name;
   row.image_id = own.image_id;
   row.created_at = own.created_at;
@@ -495,23 +495,23 @@ void PlainContainer::complete_row(Container& row) const {
   row.finished_at = own.finished_at;
 }
 
-bool PlainContainer::has_process() const {
-  return record().stage == PlainStage::starting || record().stage == PlainStage::running;
+bool StandaloneContainer::has_process() const {
+  return record().stage == StandaloneStage::starting || record().stage == StandaloneStage::running;
 }
 
-ContainerOwner::Intent PlainContainer::intent() const {
+ContainerOwner::Intent StandaloneContainer::intent() const {
   return discarded_ && !has_process() ? Intent::discard : Intent::run;
 }
 
-ImageNeed PlainContainer::image_need() const {
+ImageNeed StandaloneContainer::image_need() const {
   return {.image = record().image_id, .deploy = record().id, .is_restart = true};
 }
 
-Result<std::vector<SecretFile>> PlainContainer::secret_files() const {
+Result<std::vector<SecretFile>> StandaloneContainer::secret_files() const {
   return std::vector<SecretFile>();
 }
 
-Status PlainContainer::save_container() {
+Status StandaloneContainer::save_container() {
   return node_.db->put(stored_);
 }
 

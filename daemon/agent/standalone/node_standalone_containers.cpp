@@ -2,7 +2,7 @@
 // A name is taken by a row of the table, or by a container that is being created and has no row
 // yet.
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/agent/plain/node_plain_containers.hpp"
+#include "daemon/agent/standalone/node_standalone_containers.hpp"
 
 #include <algorithm>
 #include <cctype>
@@ -21,7 +21,7 @@ namespace {
 constexpr size_t kStandaloneNameBytesMax = 255;
 
 // Unlike a task's anonymous volumes, these outlive the container unless the user says otherwise.
-void name_anonymous_volumes(const PlainRequest& request, ImageConfig image, PlainRecord* record) {
+void name_anonymous_volumes(const StandaloneRequest& request, ImageConfig image, StandaloneRecord* record) {
   for (const std::string& path : request.volumes) {
     const std::string target = model::clean_path(path);
     if (std::ranges::count(image.volumes, target) == 0) image.volumes.push_back(target);
@@ -40,7 +40,7 @@ void name_anonymous_volumes(const PlainRequest& request, ImageConfig image, Plai
   }
 }
 
-Status publish_exposed_ports(const ImageConfig& image, PlainSpec* spec) {
+Status publish_exposed_ports(const ImageConfig& image, StandaloneSpec* spec) {
   std::vector<model::PortConfig>& ports = spec->task.host_ports;
   std::vector<std::string> exposed = spec->exposed_ports;
   exposed.insert(exposed.end(), image.exposed_ports.begin(), image.exposed_ports.end());
@@ -57,25 +57,25 @@ Status publish_exposed_ports(const ImageConfig& image, PlainSpec* spec) {
 
 }  // namespace
 
-PlainContainer& NodePlainContainers::add(StoredStandalone stored) {
+StandaloneContainer& NodeStandaloneContainers::add(StoredStandalone stored) {
   const auto flush = [this] {
     flush_due_ = true;
     flush_asked_.notify();
   };
-  std::unique_ptr<PlainContainer>& added = owners_[stored.record.id];
-  added = std::make_unique<PlainContainer>(node_, flush, std::move(stored));
+  std::unique_ptr<StandaloneContainer>& added = owners_[stored.record.id];
+  added = std::make_unique<StandaloneContainer>(node_, flush, std::move(stored));
   return *added;
 }
 
 // No manager remembers a standalone container, so its row must soon be safe from a power loss.
-asio::awaitable<void> NodePlainContainers::flush_when_asked() {
+asio::awaitable<void> NodeStandaloneContainers::flush_when_asked() {
   while (true) {
     while (!std::exchange(flush_due_, false)) co_await flush_asked_.changed();
     co_await node_.db->checkpoint(node_.disk);
   }
 }
 
-void NodePlainContainers::begin() {
+void NodeStandaloneContainers::begin() {
   node_.sandboxes.on_endpoints_changed = [this](const std::string& id) {
     if (owners_.contains(id)) owners_.at(id)->note_endpoints();
   };
@@ -88,19 +88,19 @@ void NodePlainContainers::begin() {
   node_.background.start(flush_when_asked());
 }
 
-asio::awaitable<void> NodePlainContainers::run(std::string id) {
+asio::awaitable<void> NodeStandaloneContainers::run(std::string id) {
   co_await owners_.at(id)->run();
   owners_.erase(id);
 }
 
-asio::awaitable<Result<CreatedPlain>> NodePlainContainers::create(PlainRequest request) {
+asio::awaitable<Result<CreatedStandalone>> NodeStandaloneContainers::create(StandaloneRequest request) {
   const AgentOptions& options = node_.options;
   const std::string reference = request.spec.task.container.image;
   const Result<Image> image = co_await node_.images.find(reference);
   // A runtime may keep no images. Its create then finds the image by its own means.
   if (!image && image.error().kind != ErrorKind::unimplemented) co_return fail(image.error());
   StoredStandalone stored;
-  PlainRecord& record = stored.record;
+  StandaloneRecord& record = stored.record;
   SKEP_CO_TRY_ASSIGN(record.id, random_hex_id());
   if (request.name.empty()) request.name = "container_" + record.id.substr(0, 12);
   SKEP_CO_TRY_ASSIGN(record.name, free_name(request.name));
@@ -121,8 +121,8 @@ asio::awaitable<Result<CreatedPlain>> NodePlainContainers::create(PlainRequest r
   if (loses_ports) task.host_ports.clear();
   SKEP_CO_TRY(model::validate_mounts(task.container.mounts));
 
-  CreatedPlain created{record.id, ""};
-  PlainContainer& container = add(std::move(stored));
+  CreatedStandalone created{record.id, ""};
+  StandaloneContainer& container = add(std::move(stored));
   const Status made = co_await container.create();
   created.warning = container.warnings();
   if (loses_ports)
@@ -133,19 +133,19 @@ asio::awaitable<Result<CreatedPlain>> NodePlainContainers::create(PlainRequest r
   co_return created;
 }
 
-Result<PlainContainer*> NodePlainContainers::owner(const std::string& id) {
+Result<StandaloneContainer*> NodeStandaloneContainers::owner(const std::string& id) {
   const auto found = owners_.find(id);
   if (found == owners_.end()) return fail(ErrorKind::not_found, "No such container: " + id);
   return found->second.get();
 }
 
-Status NodePlainContainers::rename(const std::string& id, std::string name) {
-  SKEP_TRY_ASSIGN(PlainContainer* const container, owner(id));
+Status NodeStandaloneContainers::rename(const std::string& id, std::string name) {
+  SKEP_TRY_ASSIGN(StandaloneContainer* const container, owner(id));
   SKEP_TRY_ASSIGN(std::string checked, free_name(std::move(name)));
   return container->rename(std::move(checked));
 }
 
-Result<std::string> NodePlainContainers::free_name(std::string name) const {
+Result<std::string> NodeStandaloneContainers::free_name(std::string name) const {
   if (name.starts_with('/')) name.erase(0, 1);
   const auto is_word = [](char c) { return std::isalnum(static_cast<unsigned char>(c)) != 0; };
   const auto is_allowed = [&](char c) { return is_word(c) || c == '_' || c == '.' || c == '-'; };
@@ -160,8 +160,8 @@ Result<std::string> NodePlainContainers::free_name(std::string name) const {
     if (row->name == name) holder = row->id;
   }
   for (const auto& [id, container] : owners_) {
-    const PlainRecord& record = container->record();
-    if (record.stage == PlainStage::creating && record.name == name) holder = id;
+    const StandaloneRecord& record = container->record();
+    if (record.stage == StandaloneStage::creating && record.name == name) holder = id;
   }
   if (holder.empty()) return name;
   // Clients look for these words.

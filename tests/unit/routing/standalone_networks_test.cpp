@@ -145,17 +145,17 @@ TEST_CASE(
     "a standalone container's interfaces keep their names while its other networks come and go") {
   model::TaskSpec spec;
   const auto name_on = [&](const char* target) {
-    return model::plain_interface(spec, target).name;
+    return model::standalone_interface(spec, target).name;
   };
-  REQUIRE(model::add_plain_network(spec.networks, {"a"}));
+  REQUIRE(model::add_standalone_network(spec.networks, {"a"}));
   CHECK(name_on("bridge") + name_on("a") == "eth0eth1");
-  CHECK(model::remove_plain_network(spec.networks, "bridge"));
-  REQUIRE(model::add_plain_network(spec.networks, {"b"}));
+  CHECK(model::remove_standalone_network(spec.networks, "bridge"));
+  REQUIRE(model::add_standalone_network(spec.networks, {"b"}));
   CHECK(name_on("bridge") + name_on("a") + name_on("b") == "gw0eth1eth0");
-  CHECK_FALSE(model::add_plain_network(spec.networks, {"host"}).has_value());
-  CHECK_FALSE(model::add_plain_network(spec.networks, {"bridge", {"alias"}}).has_value());
-  CHECK_FALSE(model::remove_plain_network(spec.networks, "bridge"));
-  for (const char* target : {"a", "b"}) CHECK(model::remove_plain_network(spec.networks, target));
+  CHECK_FALSE(model::add_standalone_network(spec.networks, {"host"}).has_value());
+  CHECK_FALSE(model::add_standalone_network(spec.networks, {"bridge", {"alias"}}).has_value());
+  CHECK_FALSE(model::remove_standalone_network(spec.networks, "bridge"));
+  for (const char* target : {"a", "b"}) CHECK(model::remove_standalone_network(spec.networks, target));
   CHECK(model::joins(spec, model::kNoNetwork));
 }
 

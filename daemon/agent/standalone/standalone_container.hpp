@@ -30,7 +30,7 @@ namespace skep::agent {
 // The container's network state at the time when it was stored.
 StoredSandbox stored_sandbox_of(const StoredStandalone& stored);
 
-class PlainContainer final : private ContainerOwner {
+class StandaloneContainer final : private ContainerOwner {
  public:
   struct Stop {
     std::string signal{};                       // a valid one; empty: the container's own
@@ -42,7 +42,7 @@ class PlainContainer final : private ContainerOwner {
   };
 
   // `flush_db` has the rows written to the disk soon, and doesn't wait.
-  PlainContainer(NodeContext& node, std::function<void()> flush_db, StoredStandalone stored);
+  StandaloneContainer(NodeContext& node, std::function<void()> flush_db, StoredStandalone stored);
 
   // Call create() or adopt() first, and then run(). After a failed create(), run() removes what is
   // left.
@@ -60,7 +60,7 @@ class PlainContainer final : private ContainerOwner {
   asio::awaitable<Status> remove(Removal how);
   asio::awaitable<Status> set_paused(bool paused);
   // `edit` may change the limits and the restart rule. Its error is returned.
-  asio::awaitable<Status> update(std::function<Status(PlainSpec&)> edit);
+  asio::awaitable<Status> update(std::function<Status(StandaloneSpec&)> edit);
   // Connects or disconnects the container. `edit` changes the list of networks, and is told whether
   // the container runs.
   using NetworksEdit = std::function<Status(std::vector<model::NetworkAttachment>&, bool runs)>;
@@ -70,7 +70,7 @@ class PlainContainer final : private ContainerOwner {
   // Requires: the name is valid and free.
   Status rename(std::string name);
 
-  const PlainRecord& record() const { return stored_.record; }
+  const StandaloneRecord& record() const { return stored_.record; }
   // The ways in which the container differs from what was asked for. Usually empty.
   std::string warnings() const { return container_.warnings(); }
 
@@ -106,8 +106,8 @@ class PlainContainer final : private ContainerOwner {
   // Chooses the stage that follows an exit or a failed start, and the time of a restart.
   void plan_next();
   // Stores and shows the record with this stage.
-  Status enter(PlainStage stage);
-  void enter_or_warn(PlainStage stage);
+  Status enter(StandaloneStage stage);
+  void enter_or_warn(StandaloneStage stage);
   bool has_process() const;
 
   NodeContext& node_;

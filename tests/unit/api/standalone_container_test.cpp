@@ -1,7 +1,7 @@
 // Tests the requests that create and update a standalone container, and the labels that give a
 // service the same settings.
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/api/docker_json/plain_container.hpp"
+#include "daemon/api/docker_json/standalone_container.hpp"
 
 #include <catch2/catch.hpp>
 
@@ -18,7 +18,7 @@ std::string create_body(const std::string& host) {
   return R"({"Image":"app","HostConfig":{)" + host + "}}";
 }
 
-agent::PlainSpec plain_spec_of(const std::string& host) {
+agent::StandaloneSpec standalone_spec_of(const std::string& host) {
   return docker_json::parse_container_create(create_body(host)).value().spec;
 }
 
@@ -76,7 +76,7 @@ TEST_CASE("a setting of a container that skep can't honour, or that is wrong, is
 
 TEST_CASE("-v and --tmpfs become mounts") {
   const std::vector<model::Mount> mounts =
-      plain_spec_of(R"("Binds":["/a:/b:ro,rslave","data:/c:nocopy"],"Tmpfs":{"/t":"size=1k,exec"})")
+      standalone_spec_of(R"("Binds":["/a:/b:ro,rslave","data:/c:nocopy"],"Tmpfs":{"/t":"size=1k,exec"})")
           .task.container.mounts;
   REQUIRE(mounts.size() == 3);
   CHECK(mounts[0].read_only);
@@ -87,22 +87,22 @@ TEST_CASE("-v and --tmpfs become mounts") {
 
 TEST_CASE("links are read in each of Docker's forms, for user-defined networks only") {
   model::NetworkAttachment network =
-      plain_spec_of(R"("NetworkMode":"app","Links":["a","b:c","/d:/web/e"])").task.networks.at(0);
+      standalone_spec_of(R"("NetworkMode":"app","Links":["a","b:c","/d:/web/e"])").task.networks.at(0);
   CHECK(model::links_of(network) == std::vector<std::string>{"a:a", "b:c", "d:e"});
   std::vector<model::NetworkAttachment> networks;
-  CHECK(model::add_plain_network(networks, network));
-  model::TaskSpec task = plain_spec_of("").task;
+  CHECK(model::add_standalone_network(networks, network));
+  model::TaskSpec task = standalone_spec_of("").task;
   task.networks = networks;
-  CHECK(model::validate_plain_task(task));
+  CHECK(model::validate_standalone_task(task));
   CHECK_FALSE(model::validate_attachment_options({network}));  // a service has none
   network.options[model::kLinksOption].resize(20'000, 'x');
-  CHECK(model::add_plain_network(networks, network).error().kind == ErrorKind::invalid);
-  network = plain_spec_of(R"("Links":["a"])").task.networks.at(0);
-  CHECK(model::add_plain_network(networks, network).error().kind == ErrorKind::unimplemented);
+  CHECK(model::add_standalone_network(networks, network).error().kind == ErrorKind::invalid);
+  network = standalone_spec_of(R"("Links":["a"])").task.networks.at(0);
+  CHECK(model::add_standalone_network(networks, network).error().kind == ErrorKind::unimplemented);
 }
 
 TEST_CASE("an update of a container changes only what it sets") {
-  agent::PlainSpec spec = plain_spec_of(
+  agent::StandaloneSpec spec = standalone_spec_of(
       R"("Memory":8388608,"PidsLimit":9,"RestartPolicy":{"Name":"on-failure","MaximumRetryCount":3})");
   REQUIRE(docker_json::apply_container_update(
       R"({"Memory":0,"CpuQuota":50000,"PidsLimit":null,"RestartPolicy":{"Name":""}})", spec));
@@ -133,7 +133,7 @@ TEST_CASE("a label lists the clients of a standalone container's ports") {
   };
   const model::TaskSpec task = created("192.0.2.7", "bridge").value().spec.task;
   CHECK(task.allowed_clients == std::vector<std::string>(1, "192.0.2.7/32"));
-  CHECK(model::validate_plain_task(task));
+  CHECK(model::validate_standalone_task(task));
   CHECK_FALSE(created("office", "bridge"));
   CHECK_FALSE(created("192.0.2.7", "container:other"));
 }
@@ -145,7 +145,7 @@ TEST_CASE(
                                                value + "\"}}");
   };
   const model::TaskSpec router = labelled("true").value().spec.task;
-  CHECK(model::validate_plain_task(router));
+  CHECK(model::validate_standalone_task(router));
   CHECK(model::host_access(router) == "the label skep.router");
   CHECK(model::host_access(labelled("false").value().spec.task).empty());
   CHECK(labelled("yes").error().message ==

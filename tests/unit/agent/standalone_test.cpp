@@ -8,7 +8,7 @@
 #include <catch2/catch.hpp>
 
 #include "daemon/agent/networks/container/overlay_addresses.hpp"
-#include "daemon/agent/plain/plain_container.hpp"
+#include "daemon/agent/standalone/standalone_container.hpp"
 #include "sdk/os/descriptor.hpp"
 #include "tests/unit/agent/volumes_world.hpp"
 #include "tests/unit/agent/world.hpp"
@@ -16,49 +16,49 @@
 namespace skep::agent::test {
 namespace {
 
-struct PlainWorld : World {
-  PlainWorld() {
+struct StandaloneWorld : World {
+  StandaloneWorld() {
     start_agent();
     agent->assign_nothing();
   }
-  ~PlainWorld() {
+  ~StandaloneWorld() {
     runtime.set_away(false);
     for (const auto& one : agent->resources().containers.list())
       CHECK(remove(one->id, {true, true}));
   }
 
-  static PlainRequest request(RestartRule restart = RestartRule::no) {
-    PlainRequest asked;
+  static StandaloneRequest request(RestartRule restart = RestartRule::no) {
+    StandaloneRequest asked;
     asked.spec.task.container.image = "httpd";
     asked.spec.restart = restart;
     return asked;
   }
   // As for `docker run --rm -v /data`.
-  static PlainRequest disposable() {
-    PlainRequest asked = request();
+  static StandaloneRequest disposable() {
+    StandaloneRequest asked = request();
     asked.spec.auto_remove = true;
     asked.volumes = {"/data"};
     return asked;
   }
-  Result<CreatedPlain> create(const PlainRequest& asked) {
-    return run(agent->resources().plain.create(asked));
+  Result<CreatedStandalone> create(const StandaloneRequest& asked) {
+    return run(agent->resources().standalone.create(asked));
   }
-  std::string started(const PlainRequest& asked) {
+  std::string started(const StandaloneRequest& asked) {
     const std::string made = create(asked).value().id;
     REQUIRE(run(owner(made).start()).value());
     return made;
   }
-  Status remove(const std::string& which, PlainContainer::Removal how) {
+  Status remove(const std::string& which, StandaloneContainer::Removal how) {
     return run(owner(which).remove(how));
   }
-  PlainContainer& owner(const std::string& which) {
-    return *agent->resources().plain.owner(which).value();
+  StandaloneContainer& owner(const std::string& which) {
+    return *agent->resources().standalone.owner(which).value();
   }
   std::shared_ptr<const Container> row(const std::string& which) {
     return agent->resources().containers.find(which).value_or(nullptr);
   }
-  bool reaches(const std::string& which, PlainStage stage) {
-    return until([&] { return row(which)->plain->stage == stage; });
+  bool reaches(const std::string& which, StandaloneStage stage) {
+    return until([&] { return row(which)->standalone->stage == stage; });
   }
   void restart_agent() {
     World::restart_agent();
@@ -77,7 +77,7 @@ struct PlainWorld : World {
 };
 
 // A node whose containers have an open input, as with `docker run -i`.
-struct PipedWorld : PlainWorld {
+struct PipedWorld : StandaloneWorld {
   PipedWorld() {
     runtime.attach_points.output = folder + "/output";
     runtime.attach_points.stdin_fifo = folder + "/input";
@@ -89,7 +89,7 @@ struct PipedWorld : PlainWorld {
     REQUIRE(mkfifo(runtime.attach_points.stdin_fifo.c_str(), 0600) == 0);
   }
   std::string piped(bool stdin_once) {
-    PlainRequest asked = request();
+    StandaloneRequest asked = request();
     asked.spec.task.container.stdin_open = true;
     asked.spec.stdin_once = stdin_once;
     return started(asked);
@@ -102,8 +102,8 @@ struct PipedWorld : PlainWorld {
 };
 
 TEST_CASE("a standalone container has a network only while it runs, and starts again") {
-  PlainWorld world;
-  const std::string id = world.create(PlainWorld::request()).value().id;
+  StandaloneWorld world;
+  const std::string id = world.create(StandaloneWorld::request()).value().id;
   CHECK(world.row(id)->state == ContainerState::created);
   CHECK(world.network.endpoints.empty());
   for (const int runs : {1, 2}) {
@@ -123,28 +123,28 @@ TEST_CASE("a standalone container has a network only while it runs, and starts a
 
 TEST_CASE(
     "on-failure restarts a standalone container as often as it may, and never after a success") {
-  PlainWorld world;
-  PlainRequest asked = PlainWorld::request(RestartRule::on_failure);
+  StandaloneWorld world;
+  StandaloneRequest asked = StandaloneWorld::request(RestartRule::on_failure);
   asked.spec.restarts_max = 1;
   const std::string id = world.started(asked);
   world.runtime.end(id, 1);
   REQUIRE(world.until([&] { return world.runtime.starts == 2; }));
   world.runtime.end(id, 2);
-  REQUIRE(world.reaches(id, PlainStage::idle));
-  CHECK(world.row(id)->plain->restarts == 1);
+  REQUIRE(world.reaches(id, StandaloneStage::idle));
+  CHECK(world.row(id)->standalone->restarts == 1);
   CHECK(world.row(id)->exit_code == 2);
   REQUIRE(world.run(world.owner(id).start()).value());
   world.runtime.end(id, 0);
-  REQUIRE(world.reaches(id, PlainStage::idle));
-  CHECK(world.row(id)->plain->restarts == 0);
+  REQUIRE(world.reaches(id, StandaloneStage::idle));
+  CHECK(world.row(id)->standalone->restarts == 0);
 }
 
 TEST_CASE("a new agent restarts what has ended, and what a user stopped only with always") {
-  PlainWorld world;
-  const std::string ended = world.started(PlainWorld::request(RestartRule::unless_stopped));
-  const std::string stopped = world.started(PlainWorld::request(RestartRule::unless_stopped));
-  const std::string always = world.started(PlainWorld::request(RestartRule::always));
-  const std::string fresh = world.create(PlainWorld::request(RestartRule::always)).value().id;
+  StandaloneWorld world;
+  const std::string ended = world.started(StandaloneWorld::request(RestartRule::unless_stopped));
+  const std::string stopped = world.started(StandaloneWorld::request(RestartRule::unless_stopped));
+  const std::string always = world.started(StandaloneWorld::request(RestartRule::always));
+  const std::string fresh = world.create(StandaloneWorld::request(RestartRule::always)).value().id;
   for (const std::string& id : {stopped, always}) REQUIRE(world.run(world.owner(id).stop({})));
   world.stop_agent();
   world.runtime.end(ended, 255);
@@ -152,15 +152,15 @@ TEST_CASE("a new agent restarts what has ended, and what a user stopped only wit
   world.start_agent();
   world.runtime.set_away(false);
   REQUIRE(world.until([&] { return world.runtime.starts == 5; }));
-  CHECK(world.reaches(ended, PlainStage::running));
-  CHECK(world.reaches(always, PlainStage::running));
+  CHECK(world.reaches(ended, StandaloneStage::running));
+  CHECK(world.reaches(always, StandaloneStage::running));
   CHECK(world.row(stopped)->state == ContainerState::exited);
   CHECK(world.row(fresh)->state == ContainerState::created);
 }
 
 TEST_CASE("auto-remove survives a restart, and then takes the anonymous volumes along") {
-  PlainWorld world;
-  const std::string id = world.started(PlainWorld::disposable());
+  StandaloneWorld world;
+  const std::string id = world.started(StandaloneWorld::disposable());
   REQUIRE(world.run(world.owner(id).restart({})));
   CHECK(world.agent->resources().volumes.list().size() == 1);
   world.runtime.end(id, 0);
@@ -171,8 +171,8 @@ TEST_CASE("auto-remove survives a restart, and then takes the anonymous volumes 
 }
 
 TEST_CASE("a new agent removes a container with auto-remove that was never started") {
-  PlainWorld world;
-  PlainRequest asked = PlainWorld::request();
+  StandaloneWorld world;
+  StandaloneRequest asked = StandaloneWorld::request();
   asked.spec.auto_remove = true;
   const std::string id = world.create(asked).value().id;
   world.restart_agent();
@@ -182,8 +182,8 @@ TEST_CASE("a new agent removes a container with auto-remove that was never start
 
 // The restore once made the container a holder again, so that its volume counted as in use.
 TEST_CASE("a new agent removes the anonymous volume that a container had just released") {
-  PlainWorld world;
-  PlainRequest asked = PlainWorld::disposable();
+  StandaloneWorld world;
+  StandaloneRequest asked = StandaloneWorld::disposable();
   asked.spec.task.container.mounts = {volume_of("nfs", "released-later", "/named")};
   const std::string id = world.started(asked);
   world.nfs.hangs_before = {"unpublish"};
@@ -198,8 +198,8 @@ TEST_CASE("a new agent removes the anonymous volume that a container had just re
 }
 
 TEST_CASE("a copy that a crash interrupted doesn't keep an anonymous volume") {
-  PlainWorld world;
-  const std::string id = world.create(PlainWorld::disposable()).value().id;
+  StandaloneWorld world;
+  const std::string id = world.create(StandaloneWorld::disposable()).value().id;
   world.stop_agent();
   {
     const auto db = AgentDb::open(world.folder + "/data/agent.db").value();
@@ -213,11 +213,11 @@ TEST_CASE("a copy that a crash interrupted doesn't keep an anonymous volume") {
 }
 
 TEST_CASE("an anonymous volume that another container uses outlives its own") {
-  PlainWorld world;
-  PlainRequest asked = PlainWorld::request();
+  StandaloneWorld world;
+  StandaloneRequest asked = StandaloneWorld::request();
   asked.volumes = {"/data"};
   const std::string id = world.create(asked).value().id;
-  asked.spec.task.container.mounts = world.row(id)->plain->spec.task.container.mounts;
+  asked.spec.task.container.mounts = world.row(id)->standalone->spec.task.container.mounts;
   REQUIRE(world.create(asked));
   CHECK(world.remove(id, {.volumes = true}));
   CHECK(world.local.volumes.size() == 1);
@@ -247,7 +247,7 @@ TEST_CASE("the end of a client's input reaches a runtime that couldn't take it a
 
 TEST_CASE("a client can attach before the start, also while the runtime is away") {
   PipedWorld world;
-  const std::string id = world.create(PlainWorld::request()).value().id;
+  const std::string id = world.create(StandaloneWorld::request()).value().id;
   world.runtime.set_away(true);
   CHECK(world.run(world.agent->resources().access.attach(id, WithInput::no)).has_value());
 }
@@ -301,16 +301,16 @@ TEST_CASE("an overlay address that was held back comes with the node's row, and 
 }
 
 TEST_CASE("a standalone container's anonymous volume is removed only on request") {
-  PlainWorld world;
+  StandaloneWorld world;
   world.runtime.image_config = R"({"Volumes":{"/data":{}}})";
   const bool with_volumes = GENERATE(false, true);
-  REQUIRE(world.remove(world.create(PlainWorld::request()).value().id, {.volumes = with_volumes}));
+  REQUIRE(world.remove(world.create(StandaloneWorld::request()).value().id, {.volumes = with_volumes}));
   CHECK(world.agent->resources().volumes.list().empty() == with_volumes);
 }
 
 TEST_CASE("a standalone container that was only created has no shared volume mounted") {
-  PlainWorld world;
-  PlainRequest asked = PlainWorld::request();
+  StandaloneWorld world;
+  StandaloneRequest asked = StandaloneWorld::request();
   asked.volumes = {"/data"};
   asked.volume_driver = "nfs";
   const std::string id = world.create(asked).value().id;
@@ -321,18 +321,18 @@ TEST_CASE("a standalone container that was only created has no shared volume mou
 }
 
 TEST_CASE("a start that fails is the user's error, and the rule doesn't repeat it") {
-  PlainWorld world;
-  const std::string id = world.create(PlainWorld::request(RestartRule::always)).value().id;
+  StandaloneWorld world;
+  const std::string id = world.create(StandaloneWorld::request(RestartRule::always)).value().id;
   world.runtime.start_error = "x: executable file not found in $PATH";
   CHECK_FALSE(world.run(world.owner(id).start()));
-  CHECK(world.row(id)->plain->stage == PlainStage::idle);
+  CHECK(world.row(id)->standalone->stage == StandaloneStage::idle);
   CHECK(world.row(id)->exit_code == 127);
   CHECK(world.network.endpoints.empty());
 }
 
 TEST_CASE("a name belongs to one container, and a failed create leaves nothing") {
-  PlainWorld world;
-  PlainRequest asked = PlainWorld::request();
+  StandaloneWorld world;
+  StandaloneRequest asked = StandaloneWorld::request();
   asked.name = "one";
   world.runtime.lost = {"create"};
   CHECK_FALSE(world.create(asked));
@@ -340,8 +340,8 @@ TEST_CASE("a name belongs to one container, and a failed create leaves nothing")
   world.runtime.lost.clear();
   const std::string id = world.create(asked).value().id;
   CHECK(world.create(asked).error().kind == ErrorKind::conflict);
-  CHECK(world.agent->resources().plain.rename(id, "../x").error().kind == ErrorKind::invalid);
-  REQUIRE(world.agent->resources().plain.rename(id, "/two"));
+  CHECK(world.agent->resources().standalone.rename(id, "../x").error().kind == ErrorKind::invalid);
+  REQUIRE(world.agent->resources().standalone.rename(id, "/two"));
   world.restart_agent();
   CHECK(world.row("two")->id == id);
   CHECK(world.create(asked));

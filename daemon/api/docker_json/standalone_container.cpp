@@ -1,7 +1,7 @@
 // Parses the requests to create and to update a standalone container. The tables read into
 // AskedContainer. What Docker writes as text ("-v", "--tmpfs") is parsed next.
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/api/docker_json/plain_container.hpp"
+#include "daemon/api/docker_json/standalone_container.hpp"
 
 #include <algorithm>
 
@@ -32,7 +32,7 @@ constexpr std::string_view kSharedNetwork = "container:";
 
 // A request while it is parsed. Fields that need no conversion go straight into the inherited spec;
 // the others wait in the members below.
-struct AskedContainer : agent::PlainRequest {
+struct AskedContainer : agent::StandaloneRequest {
   model::DnsConfig dns;
   model::LogDriver logs;
   TextList binds, extra_hosts, links, security;
@@ -93,7 +93,7 @@ struct KeySet : ByType {
 
 // Parses {"80/tcp": [{"HostIp": "", "HostPort": "8080"}]}
 Status parse_port_bindings(const Json& json, AskedContainer& asked, const Path& path) {
-  agent::PlainSpec& spec = asked.spec;
+  agent::StandaloneSpec& spec = asked.spec;
   std::vector<model::PortConfig>& ports = spec.task.host_ports;
   if (json.is_array() && json.empty()) return {};
   if (!json.is_object()) return wrong_type(path, "an object", json);
@@ -268,7 +268,7 @@ Status apply_limits(AskedContainer& asked) {
   if (asked.cpu_shares != 0) container.cpu_shares = asked.cpu_shares;
   if (!asked.cpuset.empty()) container.cpuset_cpus = asked.cpuset;
 
-  const agent::PlainSpec& spec = asked.spec;
+  const agent::StandaloneSpec& spec = asked.spec;
   if (spec.restarts_max < 0 ||
       (spec.restarts_max > 0 && spec.restart != agent::RestartRule::on_failure))
     return wrong("RestartPolicy.MaximumRetryCount: only on-failure has one, and it isn't negative");
@@ -505,7 +505,7 @@ Json given_members(const Json& object, std::span<const char* const> keys) {
 
 }  // namespace
 
-Result<agent::PlainRequest> parse_container_create(std::string_view text) {
+Result<agent::StandaloneRequest> parse_container_create(std::string_view text) {
   SKEP_TRY_ASSIGN(const Json json, parse_document(text));
   AskedContainer asked;
   const Path top;
@@ -536,10 +536,10 @@ Result<agent::PlainRequest> parse_container_create(std::string_view text) {
   // `inspect` shows the other container's id instead.
   if (shares) given["HostConfig"].erase("NetworkMode");
   asked.spec.as_given = document_text(given);
-  return static_cast<const agent::PlainRequest&>(asked);
+  return static_cast<const agent::StandaloneRequest&>(asked);
 }
 
-Status apply_container_update(std::string_view text, agent::PlainSpec& spec) {
+Status apply_container_update(std::string_view text, agent::StandaloneSpec& spec) {
   SKEP_TRY_ASSIGN(const Json json, parse_document(text));
   AskedContainer asked;
   asked.spec = spec;

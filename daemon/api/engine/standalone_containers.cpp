@@ -15,9 +15,9 @@
 #include "core/model/service_warnings.hpp"
 #include "core/model/validate.hpp"
 #include "daemon/agent/containers/log_request.hpp"
-#include "daemon/agent/plain/plain_container.hpp"
-#include "daemon/api/docker_json/plain_container.hpp"
+#include "daemon/agent/standalone/standalone_container.hpp"
 #include "daemon/api/docker_json/same_word.hpp"
+#include "daemon/api/docker_json/standalone_container.hpp"
 #include "daemon/api/handler/context.hpp"
 #include "daemon/api/handler/filters.hpp"
 #include "daemon/api/handler/json_text.hpp"
@@ -26,7 +26,7 @@
 namespace skep::api {
 namespace {
 
-using agent::PlainContainer;
+using agent::StandaloneContainer;
 
 Result<std::string> signal_query(const Request& request) {
   const std::string signal(request.query_value("signal"));
@@ -34,8 +34,8 @@ Result<std::string> signal_query(const Request& request) {
   return fail(ErrorKind::invalid, "Invalid signal: " + signal);
 }
 
-Result<PlainContainer::Stop> stop_query(const Request& request) {
-  PlainContainer::Stop how;
+Result<StandaloneContainer::Stop> stop_query(const Request& request) {
+  StandaloneContainer::Stop how;
   SKEP_TRY_ASSIGN(how.signal, signal_query(request));
   SKEP_TRY_ASSIGN(const std::optional<int64_t> seconds, request.query_number("t"));
   if (seconds) how.grace = docker_json::stop_grace(*seconds);
@@ -44,7 +44,7 @@ Result<PlainContainer::Stop> stop_query(const Request& request) {
 
 // Adds the mounts of the containers in VolumesFrom. If two mounts have the same target, the new
 // container's own mount wins, and then that of the container named first.
-Status add_volumes_from(const Context& context, agent::PlainRequest& asked) {
+Status add_volumes_from(const Context& context, agent::StandaloneRequest& asked) {
   std::vector<model::Mount>& mounts = asked.spec.task.container.mounts;
   constexpr size_t kVolumesFromMax = 32;  // each may bring a megabyte of paths
   if (asked.volumes_from.size() > kVolumesFromMax)
@@ -79,12 +79,12 @@ Status add_volumes_from(const Context& context, agent::PlainRequest& asked) {
 // Replaces the name in `network_of` with the id of the container that has the namespace. If that
 // container is on the host network, the new container is put there too, which needs the role admin.
 Status resolve_shared_network(const Context& context, const Request& request,
-                              agent::PlainSpec& spec) {
+                              agent::StandaloneSpec& spec) {
   if (spec.network_of.empty()) return {};
   SKEP_TRY_ASSIGN(const ContainerRow other, context.containers.find(spec.network_of));
   SKEP_TRY(may_enter(context, request, *other, "using the network of"));
-  const bool passes_on = other->plain && !other->plain->spec.network_of.empty();
-  spec.network_of = passes_on ? other->plain->spec.network_of : other->id;
+  const bool passes_on = other->standalone && !other->standalone->spec.network_of.empty();
+  spec.network_of = passes_on ? other->standalone->spec.network_of : other->id;
   const std::string& hostname = other->spec.hostname;
   spec.task.container.hostname = hostname.empty() ? other->id.substr(0, 12) : hostname;
   if (!other->networks.empty() && other->networks.front().name == model::kHostNetwork) {
@@ -114,15 +114,15 @@ Status without_404(Status status) {
   return fail(ErrorKind::invalid, status.error().message);
 }
 
-Answer create_plain(Context& context, const Request& request, Exchange&) {
-  SKEP_CO_TRY_ASSIGN(agent::PlainRequest asked, docker_json::parse_container_create(request.body));
+Answer create_standalone(Context& context, const Request& request, Exchange&) {
+  SKEP_CO_TRY_ASSIGN(agent::StandaloneRequest asked, docker_json::parse_container_create(request.body));
   asked.name = request.query_value("name");
   SKEP_CO_TRY(without_404(add_volumes_from(context, asked)));
   SKEP_CO_TRY(without_404(resolve_shared_network(context, request, asked.spec)));
-  const Status resolved = co_await resolve_plain_networks(context, asked.spec.task.networks);
+  const Status resolved = co_await resolve_standalone_networks(context, asked.spec.task.networks);
   SKEP_CO_TRY(without_404(resolved));
   const model::TaskSpec& task = asked.spec.task;
-  SKEP_CO_TRY(model::validate_plain_task(task));
+  SKEP_CO_TRY(model::validate_standalone_task(task));
   SKEP_CO_TRY(agent::check_log_patterns("LogConfig", model::log_driver_of(task)));
   SKEP_CO_TRY(model::admin_only(request.principal, model::host_access(task)));
   for (const auto& [place, range] : asked.spec.port_ranges) {
@@ -134,8 +134,8 @@ Answer create_plain(Context& context, const Request& request, Exchange&) {
   const std::string image = task.container.image;
   const std::string unused_label = model::router_warning(task);
   const std::vector<uint16_t> size = asked.console_size;
-  SKEP_CO_TRY_ASSIGN(const agent::CreatedPlain made,
-                     co_await context.plain.create(std::move(asked)));
+  SKEP_CO_TRY_ASSIGN(const agent::CreatedStandalone made,
+                     co_await context.standalone.create(std::move(asked)));
   if (size.size() == 2) SKEP_CO_TRY(co_await context.access.resize(made.id, size[0], size[1]));
   nlohmann::json answer = {{"Id", made.id}, {"Warnings", nlohmann::json::array()}};
   for (const std::string* warning : {&made.warning, &unused_label}) {
@@ -144,32 +144,32 @@ Answer create_plain(Context& context, const Request& request, Exchange&) {
   co_return Response::json(json_text(answer), 201).about("image", image);
 }
 
-Answer start_plain(Context& context, const Request& request, Exchange&) {
+Answer start_standalone(Context& context, const Request& request, Exchange&) {
   if (!request.query_value("checkpoint").empty())
     co_return fail(ErrorKind::unimplemented, "not implemented yet: checkpoint");
-  SKEP_CO_TRY_ASSIGN(PlainContainer* const owner, plain_owner(context, request));
+  SKEP_CO_TRY_ASSIGN(StandaloneContainer* const owner, standalone_owner(context, request));
   SKEP_CO_TRY_ASSIGN(const bool started, co_await owner->start());
   co_return Response::empty(started ? 204 : 304);
 }
 
-Answer restart_plain(Context& context, const Request& request, Exchange&) {
-  SKEP_CO_TRY_ASSIGN(PlainContainer* const owner, plain_owner(context, request));
-  SKEP_CO_TRY_ASSIGN(const PlainContainer::Stop how, stop_query(request));
+Answer restart_standalone(Context& context, const Request& request, Exchange&) {
+  SKEP_CO_TRY_ASSIGN(StandaloneContainer* const owner, standalone_owner(context, request));
+  SKEP_CO_TRY_ASSIGN(const StandaloneContainer::Stop how, stop_query(request));
   SKEP_CO_TRY(co_await owner->restart(how));
   co_return Response::empty(204);
 }
 
 // Stops a standalone container or a task's container. Returns false if it wasn't running.
 asio::awaitable<Result<bool>> stop_row(Context& context, ContainerRow row,
-                                       PlainContainer::Stop how) {
-  if (!row->plain) co_return co_await context.containers.stop(row->id, how.signal, how.grace);
-  SKEP_CO_TRY_ASSIGN(PlainContainer* const owner, context.plain.owner(row->id));
+                                       StandaloneContainer::Stop how) {
+  if (!row->standalone) co_return co_await context.containers.stop(row->id, how.signal, how.grace);
+  SKEP_CO_TRY_ASSIGN(StandaloneContainer* const owner, context.standalone.owner(row->id));
   co_return co_await owner->stop(how);
 }
 
 Answer stop_container(Context& context, const Request& request, Exchange&) {
   SKEP_CO_TRY_ASSIGN(const ContainerRow row, context.containers.find(request.parameter("id")));
-  SKEP_CO_TRY_ASSIGN(const PlainContainer::Stop how, stop_query(request));
+  SKEP_CO_TRY_ASSIGN(const StandaloneContainer::Stop how, stop_query(request));
   if (!how.signal.empty()) SKEP_CO_TRY(may_enter(context, request, *row, "choosing a signal for"));
   SKEP_CO_TRY_ASSIGN(const bool stopped, co_await stop_row(context, row, how));
   co_return Response::empty(stopped ? 204 : 304);
@@ -183,21 +183,21 @@ Answer kill_container(Context& context, const Request& request, Exchange&) {
   const bool kills = signal.empty() || signal == "9" || docker_json::same_word(signal, "KILL") ||
                      docker_json::same_word(signal, "SIGKILL");
   if (!kills) SKEP_CO_TRY(may_enter(context, request, *row, "choosing a signal for"));
-  if (!row->plain || !kills) {
+  if (!row->standalone || !kills) {
     SKEP_CO_TRY(co_await context.containers.kill(row->id, signal));
     co_return Response::empty(204);
   }
   const bool was_running = row->state == agent::ContainerState::running;
-  const PlainContainer::Stop at_once{"SIGKILL", model::Nanoseconds(0)};
+  const StandaloneContainer::Stop at_once{"SIGKILL", model::Nanoseconds(0)};
   SKEP_CO_TRY_ASSIGN(const bool stopped, co_await stop_row(context, row, at_once));
   if (stopped || was_running) co_return Response::empty(204);
   co_return fail(ErrorKind::conflict, "container " + row->id + " is not running");
 }
 
 asio::awaitable<Status> remove_row(Context& context, ContainerRow row,
-                                   PlainContainer::Removal how) {
-  if (!row->plain) co_return co_await context.containers.remove(row->id, how.force);
-  SKEP_CO_TRY_ASSIGN(PlainContainer* const owner, context.plain.owner(row->id));
+                                   StandaloneContainer::Removal how) {
+  if (!row->standalone) co_return co_await context.containers.remove(row->id, how.force);
+  SKEP_CO_TRY_ASSIGN(StandaloneContainer* const owner, context.standalone.owner(row->id));
   co_return co_await owner->remove(how);
 }
 
@@ -205,45 +205,45 @@ Answer remove_container(Context& context, const Request& request, Exchange&) {
   if (request.query_flag("link"))
     co_return fail(ErrorKind::unimplemented, "not implemented yet: link");
   SKEP_CO_TRY_ASSIGN(const ContainerRow row, context.containers.find(request.parameter("id")));
-  const PlainContainer::Removal how{request.query_flag("force"), request.query_flag("v")};
+  const StandaloneContainer::Removal how{request.query_flag("force"), request.query_flag("v")};
   SKEP_CO_TRY(co_await remove_row(context, row, how));
   co_return Response::empty(204);
 }
 
 template <bool Paused>
-Answer pause_plain(Context& context, const Request& request, Exchange&) {
-  SKEP_CO_TRY_ASSIGN(PlainContainer* const owner, plain_owner(context, request));
+Answer pause_standalone(Context& context, const Request& request, Exchange&) {
+  SKEP_CO_TRY_ASSIGN(StandaloneContainer* const owner, standalone_owner(context, request));
   SKEP_CO_TRY(co_await owner->set_paused(Paused));
   co_return Response::empty(204);
 }
 
-Answer rename_plain(Context& context, const Request& request, Exchange&) {
-  SKEP_CO_TRY_ASSIGN(PlainContainer* const owner, plain_owner(context, request));
-  SKEP_CO_TRY(context.plain.rename(owner->record().id, std::string(request.query_value("name"))));
+Answer rename_standalone(Context& context, const Request& request, Exchange&) {
+  SKEP_CO_TRY_ASSIGN(StandaloneContainer* const owner, standalone_owner(context, request));
+  SKEP_CO_TRY(context.standalone.rename(owner->record().id, std::string(request.query_value("name"))));
   co_return Response::empty(204);
 }
 
-Answer update_plain(Context& context, const Request& request, Exchange&) {
-  SKEP_CO_TRY_ASSIGN(PlainContainer* const owner, plain_owner(context, request));
-  std::function<Status(agent::PlainSpec&)> edit = [&request](agent::PlainSpec& spec) -> Status {
+Answer update_standalone(Context& context, const Request& request, Exchange&) {
+  SKEP_CO_TRY_ASSIGN(StandaloneContainer* const owner, standalone_owner(context, request));
+  std::function<Status(agent::StandaloneSpec&)> edit = [&request](agent::StandaloneSpec& spec) -> Status {
     SKEP_TRY(docker_json::apply_container_update(request.body, spec));
-    return model::validate_plain_task(spec.task);
+    return model::validate_standalone_task(spec.task);
   };
   SKEP_CO_TRY(co_await owner->update(std::move(edit)));
   co_return Response::json(R"({"Warnings":[]})");
 }
 
 // The containers of ended tasks stay: `service logs` reads them, and the managers remove them.
-Answer prune_plain(Context& context, const Request& request, Exchange&) {
+Answer prune_standalone(Context& context, const Request& request, Exchange&) {
   SKEP_CO_TRY_ASSIGN(const Filters filters, Filters::parse(request, {"label", "label!", "until"}));
   SKEP_CO_TRY_ASSIGN(const std::optional<model::WallTime> until,
                      until_filter(filters, context.options.now()));
   std::vector<std::string> removed;
   int64_t reclaimed = 0;
-  const PlainContainer::Removal gently;
+  const StandaloneContainer::Removal gently;
   const ContainerRows rows = context.containers.list();
   for (const ContainerRow& row : rows) {
-    if (!row->plain || row->plain->stage != agent::PlainStage::idle ||
+    if (!row->standalone || row->standalone->stage != agent::StandaloneStage::idle ||
         !filters.allows_prune(row->labels) || (until && row->created_at >= *until)) {
       continue;
     }
@@ -264,29 +264,29 @@ Answer prune_plain(Context& context, const Request& request, Exchange&) {
 
 }  // namespace
 
-Result<PlainContainer*> plain_owner(Context& context, const Request& request,
+Result<StandaloneContainer*> standalone_owner(Context& context, const Request& request,
                                     const std::string& reference) {
   SKEP_TRY_ASSIGN(const ContainerRow row,
                   context.containers.find(reference.empty() ? request.parameter("id") : reference));
-  if (!row->plain) {
+  if (!row->standalone) {
     return fail(ErrorKind::conflict,
                 "container " + row->name + " belongs to a service: use `docker service update`");
   }
   SKEP_TRY(may_enter(context, request, *row, "controlling"));
-  return context.plain.owner(row->id);
+  return context.standalone.owner(row->id);
 }
 
-const Routes kPlainContainerRoutes = {
-    {"POST", "/containers/create", &create_plain, Role::deploy},
-    {"POST", "/containers/prune", &prune_plain, Role::deploy},
-    {"POST", "/containers/{id}/start", &start_plain, Role::deploy},
-    {"POST", "/containers/{id}/restart", &restart_plain, Role::deploy},
+const Routes kStandaloneContainerRoutes = {
+    {"POST", "/containers/create", &create_standalone, Role::deploy},
+    {"POST", "/containers/prune", &prune_standalone, Role::deploy},
+    {"POST", "/containers/{id}/start", &start_standalone, Role::deploy},
+    {"POST", "/containers/{id}/restart", &restart_standalone, Role::deploy},
     {"POST", "/containers/{id}/stop", &stop_container, Role::deploy},
     {"POST", "/containers/{id}/kill", &kill_container, Role::deploy},
-    {"POST", "/containers/{id}/pause", &pause_plain<true>, Role::deploy},
-    {"POST", "/containers/{id}/unpause", &pause_plain<false>, Role::deploy},
-    {"POST", "/containers/{id}/rename", &rename_plain, Role::deploy},
-    {"POST", "/containers/{id}/update", &update_plain, Role::deploy},
+    {"POST", "/containers/{id}/pause", &pause_standalone<true>, Role::deploy},
+    {"POST", "/containers/{id}/unpause", &pause_standalone<false>, Role::deploy},
+    {"POST", "/containers/{id}/rename", &rename_standalone, Role::deploy},
+    {"POST", "/containers/{id}/update", &update_standalone, Role::deploy},
     {"DELETE", "/containers/{id}", &remove_container, Role::deploy},
 };
 

@@ -7,27 +7,27 @@
 #include <string>
 
 #include "core/model/result.hpp"
-#include "daemon/agent/plain/plain_spec.hpp"
+#include "daemon/agent/standalone/standalone_spec.hpp"
 
 namespace skep::agent {
 
-class PlainContainer;
+class StandaloneContainer;
 
-struct CreatedPlain {
+struct CreatedStandalone {
   std::string id;
   std::string warning;  // usually empty
 };
 
-class PlainContainers {
+class StandaloneContainers {
  public:
-  virtual ~PlainContainers() = default;
+  virtual ~StandaloneContainers() = default;
 
   // Creates a container, but never pulls its image. Requires: the spec is valid. Errors: not_found
   // "No such image: X"; invalid or conflict for the name; the steps'.
-  virtual boost::asio::awaitable<Result<CreatedPlain>> create(PlainRequest request) = 0;
+  virtual boost::asio::awaitable<Result<CreatedStandalone>> create(StandaloneRequest request) = 0;
   // Finds a container's owner by the full id. The pointer is good for one request, which must be
   // awaited at once. Errors: not_found.
-  virtual Result<PlainContainer*> owner(const std::string& id) = 0;
+  virtual Result<StandaloneContainer*> owner(const std::string& id) = 0;
   // Errors: not_found; invalid or conflict for the name.
   virtual Status rename(const std::string& id, std::string name) = 0;
 };

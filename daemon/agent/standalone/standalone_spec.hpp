@@ -16,14 +16,14 @@
 
 namespace skep::agent {
 
-// agent.db stores the numbers of this enum and of PlainStage, so only append to them.
+// agent.db stores the numbers of this enum and of StandaloneStage, so only append to them.
 enum class RestartRule : uint8_t { no, on_failure, unless_stopped, always };
 
 // For `-p 8000-8010:80`: the first and the last number that a port without one may get, by the
 // port's place in `host_ports`.
 using PortRanges = std::map<size_t, std::pair<uint16_t, uint16_t>>;
 
-struct PlainSpec {
+struct StandaloneSpec {
   // core/model/network_attachments.hpp explains `task.networks`. The published ports are `task.host_ports`.
   model::TaskSpec task;
   RestartRule restart = RestartRule::no;
@@ -40,9 +40,9 @@ struct PlainSpec {
 };
 
 // What `docker create` asks for.
-struct PlainRequest {
+struct StandaloneRequest {
   std::string name;  // empty: one is made up
-  PlainSpec spec;
+  StandaloneSpec spec;
   // Paths that get an anonymous volume, unless they have a mount.
   std::vector<std::string> volumes{};
   std::string volume_driver{};              // for `volumes` and the image's volumes; empty: local
@@ -53,7 +53,7 @@ struct PlainRequest {
 
 // A standalone container's stage. It is stored before the work begins, so the next skepd can finish
 // the work.
-enum class PlainStage : uint8_t {
+enum class StandaloneStage : uint8_t {
   creating,    // its client has no answer yet; the next skepd removes it
   idle,        // created or exited
   starting,    // its process may or may not run
@@ -63,14 +63,14 @@ enum class PlainStage : uint8_t {
 };
 
 // What the node stores about a standalone container, besides its StoredContainer.
-struct PlainRecord {
+struct StandaloneRecord {
   std::string id;  // 64 hex
   std::string name;
-  PlainSpec spec;
+  StandaloneSpec spec;
   std::string image_id{};                        // what the spec's reference meant at creation
   std::vector<std::string> anonymous_volumes{};  // made for it; removed with it on request
   std::vector<uint16_t> port_numbers{};          // of the spec's ports, from a start to the release
-  PlainStage stage = PlainStage::creating;
+  StandaloneStage stage = StandaloneStage::creating;
   bool stopped_by_user = false;  // since its last start
   int64_t restarts = 0;          // by its rule, since a user started it
   int64_t exit_code = 0;
