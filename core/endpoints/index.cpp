@@ -203,7 +203,7 @@ void Index::on(const store::Replaced<model::Service>& change) {
 void Index::on(const store::Replaced<model::Node>& change) {
   const model::NodeId id = change.row().id;
   refresh(id);
-  refresh_guests(change.before, view_.node(id));
+  refresh_overlay_endpoints(change.before, view_.node(id));
   if (affects_tasks(change)) due_nodes_[id] = true;
 }
 
@@ -236,7 +236,7 @@ size_t Index::advance() {
   } else if (!due_nodes_.empty()) {
     const auto node = due_nodes_.extract(due_nodes_.begin());
     refresh(node.key());
-    refresh_guests(nullptr, view_.node(node.key()));
+    refresh_overlay_endpoints(nullptr, view_.node(node.key()));
     if (node.mapped()) view_.each_task_of_node(node.key(), gather);
   } else if (unread_) {
     view_.walk_tasks(*std::exchange(unread_, std::nullopt), [&](const auto& task) {
@@ -312,14 +312,14 @@ void Index::refresh_directory() {
 
 // A standalone container's overlay endpoint is listed as a task without a service, which nodes of
 // any version understand. It never `serves`, so it can't take a name away from a service that does.
-void Index::refresh_guests(const store::Row<model::Node>& before,
+void Index::refresh_overlay_endpoints(const store::Row<model::Node>& before,
                            const store::Row<model::Node>& after) {
   std::map<model::IdBits, Entries> all;
   if (before) {
-    for (const model::OverlayGuest& endpoint : before->guests) all[endpoint.id.bits] = {};
+    for (const model::OverlayEndpoint& endpoint : before->overlay_endpoints) all[endpoint.id.bits] = {};
   }
   if (const model::Ipv4 address = live_address(after)) {
-    for (const model::OverlayGuest& endpoint : after->guests) {
+    for (const model::OverlayEndpoint& endpoint : after->overlay_endpoints) {
       if (!endpoint.address) continue;
       TaskEntry entry{endpoint.id, model::ServiceId{endpoint.id.bits}, endpoint.names.front(),
                       node_of_task(after, address), endpoint.address.address};

@@ -39,7 +39,7 @@ const std::vector<MethodInfo>& all_methods() {
       {Method::find_image, "FindImage", Access::worker, kSmall, kSmall},
       {Method::image_blob, "ImageBlob", Access::worker, kSmall, kChunk},
       {Method::wanted_images, "WantedImages", Access::worker, kImageKeys, kImageKeys},
-      {Method::guests, "Guests", Access::worker, kLarge, kLarge},
+      {Method::overlay_endpoints, "OverlayEndpoints", Access::worker, kLarge, kLarge},
       {Method::raft, "Raft", Access::manager, kLarge, kLarge},
       {Method::snapshot, "Snapshot", Access::manager, kChunk, kChunk},
       {Method::forward, "Forward", Access::manager, kLarge, kLarge},

@@ -33,7 +33,7 @@ enum class Method : uint16_t {
   find_image = 20,
   image_blob = 21,
   wanted_images = 22,
-  guests = 25,
+  overlay_endpoints = 25,
   raft = 30,
   snapshot = 31,
   forward = 32,

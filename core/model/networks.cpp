@@ -245,7 +245,7 @@ bool has_balancer(const Node& node) {
   return std::ranges::count(node.description.plugins, "Balancer", &EnginePlugin::type) > 0;
 }
 
-Status validate_guest_names(const std::vector<std::string>& names) {
+Status validate_overlay_endpoint_names(const std::vector<std::string>& names) {
   const auto is_plain = [](char letter) { return letter > ' ' && letter <= '~'; };
   size_t bytes = 0;
   for (const std::string& name : names) {
@@ -253,11 +253,11 @@ Status validate_guest_names(const std::vector<std::string>& names) {
       return fail(ErrorKind::invalid, "Aliases: a name must be printable ASCII without spaces");
     bytes += name.size() + 1;
   }
-  if (bytes > 0 && bytes <= kGuestNameBytesMax) return {};
+  if (bytes > 0 && bytes <= kOverlayEndpointNameBytesMax) return {};
   return fail(
       ErrorKind::invalid,
       fmt::format("Aliases: a container's names on one network must have 1 to {} bytes in all",
-                  kGuestNameBytesMax));
+                  kOverlayEndpointNameBytesMax));
 }
 
 bool is_node_network(std::string_view name) {

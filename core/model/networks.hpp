@@ -21,8 +21,8 @@ inline constexpr std::string_view kVxlanIdOption = "com.docker.network.driver.ov
 inline constexpr size_t kSubnetsMax = 32;  // per network: each is a route in every task
 
 // The limits for standalone containers on overlays. With them a node's row fits one log entry.
-inline constexpr size_t kGuestsMax = 256;           // per node
-inline constexpr size_t kGuestNameBytesMax = 1024;  // all names of one container on one network
+inline constexpr size_t kOverlayEndpointsMax = 256;           // per node
+inline constexpr size_t kOverlayEndpointNameBytesMax = 1024;  // all names of one container on one network
 
 // The numbers that a node chooses for host-mode ports. They are below those of the allocator, and
 // below the kernel's ephemeral ports, which not every balancer can publish.
@@ -67,7 +67,7 @@ Status validate_endpoint(const EndpointSpec& endpoint);
 Status validate_host_network(const ServiceSpec& spec);
 
 // Checks the names under which a standalone container is found on one network.
-Status validate_guest_names(const std::vector<std::string>& names);
+Status validate_overlay_endpoint_names(const std::vector<std::string>& names);
 
 // Whether the node has a load balancer. A published port reaches only the tasks on nodes that do.
 bool has_balancer(const Node& node);

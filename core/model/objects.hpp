@@ -297,7 +297,7 @@ struct NodeTrust {
 //
 // Its node asks for it, the leader gives it an address, and it is stored in the node's row. The
 // managers know nothing else about such a container (docs/decisions/0056).
-struct OverlayGuest {
+struct OverlayEndpoint {
   std::string container;  // id
   NetworkId network;
   std::vector<std::string> names;  // in DNS; at least one
@@ -306,7 +306,7 @@ struct OverlayGuest {
   // in the endpoint feed.
   TaskId id = {};
   Cidr address = {};  // none: `asked` is taken, or the network is full
-  bool operator==(const OverlayGuest&) const = default;
+  bool operator==(const OverlayEndpoint&) const = default;
 };
 
 struct Node {
@@ -322,7 +322,7 @@ struct Node {
   WallTime certificate_expires_at;
   NodeTrust trust;
   // Its standalone containers on overlays; empty while it is down.
-  std::vector<OverlayGuest> guests{};
+  std::vector<OverlayEndpoint> overlay_endpoints{};
   Ipv4 data_path{};  // description.data_path, if the leader has granted it
   // For encrypted networks (core/planner/node_keys.cpp). Both are unset until it reports a key.
   std::string public_key{};

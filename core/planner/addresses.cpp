@@ -43,10 +43,10 @@ bool returns_addresses(const store::View& view, const Task& task) {
   return !task.status.reserves_addresses || !view.node(task.node);
 }
 
-std::vector<NetworkAddress> addresses_of_guests(const store::Row<model::Node>& node) {
+std::vector<NetworkAddress> addresses_of_overlay_endpoints(const store::Row<model::Node>& node) {
   std::vector<NetworkAddress> all;
   if (!node) return all;
-  for (const model::OverlayGuest& endpoint : node->guests) {
+  for (const model::OverlayEndpoint& endpoint : node->overlay_endpoints) {
     if (endpoint.address) all.push_back({endpoint.network, endpoint.address});
   }
   return all;
@@ -58,7 +58,7 @@ bool has_its_share(const model::Node& node, model::NetworkId network,
                    const allocator::NumberPool& free) {
   constexpr uint64_t kAlwaysGranted = 16;
   const auto held = static_cast<uint64_t>(
-      std::ranges::count_if(node.guests, [&](const model::OverlayGuest& endpoint) {
+      std::ranges::count_if(node.overlay_endpoints, [&](const model::OverlayEndpoint& endpoint) {
         return endpoint.network == network && endpoint.address;
       }));
   return node.role == model::NodeRole::worker && held >= kAlwaysGranted && held >= free.size();
@@ -106,13 +106,13 @@ class Addresses final : public Module {
   }
 
   void on_node(const store::View& view, const Change<model::Node>& change) override {
-    const List held = addresses_of_guests(change.after);
-    follow_holder(addresses_of_guests(change.before), held);
+    const List held = addresses_of_overlay_endpoints(change.after);
+    follow_holder(addresses_of_overlay_endpoints(change.before), held);
     const model::NodeId id = change.row().id;
     waiting_nodes_.erase(id);
     if (!change.after)
       return view.each_task_of_node(id, [&](const auto& task) { due_.insert(Claim(*task)); });
-    if (held.size() == change.after->guests.size()) return;
+    if (held.size() == change.after->overlay_endpoints.size()) return;
     waiting_nodes_.insert(id);
     due_nodes_.insert(id);
   }
@@ -122,7 +122,7 @@ class Addresses final : public Module {
     const std::set<model::NetworkId> refilled = reuse_freed(now);
     if (!refilled.empty()) due_nodes_ = waiting_nodes_;
     for (const model::NodeId id : std::exchange(due_nodes_, {})) {
-      if (const store::Row<model::Node> node = draft.node(id)) serve_guests(draft, *node);
+      if (const store::Row<model::Node> node = draft.node(id)) serve_overlay_endpoints(draft, *node);
     }
     for (const model::NetworkId id : refilled) {
       const Pool& pool = *pool_of(id);
@@ -302,16 +302,16 @@ class Addresses final : public Module {
     draft.put(std::move(task));
   }
 
-  void serve_guests(store::Draft& draft, model::Node node) {
+  void serve_overlay_endpoints(store::Draft& draft, model::Node node) {
     bool served = false;
     // Serve the containers that ask for a certain address first, so that no other container gets
     // it.
-    std::vector<std::reference_wrapper<model::OverlayGuest>> guests(node.guests.begin(),
-                                                                    node.guests.end());
-    std::stable_partition(guests.begin(), guests.end(), [](const model::OverlayGuest& endpoint) {
+    std::vector<std::reference_wrapper<model::OverlayEndpoint>> overlay_endpoints(node.overlay_endpoints.begin(),
+                                                                    node.overlay_endpoints.end());
+    std::stable_partition(overlay_endpoints.begin(), overlay_endpoints.end(), [](const model::OverlayEndpoint& endpoint) {
       return endpoint.asked.bits != 0;
     });
-    for (model::OverlayGuest& endpoint : guests) {
+    for (model::OverlayEndpoint& endpoint : overlay_endpoints) {
       Pool* pool = pool_of(endpoint.network);
       if (endpoint.address || pool == nullptr || pool->free.empty()) continue;
       if (has_its_share(node, endpoint.network, pool->free)) continue;

@@ -144,7 +144,7 @@ Status remove_network(store::Draft& draft, model::NetworkId id) {
                 "network " + network->spec.name + " is in use by service " + user->name);
   }
   const auto host = draft.first<model::Node>([&](const model::Node& node) {
-    return std::ranges::count(node.guests, id, &model::OverlayGuest::network) > 0;
+    return std::ranges::count(node.overlay_endpoints, id, &model::OverlayEndpoint::network) > 0;
   });
   if (host) {
     return fail(ErrorKind::conflict, "network " + network->spec.name +
@@ -154,34 +154,34 @@ Status remove_network(store::Draft& draft, model::NetworkId id) {
   return {};
 }
 
-Status set_guests(store::Draft& draft, model::NodeId id, std::vector<model::OverlayGuest> guests,
+Status set_overlay_endpoints(store::Draft& draft, model::NodeId id, std::vector<model::OverlayEndpoint> overlay_endpoints,
                   model::IdSource& ids) {
   const store::Row<model::Node> node = draft.node(id);
   if (!node) return fail(ErrorKind::not_found, "node " + id.str() + " not found");
   if (node->is_down()) return fail(ErrorKind::precondition, described(*node) + " is down");
-  if (guests.size() > model::kGuestsMax) {
+  if (overlay_endpoints.size() > model::kOverlayEndpointsMax) {
     return fail(ErrorKind::too_large,
                 fmt::format("a node's containers can have at most {} addresses on overlays",
-                            model::kGuestsMax));
+                            model::kOverlayEndpointsMax));
   }
   model::Node updated = *node;
-  updated.guests.clear();
-  for (model::OverlayGuest& endpoint : guests) {
-    SKEP_TRY(model::validate_guest_names(endpoint.names));
+  updated.overlay_endpoints.clear();
+  for (model::OverlayEndpoint& endpoint : overlay_endpoints) {
+    SKEP_TRY(model::validate_overlay_endpoint_names(endpoint.names));
     if (endpoint.container.size() > kContainerIdBytes)
       return fail(ErrorKind::invalid, "a container's id has 64 characters");
-    const auto is_same = [&](const model::OverlayGuest& other) {
+    const auto is_same = [&](const model::OverlayEndpoint& other) {
       return other.container == endpoint.container && other.network == endpoint.network;
     };
     const store::Row<model::Network> network = draft.network(endpoint.network);
-    if (!network || !network->spec.attachable || std::ranges::any_of(updated.guests, is_same))
+    if (!network || !network->spec.attachable || std::ranges::any_of(updated.overlay_endpoints, is_same))
       continue;
-    const auto known = std::ranges::find_if(node->guests, is_same);
-    const bool stays = known != node->guests.end() && (!known->address || !endpoint.asked ||
+    const auto known = std::ranges::find_if(node->overlay_endpoints, is_same);
+    const bool stays = known != node->overlay_endpoints.end() && (!known->address || !endpoint.asked ||
                                                        endpoint.asked == known->address.address);
     endpoint.id = stays ? known->id : model::TaskId{ids.next()};
     endpoint.address = stays ? known->address : model::Cidr();
-    updated.guests.push_back(endpoint);
+    updated.overlay_endpoints.push_back(endpoint);
   }
   if (store::encoded_bytes(store::upsert(updated)) > kRowBytesMax)
     return fail(ErrorKind::too_large, "the row of " + described(*node) + " would be too large");

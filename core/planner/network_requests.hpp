@@ -36,7 +36,7 @@ Status remove_network(store::Draft& draft, model::NetworkId id);
 // keeps its id, and its address unless it asks for another. A container on a network that is gone
 // or not attachable is left out, so that it can't block the others. Errors: not_found; precondition
 // (the node is down); invalid and too_large (the limits in model/networks.hpp).
-Status set_guests(store::Draft& draft, model::NodeId id, std::vector<model::OverlayGuest> guests,
+Status set_overlay_endpoints(store::Draft& draft, model::NodeId id, std::vector<model::OverlayEndpoint> overlay_endpoints,
                   model::IdSource& ids);
 
 // Replaces each network's name or id prefix in `task` with the id, and copies what its nodes must

@@ -517,7 +517,7 @@ void node_silent(store::Draft& draft, model::NodeId id, model::WallTime now,
   if (!node || node->is_down()) return;
   model::Node updated = *node;
   updated.status = {NodeState::down, "heartbeat failure", node->status.address, away_until, now};
-  updated.guests.clear();
+  updated.overlay_endpoints.clear();
   draft.put(updated);
 }
 
@@ -526,7 +526,7 @@ void node_left(store::Draft& draft, model::NodeId id) {
   if (!node) return;
   model::Node updated = *node;
   updated.status = {NodeState::down, "node left the cluster", node->status.address, {}, {}};
-  updated.guests.clear();
+  updated.overlay_endpoints.clear();
   draft.put(updated);
 }
 

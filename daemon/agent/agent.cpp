@@ -232,7 +232,7 @@ class NodeAgent final : public Agent {
   void take(const NetworkChanges& changes) override { node_.networks.take(changes); }
 
   void take_row(const model::Node& row) override {
-    node_.sandboxes.overlay_addresses().seen(row.guests);
+    node_.sandboxes.overlay_addresses().seen(row.overlay_endpoints);
     cluster_.plane().set_seen_address(model::seen_address(row));
   }
 

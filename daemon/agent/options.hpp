@@ -50,10 +50,10 @@ struct AgentOptions {
   PullFromManagers pull_from_managers;  // tried before each pull. May be empty
   images::DiskLimits disk_limits;
   WantedImages wanted_images;
-  // See AgentSession::set_guests(). Called only if a standalone container is, or was, on an
+  // See AgentSession::set_overlay_endpoints(). Called only if a standalone container is, or was, on an
   // overlay.
-  using Guests = std::vector<model::OverlayGuest>;
-  std::function<asio::awaitable<Result<Guests>>(Guests)> set_guests;
+  using OverlayEndpoints = std::vector<model::OverlayEndpoint>;
+  std::function<asio::awaitable<Result<OverlayEndpoints>>(OverlayEndpoints)> set_overlay_endpoints;
   // See AgentSession::report_volume(). Called only for assigned volumes.
   std::function<asio::awaitable<Status>(model::VolumeReport)> report_volume;
 

@@ -17,7 +17,7 @@ struct nlohmann::adl_serializer<skep::model::Ipv4> {
 namespace skep::dns {
 
 NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE_WITH_DEFAULT(Record, key, address, names, stack, idle, reserved,
-                                                hostname, guest)
+                                                hostname, is_standalone)
 NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE_WITH_DEFAULT(ZoneChange, zone, name, full, upsert, remove, more)
 NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE_WITH_DEFAULT(RemoveZone, zone)
 NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE_WITH_DEFAULT(Client, task, netns, zones, stack, upstreams,

@@ -58,7 +58,7 @@ std::vector<const Record*> NameTable::Zone::find(const NameIndex& index,
   };
   collect(lower_name);
   const std::string suffix = "." + lower_case(name);
-  if (std::ranges::all_of(found, &Record::guest) && lower_name.ends_with(suffix)) {
+  if (std::ranges::all_of(found, &Record::is_standalone) && lower_name.ends_with(suffix)) {
     collect(lower_name.substr(0, lower_name.size() - suffix.size()));
   }
   return found;
@@ -129,7 +129,7 @@ std::optional<std::vector<model::Ipv4>> NameTable::look_up_in_zones(const Client
         const bool by_host =
             !host.empty() && (wanted == host || wanted == host + "." + lower_case(zone.name));
         const auto rank =
-            std::tuple(record->guest, foreign, reserved, record->idle, by_host, place);
+            std::tuple(record->is_standalone, foreign, reserved, record->idle, by_host, place);
         if (!found || rank < best) {
           found.emplace();
           best = rank;

@@ -27,7 +27,7 @@ struct Record {
   std::string hostname = {};
   // The record is for a standalone container on an overlay. Its node chose the names, so all other
   // records come first.
-  bool guest = false;
+  bool is_standalone = false;
 };
 
 // A change of one network's names.

@@ -78,7 +78,7 @@ CreateContainer create_request(const ContainerRequest& request) {
                          .privileged = spec.privileged,
                          .host_pid = spec.host_pid,
                          .keep_files = request.keep_files,
-                         .dormant = request.dormant,
+                         .files_only = request.files_only,
                          .cap_add = spec.capability_add,
                          .cap_drop = spec.capability_drop,
                          .no_new_privileges = spec.privileges.no_new_privileges,

@@ -70,7 +70,7 @@ void add_routes(transport::RpcServer& server, CertificateAuthority& authority,
   stream(Method::assignments, dispatcher, &Dispatcher::assignments);
   unary(Method::heartbeat, dispatcher, &Dispatcher::heartbeat);
   unary(Method::status, dispatcher, &Dispatcher::status);
-  unary(Method::guests, dispatcher, &Dispatcher::guests);
+  unary(Method::overlay_endpoints, dispatcher, &Dispatcher::overlay_endpoints);
   unary(Method::away, dispatcher, &Dispatcher::away);
   unary(Method::leave, dispatcher, &Dispatcher::leave);
   unary(Method::wanted_images, dispatcher, &Dispatcher::wanted_images);

@@ -147,10 +147,10 @@ asio::awaitable<Result<std::set<std::string>>> NodeSession::wanted_images(
   co_return std::set<std::string>(message.keys().begin(), message.keys().end());
 }
 
-asio::awaitable<Result<std::vector<model::OverlayGuest>>> NodeSession::set_guests(
-    std::vector<model::OverlayGuest> guests) {
+asio::awaitable<Result<std::vector<model::OverlayEndpoint>>> NodeSession::set_overlay_endpoints(
+    std::vector<model::OverlayEndpoint> overlay_endpoints) {
   if (!session_) co_return fail(ErrorKind::unavailable, "this node has no session with a manager");
-  co_return co_await session_->set_guests(std::move(guests));
+  co_return co_await session_->set_overlay_endpoints(std::move(overlay_endpoints));
 }
 
 asio::awaitable<Status> NodeSession::report_volume(model::VolumeReport report) {

@@ -60,9 +60,9 @@ class NodeSession {
   asio::awaitable<Result<std::set<std::string>>> wanted_images(std::vector<std::string> keys);
   // See AgentSession::report_volume().
   asio::awaitable<Status> report_volume(model::VolumeReport report);
-  // See AgentSession::set_guests().
-  asio::awaitable<Result<std::vector<model::OverlayGuest>>> set_guests(
-      std::vector<model::OverlayGuest> guests);
+  // See AgentSession::set_overlay_endpoints().
+  asio::awaitable<Result<std::vector<model::OverlayEndpoint>>> set_overlay_endpoints(
+      std::vector<model::OverlayEndpoint> overlay_endpoints);
 
   // See Control::serve_tunnels().
   void serve_tunnels(transport::TunnelHandler handler) { tunnel_handler_ = std::move(handler); }

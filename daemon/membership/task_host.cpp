@@ -190,7 +190,7 @@ asio::awaitable<Status> TaskHost::start_agent() {
   options.wanted_images = events_.wanted_images;
   options.description_changed = [this] { notify_description_changed(); };
   options.local_address = agent::local_address_for;
-  options.set_guests = events_.set_guests;
+  options.set_overlay_endpoints = events_.set_overlay_endpoints;
   options.report_volume = events_.report_volume;
   std::vector<agent::NamedVolumeDriver> volumes;
   for (const drivers::DriverSet::VolumeMember& member : drivers_->volumes()) {

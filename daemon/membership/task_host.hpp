@@ -29,7 +29,7 @@ class TaskHost {
   struct Events {
     // Called when the result of description() may have changed.
     std::function<void()> description_changed;
-    decltype(agent::AgentOptions::set_guests) set_guests{};
+    decltype(agent::AgentOptions::set_overlay_endpoints) set_overlay_endpoints{};
     decltype(agent::AgentOptions::report_volume) report_volume{};
     // The status of these tasks has changed.
     std::function<void(std::vector<agent::TaskReport>)> report;

@@ -335,7 +335,7 @@ void Containers::write_record(Draft& draft) {
 }
 
 void Containers::create_task(Draft& draft) {
-  if (draft.request.value("dormant", false)) return;
+  if (draft.request.value("files_only", false)) return;
   monitor_.own(draft.id);
   auto request = for_task<tasks::CreateTaskRequest>(draft.id);
   *request.mutable_rootfs() = draft.snapshot.mounts();

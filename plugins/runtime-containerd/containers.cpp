@@ -1,7 +1,7 @@
 // Runs, inspects and removes containers. Creation is in container_create.cpp.
 //
 // A record without a task means that the container's shim died, that the machine rebooted, or that
-// the container was created without a process ("dormant") or was released. It is reported as
+// the container was created without a process ("files_only") or was released. It is reported as
 // stopped. Unless release has saved its exit, it is "lost", with exit code 255.
 // SPDX-License-Identifier: Apache-2.0
 #include "runtime-containerd/containers.hpp"

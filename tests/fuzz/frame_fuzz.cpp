@@ -27,9 +27,9 @@ void read_payload(const std::string& payload) {
     (void)codec::decode(session.description());
     (void)codec::decode(session.trust());
   }
-  rpc::GuestsRequest guests;
-  if (guests.ParseFromString(payload)) {
-    for (const proto::OverlayGuest& guest : guests.guests()) (void)codec::decode(guest);
+  rpc::OverlayEndpointsRequest overlay_endpoints;
+  if (overlay_endpoints.ParseFromString(payload)) {
+    for (const proto::OverlayEndpoint& endpoint : overlay_endpoints.overlay_endpoints()) (void)codec::decode(endpoint);
   }
   rpc::SessionItem session_item;
   if (session_item.ParseFromString(payload)) (void)codec::decode(session_item.node());

@@ -37,7 +37,7 @@
   X(NodeDescription, "description") \
   X(NodeStatus, "status")           \
   X(NodeTrust, "trust")             \
-  X(OverlayGuest, "guest")          \
+  X(OverlayEndpoint, "overlay endpoint")          \
   X(Port, "port")                   \
   X(PortConfig, "port")             \
   X(RemovedNode, "removed node")    \

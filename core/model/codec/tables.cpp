@@ -230,7 +230,7 @@ void fields(auto& visit, Is<model::NodeTrust> auto& value) {
   SKEP_FIELD(issuer);
 }
 
-void fields(auto& visit, Is<model::OverlayGuest> auto& value) {
+void fields(auto& visit, Is<model::OverlayEndpoint> auto& value) {
   SKEP_FIELD(container);
   SKEP_FIELD(network);
   SKEP_FIELD(names);
@@ -250,7 +250,7 @@ void fields(auto& visit, Is<model::Node> auto& value) {
   SKEP_FIELD_AS(certificate_expires_at, certificate_expires_at_unix_ns);
   SKEP_FIELD(trust);
   SKEP_FIELD(issued_key_digest);
-  SKEP_FIELD(guests);
+  SKEP_FIELD(overlay_endpoints);
   SKEP_FIELD(data_path);
   SKEP_FIELD(public_key);
   SKEP_FIELD(inner_address);

@@ -44,7 +44,7 @@ class RuntimeStep final : public ContainerStep {
     NodeContext& node = container_.node;
     SKEP_CO_TRY_ASSIGN(const std::string netns, namespace_of(container_));
     drivers::ContainerRequest request = container_request(container_.config, node.options, netns);
-    request.dormant = container_.create_only;
+    request.files_only = container_.create_only;
     put_mounts(container_.mounts, &request);
     request.spec.image = container_.image->reference;
     SKEP_CO_TRY(

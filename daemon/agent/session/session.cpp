@@ -730,22 +730,22 @@ asio::awaitable<Result<std::string>> AgentSession::call(Method method, std::stri
   co_return co_await link->client->call(method, std::move(payload), deadline);
 }
 
-asio::awaitable<Result<std::vector<model::OverlayGuest>>> AgentSession::set_guests(
-    std::vector<model::OverlayGuest> guests) {
-  rpc::GuestsRequest request;
+asio::awaitable<Result<std::vector<model::OverlayEndpoint>>> AgentSession::set_overlay_endpoints(
+    std::vector<model::OverlayEndpoint> overlay_endpoints) {
+  rpc::OverlayEndpointsRequest request;
   if (state_->connected()) request.set_session(state_->current->session);
-  for (const model::OverlayGuest& guest : guests) codec::encode(guest, request.add_guests());
+  for (const model::OverlayEndpoint& endpoint : overlay_endpoints) codec::encode(endpoint, request.add_overlay_endpoints());
   std::string payload = request.SerializeAsString();
   SKEP_CO_TRY_ASSIGN(const std::string answer,
-                     co_await call(Method::guests, std::move(payload), kStatusDeadline));
-  rpc::GuestsReply reply;
+                     co_await call(Method::overlay_endpoints, std::move(payload), kStatusDeadline));
+  rpc::OverlayEndpointsReply reply;
   if (!reply.ParseFromString(answer))
     co_return fail(ErrorKind::invalid, "a bad list of overlay endpoints");
-  guests.clear();
-  for (const proto::OverlayGuest& stored : reply.guests()) {
-    SKEP_CO_TRY_ASSIGN(guests.emplace_back(), codec::decode(stored));
+  overlay_endpoints.clear();
+  for (const proto::OverlayEndpoint& stored : reply.overlay_endpoints()) {
+    SKEP_CO_TRY_ASSIGN(overlay_endpoints.emplace_back(), codec::decode(stored));
   }
-  co_return guests;
+  co_return overlay_endpoints;
 }
 
 asio::awaitable<Status> AgentSession::report_volume(model::VolumeReport report) {

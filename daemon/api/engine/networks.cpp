@@ -93,7 +93,7 @@ std::set<std::string> networks_in_use(const store::View* store) {
   std::set<std::string> ids;
   if (!store) return ids;
   store->each_node([&](const store::Row<model::Node>& node) {
-    for (const model::OverlayGuest& guest : node->guests) ids.insert(guest.network.str());
+    for (const model::OverlayEndpoint& endpoint : node->overlay_endpoints) ids.insert(endpoint.network.str());
   });
   store->each_service([&](const store::Row<model::Service>& service) {
     const auto spec = store->spec_of(*service);

@@ -105,11 +105,11 @@ bool AssignmentFeed::follow_task(const store::Replaced<model::Task>& change) {
 // The node's row lists the overlays of its standalone containers.
 bool AssignmentFeed::follow_node(const model::Node& node) {
   std::set<endpoints::Topic> networks;
-  for (const model::OverlayGuest& guest : node.guests) {
-    if (guest.address) networks.insert(guest.network);
+  for (const model::OverlayEndpoint& endpoint : node.overlay_endpoints) {
+    if (endpoint.address) networks.insert(endpoint.network);
   }
-  if (networks == guest_networks_) return false;
-  guest_networks_ = std::move(networks);
+  if (networks == standalone_networks_) return false;
+  standalone_networks_ = std::move(networks);
   topics_stale_ = true;
   return true;
 }
@@ -235,7 +235,7 @@ void AssignmentFeed::choose_topics(rpc::AssignmentsItem& item) {
   if (!topics_stale_ && ingress_ == endpoints.index().ingress()) return;
   topics_stale_ = false;
   ingress_ = endpoints.index().ingress();
-  std::set<endpoints::Topic> without_tasks = guest_networks_;
+  std::set<endpoints::Topic> without_tasks = standalone_networks_;
   without_tasks.insert({endpoints::kDirectory, ingress_});
   for (const endpoints::Topic topic : without_tasks) topics_[topic];
   for (auto& [topic, subscription] : topics_) {

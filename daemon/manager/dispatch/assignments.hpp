@@ -115,7 +115,7 @@ class AssignmentFeed {
   std::optional<endpoints::Topic> unfinished_;
   // What the choice of topics depends on, besides the tasks.
   endpoints::Topic ingress_;
-  std::set<endpoints::Topic> guest_networks_;
+  std::set<endpoints::Topic> standalone_networks_;
   bool topics_stale_ = true;
 };
 

@@ -336,28 +336,28 @@ asio::awaitable<Status> Dispatcher::pace(model::NodeId node, size_t bytes) {
   co_return Status{};
 }
 
-asio::awaitable<Result<std::string>> Dispatcher::guests(transport::Caller caller,
+asio::awaitable<Result<std::string>> Dispatcher::overlay_endpoints(transport::Caller caller,
                                                         std::string payload) {
   const model::NodeId node = caller.identity->node;
   // The call is charged for a description too, because the node's whole row is written again.
   SKEP_CO_TRY(co_await pace(node, payload.size() + kDescriptionBytesMax));
-  rpc::GuestsRequest request;
+  rpc::OverlayEndpointsRequest request;
   SKEP_CO_TRY(transport::parse_bounded(payload, request));
   SKEP_CO_TRY(session_of(caller, request.session()));
-  std::vector<model::OverlayGuest> wanted;
-  for (const proto::OverlayGuest& sent : request.guests()) {
+  std::vector<model::OverlayEndpoint> wanted;
+  for (const proto::OverlayEndpoint& sent : request.overlay_endpoints()) {
     SKEP_CO_TRY_ASSIGN(wanted.emplace_back(), codec::decode(sent));
-    if (wanted.size() > model::kGuestsMax) break;  // enough to be refused
+    if (wanted.size() > model::kOverlayEndpointsMax) break;  // enough to be refused
   }
   Queue::Request replace = [this, node, wanted](store::Draft& draft) {
-    return planner::set_guests(draft, node, wanted, ids_);
+    return planner::set_overlay_endpoints(draft, node, wanted, ids_);
   };
   const Alive alive = alive_;
   SKEP_CO_TRY(co_await queue_.submit(std::move(replace)));
   if (alive.expired()) co_return manager_stopping();
-  rpc::GuestsReply reply;
+  rpc::OverlayEndpointsReply reply;
   if (const store::Row<model::Node> row = queue_.store().node(node)) {
-    for (const model::OverlayGuest& guest : row->guests) codec::encode(guest, reply.add_guests());
+    for (const model::OverlayEndpoint& endpoint : row->overlay_endpoints) codec::encode(endpoint, reply.add_overlay_endpoints());
   }
   co_return reply.SerializeAsString();
 }

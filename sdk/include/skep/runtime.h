@@ -207,7 +207,7 @@ typedef struct skep_runtime_1 {
    *                                            replaces its settings and keeps its files, needs no
    *                                            image, and populates nothing. If that create fails,
    *                                            the files stay. A driver may refuse it.
-   *   dormant?            bool                 With keep_files: only the container's files are
+   *   files_only?         bool                 With keep_files: only the container's files are
    *                                            made, and netns need not exist. Its state is
    *                                            stopped, and its exit code means nothing. A driver
    *                                            may refuse it.
@@ -371,7 +371,7 @@ typedef struct skep_runtime_1 {
 
   /* Frees what the ended or unstarted main process of a container holds (shim, cgroup, mounts). The
    * container and its files stay. With "keep_files", which requires this operation, it is then as
-   * after a create with "dormant". Without that, inspect and wait still give its exit. Idempotent.
+   * after a create with "files_only". Without that, inspect and wait still give its exit. Idempotent.
    *
    * Request:
    *   id  hex64

@@ -438,7 +438,7 @@ TEST_CASE_METHOD(Runtime, "a paused program can be updated, and still gets its s
 
 TEST_CASE_METHOD(Runtime, "after release, keep_files keeps the files; otherwise the exit stays") {
   const std::string counts_runs = "read n </n; echo $((n+1)) >/n; exit $((n+1))";
-  const json kept = create(counts_runs, {{"keep_files", true}, {"dormant", true}});
+  const json kept = create(counts_runs, {{"keep_files", true}, {"files_only", true}});
   for (const int runs : {1, 2}) {
     CHECK_FALSE(fs::exists(cgroup_of(kept)));
     ok("create", with(spec(kept, counts_runs),

@@ -258,8 +258,8 @@ TEST_CASE("a request for an overlay address waits for the next session") {
   int sessions_missing = 3;
   AgentOptions options;
   options.retry_max = std::chrono::milliseconds(5);
-  options.set_guests =
-      [&](AgentOptions::Guests wanted) -> asio::awaitable<Result<AgentOptions::Guests>> {
+  options.set_overlay_endpoints =
+      [&](AgentOptions::OverlayEndpoints wanted) -> asio::awaitable<Result<AgentOptions::OverlayEndpoints>> {
     if (sessions_missing-- > 0) co_return fail(ErrorKind::unavailable, "no session");
     wanted.at(0).address = granted;
     co_return wanted;
@@ -267,7 +267,7 @@ TEST_CASE("a request for an overlay address waits for the next session") {
   OverlayAddresses addresses(world.loop.get_executor(), options, [] {});
   async::CoroutineGroup background(world.loop.get_executor());
   background.start(addresses.run());
-  model::OverlayGuest endpoint;
+  model::OverlayEndpoint endpoint;
   endpoint.container = "one";
   endpoint.names = {"one"};
   CHECK(world.run(addresses.claim(endpoint)).value_or(model::Cidr()).str() == granted.str());
@@ -282,17 +282,17 @@ TEST_CASE("an overlay address that was held back comes with the node's row, and 
   int losses = 0;
   AgentOptions options;
   OverlayAddresses addresses(world.loop.get_executor(), options, [&] { ++losses; });
-  options.set_guests =
-      [&](AgentOptions::Guests wanted) -> asio::awaitable<Result<AgentOptions::Guests>> {
+  options.set_overlay_endpoints =
+      [&](AgentOptions::OverlayEndpoints wanted) -> asio::awaitable<Result<AgentOptions::OverlayEndpoints>> {
     ++calls;
-    AgentOptions::Guests row = wanted;
+    AgentOptions::OverlayEndpoints row = wanted;
     row.at(0).address = granted;
     asio::post(world.loop, [&addresses, row] { addresses.seen(row); });
     co_return wanted;
   };
   async::CoroutineGroup background(world.loop.get_executor());
   background.start(addresses.run());
-  const model::OverlayGuest endpoint{"one", {}, {"one"}};
+  const model::OverlayEndpoint endpoint{"one", {}, {"one"}};
   CHECK(world.run(addresses.claim(endpoint)).value_or(model::Cidr()).str() == granted.str());
   CHECK(calls == 1);
   CHECK(losses == 0);

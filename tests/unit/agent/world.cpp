@@ -54,7 +54,7 @@ Reply<drivers::CreatedContainer> FakeRuntime::create(drivers::ContainerRequest r
   }
   containers[request.id].request = request;
   if (request.keep_files)
-    containers[request.id].state = request.dormant ? State::stopped : State::created;
+    containers[request.id].state = request.files_only ? State::stopped : State::created;
   while (fills) co_await changed.changed();
   SKEP_CO_TRY(told("create"));
   drivers::CreatedContainer made;

@@ -141,14 +141,14 @@ TEST_CASE_METHOD(LyingWorld,
 
 TEST_CASE_METHOD(LyingWorld, "a worker's containers leave half of an overlay to others") {
   const model::NetworkId open = add_network({.name = "open", .attachable = true}).value();
-  std::vector<model::OverlayGuest> guests;
+  std::vector<model::OverlayEndpoint> overlay_endpoints;
   for (int number = 0; number < 256; ++number)
-    guests.push_back({std::to_string(number), open, {"c"}});
-  REQUIRE(ask(planner::set_guests, node(1), guests, ids()));
-  const auto has_address = [](const model::OverlayGuest& guest) {
-    return static_cast<bool>(guest.address);
+    overlay_endpoints.push_back({std::to_string(number), open, {"c"}});
+  REQUIRE(ask(planner::set_overlay_endpoints, node(1), overlay_endpoints, ids()));
+  const auto has_address = [](const model::OverlayEndpoint& endpoint) {
+    return static_cast<bool>(endpoint.address);
   };
-  CHECK(std::ranges::count_if(store().node(node(1))->guests, has_address) == 127);
+  CHECK(std::ranges::count_if(store().node(node(1))->overlay_endpoints, has_address) == 127);
 }
 
 TEST_CASE_METHOD(LyingWorld, "no long name is stored, because other rows would copy it") {

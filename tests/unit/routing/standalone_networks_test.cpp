@@ -14,19 +14,19 @@ namespace skep::test {
 namespace {
 
 // Two nodes, and the attachable network `open` with the addresses 10.9.0.2 to 10.9.0.6.
-struct GuestWorld : World {
-  GuestWorld() : World(2) {
+struct OverlayEndpointWorld : World {
+  OverlayEndpointWorld() : World(2) {
     open = add_network({.name = "open", .attachable = true, .subnet = cidr("10.9.0.0/29")}).value();
   }
-  model::OverlayGuest guest(const std::string& name, std::string_view asked = "") const {
+  model::OverlayEndpoint overlay_endpoint(const std::string& name, std::string_view asked = "") const {
     return {name, open, {name}, model::Ipv4::parse(asked).value_or(model::Ipv4())};
   }
-  Status set(size_t index, const std::vector<model::OverlayGuest>& guests) {
-    return ask(planner::set_guests, node(index), guests, ids());
+  Status set(size_t index, const std::vector<model::OverlayEndpoint>& overlay_endpoints) {
+    return ask(planner::set_overlay_endpoints, node(index), overlay_endpoints, ids());
   }
   std::string addresses(size_t index) const {
     std::string text;
-    for (const model::OverlayGuest& one : store().node(node(index))->guests)
+    for (const model::OverlayEndpoint& one : store().node(node(index))->overlay_endpoints)
       text += one.container + "=" + (one.address ? one.address.str() : "none") + " ";
     return text;
   }
@@ -37,66 +37,66 @@ struct GuestWorld : World {
 TEST_CASE(
     "a standalone container keeps its overlay address while it is listed, also under a new "
     "leader") {
-  GuestWorld world;
-  REQUIRE(world.set(0, {world.guest("a"), world.guest("b", "10.9.0.6")}));
+  OverlayEndpointWorld world;
+  REQUIRE(world.set(0, {world.overlay_endpoint("a"), world.overlay_endpoint("b", "10.9.0.6")}));
   CHECK(world.addresses(0) == "a=10.9.0.2/29 b=10.9.0.6/29 ");
   world.forget_and_replan();
-  REQUIRE(world.set(1, {world.guest("c", "10.9.0.2"), world.guest("d", "10.9.0.1")}));
+  REQUIRE(world.set(1, {world.overlay_endpoint("c", "10.9.0.2"), world.overlay_endpoint("d", "10.9.0.1")}));
   CHECK(world.addresses(1) == "c=none d=none ");
   // The same request must write nothing: a node hears of each change of its row, and would ask
   // again without end.
   const uint64_t entries = world.entries();
-  REQUIRE(world.set(1, {world.guest("c", "10.9.0.2"), world.guest("d", "10.9.0.1")}));
+  REQUIRE(world.set(1, {world.overlay_endpoint("c", "10.9.0.2"), world.overlay_endpoint("d", "10.9.0.1")}));
   CHECK(world.entries() == entries);
-  REQUIRE(world.set(0, {world.guest("a")}));
+  REQUIRE(world.set(0, {world.overlay_endpoint("a")}));
   CHECK(world.addresses(0) == "a=10.9.0.2/29 ");
   CHECK(outcome(world.remove(world.open)).starts_with("409 network open is in use by a container"));
 }
 
 // Regression: `docker restart` with --ip failed every second time.
 TEST_CASE("a container that asks while an address is held back gets it, before a waiting task") {
-  GuestWorld world;
-  REQUIRE(world.set(0, {world.guest("a", "10.9.0.6")}));
+  OverlayEndpointWorld world;
+  REQUIRE(world.set(0, {world.overlay_endpoint("a", "10.9.0.6")}));
   world.create(world.attached("filler", GENERATE(3U, 4U), {"open"}));  // the fourth has to wait
   REQUIRE(world.set(0, {}));
   const size_t node = GENERATE(0U, 1U);
   const std::string asked = GENERATE("10.9.0.6", "");
-  REQUIRE(world.set(node, {world.guest("a", asked)}));
+  REQUIRE(world.set(node, {world.overlay_endpoint("a", asked)}));
   world.pass(std::chrono::milliseconds(200));
   CHECK(world.addresses(node) == "a=10.9.0.6/29 ");
 }
 
 TEST_CASE("a container doesn't draw the address that a later one in the list has chosen") {
-  GuestWorld world;
-  REQUIRE(world.set(0, {world.guest("a"), world.guest("b", "10.9.0.2")}));
+  OverlayEndpointWorld world;
+  REQUIRE(world.set(0, {world.overlay_endpoint("a"), world.overlay_endpoint("b", "10.9.0.2")}));
   CHECK(world.addresses(0) == "a=10.9.0.3/29 b=10.9.0.2/29 ");
 }
 
 // In Docker such an address can stay taken for good.
 TEST_CASE("a node that is down loses its containers' addresses, and can ask for them again") {
-  GuestWorld world;
-  REQUIRE(world.set(0, {world.guest("a")}));
+  OverlayEndpointWorld world;
+  REQUIRE(world.set(0, {world.overlay_endpoint("a")}));
   world.lose(0);
   CHECK(world.addresses(0).empty());
-  CHECK_FALSE(world.set(0, {world.guest("a")}).has_value());
+  CHECK_FALSE(world.set(0, {world.overlay_endpoint("a")}).has_value());
   world.pass(std::chrono::seconds(1));
   world.regain(0);
-  REQUIRE(world.set(0, {world.guest("a", "10.9.0.2")}));
+  REQUIRE(world.set(0, {world.overlay_endpoint("a", "10.9.0.2")}));
   CHECK(world.addresses(0) == "a=10.9.0.2/29 ");
 }
 
 TEST_CASE(
     "a node can't choose an endpoint's id or address, enter a closed network, or list too much") {
-  GuestWorld world;
-  model::OverlayGuest forged = world.guest("a");
+  OverlayEndpointWorld world;
+  model::OverlayEndpoint forged = world.overlay_endpoint("a");
   forged.id = {world.open.bits};
   forged.address = cidr("10.9.0.1/8");
-  model::OverlayGuest intruder = world.guest("b");
+  model::OverlayEndpoint intruder = world.overlay_endpoint("b");
   intruder.network = world.add_network("closed").value();
   REQUIRE(world.set(0, {forged, intruder, forged}));
   CHECK(world.addresses(0) == "a=10.9.0.2/29 ");
-  CHECK(world.store().node(world.node(0))->guests.at(0).id != forged.id);
-  CHECK_FALSE(world.set(0, std::vector(model::kGuestsMax + 1, forged)).has_value());
+  CHECK(world.store().node(world.node(0))->overlay_endpoints.at(0).id != forged.id);
+  CHECK_FALSE(world.set(0, std::vector(model::kOverlayEndpointsMax + 1, forged)).has_value());
   for (const std::string& name : {std::string(), std::string("a\nb"), std::string(2000, 'a')}) {
     forged.names = {name};
     CHECK(outcome(world.set(0, {forged})).starts_with("400"));
@@ -104,12 +104,12 @@ TEST_CASE(
 }
 
 TEST_CASE("the feed lists a standalone container until its node gives it up") {
-  GuestWorld world;
+  OverlayEndpointWorld world;
   world.edit(world.node(0), [](model::Node& node) { node.status.address = "192.0.2.1"; });
   endpoints::Index index(world.store());
   for (const size_t count : {size_t{1}, size_t{0}}) {
     const store::Row<model::Node> before = world.store().node(world.node(0));
-    REQUIRE(world.set(0, std::vector(count, world.guest("a"))));
+    REQUIRE(world.set(0, std::vector(count, world.overlay_endpoint("a"))));
     std::vector<store::RowChange> changes;
     changes.emplace_back(store::Replaced<model::Node>{before, world.store().node(world.node(0))});
     const endpoints::Change change = index.follow(changes).back();

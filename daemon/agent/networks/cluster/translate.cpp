@@ -37,7 +37,7 @@ dns::Record service_record(const ServiceEntry& service, const endpoints::Table& 
 // `service` is null if it was removed, or has left the network and has no virtual IP.
 dns::Record task_record(const TaskEntry& task, const ServiceEntry* service) {
   dns::Record record{task.id.str(), task.address, {}, service ? service->stack : "", !task.serves};
-  record.guest = task.service.bits == task.id.bits;  // see Index::refresh_guests()
+  record.is_standalone = task.service.bits == task.id.bits;  // see Index::refresh_overlay_endpoints()
   record.names = {task.name, container_id_of(task.id).substr(0, kShortIdLength)};
   std::vector<std::string> names = task.former_names;
   if (service) names.insert(names.end(), service->names.begin(), service->names.end());

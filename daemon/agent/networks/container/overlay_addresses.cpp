@@ -22,9 +22,9 @@ constexpr std::chrono::seconds kNextSessionWaitMax{5};
 
 // The entry for the same container and network. Null if it is missing, or has other names or
 // another address than `wanted`.
-const model::OverlayGuest* find_endpoint(const std::vector<model::OverlayGuest>& list,
-                                         const model::OverlayGuest& wanted) {
-  for (const model::OverlayGuest& endpoint : list) {
+const model::OverlayEndpoint* find_endpoint(const std::vector<model::OverlayEndpoint>& list,
+                                         const model::OverlayEndpoint& wanted) {
+  for (const model::OverlayEndpoint& endpoint : list) {
     if (endpoint.container != wanted.container || endpoint.network != wanted.network) continue;
     const bool fits =
         !wanted.asked || !endpoint.address || endpoint.address.address == wanted.asked;
@@ -33,9 +33,9 @@ const model::OverlayGuest* find_endpoint(const std::vector<model::OverlayGuest>&
   return nullptr;
 }
 
-model::Cidr granted_address(const std::vector<model::OverlayGuest>& list,
-                            const model::OverlayGuest& wanted) {
-  const model::OverlayGuest* found = find_endpoint(list, wanted);
+model::Cidr granted_address(const std::vector<model::OverlayEndpoint>& list,
+                            const model::OverlayEndpoint& wanted) {
+  const model::OverlayEndpoint* found = find_endpoint(list, wanted);
   return found ? found->address : model::Cidr();
 }
 
@@ -50,7 +50,7 @@ void OverlayAddresses::wake() {
   woken_.notify();
 }
 
-void OverlayAddresses::keep(model::OverlayGuest endpoint) {
+void OverlayAddresses::keep(model::OverlayEndpoint endpoint) {
   wanted_[{endpoint.container, endpoint.network}] = endpoint;
   wake();
 }
@@ -59,7 +59,7 @@ void OverlayAddresses::drop(const std::string& container, model::NetworkId netwo
   if (wanted_.erase({container, network}) > 0) wake();
 }
 
-void OverlayAddresses::seen(std::vector<model::OverlayGuest> stored) {
+void OverlayAddresses::seen(std::vector<model::OverlayEndpoint> stored) {
   if (stored == stored_ && outcome_) return;
   stored_ = std::move(stored);
   wake();
@@ -74,17 +74,17 @@ asio::awaitable<void> OverlayAddresses::ask() {
     co_await served_.changed_within(deadline - base::mono_time());
 }
 
-asio::awaitable<Result<model::Cidr>> OverlayAddresses::claim(model::OverlayGuest endpoint) {
+asio::awaitable<Result<model::Cidr>> OverlayAddresses::claim(model::OverlayEndpoint endpoint) {
   // Check the names and the count here, because the leader would refuse the node's whole list.
-  SKEP_CO_TRY(model::validate_guest_names(endpoint.names));
+  SKEP_CO_TRY(model::validate_overlay_endpoint_names(endpoint.names));
   const Key key(endpoint.container, endpoint.network);
-  if (!wanted_.contains(key) && wanted_.size() >= model::kGuestsMax) {
+  if (!wanted_.contains(key) && wanted_.size() >= model::kOverlayEndpointsMax) {
     co_return fail(ErrorKind::exhausted, "this node's containers already have " +
-                                             std::to_string(model::kGuestsMax) +
+                                             std::to_string(model::kOverlayEndpointsMax) +
                                              " addresses on overlays, which is the limit");
   }
   keep(endpoint);
-  model::OverlayGuest& wanted = wanted_.at(key);  // it may be renamed meanwhile
+  model::OverlayEndpoint& wanted = wanted_.at(key);  // it may be renamed meanwhile
   const auto refused = [&] { return outcome_ && !granted_address(answered_, wanted); };
   claimed_.insert(key);
   co_await ask();
@@ -108,10 +108,10 @@ asio::awaitable<Result<model::Cidr>> OverlayAddresses::claim(model::OverlayGuest
 asio::awaitable<Status> OverlayAddresses::send() {
   const auto lacks = [this](const auto& one) { return !granted_address(stored_, one.second); };
   if (stored_.size() == wanted_.size() && std::ranges::none_of(wanted_, lacks)) co_return Status();
-  std::vector<model::OverlayGuest> all;
+  std::vector<model::OverlayEndpoint> all;
   for (const auto& [key, endpoint] : wanted_) all.push_back(endpoint);
-  SKEP_CO_TRY_ASSIGN(stored_, co_await options_.set_guests(all));
-  const auto is_lost = [this](const model::OverlayGuest& endpoint) {
+  SKEP_CO_TRY_ASSIGN(stored_, co_await options_.set_overlay_endpoints(all));
+  const auto is_lost = [this](const model::OverlayEndpoint& endpoint) {
     return !granted_address(stored_, endpoint) &&
            !claimed_.contains({endpoint.container, endpoint.network});
   };

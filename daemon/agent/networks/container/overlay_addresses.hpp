@@ -32,16 +32,16 @@ class OverlayAddresses {
   asio::awaitable<void> run();
 
   // Adds the endpoint to the list for the leader, or changes its names. Doesn't wait.
-  void keep(model::OverlayGuest endpoint);
+  void keep(model::OverlayEndpoint endpoint);
   // As keep(), and returns its address. The caller must drop() it, also after an error, but not
   // during this call. Errors:
   // not_found (the network), conflict (the asked address is taken), exhausted (the network, or this
-  // node's share), invalid (its names); those of AgentOptions::set_guests.
-  asio::awaitable<Result<model::Cidr>> claim(model::OverlayGuest endpoint);
+  // node's share), invalid (its names); those of AgentOptions::set_overlay_endpoints.
+  asio::awaitable<Result<model::Cidr>> claim(model::OverlayEndpoint endpoint);
   // Gives the address back. Doesn't wait; an unknown endpoint is fine.
   void drop(const std::string& container, model::NetworkId network);
   // Takes the list of endpoints that the leader has stored in this node's row.
-  void seen(std::vector<model::OverlayGuest> stored);
+  void seen(std::vector<model::OverlayEndpoint> stored);
 
  private:
   using Key = std::pair<std::string, model::NetworkId>;
@@ -53,10 +53,10 @@ class OverlayAddresses {
 
   const AgentOptions& options_;
   std::function<void()> lost_;
-  std::map<Key, model::OverlayGuest> wanted_;
+  std::map<Key, model::OverlayEndpoint> wanted_;
   std::set<Key> claimed_;  // claim() waits for these, and reports their refusal itself
-  std::vector<model::OverlayGuest> stored_;
-  std::vector<model::OverlayGuest> answered_;  // `stored_` after the last round; a row may be older
+  std::vector<model::OverlayEndpoint> stored_;
+  std::vector<model::OverlayEndpoint> answered_;  // `stored_` after the last round; a row may be older
   uint64_t wakes_ = 0;
   uint64_t wakes_served_ = 0;  // wakes before the start of the last finished round
   Status outcome_;             // of that round

@@ -43,7 +43,7 @@ drivers::JoinRequest bridge_join(const SandboxState& sandbox) {
           .confined = sandbox.client.confined};
 }
 
-model::OverlayGuest address_request(const SandboxState& sandbox, const StoredEndpoint& endpoint) {
+model::OverlayEndpoint address_request(const SandboxState& sandbox, const StoredEndpoint& endpoint) {
   const model::Ipv4 held = endpoint.cidr().address;
   return {sandbox.standalone->id, endpoint.overlay().value(), sandbox.names_on(endpoint.network),
           held ? held : sandbox.attachment_to(endpoint.network).address};
@@ -448,7 +448,7 @@ Status Sandboxes::rename(SandboxId id, const std::string& name) {
   renamed.standalone.value().name = name;
   for (const std::string& network : sandbox.client.zones) {
     if (model::NetworkId::parse(network))
-      SKEP_TRY(model::validate_guest_names(renamed.names_on(network)));
+      SKEP_TRY(model::validate_overlay_endpoint_names(renamed.names_on(network)));
   }
   sandbox.standalone = renamed.standalone;
   announce(sandbox);
@@ -505,7 +505,7 @@ asio::awaitable<Status> Sandboxes::join_user_bridge(SandboxState& sandbox, size_
 
 asio::awaitable<Status> Sandboxes::claim_address(SandboxState& sandbox, size_t number) {
   StoredEndpoint& endpoint = sandbox.endpoints[number];
-  const model::OverlayGuest request = address_request(sandbox, endpoint);
+  const model::OverlayEndpoint request = address_request(sandbox, endpoint);
   Result<model::Cidr> address = fail(ErrorKind::not_found, "this node has left its cluster");
   if (!cluster_.alone) address = co_await overlay_addresses_.claim(request);
   if (!address) co_return fail(address.error().within("network " + network_name(endpoint.network)));
