@@ -111,7 +111,7 @@ Result<VolumeSite> search_nodes(const VolumeSite& own, const Json& nodes,
 
 // Looks only on the nodes where the managers have recorded the volume. Other nodes may have older
 // data under the same name, so only the user may choose such a node.
-Result<VolumeSite> search_homes(const VolumeSite& own,
+Result<VolumeSite> search_volume_nodes(const VolumeSite& own,
                                 const std::map<std::string, std::string>& volume_nodes,
                                 const std::string& advice) {
   std::string where;
@@ -163,12 +163,12 @@ Result<VolumeSite> find_volume(const Daemon& daemon, const std::optional<std::st
   if (node) return volume_on(daemon, *node, name);
   if (!is_manager) return own;
   SKEP_TRY_ASSIGN(const Json volume_nodes,
-                  daemon.get("/skep/v1/volume-homes?volume=" + url_escape(name)));
+                  daemon.get("/skep/v1/volume-nodes?volume=" + url_escape(name)));
   std::map<std::string, std::string> used, former;  // host names by node
   for (const Json& record : volume_nodes)
     (text_at(record, "/User").empty() ? former : used)[text_at(record, "/Node")] =
         text_at(record, "/Hostname");
-  if (!used.empty()) return search_homes(own, used, advice);
+  if (!used.empty()) return search_volume_nodes(own, used, advice);
   if (std::cmp_greater(integer_at(info, "/Swarm/Nodes"), model::kNodesAskedMax))
     return fail(ErrorKind::too_large,
                 fmt::format("volume {} isn't searched for among more than {} nodes: {}", name,
@@ -182,7 +182,7 @@ Result<VolumeSite> find_volume(const Daemon& daemon, const std::optional<std::st
     return fail(ErrorKind::conflict,
                 found.hostname + " reports a volume " + name +
                     ", but the managers have no record of it there: " + advice);
-  return found.exists() || former.empty() ? found : search_homes(own, former, advice);
+  return found.exists() || former.empty() ? found : search_volume_nodes(own, former, advice);
 }
 
 Result<VolumeLease> VolumeLease::take(const Daemon& manager, const Wish& wish) {

@@ -292,7 +292,7 @@ Result<std::vector<Json>> all_volume_rows(const Daemon& daemon, const std::strin
   std::vector<Json> nodes(known.begin(), known.end());
   std::erase_if(nodes, [](const Json& node) { return flag_at(node, "/Status/Left"); });
   SKEP_TRY_ASSIGN(std::vector<Json> rows, cluster_volume_rows(daemon, filters));
-  SKEP_TRY_ASSIGN(const Json volume_nodes, daemon.get("/skep/v1/volume-homes"));
+  SKEP_TRY_ASSIGN(const Json volume_nodes, daemon.get("/skep/v1/volume-nodes"));
   for (size_t next = 0; next < nodes.size();) {
     std::vector<std::future<Result<std::vector<Json>>>> batch;
     while (batch.size() < kNodesListedAtOnce && next < nodes.size())

@@ -22,7 +22,7 @@ namespace {
 
 // A request that identifies a manager of skep: no other daemon answers it, and it involves no
 // worker.
-constexpr const char* kManagerProbe = "/skep/v1/volume-homes?volume=none";
+constexpr const char* kManagerProbe = "/skep/v1/volume-nodes?volume=none";
 
 struct ImportOptions {
   std::optional<std::string> from, image;

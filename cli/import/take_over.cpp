@@ -170,7 +170,7 @@ class TakeOver {
           SKEP_TRY(copy_volume(volume));
         }
       }
-      if (has_slots) SKEP_TRY(record_homes(spec, machines, copied));
+      if (has_slots) SKEP_TRY(record_volume_nodes(spec, machines, copied));
       if (!state.is_null())
         SKEP_TRY(update_spec(skep_, "services", service, with_volumes_of(spec, host_, found)));
     }
@@ -212,7 +212,7 @@ class TakeOver {
 
   // Tells the managers which slots have their volumes on this machine. Other machines may have an
   // outdated volume of the same name.
-  Status record_homes(const Json& spec, const Words& machines,
+  Status record_volume_nodes(const Json& spec, const Words& machines,
                       const std::set<std::string>& copied) {
     for (size_t slot = 1; slot <= machines.size(); ++slot) {
       if (machines[slot - 1] != host_) continue;
@@ -221,7 +221,7 @@ class TakeOver {
           return fail(ErrorKind::precondition, "Docker has no volume " + volume + " here, where " +
                                                    text_at(spec, "/Name") + " ran");
         SKEP_TRY(skep_.post(
-            "/skep/v1/volume-homes",
+            "/skep/v1/volume-nodes",
             {{"Service", spec["Name"]}, {"Slot", slot}, {"Volume", volume}, {"Hostname", host_}}));
       }
     }

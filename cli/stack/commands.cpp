@@ -279,7 +279,7 @@ Status build_image(const Daemon& daemon, const DeployOptions& options,
 // miss a volume that was restored or filled beforehand. They also miss the volume of a renamed
 // service until the old service is removed.
 Status find_filled_volumes(const Daemon& daemon, const Json& services) {
-  SKEP_TRY_ASSIGN(const Json volume_nodes, daemon.get("/skep/v1/volume-homes"));
+  SKEP_TRY_ASSIGN(const Json volume_nodes, daemon.get("/skep/v1/volume-nodes"));
   std::map<std::string, std::set<std::string>> users;  // the services that have had each volume
   for (const Json& record : volume_nodes)
     users[text_at(record, "/Volume")].insert(text_at(record, "/Service"));
@@ -302,7 +302,7 @@ Status find_filled_volumes(const Daemon& daemon, const Json& services) {
       if (!site || site->kind != VolumeSite::Kind::local) continue;
       const std::string found = "volume " + name + " is on " + site->hostname;
       const Result<Json> recorded = daemon.post(
-          "/skep/v1/volume-homes",
+          "/skep/v1/volume-nodes",
           {{"Service", spec["Name"]}, {"Slot", 1}, {"Volume", name}, {"Hostname", site->hostname}});
       if (!recorded)
         return fail(

@@ -27,9 +27,9 @@
 #include "core/orchestrator/versions.hpp"
 #include "core/planner/deadlines.hpp"
 #include "core/planner/module.hpp"
-#include "core/scheduler/homes.hpp"
 #include "core/scheduler/scheduler.hpp"
 #include "core/scheduler/sharing.hpp"
+#include "core/scheduler/volume_nodes.hpp"
 #include "core/store/files.hpp"
 #include "core/store/volumes.hpp"
 
@@ -107,9 +107,9 @@ std::optional<model::VolumePolicy> policy_of_pending_move(const store::View& vie
   if (!task.node || !task.wanted() || task.status.state >= TaskState::starting ||
       !view.spec_of(task))
     return std::nullopt;
-  const std::optional<scheduler::Home> home = scheduler::home_of(view, task);
-  if (!home || (home->node && home->node->id == task.node)) return std::nullopt;
-  return home->policy;
+  const std::optional<scheduler::VolumeNode> volume_node = scheduler::volume_node_of(view, task);
+  if (!volume_node || (volume_node->node && volume_node->node->id == task.node)) return std::nullopt;
+  return volume_node->policy;
 }
 
 // Whether the task may be waiting for a volume that a replaced machine lacks.
@@ -258,8 +258,8 @@ class Evictions final : public Module {
       check_leaving(draft, task, now);
     } else if (may_await_volumes(task)) {
       // The operator may give up the data, or send the slot to a copy on another node.
-      const std::optional<scheduler::Home> home = scheduler::home_of(draft, task);
-      const bool has_moved = left_behind_.contains(task.id) || (home && home->node != node);
+      const std::optional<scheduler::VolumeNode> volume_node = scheduler::volume_node_of(draft, task);
+      const bool has_moved = left_behind_.contains(task.id) || (volume_node && volume_node->node != node);
       const store::Row<model::Service> service = draft.service(task.service);
       if (!service || (!has_moved &&
                        model::volume_policy(*draft.spec_of(*service)) != model::VolumePolicy::move))

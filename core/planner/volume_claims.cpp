@@ -1,4 +1,4 @@
-// Records on which node each slot uses its local volumes, for the scheduler (homes.hpp).
+// Records on which node each slot uses its local volumes, for the scheduler (volume_nodes.hpp).
 //
 // A claim follows the slot's wanted tasks that have started. So a task that was rejected ties its
 // slot to no node, and one that was given up can't draw its slot back. While two such tasks run on
@@ -42,9 +42,9 @@ void update_claim(store::Draft& draft, const std::string& volume,
                   const std::vector<store::Row<Task>>& users) {
   const model::VolumeClaimId id = model::claim_id(*users.front(), volume);
   const store::Row<VolumeClaim> before = draft.get(id);
-  const auto at_home =
+  const auto at_volume_node =
       std::ranges::find(users, before ? before->node : model::NodeId(), &Task::node);
-  const Task& task = at_home == users.end() ? *users.front() : **at_home;
+  const Task& task = at_volume_node == users.end() ? *users.front() : **at_volume_node;
   if (std::ranges::count(task.status.nonlocal_volumes, volume) > 0) return draft.erase(id);
   // A hostile node could report other anonymous volumes for each new task.
   if (!before && std::ranges::count(task.status.anonymous_volumes, volume) > 0 &&
@@ -52,7 +52,7 @@ void update_claim(store::Draft& draft, const std::string& volume,
           draft.spec_of(task)->task.container.mounts.size() + 2 * model::kImageVolumesMax)
     return;
   const store::Row<model::Node> node = draft.node(task.node);
-  if (at_home != users.end() || !node) return;
+  if (at_volume_node != users.end() || !node) return;
   VolumeClaim claim{.id = id,
                     .service = task.service_name,
                     .slot = task.slot.number,

@@ -93,9 +93,9 @@ std::vector<store::Row<VolumeClaim>> claims_on(const store::View& view, model::N
   const store::Row<model::Node> node = view.node(id);
   std::vector<store::Row<VolumeClaim>> claims;
   view.each<VolumeClaim>([&](const store::Row<VolumeClaim>& claim) {
-    const bool is_namesake = node && claim->hostname == node->description.hostname &&
+    const bool has_same_hostname = node && claim->hostname == node->description.hostname &&
                              store::is_silent(view, claim->node);
-    if (claim->node == id || is_namesake) claims.push_back(claim);
+    if (claim->node == id || has_same_hostname) claims.push_back(claim);
   });
   return claims;
 }
@@ -152,10 +152,10 @@ Status add_shared_volumes(const store::View& view,
                           const std::vector<store::Row<VolumeClaim>>& claims,
                           const store::Row<model::Node>& target, std::vector<std::string>& names) {
   const scheduler::VolumeGroup group = scheduler::SharedVolumes(view).group_of(view, names);
-  const auto has_home = [&](const store::Row<VolumeClaim>& claim) {
-    return claim->node == group.home->claim->node;
+  const auto has_volume_node = [&](const store::Row<VolumeClaim>& claim) {
+    return claim->node == group.volume_node->claim->node;
   };
-  if (!group.home || group.home->apart || std::ranges::none_of(claims, has_home)) return {};
+  if (!group.volume_node || group.volume_node->apart || std::ranges::none_of(claims, has_volume_node)) return {};
   for (const std::string& volume : group.volumes) {
     if (std::ranges::count(claims, volume, &VolumeClaim::volume) > 0 &&
         std::ranges::count(names, volume) == 0)

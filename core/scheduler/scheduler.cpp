@@ -14,9 +14,9 @@
 #include "core/model/networks.hpp"
 #include "core/model/printable.hpp"
 #include "core/scheduler/filters.hpp"
-#include "core/scheduler/homes.hpp"
 #include "core/scheduler/sharing.hpp"
 #include "core/scheduler/tunnels.hpp"
+#include "core/scheduler/volume_nodes.hpp"
 #include "core/store/volumes.hpp"
 
 namespace skep::scheduler {
@@ -44,15 +44,15 @@ struct ExpectedVolumes {
   std::vector<std::string> names;
   bool are_awaited = false;
 
-  // Requires: the claim leads to `home.node`. If it names another node, the machine was replaced.
-  void add(const model::VolumeClaim& claim, const Home& home) {
+  // Requires: the claim leads to `volume_node.node`. If it names another node, the machine was replaced.
+  void add(const model::VolumeClaim& claim, const VolumeNode& volume_node) {
     if (std::ranges::count(names, claim.volume) == 0) names.push_back(claim.volume);
     are_awaited |=
-        home.policy == model::VolumePolicy::pin && claim.node && claim.node != home.node->id;
+        volume_node.policy == model::VolumePolicy::pin && claim.node && claim.node != volume_node.node->id;
   }
 
   void add_shared(const VolumeGroup& group) {
-    for (const auto& [volume, claim] : group.claims_at_home) add(*claim, *group.home);
+    for (const auto& [volume, claim] : group.claims_at_volume_node) add(*claim, *group.volume_node);
   }
 };
 
@@ -86,7 +86,7 @@ bool fits_soon(const store::View& view, const Demand& demand, const Task& task,
 
 // A task of a removed service that still has one of the task's local volumes on the node, or null.
 // It may be the same database under its former name, and still be saving.
-store::Row<Task> removed_sharer(const store::View& view, const Task& task, model::NodeId node) {
+store::Row<Task> removed_sharing_service(const store::View& view, const Task& task, model::NodeId node) {
   store::Row<Task> found;
   const std::vector<std::string> volumes = model::shareable_volumes(*view.spec_of(task));
   if (volumes.empty()) return found;
@@ -101,10 +101,10 @@ store::Row<Task> removed_sharer(const store::View& view, const Task& task, model
 // Whether the task's local volumes let it run on the node.
 bool volumes_allow(const store::View& view, const Task& task, const VolumeGroup& group,
                    const store::Row<model::Node>& node) {
-  if (removed_sharer(view, task, node->id)) return false;
-  const std::optional<Home> home = home_in(view, group, task);
-  if (!home) return suits_group(view, group, node);
-  return home->policy == model::VolumePolicy::move || (!home->apart && home->node == node);
+  if (removed_sharing_service(view, task, node->id)) return false;
+  const std::optional<VolumeNode> volume_node = volume_node_in(view, group, task);
+  if (!volume_node) return suits_group(view, group, node);
+  return volume_node->policy == model::VolumePolicy::move || (!volume_node->apart && volume_node->node == node);
 }
 
 // Places the tasks of one service and spec. The references must outlive this object.
@@ -139,13 +139,13 @@ class GroupPass {
       budget_.charge(fit->users / kNodesPerRead);
       demand_.volumes = std::move(*fit);
       if (!group) group = shared_.group_of(draft_, volumes_shared_by(draft_, *task));
-      if (!group->home && !group->services.empty()) {
-        if (place_first_sharer(task, *group)) group.reset();  // the group has a volume node now
+      if (!group->volume_node && !group->services.empty()) {
+        if (place_first_of_group(task, *group)) group.reset();  // the group has a volume node now
         continue;
       }
-      std::optional<Home> home = home_in(draft_, *group, *task);
-      if (!home) home = home_under_former_name(*task);
-      if (home && keep_at_home(task, *home, *group)) continue;
+      std::optional<VolumeNode> volume_node = volume_node_in(draft_, *group, *task);
+      if (!volume_node) volume_node = volume_node_under_former_name(*task);
+      if (volume_node && keep_at_volume_node(task, *volume_node, *group)) continue;
       Refusals ignored;
       if (demand_.volumes.is_empty()) {
         free.push_back(std::move(task));
@@ -162,21 +162,21 @@ class GroupPass {
   }
 
  private:
-  std::optional<Home> home_under_former_name(const Task& task) {
+  std::optional<VolumeNode> volume_node_under_former_name(const Task& task) {
     for (const std::string& volume : model::slot_volumes(task, *demand_.spec)) {
       const auto claim = shared_.nearest_claim(draft_, task, volume, budget_);
       if (!claim) continue;
-      if (std::optional<Home> home = inherited_home(draft_, task, demand_, *claim)) return home;
+      if (std::optional<VolumeNode> volume_node = inherited_volume_node(draft_, task, demand_, *claim)) return volume_node;
     }
     return std::nullopt;
   }
 
   // The task's local volumes that were last used at its volume node, or moved there.
-  ExpectedVolumes volumes_at(const Home& home, const Task& task, const VolumeGroup& group) {
+  ExpectedVolumes volumes_at(const VolumeNode& volume_node, const Task& task, const VolumeGroup& group) {
     ExpectedVolumes expected;
     for (const std::string& volume : store::slot_volumes(draft_, task)) {
       const auto claim = shared_.nearest_claim(draft_, task, volume, budget_);
-      if (claim && node_of(draft_, *claim) == home.node) expected.add(*claim, home);
+      if (claim && node_of(draft_, *claim) == volume_node.node) expected.add(*claim, volume_node);
     }
     expected.add_shared(group);
     return expected;
@@ -194,42 +194,42 @@ class GroupPass {
   }
 
   // Places the task at its volume node, or lets it wait. Returns false if it must go elsewhere.
-  bool keep_at_home(const store::Row<Task>& task, const Home& home, const VolumeGroup& group) {
+  bool keep_at_volume_node(const store::Row<Task>& task, const VolumeNode& volume_node, const VolumeGroup& group) {
     Refusals refused;
-    if (home.node && !home.is_split()) {
-      const store::Row<Task> former = removed_sharer(draft_, *task, home.node->id);
+    if (volume_node.node && !volume_node.is_split()) {
+      const store::Row<Task> former = removed_sharing_service(draft_, *task, volume_node.node->id);
       if (former && !store::is_silent(draft_, former->node)) {
         leave_pending(
             task, "waiting for a task of the removed service " + former->service_name + " to stop");
         return true;
       }
-      if (try_node(task, home.node->id, refused, volumes_at(home, *task, group))) return true;
-      if (fits_soon(draft_, demand_, *task, home.node)) {
-        leave_pending(task, "waiting for a task on " + home.claim->hostname + " to stop");
+      if (try_node(task, volume_node.node->id, refused, volumes_at(volume_node, *task, group))) return true;
+      if (fits_soon(draft_, demand_, *task, volume_node.node)) {
+        leave_pending(task, "waiting for a task on " + volume_node.claim->hostname + " to stop");
         return true;
       }
     }
-    if (home.policy == model::VolumePolicy::move) {
-      const model::WallTime end = end_of_wait(home, demand_, *task, now_);
+    if (volume_node.policy == model::VolumePolicy::move) {
+      const model::WallTime end = end_of_wait(volume_node, demand_, *task, now_);
       if (end <= now_) return false;
       if (!placed_.retry_at || end < placed_.retry_at) placed_.retry_at = end;
     }
     // If the slot's own volume node is unavailable, freed room can't help the task; only a change
     // of that node can.
-    const bool is_away = !home.claim->service.empty() && !(home.node && takes_tasks(*home.node));
+    const bool is_away = !volume_node.claim->service.empty() && !(volume_node.node && takes_tasks(*volume_node.node));
     const bool wanted_room = placed_.wants_room;
-    leave_pending(task, wait_reason(draft_, home, refused.reasons()), refused);
+    leave_pending(task, wait_reason(draft_, volume_node, refused.reasons()), refused);
     placed_.wants_room = wanted_room || !is_away;
     return true;
   }
 
   // Chooses the node for all services that share the task's volumes. Returns whether the task got
   // one.
-  bool place_first_sharer(const store::Row<Task>& task, const VolumeGroup& group) {
+  bool place_first_of_group(const store::Row<Task>& task, const VolumeGroup& group) {
     if (!to_avoid_) to_avoid_ = nodes_to_avoid(draft_, group, loads_, demand_, unsuitable_);
     const Result<std::set<model::NodeId>>& nodes = *to_avoid_;
-    if (const std::optional<Home> home = home_of(draft_, *task)) {  // of a volume that isn't shared
-      keep_at_home(task, *home, group);
+    if (const std::optional<VolumeNode> volume_node = volume_node_of(draft_, *task)) {  // of a volume that isn't shared
+      keep_at_volume_node(task, *volume_node, group);
     } else if (!nodes) {
       leave_pending(task, nodes.error().message, unsuitable_, /*fits_no_node=*/true);
     } else {

@@ -5,7 +5,7 @@
 // fewest tasks overall, then lowest id. There is no scoring or bin-packing, so users can predict
 // where a replica goes. Spread preferences, if any, first divide the group across the values of a
 // label. A pinned task has only its own node to choose from. A task whose slot has local volumes
-// goes to their node without any ranking, or waits for it (homes.hpp). A task with cluster volumes
+// goes to their node without any ranking, or waits for it (volume_nodes.hpp). A task with cluster volumes
 // goes where they can be used, and first where they are (volume_fit.hpp). Services that share local
 // volumes have one volume node together (sharing.hpp).
 //

@@ -39,12 +39,12 @@ int64_t total_reserved(const std::vector<Demand>& demands, int64_t model::Resour
   return static_cast<int64_t>(std::min(total, 1e18));
 }
 
-void add_to_home(const store::View& view, VolumeClaim claim, std::optional<Home>& home) {
+void add_to_volume_node(const store::View& view, VolumeClaim claim, std::optional<VolumeNode>& volume_node) {
   const store::Row<model::Node> node = node_of(view, claim);
-  if (home && (home->apart || home->node == node)) return;
-  if (!home) home = Home{.node = node, .policy = model::VolumePolicy::pin};
+  if (volume_node && (volume_node->apart || volume_node->node == node)) return;
+  if (!volume_node) volume_node = VolumeNode{.node = node, .policy = model::VolumePolicy::pin};
   claim.service.clear();
-  (home->claim ? home->apart : home->claim) = std::make_shared<VolumeClaim>(std::move(claim));
+  (volume_node->claim ? volume_node->apart : volume_node->claim) = std::make_shared<VolumeClaim>(std::move(claim));
 }
 
 }  // namespace
@@ -67,7 +67,7 @@ bool SharedVolumes::on_claim(const store::Replaced<VolumeClaim>& change) {
   const VolumeClaim& claim = change.row();
   Users& users = users_[claim.volume];
   if (change.after)
-    return users.claims.emplace(claim.slot, claim.id).second && !users.sharers.empty();
+    return users.claims.emplace(claim.slot, claim.id).second && !users.sharing_services.empty();
   users.claims.erase({claim.slot, claim.id});
   forget_if_unused(claim.volume);
   return true;
@@ -84,7 +84,7 @@ bool SharedVolumes::follow_service(const store::View& view, model::ServiceId id)
   const auto former = volumes_.extract(id);
   if (former) {
     for (const std::string& volume : former.mapped()) {
-      users_[volume].sharers.erase(id);
+      users_[volume].sharing_services.erase(id);
       forget_if_unused(volume);
     }
   }
@@ -92,13 +92,13 @@ bool SharedVolumes::follow_service(const store::View& view, model::ServiceId id)
   const store::Row<model::ServiceSpec> spec = service ? view.spec_of(*service) : nullptr;
   if (!spec || !model::shares_volumes(*spec)) return !former.empty();
   volumes_[id] = model::shareable_volumes(*spec);
-  for (const std::string& volume : volumes_[id]) users_[volume].sharers.insert(id);
+  for (const std::string& volume : volumes_[id]) users_[volume].sharing_services.insert(id);
   return true;
 }
 
 void SharedVolumes::forget_if_unused(const std::string& volume) {
   const Users& users = users_.at(volume);
-  if (users.sharers.empty() && users.claims.empty()) users_.erase(volume);
+  if (users.sharing_services.empty() && users.claims.empty()) users_.erase(volume);
 }
 
 std::optional<SharedVolumes::Claims> SharedVolumes::locate(const store::View& view,
@@ -106,13 +106,13 @@ std::optional<SharedVolumes::Claims> SharedVolumes::locate(const store::View& vi
                                                            const Users& users, TasksRead& read) {
   Claims claimed, placed, former;
   bool is_local = true;
-  for (const model::ServiceId sharer : users.sharers) {
-    if (read.try_emplace(sharer).second) {
-      view.each_task_of_service(sharer, [&](const store::Row<Task>& task) {
-        if (task->node || !store::slot_claims(view, *task).empty()) read[sharer].push_back(task);
+  for (const model::ServiceId sharing_service : users.sharing_services) {
+    if (read.try_emplace(sharing_service).second) {
+      view.each_task_of_service(sharing_service, [&](const store::Row<Task>& task) {
+        if (task->node || !store::slot_claims(view, *task).empty()) read[sharing_service].push_back(task);
       });
     }
-    std::ranges::for_each(read[sharer], [&](const store::Row<Task>& task) {
+    std::ranges::for_each(read[sharing_service], [&](const store::Row<Task>& task) {
       const store::Row<VolumeClaim> claim = view.get(model::claim_id(*task, volume));
       if (claim && task->desired != model::TaskState::remove) claimed.push_back(claim);
       if (!claimed.empty()) return;
@@ -160,16 +160,16 @@ VolumeGroup SharedVolumes::group_of(const store::View& view,
     const std::optional<Claims> claims = locate(view, volume, users, read);
     if (!claims) continue;
     group.volumes.push_back(volume);
-    if (next < asked || !group.home) {
-      for (const store::Row<VolumeClaim>& claim : *claims) add_to_home(view, *claim, group.home);
+    if (next < asked || !group.volume_node) {
+      for (const store::Row<VolumeClaim>& claim : *claims) add_to_volume_node(view, *claim, group.volume_node);
     }
-    if (next < asked && group.home && group.home->node) {
-      if (const auto claim = claim_at(view, users, group.home->node))
-        group.claims_at_home[volume] = claim;
+    if (next < asked && group.volume_node && group.volume_node->node) {
+      if (const auto claim = claim_at(view, users, group.volume_node->node))
+        group.claims_at_volume_node[volume] = claim;
     }
-    for (const model::ServiceId sharer : users.sharers) {
-      if (group.services.insert(sharer).second)
-        std::ranges::copy(volumes_.at(sharer), std::back_inserter(volumes));
+    for (const model::ServiceId sharing_service : users.sharing_services) {
+      if (group.services.insert(sharing_service).second)
+        std::ranges::copy(volumes_.at(sharing_service), std::back_inserter(volumes));
     }
   }
   return group;
@@ -202,13 +202,13 @@ std::vector<std::string> volumes_shared_by(const store::View& view, const Task& 
   return model::shareable_volumes(*view.spec_of(task));
 }
 
-std::optional<Home> home_in(const store::View& view, const VolumeGroup& group, const Task& task) {
-  std::optional<Home> own = home_of(view, task);
-  if (!group.home) return own;
-  std::optional<Home> home = group.home;
-  if (own) add_to_home(view, *own->claim, home);
-  if (own && own->apart) add_to_home(view, *own->apart, home);
-  return home;
+std::optional<VolumeNode> volume_node_in(const store::View& view, const VolumeGroup& group, const Task& task) {
+  std::optional<VolumeNode> own = volume_node_of(view, task);
+  if (!group.volume_node) return own;
+  std::optional<VolumeNode> volume_node = group.volume_node;
+  if (own) add_to_volume_node(view, *own->claim, volume_node);
+  if (own && own->apart) add_to_volume_node(view, *own->apart, volume_node);
+  return volume_node;
 }
 
 bool suits_group(const store::View& view, const VolumeGroup& group,

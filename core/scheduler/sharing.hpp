@@ -16,7 +16,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
-#include "core/scheduler/homes.hpp"
+#include "core/scheduler/volume_nodes.hpp"
 #include "core/store/budget.hpp"
 
 namespace skep::scheduler {
@@ -26,10 +26,10 @@ struct VolumeGroup {
   std::set<model::ServiceId> services;
   // The volume node of the volumes that were asked for, or else of another volume of the group. Its
   // claims name no service.
-  std::optional<Home> home;
+  std::optional<VolumeNode> volume_node;
   // For each volume that was asked for and has data at the volume node, a claim of any slot that
   // says so.
-  std::map<std::string, store::Row<model::VolumeClaim>> claims_at_home;
+  std::map<std::string, store::Row<model::VolumeClaim>> claims_at_volume_node;
 };
 
 // An index of sharing services and claims by volume. It is derived state, like NodeLoads.
@@ -55,7 +55,7 @@ class SharedVolumes {
 
  private:
   struct Users {
-    std::set<model::ServiceId> sharers;
+    std::set<model::ServiceId> sharing_services;
     std::set<std::pair<uint64_t, model::VolumeClaimId>> claims;  // by slot
   };
   using Claims = std::vector<store::Row<model::VolumeClaim>>;
@@ -84,7 +84,7 @@ bool may_await_volume(const model::Task& task, const std::string& volume);
 std::vector<std::string> volumes_shared_by(const store::View& view, const model::Task& task);
 
 // The volume node of a task: that of its group, or else of its slot. It is split if the two differ.
-std::optional<Home> home_in(const store::View& view, const VolumeGroup& group,
+std::optional<VolumeNode> volume_node_in(const store::View& view, const VolumeGroup& group,
                             const model::Task& task);
 
 // Whether each service of the group could run on the node, if that had no tasks.

@@ -9,7 +9,7 @@
 #include "core/model/constraint.hpp"
 #include "core/model/volume_steps.hpp"
 #include "core/model/words.hpp"
-#include "core/scheduler/homes.hpp"
+#include "core/scheduler/volume_nodes.hpp"
 #include "core/store/volumes.hpp"
 
 namespace skep::scheduler {
@@ -217,8 +217,8 @@ Status heed_leases(const store::View& view, const Task& task, VolumeFit& fit) {
     for (const std::string& name : lease->volumes) {
       if (!store::mounts_volume(view, there, name)) continue;
       fit.barred.insert(lease->node);
-      const std::optional<Home> home = home_of(view, task);
-      const model::NodeId own = home && home->node ? home->node->id : task.slot.node;
+      const std::optional<VolumeNode> volume_node = volume_node_of(view, task);
+      const model::NodeId own = volume_node && volume_node->node ? volume_node->node->id : task.slot.node;
       if (!own || own == lease->node) free = wait_because(name, "is leased for " + lease->purpose);
     }
   });

@@ -8,8 +8,8 @@
 #include "core/orchestrator/reconcile.hpp"
 #include "core/orchestrator/restart.hpp"
 #include "core/orchestrator/versions.hpp"
-#include "core/scheduler/homes.hpp"
 #include "core/scheduler/scheduler.hpp"
+#include "core/scheduler/volume_nodes.hpp"
 
 namespace skep::update {
 namespace {
@@ -100,7 +100,7 @@ void SlotUpdate::update_in_place(TaskRow& task) {
       // spec.
       changed.made_for.rollout |= follows && pass_.is_active() &&
                                   is_alone_in_slot(draft_, changed) &&
-                                  scheduler::home_of(draft_, changed);
+                                  scheduler::volume_node_of(draft_, changed);
     });
   }
   if (task->stops_for.rebalance && !model::is_rebalancing(*pass_.service))

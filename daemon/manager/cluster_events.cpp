@@ -10,7 +10,7 @@
 #include "core/model/modes.hpp"
 #include "core/model/words.hpp"
 #include "core/planner/feature_level.hpp"
-#include "core/scheduler/homes.hpp"
+#include "core/scheduler/volume_nodes.hpp"
 
 namespace skep::manager {
 namespace {

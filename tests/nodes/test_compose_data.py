@@ -184,7 +184,7 @@ def test_a_replaced_machine_runs_only_the_replicas_whose_data_it_has(new_cluster
 
 
 @pytest.mark.endurance
-def test_on_a_replaced_machine_a_new_sharer_waits_for_the_volume_and_follows_it(new_cluster):
+def test_on_a_replaced_machine_a_new_sharing_service_waits_for_the_volume_and_follows_it(new_cluster):
     manager, worker = new_cluster(2)
     manager.docker("node update --availability pause", manager.name)
     manager.docker("service create -d --name app --stop-signal KILL --label skep.volumes=share --mount source=data,target=/data",

@@ -61,7 +61,7 @@ def test_a_bind_ties_its_replica_unless_its_file_system_is_shared(new_cluster, t
     binds = " ".join(f"--mount type=bind,src={tmp_path / name},dst=/{name}" for name in ("shared", "local"))
     serve(node, "db", f"--label skep.written-for=machine {binds}")
     task_in("running", node, "db")
-    assert [home["Volume"] for home in node.get("/skep/v1/volume-homes")] == [str(tmp_path / "local")]
+    assert [home["Volume"] for home in node.get("/skep/v1/volume-nodes")] == [str(tmp_path / "local")]
 
 
 def with_disk_plugin(cluster):

@@ -90,7 +90,7 @@ SKEP_TABLE(model::VolumeClaim) = {
     {"Hostname", SKEP_AT(hostname)},
 };
 
-Result<model::VolumeClaim> parse_volume_home(std::string_view text) {
+Result<model::VolumeClaim> parse_volume_node(std::string_view text) {
   return parse_value<model::VolumeClaim>(text);
 }
 

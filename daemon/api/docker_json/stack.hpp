@@ -25,7 +25,7 @@ struct StackDeploy {
 // Any thread. Errors: invalid or unimplemented, starting with the object's name.
 Result<StackDeploy> parse_stack_deploy(std::string_view json);
 
-// Body of POST /skep/v1/volume-homes, with which an import says where a stack's data is.
-Result<model::VolumeClaim> parse_volume_home(std::string_view json);
+// Body of POST /skep/v1/volume-nodes, with which an import says where a stack's data is.
+Result<model::VolumeClaim> parse_volume_node(std::string_view json);
 
 }  // namespace skep::docker_json

@@ -5,10 +5,10 @@
 //   GET    /volume-leases/ID              {"Node", "Obstacle"}; copy once "Obstacle" is empty
 //   DELETE /volume-leases/ID?moved-to=    fails if the lease has expired
 //   GET    /volumes/NAME/move?from=&to=  {"From", "Volumes"}: what a move must lease and copy
-//   GET    /volume-homes?volume=         [{"Volume", "Node", "Hostname", "User"}]: the nodes that
+//   GET    /volume-nodes?volume=         [{"Volume", "Node", "Hostname", "User"}]: the nodes that
 //                                        have slots' local volumes. "User" is "db.1", or "" if no
 //                                        service mounts the volume now
-//   POST   /volume-homes                 {"Service", "Slot", "Volume", "Hostname"}: records such a
+//   POST   /volume-nodes                 {"Service", "Slot", "Volume", "Hostname"}: records such a
 //                                        volume node in advance
 //
 // Nodes are named by their ids. With `lost` in place of `from`, the volume moves from its volume
@@ -20,7 +20,7 @@
 #include <set>
 
 #include "core/orchestrator/restart.hpp"
-#include "core/scheduler/homes.hpp"
+#include "core/scheduler/volume_nodes.hpp"
 #include "core/store/volumes.hpp"
 #include "daemon/api/docker_json/stack.hpp"
 #include "daemon/api/handler/context.hpp"
@@ -96,7 +96,7 @@ Answer delete_lease(Context& context, const Request& request, Exchange&) {
   co_return Response::empty(204).about("moved-to", moved_to ? moved_to.str() : "");
 }
 
-Result<model::NodeId> lost_home(const store::View& store, const std::string& volume,
+Result<model::NodeId> lost_volume_node(const store::View& store, const std::string& volume,
                                 std::string_view hostname) {
   std::set<model::NodeId> nodes;
   store.each<model::VolumeClaim>([&](const store::Row<model::VolumeClaim>& claim) {
@@ -120,7 +120,7 @@ Answer plan_move(Context& context, const Request& request, Exchange&) {
   nlohmann::json json;
   const auto plan = [&]() -> Status {
     const std::string& name = request.parameter("name");
-    SKEP_TRY_ASSIGN(from, from ? from : lost_home(*store, name, request.query_value("lost")));
+    SKEP_TRY_ASSIGN(from, from ? from : lost_volume_node(*store, name, request.query_value("lost")));
     SKEP_TRY_ASSIGN(json["Volumes"], planner::volumes_to_move(*store, name, from, to));
     json["From"] = from.str();
     return {};
@@ -129,7 +129,7 @@ Answer plan_move(Context& context, const Request& request, Exchange&) {
   co_return Response::json(json_text(json));
 }
 
-nlohmann::json home_json(const store::View& store, const model::VolumeClaim& claim) {
+nlohmann::json volume_node_json(const store::View& store, const model::VolumeClaim& claim) {
   std::vector<std::string> mounted;
   if (const store::Row<model::Service> service = store.service_by_name(claim.service))
     mounted = store::slot_volumes(store, orchestrator::make_task(*service, claim.slot, {}, {}));
@@ -142,7 +142,7 @@ nlohmann::json home_json(const store::View& store, const model::VolumeClaim& cla
           {"User", is_used ? claim.service + "." + std::to_string(claim.slot) : ""}};
 }
 
-Answer list_homes(Context& context, const Request& request, Exchange&) {
+Answer list_volume_nodes(Context& context, const Request& request, Exchange&) {
   LargeRead read = co_await LargeRead::begin(context);
   SKEP_CO_TRY_ASSIGN(const store::View* store, read.store());
   std::string text;
@@ -150,7 +150,7 @@ Answer list_homes(Context& context, const Request& request, Exchange&) {
     const std::string_view name = request.query_value("volume");
     nlohmann::json nodes = nlohmann::json::array();
     store->each<model::VolumeClaim>([&](const store::Row<model::VolumeClaim>& claim) {
-      if (name.empty() || name == claim->volume) nodes.push_back(home_json(*store, *claim));
+      if (name.empty() || name == claim->volume) nodes.push_back(volume_node_json(*store, *claim));
     });
     text = json_text(nodes);
     return Status();
@@ -159,10 +159,10 @@ Answer list_homes(Context& context, const Request& request, Exchange&) {
   co_return Response::json(std::move(text));
 }
 
-Answer record_home(Context& context, const Request& request, Exchange&) {
+Answer record_volume_node(Context& context, const Request& request, Exchange&) {
   SKEP_CO_TRY(need_store(context));
   manager::ClaimVolume write;
-  SKEP_CO_TRY_ASSIGN(write.claim, docker_json::parse_volume_home(request.body));
+  SKEP_CO_TRY_ASSIGN(write.claim, docker_json::parse_volume_node(request.body));
   SKEP_CO_TRY(co_await context.control.write(write));
   co_return Response::json("{}").about("volume", write.claim.volume);
 }
@@ -175,8 +175,8 @@ const Routes kVolumeLeaseRoutes = {
     {"GET", "/skep/v1/volume-leases/{id}", &inspect_lease, Role::admin, Fresh::preferred},
     {"DELETE", "/skep/v1/volume-leases/{id}", &delete_lease, Role::admin, Fresh::required},
     {"GET", "/skep/v1/volumes/{name}/move", &plan_move, Role::admin, Fresh::required},
-    {"GET", "/skep/v1/volume-homes", &list_homes, Role::read, Fresh::preferred},
-    {"POST", "/skep/v1/volume-homes", &record_home, Role::admin},
+    {"GET", "/skep/v1/volume-nodes", &list_volume_nodes, Role::read, Fresh::preferred},
+    {"POST", "/skep/v1/volume-nodes", &record_volume_node, Role::admin},
 };
 
 }  // namespace skep::api

@@ -4,13 +4,13 @@
 
 #include "core/model/roles.hpp"
 #include "core/model/validate.hpp"
-#include "core/scheduler/homes.hpp"
+#include "core/scheduler/volume_nodes.hpp"
 #include "tests/unit/planner/world.hpp"
 
 namespace skep::test {
 namespace {
 
-model::ServiceSpec sharer_spec(const std::string& name) {
+model::ServiceSpec sharing_spec(const std::string& name) {
   model::ServiceSpec spec = World::spec(name, 1);
   spec.labels["skep.volumes"] = "share";
   spec.task.container.mounts = {{model::MountType::volume, "data", "/data"}};
@@ -28,7 +28,7 @@ TEST_CASE("a port on one address needs no admin") {
 
 TEST_CASE("a drain warns of every service that shares a volume") {
   World world(2);
-  for (const char* name : {"a", "b"}) world.create(sharer_spec(name));
+  for (const char* name : {"a", "b"}) world.create(sharing_spec(name));
   world.agents_obey();
   CHECK(scheduler::drain_warning(world.store(), *world.store().node(world.node(0)))
             .starts_with("the tasks of a, b stop"));
@@ -36,9 +36,9 @@ TEST_CASE("a drain warns of every service that shares a volume") {
 
 TEST_CASE("a volume that its node finds to be on a server ties no service to that node") {
   World world(2);
-  const auto first = world.tasks(world.create(sharer_spec("a"))).at(0);
+  const auto first = world.tasks(world.create(sharing_spec("a"))).at(0);
   REQUIRE(world.set_availability(0, model::NodeAvailability::pause));
-  const model::ServiceId second = world.create(sharer_spec("b"));
+  const model::ServiceId second = world.create(sharing_spec("b"));
   CHECK(world.tasks(second).at(0)->node.none());
   world.report_status(*first, {.state = model::TaskState::running, .nonlocal_volumes = {"data"}});
   CHECK(world.tasks(second).at(0)->node == world.node(1));

@@ -24,7 +24,7 @@ const some = (names: string[]) =>
 
 /** What a drain does to the replicas whose data is on the node (docs/semantics.md#local-volumes). */
 function LocalVolumes({ node }: { node: Node }) {
-  const homes = useGet<{ Volume: string; Node: string; User: string }[]>("/skep/v1/volume-homes");
+  const claims = useGet<{ Volume: string; Node: string; User: string }[]>("/skep/v1/volume-nodes");
   const labelled = useGet<Inspected<ServiceSpec>[]>(`/services?${filters({ label: ["skep.volumes"] })}`);
   const serviceOf = new Map(
     tasksOf(node.ID)
@@ -40,11 +40,11 @@ function LocalVolumes({ node }: { node: Node }) {
     return label ?? (service.Mode === "replicated" && service.Desired === 1 ? "pin" : "move");
   }
   function warning([policy, fate]: [string, string]) {
-    const here = homes.data!.filter(({ Node, User }) => Node === node.ID && policyOf(User) === policy);
+    const here = claims.data!.filter(({ Node, User }) => Node === node.ID && policyOf(User) === policy);
     const names = some(here.map(({ User, Volume }) => `${User} (volume ${Volume})`));
     return <Failure error={names && `${names} will ${fate}`} />;
   }
-  const answer = { data: homes.data && labelled.data, error: homes.error ?? labelled.error };
+  const answer = { data: claims.data && labelled.data, error: claims.error ?? labelled.error };
   return <Loaded answer={answer}>{() => Object.entries(FATES).map(warning)}</Loaded>;
 }
 

@@ -1,7 +1,7 @@
 // Finds a slot's volume node, and explains why a task waits for it. Everything follows from the
 // rows, so a new leader continues each wait where it stands.
 // SPDX-License-Identifier: Apache-2.0
-#include "core/scheduler/homes.hpp"
+#include "core/scheduler/volume_nodes.hpp"
 
 #include <set>
 
@@ -17,26 +17,26 @@ bool has_left(const store::Row<model::Node>& node) {
   return !node || node->has_left();
 }
 
-std::string obstacle_of(const Home& home, const std::string& refusal) {
-  if (home.is_split()) return "volume " + home.apart->volume + " is on " + home.apart->hostname;
-  if (has_left(home.node)) return "it has left the cluster";
-  if (home.node->is_down()) return "it is down";
-  if (home.node->is_drained()) return "it is drained";
-  if (home.node->spec.availability == model::NodeAvailability::pause) return "it is paused";
+std::string obstacle_of(const VolumeNode& volume_node, const std::string& refusal) {
+  if (volume_node.is_split()) return "volume " + volume_node.apart->volume + " is on " + volume_node.apart->hostname;
+  if (has_left(volume_node.node)) return "it has left the cluster";
+  if (volume_node.node->is_down()) return "it is down";
+  if (volume_node.node->is_drained()) return "it is drained";
+  if (volume_node.node->spec.availability == model::NodeAvailability::pause) return "it is paused";
   return refusal;
 }
 
 // How to replace a volume node that is down by a ready node that has its host name, or asks for it.
-std::string namesake_advice(const store::View& view, const Home& home) {
-  if (!home.node || !home.node->is_down()) return {};
-  const std::string& name = home.claim->hostname;
-  const std::string old = home.node->id.str();
+std::string same_hostname_advice(const store::View& view, const VolumeNode& volume_node) {
+  if (!volume_node.node || !volume_node.node->is_down()) return {};
+  const std::string& name = volume_node.claim->hostname;
+  const std::string old = volume_node.node->id.str();
   for (const auto& nodes :
        {view.nodes_by_name(name), view.tagged<model::Node>(store::suffixed_tag(name))}) {
     for (const store::Row<model::Node>& node : nodes) {
-      if (!node->is_ready() || node->meta.created_at <= home.claim->meta.updated_at) continue;
+      if (!node->is_ready() || node->meta.created_at <= volume_node.claim->meta.updated_at) continue;
       return "; if the ready node " + node->description.hostname + " is that machine: " +
-             (home.node->manager ? "docker node demote " + old + ", then " : "") +
+             (volume_node.node->manager ? "docker node demote " + old + ", then " : "") +
              "docker node rm " + old;
     }
   }
@@ -44,14 +44,14 @@ std::string namesake_advice(const store::View& view, const Home& home) {
 }
 
 // Adds the node and the policy to a volume node that has only its claims.
-std::optional<Home> completed(const store::View& view, const model::Task& task, Home home) {
-  const store::Row<model::Service> service = home.claim ? view.service(task.service) : nullptr;
+std::optional<VolumeNode> completed(const store::View& view, const model::Task& task, VolumeNode volume_node) {
+  const store::Row<model::Service> service = volume_node.claim ? view.service(task.service) : nullptr;
   if (!service) return std::nullopt;
   const store::Row<model::ServiceSpec> spec = view.spec_of(*service);
-  home.node = node_of(view, *home.claim);
-  home.policy = model::volume_policy(*spec);
-  home.grace_label = spec->settings.node_loss_grace;
-  return home;
+  volume_node.node = node_of(view, *volume_node.claim);
+  volume_node.policy = model::volume_policy(*spec);
+  volume_node.grace_label = spec->settings.node_loss_grace;
+  return volume_node;
 }
 
 }  // namespace
@@ -67,18 +67,18 @@ store::Row<model::Node> node_of(const store::View& view, const model::VolumeClai
   return node;
 }
 
-std::optional<Home> home_of(const store::View& view, const model::Task& task) {
-  Home home;
+std::optional<VolumeNode> volume_node_of(const store::View& view, const model::Task& task) {
+  VolumeNode volume_node;
   for (const std::string& volume : store::slot_volumes(view, task)) {
     if (store::volume_named(view, volume)) continue;
     const store::Row<model::VolumeClaim> claim = view.get(model::claim_id(task, volume));
-    if (!home.claim) home.claim = claim;
-    if (claim && node_of(view, *claim) != node_of(view, *home.claim)) home.apart = claim;
+    if (!volume_node.claim) volume_node.claim = claim;
+    if (claim && node_of(view, *claim) != node_of(view, *volume_node.claim)) volume_node.apart = claim;
   }
-  return completed(view, task, std::move(home));
+  return completed(view, task, std::move(volume_node));
 }
 
-std::optional<Home> inherited_home(const store::View& view, const model::Task& task,
+std::optional<VolumeNode> inherited_volume_node(const store::View& view, const model::Task& task,
                                    const Demand& demand, model::VolumeClaim claim) {
   const store::Row<model::Node> node = node_of(view, claim);
   if (view.service_by_name(claim.service) || store::volume_named(view, claim.volume) ||
@@ -97,52 +97,52 @@ model::WallTime end_of_grace(const model::NodeStatus& node, std::optional<model:
 
 // A task doesn't wait if the operator has ruled out the node. Any other refusal may pass by itself:
 // a node that has just booted lacks drivers and tunnels for a moment.
-model::WallTime end_of_wait(const Home& home, const Demand& demand, const model::Task& task,
+model::WallTime end_of_wait(const VolumeNode& volume_node, const Demand& demand, const model::Task& task,
                             model::WallTime now) {
-  if (has_left(home.node) || home.node->spec.availability != model::NodeAvailability::active ||
-      !model::matches_all(demand.constraints, *home.node)) {
+  if (has_left(volume_node.node) || volume_node.node->spec.availability != model::NodeAvailability::active ||
+      !model::matches_all(demand.constraints, *volume_node.node)) {
     return {};
   }
-  if (home.node->status.down_since)
-    return end_of_grace(home.node->status, home.grace_label, /*has_data=*/true);
+  if (volume_node.node->status.down_since)
+    return end_of_grace(volume_node.node->status, volume_node.grace_label, /*has_data=*/true);
   return (task.meta.created_at ? task.meta.created_at : now) +
-         home.grace_label.value_or(model::kNodeLossGraceDefault);
+         volume_node.grace_label.value_or(model::kNodeLossGraceDefault);
 }
 
-std::string wait_reason(const store::View& view, const Home& home, const std::string& refusal) {
-  if (home.is_split() && home.apart->volume == home.claim->volume) {
-    return "waiting for volume " + home.claim->volume + ", which has data on both " +
-           home.claim->hostname + " and " + home.apart->hostname +
+std::string wait_reason(const store::View& view, const VolumeNode& volume_node, const std::string& refusal) {
+  if (volume_node.is_split() && volume_node.apart->volume == volume_node.claim->volume) {
+    return "waiting for volume " + volume_node.claim->volume + ", which has data on both " +
+           volume_node.claim->hostname + " and " + volume_node.apart->hostname +
            "; remove it on one node and move the other there (skep volume move --node), or keep "
            "both with the label skep.volumes=pin";
   }
-  std::string text = "waiting for " + home.claim->hostname + " (" + obstacle_of(home, refusal) +
-                     "), where volume " + home.claim->volume + " was last used" +
-                     namesake_advice(view, home);
-  if (home.policy == model::VolumePolicy::move) return text;
-  if (model::names_a_bind((home.apart ? home.apart : home.claim)->volume)) {
+  std::string text = "waiting for " + volume_node.claim->hostname + " (" + obstacle_of(volume_node, refusal) +
+                     "), where volume " + volume_node.claim->volume + " was last used" +
+                     same_hostname_advice(view, volume_node);
+  if (volume_node.policy == model::VolumePolicy::move) return text;
+  if (model::names_a_bind((volume_node.apart ? volume_node.apart : volume_node.claim)->volume)) {
     return text +
            "; to run elsewhere, copy the bind's files there and add the service label "
            "skep.volumes=move";
   }
-  if (home.node && home.node->is_ready()) {
-    text += "; to take the data along: skep volume move " + home.claim->volume + " NODE";
+  if (volume_node.node && volume_node.node->is_ready()) {
+    text += "; to take the data along: skep volume move " + volume_node.claim->volume + " NODE";
   } else {
     text += "; to start from a backup: skep volume restore, then move --no-copy";
   }
   // The label would separate the service from the others that share the volume.
-  if (home.claim->service.empty()) return text;
+  if (volume_node.claim->service.empty()) return text;
   return text +
          "; to start without that data: docker service update --label-add skep.volumes=move " +
-         home.claim->service;
+         volume_node.claim->service;
 }
 
 std::string drain_warning(const store::View& view, const model::Node& node) {
   std::set<std::string> services;
   view.each_task_of_node(node.id, [&](const store::Row<model::Task>& task) {
     if (task->ended() || task->desired == model::TaskState::remove) return;
-    const std::optional<Home> home = home_of(view, *task);
-    if (home && home->policy == model::VolumePolicy::pin && home->claim->node == node.id)
+    const std::optional<VolumeNode> volume_node = volume_node_of(view, *task);
+    if (volume_node && volume_node->policy == model::VolumePolicy::pin && volume_node->claim->node == node.id)
       services.insert(task->service_name);
   });
   if (services.empty()) return {};
