@@ -3,8 +3,8 @@
 // An overlay is a sandbox (sandbox.hpp), mounted in the driver's run_dir. The ingress network is
 // one VXLAN in the node's namespace, for the balancer. Both are named after the network's id, so
 // create can adopt, and remove can delete, a network that the driver doesn't remember. An encrypted
-// network's packets leave through the WireGuard namespace (vault.hpp). Probes between nodes have
-// namespaces of their own (beacon.hpp).
+// network's packets leave through the WireGuard namespace (wireguard_namespace.hpp). Probes between nodes have
+// namespaces of their own (probe_namespace.hpp).
 //
 // Locks: `shape_` serialises creating and removing networks and probe namespaces. `book_` guards
 // the two maps and is never held during a kernel request, so endpoints join concurrently.
@@ -14,11 +14,11 @@
 #include <functional>
 #include <memory>
 
-#include "beacon.hpp"
 #include "links.hpp"
+#include "probe_namespace.hpp"
 #include "sandbox.hpp"
 #include "tunnel_guard.hpp"
-#include "vault.hpp"
+#include "wireguard_namespace.hpp"
 
 namespace skep::net_vxlan {
 
@@ -39,7 +39,7 @@ class VxlanDriver final : public sdk::NetworkDriver {
     group_ = net::link_group(std::filesystem::path(place.data_dir).filename());
     node_.emplace(group_);
     guard_.emplace(place, group_);
-    vault_.emplace(place, group_);
+    wireguard_namespace_.emplace(place, group_);
     try {
       using enum TunnelGuard::Ports;
       guard_->load(names_in_kernel().empty() ? unbound : bound);
@@ -76,7 +76,7 @@ class VxlanDriver final : public sdk::NetworkDriver {
       if (!existed) remove_from_kernel(settings.id);
       throw;
     }
-    trim_vault();
+    trim_wireguard_namespace();
     return {handle_of(settings), settings.subnet.text(), sdk::Ipv4Subnet::text_of(settings.gateway),
             settings.mtu, settings.device()};
   }
@@ -91,8 +91,8 @@ class VxlanDriver final : public sdk::NetworkDriver {
       }
       networks_.erase(id);
     }
-    beacons_.erase(id);
-    Sandbox::remove(folder_ / Beacon::name_of(id));
+    probe_namespaces_.erase(id);
+    Sandbox::remove(folder_ / ProbeNamespace::name_of(id));
     remove_from_kernel(id);
   }
 
@@ -154,7 +154,7 @@ class VxlanDriver final : public sdk::NetworkDriver {
   std::vector<std::string> check(const std::string& network_id, const std::string& id) override {
     if (!id.empty()) endpoint(network_id, id);
     net::Drift found = net::confirmed([&](net::Drift& drift) {
-      if (compare_beacon(network_id, drift)) return;
+      if (compare_probe_namespace(network_id, drift)) return;
       if (network_id != kNodesSet) compare(known_network(network_id), id, drift);
       const std::scoped_lock lock(shape_);
       guard_->compare(drift);
@@ -196,18 +196,18 @@ class VxlanDriver final : public sdk::NetworkDriver {
       log(SKEP_LOG_WARNING, failure.what());
     }
     try {
-      if (guard_->nodes().known()) vault_->set_nodes(guard_->nodes().entries());
+      if (guard_->nodes().known()) wireguard_namespace_->set_nodes(guard_->nodes().entries());
     } catch (const Failure& failure) {
       // Unencrypted networks must keep working. The check of each encrypted network finds the
       // difference.
       log(SKEP_LOG_WARNING, std::string("WireGuard doesn't know all nodes: ") + failure.what());
     }
-    for (const auto& [id, beacon] : beacons_) {
+    for (const auto& [id, probe_namespace] : probe_namespaces_) {
       try {
-        if (only_adds && beacon->built()) {
-          beacon->add(change.upsert);
-        } else if (beacon->network() && guard_->nodes().known()) {
-          build_beacon(*beacon);
+        if (only_adds && probe_namespace->built()) {
+          probe_namespace->add(change.upsert);
+        } else if (probe_namespace->network() && guard_->nodes().known()) {
+          build_probe_namespace(*probe_namespace);
         }
       } catch (const Failure& failure) {
         // The networks must go on. The next probe rebuilds the namespace, and reports a failure.
@@ -219,8 +219,8 @@ class VxlanDriver final : public sdk::NetworkDriver {
 
   std::vector<sdk::Reached> reach(const sdk::Reach& request) override {
     std::unique_lock lock(shape_);
-    const std::shared_ptr<Beacon> beacon = open_beacon(request);
-    beacon->set_note(request.note);
+    const std::shared_ptr<ProbeNamespace> probe_namespace = open_probe_namespace(request);
+    probe_namespace->set_note(request.note);
     if (!request.tunnel) return {};
     if (!guard_->nodes().known()) throw Failure(SKEP_E_UNAVAILABLE, "the nodes aren't known yet");
     guard_->require_ports();
@@ -228,19 +228,19 @@ class VxlanDriver final : public sdk::NetworkDriver {
     overlay_like.tunnel = {1, request.tunnel->port, request.tunnel->local};
     overlay_like.encryption = request.encryption;
     overlay_like.mtu = fitting_mtu(overlay_like);
-    if (beacon->want(overlay_like, request.address)) {
+    if (probe_namespace->want(overlay_like, request.address)) {
       guard_->protect(overlay_like.tunnel);
-      build_beacon(*beacon);
-      trim_vault();
+      build_probe_namespace(*probe_namespace);
+      trim_wireguard_namespace();
     }
-    const auto addresses = beacon->addresses_of(guard_->nodes().entries(), request.nodes);
+    const auto addresses = probe_namespace->addresses_of(guard_->nodes().entries(), request.nodes);
     lock.unlock();
-    return beacon->probe(overlay_like.mtu, addresses);
+    return probe_namespace->probe(overlay_like.mtu, addresses);
   }
 
   sdk::NodeKey key(const std::string& name) override {
     const std::scoped_lock lock(shape_);
-    return vault_->key(name);
+    return wireguard_namespace_->key(name);
   }
 
   sdk::Fabric fabric(const std::string& id) override {
@@ -278,10 +278,10 @@ class VxlanDriver final : public sdk::NetworkDriver {
     for (const sdk::ListedNetwork& one : known.networks) ids.push_back(one.network);
     for (const sdk::ListedEndpoint& one : known.endpoints) ids.push_back(one.endpoint);
     std::set<std::string> kept;
-    for (const auto& [id, beacon] : beacons_) ids.push_back(id);
+    for (const auto& [id, probe_namespace] : probe_namespaces_) ids.push_back(id);
     for (const std::string& id : ids) {
       kept.insert(NetworkSettings{id}.device());
-      kept.insert(Beacon::name_of(id));
+      kept.insert(ProbeNamespace::name_of(id));
     }
     for (const std::string& name : names_in_kernel()) {
       if (!kept.contains(name)) {
@@ -291,7 +291,7 @@ class VxlanDriver final : public sdk::NetworkDriver {
       }
     }
     if (names_in_kernel().empty()) guard_->remove_unless_member();
-    trim_vault();
+    trim_wireguard_namespace();
   }
 
  private:
@@ -324,13 +324,13 @@ class VxlanDriver final : public sdk::NetworkDriver {
 
   static net::LinkSpec fabric_spec(const NetworkSettings& ingress) {
     net::LinkSpec spec{ingress.device(), ingress.mtu};
-    if (ingress.encryption) spec.ingress = Door::fabric_filter();
+    if (ingress.encryption) spec.ingress = WireguardVeth::fabric_filter();
     return spec;
   }
 
   void build(const NetworkSettings& settings, std::shared_ptr<Sandbox> sandbox) {
     guard_->protect(settings.tunnel);
-    if (settings.encryption) vault_->build(settings, mtu_at(*node_, settings.tunnel.local));
+    if (settings.encryption) wireguard_namespace_->build(settings, mtu_at(*node_, settings.tunnel.local));
     if (settings.is_ingress()) {
       ensure_vxlan(*node_, *node_,
                    {.name = settings.device(),
@@ -352,23 +352,23 @@ class VxlanDriver final : public sdk::NetworkDriver {
   void on_underlay(const NetworkSettings& settings,
                    const std::function<void(net::Netlink&)>& work) {
     if (!settings.encryption) return work(*node_);
-    const net::NamespaceFile file(vault_->path());
-    net::Netlink vault(file.descriptor());
-    work(vault);
+    const net::NamespaceFile file(wireguard_namespace_->path());
+    net::Netlink wireguard_namespace(file.descriptor());
+    work(wireguard_namespace);
   }
 
-  std::shared_ptr<Beacon> open_beacon(const sdk::Reach& request) {
-    const std::string path = folder_ / Beacon::name_of(request.network);
+  std::shared_ptr<ProbeNamespace> open_probe_namespace(const sdk::Reach& request) {
+    const std::string path = folder_ / ProbeNamespace::name_of(request.network);
     if (!net::is_namespace(path)) {
       // A namespace whose file was unmounted lives on, and its VXLAN would block the id.
-      if (const auto old = beacons_.extract(request.network)) old.mapped()->remove_link();
+      if (const auto old = probe_namespaces_.extract(request.network)) old.mapped()->remove_link();
       if (!request.tunnel)
         throw Failure(SKEP_E_NOTFOUND, "there is no probe namespace " + request.network);
       Sandbox::create(path);
     }
-    if (!beacons_.contains(request.network))
-      beacons_.emplace(request.network, std::make_shared<Beacon>(path));
-    return beacons_.at(request.network);
+    if (!probe_namespaces_.contains(request.network))
+      probe_namespaces_.emplace(request.network, std::make_shared<ProbeNamespace>(path));
+    return probe_namespaces_.at(request.network);
   }
 
   // Whether every address of the known nodes stays with this change.
@@ -383,21 +383,21 @@ class VxlanDriver final : public sdk::NetworkDriver {
            std::ranges::all_of(change.upsert, keeps);
   }
 
-  void build_beacon(Beacon& beacon) {
-    const NetworkSettings settings = beacon.network().value();
-    if (settings.encryption) vault_->build(settings, mtu_at(*node_, settings.tunnel.local));
+  void build_probe_namespace(ProbeNamespace& probe_namespace) {
+    const NetworkSettings settings = probe_namespace.network().value();
+    if (settings.encryption) wireguard_namespace_->build(settings, mtu_at(*node_, settings.tunnel.local));
     on_underlay(settings,
-                [&](net::Netlink& underlay) { beacon.build(underlay, guard_->nodes().entries()); });
+                [&](net::Netlink& underlay) { probe_namespace.build(underlay, guard_->nodes().entries()); });
   }
 
   // Adds the drift of the probe namespace `id`. Returns false if `id` names none.
-  bool compare_beacon(const std::string& id, net::Drift& drift) {
+  bool compare_probe_namespace(const std::string& id, net::Drift& drift) {
     const std::scoped_lock lock(shape_);
-    const auto found = beacons_.find(id);
-    if (found == beacons_.end() || !found->second->network()) return false;
+    const auto found = probe_namespaces_.find(id);
+    if (found == probe_namespaces_.end() || !found->second->network()) return false;
     const NetworkSettings settings = found->second->network().value();
     found->second->compare(guard_->nodes().entries(), drift);
-    if (settings.encryption) vault_->compare(settings, drift);
+    if (settings.encryption) wireguard_namespace_->compare(settings, drift);
     return true;
   }
 
@@ -415,7 +415,7 @@ class VxlanDriver final : public sdk::NetworkDriver {
     }
     if (!settings.encryption) return;
     const std::scoped_lock lock(shape_);
-    vault_->compare(settings, drift);
+    wireguard_namespace_->compare(settings, drift);
   }
 
   // A sandbox's file has the name of its VXLAN.
@@ -448,30 +448,30 @@ class VxlanDriver final : public sdk::NetworkDriver {
   void remove_from_kernel(const std::string& id) {
     remove_by_name(NetworkSettings{id}.device());
     if (names_in_kernel().empty()) guard_->remove_unless_member();
-    trim_vault();
+    trim_wireguard_namespace();
   }
 
   // Removes the WireGuard namespace, or only its veth, if no network needs it. Removes nothing
   // while the kernel has a network that the driver doesn't know, which might need both.
-  void trim_vault() {
-    if (!vault_->exists()) return;
+  void trim_wireguard_namespace() {
+    if (!wireguard_namespace_->exists()) return;
     std::vector<std::string> unknown = names_in_kernel();
-    bool needs_vault = false;
-    bool needs_door = false;
-    for (const auto& [id, beacon] : beacons_) {
-      if (!beacon->network()) continue;
-      std::erase(unknown, Beacon::name_of(id));
-      needs_vault = needs_vault || beacon->network()->encryption;
+    bool needs_wireguard_namespace = false;
+    bool needs_veth = false;
+    for (const auto& [id, probe_namespace] : probe_namespaces_) {
+      if (!probe_namespace->network()) continue;
+      std::erase(unknown, ProbeNamespace::name_of(id));
+      needs_wireguard_namespace = needs_wireguard_namespace || probe_namespace->network()->encryption;
     }
     std::unique_lock book(book_);
     for (const auto& [id, network] : networks_) {
       std::erase(unknown, network.settings.device());
-      needs_vault = needs_vault || network.settings.encryption;
-      needs_door = needs_door || (network.settings.encryption && network.settings.is_ingress());
+      needs_wireguard_namespace = needs_wireguard_namespace || network.settings.encryption;
+      needs_veth = needs_veth || (network.settings.encryption && network.settings.is_ingress());
     }
     book.unlock();
-    if (!unknown.empty() || needs_door) return;
-    needs_vault ? vault_->remove_door() : vault_->remove();
+    if (!unknown.empty() || needs_veth) return;
+    needs_wireguard_namespace ? wireguard_namespace_->remove_veth() : wireguard_namespace_->remove();
   }
 
   std::optional<Network> find(const std::string& id) {
@@ -505,8 +505,8 @@ class VxlanDriver final : public sdk::NetworkDriver {
   std::optional<net::Netlink> node_;
   std::mutex shape_;
   std::optional<TunnelGuard> guard_;
-  std::optional<Vault> vault_;
-  std::map<std::string, std::shared_ptr<Beacon>> beacons_;  // shared with probes in progress
+  std::optional<WireguardNamespace> wireguard_namespace_;
+  std::map<std::string, std::shared_ptr<ProbeNamespace>> probe_namespaces_;  // shared with probes in progress
   net::JoinedPairs joined_;
   std::mutex book_;
   std::map<std::string, Network> networks_;

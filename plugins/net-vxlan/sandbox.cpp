@@ -174,7 +174,7 @@ void Sandbox::compare_virtual_ips(int bridge, net::Drift& drift) {
 int64_t Sandbox::apply_peers(const NetworkSettings& network, sdk::Apply<sdk::Peer> change) {
   for (sdk::Peer& peer : change.upsert) {
     peer.mac = checked_mac(peer.mac);
-    if (network.encryption) peer.node_address = vault_address(peer.node_address);
+    if (network.encryption) peer.node_address = wireguard_address(peer.node_address);
   }
   const std::scoped_lock lock(sets_);
   const int vxlan = index_of(network.device());

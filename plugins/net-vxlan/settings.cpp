@@ -65,10 +65,10 @@ SubnetSettings NetworkSettings::subnet_with(const std::string& address) const {
 sdk::Tunnel NetworkSettings::device_tunnel() const {
   if (!encryption) return tunnel;
   const std::string& inner = encryption->address;
-  return {tunnel.id, tunnel.port, is_ingress() ? inner : vault_address(inner)};
+  return {tunnel.id, tunnel.port, is_ingress() ? inner : wireguard_address(inner)};
 }
 
-std::string vault_address(const std::string& inner) {
+std::string wireguard_address(const std::string& inner) {
   return Ipv4Subnet::text_of(Ipv4Subnet::number_of(inner).value_or(0) + kInnerSubnet.size());
 }
 

@@ -52,8 +52,8 @@ NetworkSettings network_of_handle(const sdk::RestoreNetworkObject& object);
 sdk::CreateEndpoint endpoint_of_handle(const sdk::RestoreNetworkObject& object);
 
 // The address in 241.1.0.0/16 at which a node's encrypted overlays end, given its inner address
-// (vault.hpp).
-std::string vault_address(const std::string& inner);
+// (wireguard_namespace.hpp).
+std::string wireguard_address(const std::string& inner);
 
 // "02:42:" and the address's four bytes.
 std::string mac_of(uint32_t address);

@@ -9,10 +9,10 @@
 #include <sstream>
 #include <utility>
 
-#include "door.hpp"
 #include "links.hpp"
 #include "sandbox.hpp"
 #include "sdk/os/files.hpp"
+#include "wireguard_veth.hpp"
 
 namespace skep::net_vxlan {
 
@@ -111,7 +111,7 @@ std::string closing_commands(const std::string& table, const std::string& ports)
 
 TunnelGuard::TunnelGuard(const sdk::Place& place, net::LinkGroup owner)
     : table_("inet skep_vxlan_" + std::to_string(owner.number)),
-      door_(Door::name_of(owner)),
+      veth_(WireguardVeth::name_of(owner)),
       file_(place.data_dir + "/guard.nft"),
       holders_(place.run_dir + "/holders") {}
 
@@ -179,7 +179,7 @@ void TunnelGuard::write() {
     set ports { type inet_service; }
     chain arrivals {
       iifname ")" +
-              door_ + R"(" notrack accept
+              veth_ + R"(" notrack accept
       ip hdrlength 5 ip saddr @nodes ip daddr @nodes )" +
               not_from_bridge() + R"( notrack accept
       ip daddr @nodes drop

@@ -132,7 +132,7 @@ class TunnelGuard {
                                const Addresses& except = {}) const;
 
   const std::string table_;
-  const std::string door_;  // the WireGuard veth: its packets come from a node with a key
+  const std::string veth_;  // the WireGuard veth: its packets come from a node with a key
   const std::string file_;
   PortReservations holders_;
   SharedPort shared_port_;

@@ -146,7 +146,7 @@ def encrypted(cluster):
 
 def plain_wireguard(cluster):
     cluster.add_overlay(encrypted=True)
-    return *(Namespace(node.vxlan.folder / "vault") for node in cluster.nodes), "241.1.0.2"
+    return *(Namespace(node.vxlan.folder / "wireguard-netns") for node in cluster.nodes), "241.1.0.2"
 
 
 # name: how it is built, how its baseline is, and the lowest ratio. Both return client, server and address.

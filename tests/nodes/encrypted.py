@@ -36,8 +36,8 @@ def driver_file(node, place, name):
     return f"{folder(node)}/{place}/plugins/net-vxlan/{name}"
 
 
-def in_vault(node, script):
-    return Node(node).run("nsenter", f"--net={driver_file(node, 'run', 'vault')}", "sh", "-ec", script)
+def in_wireguard_namespace(node, script):
+    return Node(node).run("nsenter", f"--net={driver_file(node, 'run', 'wireguard-netns')}", "sh", "-ec", script)
 
 
 def private_key(node):

@@ -14,7 +14,7 @@ from subprocess import STDOUT
 
 import pytest
 
-from encrypted import (IN_KERNEL, PORT, WIREGUARD, Capture, Chatter, datagram_frame, forge, in_vault, listener, mac_of,
+from encrypted import (IN_KERNEL, PORT, WIREGUARD, Capture, Chatter, datagram_frame, forge, in_wireguard_namespace, listener, mac_of,
                        mtu_of, offer_wireguard, private_key, received_until, send, wait_for_encrypted_fabrics,
                        wait_for_repair, wrong_overlay)
 from harness import SKEP, Node, after, containing, eventually, needs, node1, node2, node_numbers, run
@@ -181,7 +181,7 @@ def test_nothing_goes_out_in_clear_while_keys_change():
         eventually(lambda: wrong_overlay([one, other], "secret"), "")
         assert tunnel_sockets() == sockets, "the sockets"
         if IN_KERNEL:  # with wireguard-go it takes longer, and is in test_encryption_faults.py
-            in_vault(1, "ip link delete skepwg")
+            in_wireguard_namespace(1, "ip link delete skepwg")
             wait_for_repair(1)
             eventually(lambda: wrong_overlay([one, other], "secret"), "")
     assert capture.seen[b"secret-marker"] == 0, "markers"

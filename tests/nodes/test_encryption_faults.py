@@ -12,7 +12,7 @@ import socket
 
 import pytest
 
-from encrypted import (IN_KERNEL, PORT, WIREGUARD, Capture, Chatter, driver_file, in_vault, listener, offer_wireguard,
+from encrypted import (IN_KERNEL, PORT, WIREGUARD, Capture, Chatter, driver_file, in_wireguard_namespace, listener, offer_wireguard,
                        private_key, received_until, send, wait_for_repair, wrong_overlay)
 from harness import TREE, Node, containing, eventually, needs, node1, node2, node3, playground, run
 from traffic import Load, converged, differs, kernel_objects, namespace_of, replicas, wait_for_nodes, wrong_port
@@ -120,7 +120,7 @@ def test_traffic_passes_after_a_change_of_keys_that_a_node_has_missed(no_marker_
 
 def test_every_part_of_the_tunnel_is_repaired(no_marker_is_seen):
     veth = "$(ip -br link | grep -o '^skw[0-9a-f]*')"
-    enter = f"nsenter --net={driver_file(2, 'run', 'vault')}"
+    enter = f"nsenter --net={driver_file(2, 'run', 'wireguard-netns')}"
     damages = (f"ip link set {veth} down", f"ip link delete {veth}; nft flush ruleset", f"{enter} ip link set skepwg down",
                f"{enter} ip address flush dev skepwg", f"{enter} nft flush ruleset", f"{enter} sysctl net.ipv4.ip_forward=0",
                "ip rule delete priority 241", "ip rule delete priority 242",
@@ -137,7 +137,7 @@ def test_every_part_of_the_tunnel_is_repaired(no_marker_is_seen):
             assert rules_and_filters() == before, f"rules and filters after `{damage}`"
             wait_until_connected(40)
         for node in NODES:
-            in_vault(node, "ip link delete skepwg")
+            in_wireguard_namespace(node, "ip link delete skepwg")
             Node(node).run("nft flush ruleset")
             shown = Node(node).skep("net check", check=False)
             assert "the WireGuard device is missing" in shown, f"the drift in {shown}"
@@ -193,4 +193,4 @@ def test_nothing_is_left():
     node1.skep("network prune -f")
     for node in NODES:
         eventually(lambda: [
-            line for line in kernel_objects(node) if re.search("vault|skw|skep_door|^rule", line)], [])
+            line for line in kernel_objects(node) if re.search("wireguard-netns|skw|skep_veth|^rule", line)], [])

@@ -151,10 +151,10 @@ Status entries_outlive_the_driver(Run& run, GlobalNode& near, GlobalNode& far) {
   return check_reached(run, near, far);
 }
 
-Status beacons_answer(Run& run, GlobalNode& near, GlobalNode& far) {
+Status probe_namespaces_answer(Run& run, GlobalNode& near, GlobalNode& far) {
   if (!near.driver.has(network("reach"))) return run.skip("the driver has no reach");
   const auto probe = [](GlobalNode& from, const GlobalNode& to) {
-    json request{{"network", "beacon"}, {"note", "of " + from.name}, {"address", from.address}};
+    json request{{"network", "probes"}, {"note", "of " + from.name}, {"address", from.address}};
     request["tunnel"] = from.net.create.at("tunnel");
     request["tunnel"]["id"] = 0;
     request["nodes"] = json::array({to.name});
@@ -165,17 +165,17 @@ Status beacons_answer(Run& run, GlobalNode& near, GlobalNode& far) {
     SKEP_TRY(run.ok(outcome));
     return run.that(outcome.member("answers") == json::parse(answers), answers, outcome);
   };
-  run.when("the other node has no beacon");
+  run.when("the other node has no probe namespace");
   SKEP_TRY(gets("[]"));
-  run.when("the other node has set up its beacon");
+  run.when("the other node has set up its probe namespace");
   SKEP_TRY(run.ok(probe(far, near)));
   SKEP_TRY(gets(R"([{"node": "far", "note": "of far"}])"));
   run.when("the other node's driver was killed");
   far.driver.kill();
   SKEP_TRY(gets(R"([{"node": "far"}])"));
-  run.when("the beacon was removed");
-  SKEP_TRY(run.ok(near.driver.call(network("remove"), {{"network", "beacon"}})));
-  const json note_only{{"network", "beacon"}, {"note", ""}};
+  run.when("the probe namespace was removed");
+  SKEP_TRY(run.ok(near.driver.call(network("remove"), {{"network", "probes"}})));
+  const json note_only{{"network", "probes"}, {"note", ""}};
   return run.fails(near.driver.call(network("reach"), note_only), {SKEP_E_NOTFOUND});
 }
 
@@ -246,8 +246,8 @@ std::vector<Case> network_global_cases() {
                   {"network.h fabric", "the fabric is a device of this node, with its address"},
                   fabrics_exist),
       global_case("reach",
-                  {"network.h reach", "a beacon answers probes, also while its driver is down"},
-                  beacons_answer),
+                  {"network.h reach", "a probe namespace answers probes, also while its driver is down"},
+                  probe_namespaces_answer),
       global_case("key", {"network.h key", "a node's key stays the same until its name changes"},
                   keys_follow_their_names),
       restarted,

@@ -1,7 +1,7 @@
 // Builds and checks the WireGuard namespace. The check and the repair walk the same differences:
 // one reports them, the other corrects them.
 // SPDX-License-Identifier: Apache-2.0
-#include "vault.hpp"
+#include "wireguard_namespace.hpp"
 
 #include <ctime>
 
@@ -50,8 +50,8 @@ void correct_difference(const std::string&, const std::function<void()>& request
   request();
 }
 
-struct OpenVault {
-  explicit OpenVault(const std::string& path) : file(path), netlink(file.descriptor()) {}
+struct OpenWireguardNamespace {
+  explicit OpenWireguardNamespace(const std::string& path) : file(path), netlink(file.descriptor()) {}
 
   net::NamespaceFile file;
   net::Netlink netlink;
@@ -59,31 +59,31 @@ struct OpenVault {
 
 }  // namespace
 
-Vault::Vault(const sdk::Place& place, net::LinkGroup owner)
-    : path_(place.run_dir + "/vault"),
+WireguardNamespace::WireguardNamespace(const sdk::Place& place, net::LinkGroup owner)
+    : path_(place.run_dir + "/wireguard-netns"),
       key_file_(place.data_dir + "/key"),
       node_(net::LinkGroup()),
-      door_(owner, path_) {}
+      veth_(owner, path_) {}
 
-bool Vault::exists() const {
+bool WireguardNamespace::exists() const {
   return built_ || net::is_namespace(path_);
 }
 
 // Why this node can't encrypt, or "". Asking the kernel for WireGuard runs modprobe. So the answer
 // is cached, and a module that is sure to load isn't loaded before the first encrypted network.
-std::string Vault::obstacle() {
+std::string WireguardNamespace::obstacle() {
   if (!in_kernel_ && !built_ && loadable_) return "";
   if (!in_kernel_ || (!*in_kernel_ && std::filesystem::exists("/sys/module/wireguard")))
     in_kernel_ = WireGuard::in_kernel();
   if (*in_kernel_ || wireguard_link(node_)) return "";
   if (net::is_namespace(path_)) {
-    OpenVault vault(path_);
-    if (wireguard_link(vault.netlink)) return "";
+    OpenWireguardNamespace wireguard_namespace(path_);
+    if (wireguard_link(wireguard_namespace.netlink)) return "";
   }
   return "this node can't encrypt: its kernel has no WireGuard (try `modprobe wireguard`)";
 }
 
-sdk::NodeKey Vault::key(const std::string& name) {
+sdk::NodeKey WireguardNamespace::key(const std::string& name) {
   if (!key_) key_ = read_key_pair(key_file_);
   if (!key_ || key_->name != name) {
     key_ = new_key_pair(key_file_, name);
@@ -92,7 +92,7 @@ sdk::NodeKey Vault::key(const std::string& name) {
   return {key_text(key_->shared), obstacle()};
 }
 
-void Vault::set_nodes(const std::map<std::string, sdk::ClusterNode>& nodes) {
+void WireguardNamespace::set_nodes(const std::map<std::string, sdk::ClusterNode>& nodes) {
   nodes_.emplace();
   behind_nat_ = false;
   for (const auto& [id, node] : nodes) {
@@ -104,39 +104,39 @@ void Vault::set_nodes(const std::map<std::string, sdk::ClusterNode>& nodes) {
 }
 
 // A missing device is left to the check and its repair.
-void Vault::update_device() {
+void WireguardNamespace::update_device() {
   if (!built_ || !key_ || !net::is_namespace(path_)) return;
-  OpenVault vault(path_);
-  const std::optional<net::LinkInfo> link = wireguard_link(vault.netlink);
+  OpenWireguardNamespace wireguard_namespace(path_);
+  const std::optional<net::LinkInfo> link = wireguard_link(wireguard_namespace.netlink);
   if (!link) return;
-  const std::unique_ptr<WireGuard> device = WireGuard::open(*link, vault.file.descriptor());
+  const std::unique_ptr<WireGuard> device = WireGuard::open(*link, wireguard_namespace.file.descriptor());
   const WireGuardSettings present = device->read();
   compare_own(*device, present, correct_difference);
   // The kernel starts a handshake with a new peer only if the device is up, and binds its port
   // then.
-  net::correct_link(vault.netlink, device_spec(link->name));
+  net::correct_link(wireguard_namespace.netlink, device_spec(link->name));
   compare_peers(*device, present, correct_difference);
 }
 
 // The WireGuard veth's rules come first: they must be in force also while the node can't encrypt.
-void Vault::build(const NetworkSettings& network, uint32_t underlay_mtu) {
+void WireguardNamespace::build(const NetworkSettings& network, uint32_t underlay_mtu) {
   built_ = network.encryption;
   mtu_ = underlay_mtu - kEncryptionOverheadBytes;
   if (!net::is_namespace(path_)) net::create_namespace(path_, [] {});
-  if (network.is_ingress()) door_.build(network, mtu_);
+  if (network.is_ingress()) veth_.build(network, mtu_);
   if (const std::string reason = obstacle(); !reason.empty())
     throw sdk::Failure(SKEP_E_UNAVAILABLE, reason);
   if (!key_) key_ = read_key_pair(key_file_);
   if (!key_) throw sdk::Failure(SKEP_E_UNAVAILABLE, "this node has no key yet");
-  OpenVault vault(path_);
-  if (!wireguard_link(vault.netlink)) {
+  OpenWireguardNamespace wireguard_namespace(path_);
+  if (!wireguard_link(wireguard_namespace.netlink)) {
     const std::optional<net::LinkInfo> offered = wireguard_link(node_);
     if (offered) {
-      WireGuard::open(*offered, vault.file.descriptor())
+      WireGuard::open(*offered, wireguard_namespace.file.descriptor())
           ->read();  // wait for wireguard-go, which dies if moved while it starts
-      move_link(node_, offered->index, vault.file.descriptor());
+      move_link(node_, offered->index, wireguard_namespace.file.descriptor());
     } else {
-      add_wireguard_link(node_, vault.file.descriptor());
+      add_wireguard_link(node_, wireguard_namespace.file.descriptor());
     }
   }
   try {
@@ -150,11 +150,11 @@ void Vault::build(const NetworkSettings& network, uint32_t underlay_mtu) {
 }
 
 // The prefix /15 covers the nodes' inner addresses and those of their WireGuard namespaces.
-net::LinkSpec Vault::device_spec(const std::string& name) const {
-  return {.name = name, .mtu = mtu_, .address = vault_address(built_->address) + "/15"};
+net::LinkSpec WireguardNamespace::device_spec(const std::string& name) const {
+  return {.name = name, .mtu = mtu_, .address = wireguard_address(built_->address) + "/15"};
 }
 
-void Vault::compare_own(WireGuard& device, const WireGuardSettings& present, const Found& found) {
+void WireguardNamespace::compare_own(WireGuard& device, const WireGuardSettings& present, const Found& found) {
   const auto port = static_cast<uint16_t>(built_->port);
   if (present.secret == key_->secret && present.port == port) return;
   found("WireGuard has a wrong key or port", [&] { device.set_own(key_->secret, port); });
@@ -163,7 +163,7 @@ void Vault::compare_own(WireGuard& device, const WireGuardSettings& present, con
 // The device learns where a peer behind NAT is, so an endpoint is set only when the host changes
 // it. After a restart the host's last value is unknown, so an endpoint with a recent handshake is
 // kept.
-void Vault::compare_peers(WireGuard& device, const WireGuardSettings& present, const Found& found) {
+void WireguardNamespace::compare_peers(WireGuard& device, const WireGuardSettings& present, const Found& found) {
   if (!nodes_) return;
   const auto number = [](const std::string& text) {
     return sdk::Ipv4Subnet::number_of(text).value();
@@ -189,7 +189,7 @@ void Vault::compare_peers(WireGuard& device, const WireGuardSettings& present, c
     const uint32_t endpoint = number(node.address);
     WireGuardPeer change{endpoint,
                          keepalive_s,
-                         {number(node.inner_address), number(vault_address(node.inner_address))}};
+                         {number(node.inner_address), number(wireguard_address(node.inner_address))}};
     if (has.endpoint == endpoint) told_[shared] = endpoint;
     const bool kept = told_.contains(shared)
                           ? told_.at(shared) == endpoint
@@ -208,19 +208,19 @@ void Vault::compare_peers(WireGuard& device, const WireGuardSettings& present, c
   }
 }
 
-void Vault::compare(const NetworkSettings& network, net::Drift& drift) {
+void WireguardNamespace::compare(const NetworkSettings& network, net::Drift& drift) {
   if (!net::is_namespace(path_)) {
     drift.push_back("network namespace " + path_ + " is missing");
     return;
   }
   if (!built_ || !key_) return;  // the host has yet to repeat create
-  if (network.is_ingress()) door_.compare(network, mtu_, drift);
-  OpenVault vault(path_);
-  const std::optional<net::LinkInfo> link = wireguard_link(vault.netlink);
+  if (network.is_ingress()) veth_.compare(network, mtu_, drift);
+  OpenWireguardNamespace wireguard_namespace(path_);
+  const std::optional<net::LinkInfo> link = wireguard_link(wireguard_namespace.netlink);
   const net::LinkSpec spec = device_spec(link ? link->name : kDevicePrefix);
-  if (!net::LinkSnapshot(vault.netlink).compare(spec, "the WireGuard device", drift) || !link)
+  if (!net::LinkSnapshot(wireguard_namespace.netlink).compare(spec, "the WireGuard device", drift) || !link)
     return;
-  const std::unique_ptr<WireGuard> device = WireGuard::open(*link, vault.file.descriptor());
+  const std::unique_ptr<WireGuard> device = WireGuard::open(*link, wireguard_namespace.file.descriptor());
   const WireGuardSettings present = device->read();
   const Found report = [&](const std::string& text, const std::function<void()>&) {
     drift.push_back(text);
@@ -231,20 +231,20 @@ void Vault::compare(const NetworkSettings& network, net::Drift& drift) {
 
 // The device is removed first. The kernel destroys a namespace asynchronously, and the port would
 // stay taken until then.
-void Vault::remove() {
-  door_.remove();
+void WireguardNamespace::remove() {
+  veth_.remove();
   if (net::is_namespace(path_)) {
-    OpenVault vault(path_);
-    const std::optional<net::LinkInfo> link = wireguard_link(vault.netlink);
+    OpenWireguardNamespace wireguard_namespace(path_);
+    const std::optional<net::LinkInfo> link = wireguard_link(wireguard_namespace.netlink);
     if (link && link->kind == "tun") {
-      const std::unique_ptr<WireGuard> device = WireGuard::open(*link, vault.file.descriptor());
+      const std::unique_ptr<WireGuard> device = WireGuard::open(*link, wireguard_namespace.file.descriptor());
       const WireGuardSettings present = device->read();
       for (const auto& one : present.peers) device->remove_peer(one.first);
       device->set_own(KeyBytes(), 0);
       const net::NamespaceFile home("/proc/thread-self/ns/net");
-      move_link(vault.netlink, link->index, home.descriptor());
+      move_link(wireguard_namespace.netlink, link->index, home.descriptor());
     } else if (link) {
-      vault.netlink.remove_link(link->name);
+      wireguard_namespace.netlink.remove_link(link->name);
     }
   }
   net::remove_namespace(path_);

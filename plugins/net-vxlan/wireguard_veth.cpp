@@ -1,7 +1,7 @@
 // The links, nftables rules and routing rules of the WireGuard veth. The WireGuard namespace
 // answers ARP for all other nodes, and forwards their packets.
 // SPDX-License-Identifier: Apache-2.0
-#include "door.hpp"
+#include "wireguard_veth.hpp"
 
 #include <linux/fib_rules.h>
 #include <linux/pkt_cls.h>
@@ -19,19 +19,19 @@ namespace {
 constexpr const char* kFarEnd = "node";
 constexpr const char* kFarMac = "02:42:f1:01:00:00";
 
-net::Sysctls door_sysctls() {
+net::Sysctls veth_sysctls() {
   return {
       {"ipv4/ip_forward", 1}, {"ipv4/conf/node/proxy_arp", 1}, {"ipv4/neigh/node/proxy_delay", 0}};
 }
 
 net::LinkSpec far_spec(const NetworkSettings& ingress, uint32_t mtu) {
   const std::string& inner = ingress.encryption->address;
-  return {.name = kFarEnd, .mtu = mtu, .address = vault_address(inner), .more_subnets = {inner}};
+  return {.name = kFarEnd, .mtu = mtu, .address = wireguard_address(inner), .more_subnets = {inner}};
 }
 
 // The rules in the WireGuard namespace. Fragments after the first have no port, so they are
 // accepted by their addresses.
-constexpr const char* kVaultChains = R"(
+constexpr const char* kNamespaceChains = R"(
     chain input {
       type filter hook input priority filter
       iifname "node" drop
@@ -52,15 +52,15 @@ constexpr const char* kVaultChains = R"(
 constexpr const char* kNodeChains = R"(
     chain input {
       type filter hook input priority 450
-      udp dport $port iifname != $door drop
+      udp dport $port iifname != $veth drop
     }
     chain admitted {
       type filter hook input priority 600
-      udp dport $port iifname $door meta mark set @nh,96,32
+      udp dport $port iifname $veth meta mark set @nh,96,32
     }
     chain forward {
       type filter hook forward priority raw
-      oifname $door drop
+      oifname $veth drop
     }
     chain output {
       type filter hook output priority -400
@@ -70,14 +70,14 @@ constexpr const char* kNodeChains = R"(
     }
     chain postrouting {
       type filter hook postrouting priority raw
-      oifname $door udp dport != $ports drop
-      oifname != $door udp dport $ports ip daddr $inner drop
+      oifname $veth udp dport != $ports drop
+      oifname != $veth udp dport $ports ip daddr $inner drop
     }
 )";
 
 // The priorities of the routing rules for the ingress tunnel's port. The first takes a route to an
 // inner address if it is as specific as the WireGuard veth's, and the second refuses all others.
-constexpr uint32_t kToDoorPriority = 241;
+constexpr uint32_t kToVethPriority = 241;
 constexpr uint32_t kRefusalPriority = 242;
 
 // Adds or deletes one of the two routing rules. Only adding needs `port`. libnl 3.7 can't write all
@@ -88,7 +88,7 @@ int send_routing_rule(net::Netlink& node, int command, uint32_t priority, uint16
   nl_msg* const message = owner.get();
   const auto must = [](int result) { net::require(result, "a routing rule"); };
   fib_rule_hdr head = {.family = AF_INET, .action = FR_ACT_PROHIBIT};
-  if (priority == kToDoorPriority)
+  if (priority == kToVethPriority)
     head = {.family = AF_INET, .dst_len = 16, .table = RT_TABLE_MAIN, .action = FR_ACT_TO_TBL};
   must(nlmsg_append(message, &head, sizeof head, NLMSG_ALIGNTO));
   must(nla_put_u32(message, FRA_PRIORITY, priority));
@@ -96,7 +96,7 @@ int send_routing_rule(net::Netlink& node, int command, uint32_t priority, uint16
   must(nla_put_u8(message, FRA_IP_PROTO, IPPROTO_UDP));
   const fib_rule_port_range ports = {port, port};
   if (port != 0) must(nla_put(message, FRA_DPORT_RANGE, sizeof ports, &ports));
-  if (priority == kToDoorPriority) {
+  if (priority == kToVethPriority) {
     must(nla_put_u32(message, FRA_DST, inet_addr("241.0.0.0")));
     must(nla_put_u32(message, FRA_SUPPRESS_PREFIXLEN, 14));
   }
@@ -113,14 +113,14 @@ bool has_routing_rules(net::Netlink& node) {
       if (from && std::string_view(from) == "lo") priorities.insert(rtnl_rule_get_prio(rule));
     });
   });
-  return priorities.contains(kToDoorPriority) && priorities.contains(kRefusalPriority);
+  return priorities.contains(kToVethPriority) && priorities.contains(kRefusalPriority);
 }
 
 }  // namespace
 
 // Passes packets whose mark is an address in 241.0.0.0/16. Versions of nft write the mark in
 // different byte orders, so both are accepted.
-net::FrameFilter Door::fabric_filter() {
+net::FrameFilter WireguardVeth::fabric_filter() {
   constexpr auto kMarkAt = static_cast<uint32_t>(SKF_AD_OFF + SKF_AD_MARK);
   return {BPF_STMT(BPF_LD | BPF_W | BPF_ABS, kMarkAt),
           BPF_STMT(BPF_ALU | BPF_RSH | BPF_K, 16),
@@ -132,20 +132,20 @@ net::FrameFilter Door::fabric_filter() {
           BPF_STMT(BPF_RET | BPF_K, TC_ACT_SHOT)};
 }
 
-std::string Door::name_of(net::LinkGroup owner) {
+std::string WireguardVeth::name_of(net::LinkGroup owner) {
   return sdk::interface_name("skw", std::to_string(owner.number));
 }
 
 // The veth has its own link group, because links in the driver's group count as networks.
-Door::Door(net::LinkGroup owner, std::string vault)
+WireguardVeth::WireguardVeth(net::LinkGroup owner, std::string wireguard_namespace)
     : name_(name_of(owner)),
-      table_("table inet skep_door_" + std::to_string(owner.number)),
-      vault_(std::move(vault)),
+      table_("table inet skep_veth_" + std::to_string(owner.number)),
+      wireguard_namespace_(std::move(wireguard_namespace)),
       node_(net::link_group(name_)) {}
 
-std::string Door::write_rules(const char* chains, int64_t port) const {
+std::string WireguardVeth::write_rules(const char* chains, int64_t port) const {
   const std::string own = std::to_string(port);
-  std::string commands = "define inner = 241.0.0.0/16\ndefine door = \"" + name_ + "\"\n";
+  std::string commands = "define inner = 241.0.0.0/16\ndefine veth = \"" + name_ + "\"\n";
   commands += "define port = " + own + "\n";
   commands += "define ports = { " + std::to_string(port - 1) + ", " + own + " }\n";
   commands += "add " + table_ + "\ndelete " + table_ + "\n" + table_ + " {" + chains + "}\n";
@@ -158,31 +158,31 @@ std::string Door::write_rules(const char* chains, int64_t port) const {
 
 // The prefix covers the WireGuard namespace's address, or a strict rp_filter would drop its ARP
 // requests.
-net::LinkSpec Door::near_spec(const NetworkSettings& ingress, uint32_t mtu) const {
+net::LinkSpec WireguardVeth::near_spec(const NetworkSettings& ingress, uint32_t mtu) const {
   return {.name = name_, .mtu = mtu, .address = ingress.encryption->address + "/15"};
 }
 
-void Door::build(const NetworkSettings& ingress, uint32_t mtu) {
+void WireguardVeth::build(const NetworkSettings& ingress, uint32_t mtu) {
   const int64_t port = ingress.tunnel.port;
   written_in_node_ = write_rules(kNodeChains, port);
-  for (const uint32_t priority : {kToDoorPriority, kRefusalPriority}) {
+  for (const uint32_t priority : {kToVethPriority, kRefusalPriority}) {
     const int error = send_routing_rule(node_, RTM_NEWRULE, priority, static_cast<uint16_t>(port));
     if (-error != NLE_EXIST) net::require(error, "a routing rule (CONFIG_IP_MULTIPLE_TABLES)");
   }
-  const net::NamespaceFile vault(vault_);
-  net::in_namespace(vault.descriptor(),
-                    [&] { written_in_vault_ = write_rules(kVaultChains, port); });
-  net::Netlink inside(vault.descriptor());
+  const net::NamespaceFile wireguard_namespace(wireguard_namespace_);
+  net::in_namespace(wireguard_namespace.descriptor(),
+                    [&] { written_in_wireguard_namespace_ = write_rules(kNamespaceChains, port); });
+  net::Netlink inside(wireguard_namespace.descriptor());
   if (!inside.link(kFarEnd)) {
     node_.remove_link(name_);  // left over from another namespace
-    node_.make_veth({name_, 0, kFarEnd, kFarMac, vault.descriptor(), mtu});
+    node_.make_veth({name_, 0, kFarEnd, kFarMac, wireguard_namespace.descriptor(), mtu});
   }
-  net::in_namespace(vault.descriptor(), [] { net::write_sysctls(door_sysctls()); });
+  net::in_namespace(wireguard_namespace.descriptor(), [] { net::write_sysctls(veth_sysctls()); });
   net::correct_link(inside, far_spec(ingress, mtu));
   net::correct_link(node_, near_spec(ingress, mtu));
 }
 
-void Door::compare(const NetworkSettings& ingress, uint32_t mtu, net::Drift& drift) {
+void WireguardVeth::compare(const NetworkSettings& ingress, uint32_t mtu, net::Drift& drift) {
   const auto compare_rules = [&](const std::string& written, const std::string& where) {
     if (!written.empty() && net::Nftables().list(table_) != written)
       drift.push_back("nftables " + table_ + where + " is missing or was changed");
@@ -190,19 +190,19 @@ void Door::compare(const NetworkSettings& ingress, uint32_t mtu, net::Drift& dri
   compare_rules(written_in_node_, "");
   if (!has_routing_rules(node_)) drift.push_back("a routing rule of " + name_ + " is missing");
   if (!net::LinkSnapshot(node_).compare(near_spec(ingress, mtu), "link " + name_, drift)) return;
-  const net::NamespaceFile vault(vault_);
-  net::Netlink inside(vault.descriptor());
+  const net::NamespaceFile wireguard_namespace(wireguard_namespace_);
+  net::Netlink inside(wireguard_namespace.descriptor());
   net::LinkSnapshot(inside).compare(far_spec(ingress, mtu), "the far end of " + name_, drift);
-  net::in_namespace(vault.descriptor(), [&] {
-    compare_rules(written_in_vault_, " in " + vault_);
-    for (const std::string& text : net::sysctl_drift(door_sysctls()))
-      drift.push_back(text + " in " + vault_);
+  net::in_namespace(wireguard_namespace.descriptor(), [&] {
+    compare_rules(written_in_wireguard_namespace_, " in " + wireguard_namespace_);
+    for (const std::string& text : net::sysctl_drift(veth_sysctls()))
+      drift.push_back(text + " in " + wireguard_namespace_);
   });
 }
 
-void Door::remove() {
+void WireguardVeth::remove() {
   node_.remove_link(name_);
-  for (const uint32_t priority : {kRefusalPriority, kToDoorPriority}) {
+  for (const uint32_t priority : {kRefusalPriority, kToVethPriority}) {
     const int error = send_routing_rule(node_, RTM_DELRULE, priority, 0);
     if (!net::absent(error) && -error != NLE_OPNOTSUPP)
       net::require(error, "removing a routing rule");

@@ -17,7 +17,7 @@
 
 namespace skep::net_vxlan {
 
-class Door {
+class WireguardVeth {
  public:
   // The name of the veth's end in the node's namespace.
   static std::string name_of(net::LinkGroup owner);
@@ -26,8 +26,8 @@ class Door {
   // through the WireGuard veth.
   static net::FrameFilter fabric_filter();
 
-  // `vault` is the path of the WireGuard namespace, which must exist for build() and compare().
-  Door(net::LinkGroup owner, std::string vault);
+  // `wireguard_namespace` is the path of the WireGuard namespace, which must exist for build() and compare().
+  WireguardVeth(net::LinkGroup owner, std::string wireguard_namespace);
 
   // Creates or corrects rules and links for this encrypted ingress network. `mtu` is in bytes.
   void build(const NetworkSettings& ingress, uint32_t mtu);
@@ -43,11 +43,11 @@ class Door {
 
   const std::string name_;
   const std::string table_;  // in both namespaces
-  const std::string vault_;
+  const std::string wireguard_namespace_;
   net::Netlink node_;
   // The tables as the kernel listed them; empty before this process has written them.
   std::string written_in_node_;
-  std::string written_in_vault_;
+  std::string written_in_wireguard_namespace_;
 };
 
 }  // namespace skep::net_vxlan

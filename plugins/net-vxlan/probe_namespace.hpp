@@ -16,7 +16,7 @@
 
 namespace skep::net_vxlan {
 
-class Beacon {
+class ProbeNamespace {
  public:
   using Nodes = std::map<std::string, sdk::ClusterNode>;
 
@@ -24,7 +24,7 @@ class Beacon {
   static std::string name_of(const std::string& id) { return sdk::interface_name("skp", id); }
 
   // Opens an existing namespace. Destroying the object only stops the note server.
-  explicit Beacon(const std::string& path);
+  explicit ProbeNamespace(const std::string& path);
 
   void set_note(const std::string& note) { notes_.set_note(note); }
   // Sets what the kernel should have. `network` is an overlay that would use the same tunnel, and

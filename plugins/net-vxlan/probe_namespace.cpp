@@ -1,7 +1,7 @@
 // Builds and checks the probe namespace. The VXLAN's routes cover all addresses, so a node needs
 // only its two static entries.
 // SPDX-License-Identifier: Apache-2.0
-#include "beacon.hpp"
+#include "probe_namespace.hpp"
 
 #include <filesystem>
 
@@ -21,19 +21,19 @@ std::string mac_of_text(const std::string& address) {
 
 }  // namespace
 
-Beacon::Beacon(const std::string& path)
+ProbeNamespace::ProbeNamespace(const std::string& path)
     : device_(std::filesystem::path(path).filename().string()),
       file_(path),
       netlink_(file_.descriptor()),
       notes_(file_.descriptor()) {}
 
-sdk::Tunnel Beacon::tunnel() const {
+sdk::Tunnel ProbeNamespace::tunnel() const {
   sdk::Tunnel own = network_.value().device_tunnel();
   own.id = 0;
   return own;
 }
 
-net::LinkSpec Beacon::link_spec() const {
+net::LinkSpec ProbeNamespace::link_spec() const {
   net::LinkSpec spec{device_, network_.value().mtu, mac_of_text(address_), address_};
   spec.more_subnets = {"0.0.0.0/1", "128.0.0.0/1"};
   return spec;
@@ -41,16 +41,16 @@ net::LinkSpec Beacon::link_spec() const {
 
 // The entries that lead to `node`; nullopt for this node itself. Behind NAT, this node is listed
 // with its local address.
-std::optional<sdk::Peer> Beacon::peer_of(const sdk::ClusterNode& node) const {
+std::optional<sdk::Peer> ProbeNamespace::peer_of(const sdk::ClusterNode& node) const {
   const bool encrypted = network_.value().encryption.has_value();
   const std::string& address = encrypted ? node.inner_address : node.address;
   if (address.empty() || address == address_ || address == network_->tunnel.local)
     return std::nullopt;
   return sdk::Peer{node.node, address, mac_of_text(address),
-                   encrypted ? vault_address(address) : address};
+                   encrypted ? wireguard_address(address) : address};
 }
 
-bool Beacon::want(const NetworkSettings& network, const std::string& address) {
+bool ProbeNamespace::want(const NetworkSettings& network, const std::string& address) {
   network_ = network;
   address_ = address;
   net::Drift drift;
@@ -58,7 +58,7 @@ bool Beacon::want(const NetworkSettings& network, const std::string& address) {
   return !built_ || !drift.empty();
 }
 
-void Beacon::build(net::Netlink& underlay, const Nodes& nodes) {
+void ProbeNamespace::build(net::Netlink& underlay, const Nodes& nodes) {
   built_ = false;
   const int vxlan = ensure_vxlan(underlay, netlink_,
                                  {.name = device_,
@@ -83,7 +83,7 @@ void Beacon::build(net::Netlink& underlay, const Nodes& nodes) {
   built_ = true;
 }
 
-void Beacon::add(const std::vector<sdk::ClusterNode>& nodes) {
+void ProbeNamespace::add(const std::vector<sdk::ClusterNode>& nodes) {
   built_ = false;
   const int vxlan = netlink_.link(device_).value_or(net::LinkInfo()).index;
   for (const sdk::ClusterNode& node : nodes) {
@@ -94,14 +94,14 @@ void Beacon::add(const std::vector<sdk::ClusterNode>& nodes) {
 }
 
 // Returns whether the VXLAN is there and up.
-bool Beacon::compare_link(net::Drift& drift) {
+bool ProbeNamespace::compare_link(net::Drift& drift) {
   if (!net::LinkSnapshot(netlink_).compare(link_spec(), "probe namespace " + device_, drift))
     return false;
   compare_tunnel(netlink_, device_, tunnel(), drift);
   return true;
 }
 
-void Beacon::compare(const Nodes& nodes, net::Drift& drift) {
+void ProbeNamespace::compare(const Nodes& nodes, net::Drift& drift) {
   if (!compare_link(drift)) return;
   const int vxlan = netlink_.link(device_).value_or(net::LinkInfo()).index;
   const EntryTables present = read_entries(netlink_, vxlan);
@@ -112,7 +112,7 @@ void Beacon::compare(const Nodes& nodes, net::Drift& drift) {
   }
 }
 
-std::map<std::string, std::string> Beacon::addresses_of(const Nodes& nodes,
+std::map<std::string, std::string> ProbeNamespace::addresses_of(const Nodes& nodes,
                                                         const std::vector<std::string>& ids) const {
   std::map<std::string, std::string> addresses;
   for (const std::string& id : ids) {

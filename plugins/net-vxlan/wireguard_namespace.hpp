@@ -2,7 +2,7 @@
 //
 //   overlay's VXLAN ~~ socket in this namespace, 241.1.x.y -------------+
 //                                                                       +-- WireGuard ~~ UDP 7946
-//   ingress tunnel ~~ socket in the node, 241.0.x.y -- veth (door.hpp) -+
+//   ingress tunnel ~~ socket in the node, 241.0.x.y -- veth (wireguard_veth.hpp) -+
 //
 // If the device, a key or a route is lost, traffic stops and never leaves unencrypted. The peers
 // are all nodes with a key. After a restart they stay as they are until the nodes are known, and
@@ -14,16 +14,16 @@
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
-#include "door.hpp"
 #include "settings.hpp"
 #include "wireguard.hpp"
+#include "wireguard_veth.hpp"
 
 namespace skep::net_vxlan {
 
-class Vault {
+class WireguardNamespace {
  public:
   // `owner` distinguishes the WireGuard veths of several plugins of this driver.
-  Vault(const sdk::Place& place, net::LinkGroup owner);
+  WireguardNamespace(const sdk::Place& place, net::LinkGroup owner);
 
   // Implements the operation `key` of skep/network.h.
   sdk::NodeKey key(const std::string& name);
@@ -41,7 +41,7 @@ class Vault {
   // Whether the kernel may have the namespace or its veth.
   bool exists() const;
   // Both succeed if there is nothing to remove.
-  void remove_door() { door_.remove(); }
+  void remove_veth() { veth_.remove(); }
   void remove();
 
  private:
@@ -57,7 +57,7 @@ class Vault {
   const std::string path_;
   const std::filesystem::path key_file_;
   net::Netlink node_;
-  Door door_;
+  WireguardVeth veth_;
   const bool loadable_ = WireGuard::can_be_loaded();
   std::optional<bool> in_kernel_;  // whether the kernel has WireGuard; empty: not asked yet
   std::optional<KeyPair> key_;
