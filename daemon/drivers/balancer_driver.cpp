@@ -88,8 +88,8 @@ asio::awaitable<Result<BalancerStats>> BalancerDriver::stats(std::string scope) 
   co_return all;
 }
 
-asio::awaitable<Status> BalancerDriver::fabric_set(std::string scope, std::string fabric) {
-  const Status set = co_await BalancerClient::fabric_set(std::move(scope), std::move(fabric));
+asio::awaitable<Status> BalancerDriver::ingress_tunnel_set(std::string scope, std::string ingress_tunnel) {
+  const Status set = co_await BalancerClient::ingress_tunnel_set(std::move(scope), std::move(ingress_tunnel));
   if (!set && set.error().kind == ErrorKind::unimplemented) co_return Status();
   co_return set;
 }

@@ -50,8 +50,8 @@ class BalancerDriver : public BalancerClient {
   // Counts the connections and the use of the flow tables. The driver may read all its flows for
   // this.
   virtual Reply<BalancerStats> stats(std::string scope);
-  // `fabric` comes from NetworkDriver::fabric. Also succeeds if the driver doesn't need it.
-  Reply<void> fabric_set(std::string scope, std::string fabric) override;
+  // `ingress_tunnel` comes from NetworkDriver::ingress_tunnel. Also succeeds if the driver doesn't need it.
+  Reply<void> ingress_tunnel_set(std::string scope, std::string ingress_tunnel) override;
 
  private:
   Reply<void> close_unchecked_ports(NumberedChange<BalancedService>& change);

@@ -20,7 +20,7 @@ HIDDEN = {"runtime": {"create", "inspect", "list", "update"},
           "lb": {"endpoint_attach", "cut", "stats"},
           "volume": {"create", "remove", "unpublish", "usage"}}
 # The daemon passes these objects from one driver to another, with any fields that it doesn't know.
-OPAQUE = {"Fabric"}
+OPAQUE = {"IngressTunnel"}
 
 CLIENT_HEADER = """#pragma once
 

@@ -42,7 +42,7 @@ struct Scope {
   std::map<std::string, sdk::LbEndpoint> endpoints;
   std::unique_ptr<Services> services;  // set by the first full state
   std::unique_ptr<Overlay> overlay;    // for a network, once it has services and a task
-  std::optional<sdk::Fabric> fabric;   // a network works without one
+  std::optional<sdk::IngressTunnel> ingress_tunnel;   // a network works without one
   std::unique_ptr<Mesh> mesh;          // for ingress
 };
 
@@ -59,7 +59,7 @@ class EbpfBalancer final : public sdk::BalancerDriver {
             .protocols = {"tcp", "udp"},
             .keep_source = true,
             .draining = true,
-            .needs_fabric = true,
+            .needs_ingress_tunnel = true,
             .max_backends = kLargeTableSlots,
             .port_addresses = true,
             .allow_lists = true};
@@ -88,22 +88,22 @@ class EbpfBalancer final : public sdk::BalancerDriver {
   void restore_done(const std::vector<std::string>& ids) override {
     const std::scoped_lock lock(mutex_);
     std::erase_if(scopes_, [](const auto& entry) {
-      return !entry.second.services && !entry.second.fabric && entry.second.endpoints.empty();
+      return !entry.second.services && !entry.second.ingress_tunnel && entry.second.endpoints.empty();
     });
     for (const std::string& id : ids) scopes_.try_emplace(id);
     if (!scopes_.contains(kIngressScope)) Mesh::detach(options_.run_dir);
     free_unused_maps();
   }
 
-  void fabric_set(const std::string& id, const sdk::Fabric& fabric) override {
-    if (id != kIngressScope && fabric.kind != "vxlan-bridged") return;
-    if (id == kIngressScope && fabric.kind != "vxlan-external") {
+  void ingress_tunnel_set(const std::string& id, const sdk::IngressTunnel& ingress_tunnel) override {
+    if (id != kIngressScope && ingress_tunnel.kind != "vxlan-bridged") return;
+    if (id == kIngressScope && ingress_tunnel.kind != "vxlan-external") {
       throw Failure(SKEP_E_PRECONDITION,
-                    "lb-ebpf needs a fabric of kind vxlan-external, not " + fabric.kind);
+                    "lb-ebpf needs an ingress tunnel of kind vxlan-external, not " + ingress_tunnel.kind);
     }
     const std::scoped_lock lock(mutex_);
     Scope& scope = scopes_[id];
-    scope.fabric = fabric;
+    scope.ingress_tunnel = ingress_tunnel;
     attach_all(scope);
   }
 
@@ -151,7 +151,7 @@ class EbpfBalancer final : public sdk::BalancerDriver {
     if (!maps_) maps_.emplace(options_.run_dir, flows_max_);
     Services::Node node;
     if (request.scope == kIngressScope) node.port_max = mesh_of(scope).port_max();
-    if (scope.fabric) node.address = scope.fabric->address;
+    if (scope.ingress_tunnel) node.address = scope.ingress_tunnel->address;
     if (!scope.services) scope.services = std::make_unique<Services>(request.scope, *maps_);
     const std::vector<sdk::LbFailedService> failed = scope.services->apply(request, node);
     if (request.base_generation == 0) attach_all(scope);
@@ -194,7 +194,7 @@ class EbpfBalancer final : public sdk::BalancerDriver {
         drift.push_back("endpoint " + task.endpoint + " lacks its programs");
       }
     });
-    if (in_use) absent_is_done([&] { scope.overlay->compare(scope.fabric, drift); });
+    if (in_use) absent_is_done([&] { scope.overlay->compare(scope.ingress_tunnel, drift); });
     return drift;
   }
 
@@ -219,8 +219,8 @@ class EbpfBalancer final : public sdk::BalancerDriver {
     for (const auto& entry : scope.endpoints) {
       if (scope.overlay) scope.overlay->forget(entry.first);
     }
-    if (id != kIngressScope && scope.fabric)
-      absent_is_done([&] { Overlay::detach_fabric(*scope.fabric); });
+    if (id != kIngressScope && scope.ingress_tunnel)
+      absent_is_done([&] { Overlay::detach_ingress_tunnel(*scope.ingress_tunnel); });
     if (scope.services) scope.services->clear();
     scopes_.erase(id);
     free_unused_maps();
@@ -258,15 +258,15 @@ class EbpfBalancer final : public sdk::BalancerDriver {
     }
   }
 
-  // Does nothing while the scope lacks its state or its fabric; attach_all() runs when they arrive.
+  // Does nothing while the scope lacks its state or its ingress tunnel; attach_all() runs when they arrive.
   void attach(Scope& scope, const sdk::LbEndpoint& endpoint) {
     if (!scope.services) return;
     if (is_task(endpoint)) {
       if (!scope.overlay) scope.overlay = std::make_unique<Overlay>(endpoint.scope, *maps_);
       scope.overlay->attach(endpoint);
-      if (scope.fabric) scope.overlay->attach_fabric(*scope.fabric, endpoint.endpoint);
-    } else if (endpoint.scope == kIngressScope && scope.fabric) {
-      mesh_of(scope).attach(*scope.fabric, endpoint);
+      if (scope.ingress_tunnel) scope.overlay->attach_ingress_tunnel(*scope.ingress_tunnel, endpoint.endpoint);
+    } else if (endpoint.scope == kIngressScope && scope.ingress_tunnel) {
+      mesh_of(scope).attach(*scope.ingress_tunnel, endpoint);
     }
   }
 

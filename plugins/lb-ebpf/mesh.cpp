@@ -72,10 +72,10 @@ bool is_loopback(uint32_t address) {
   return ntohl(address) >> IN_CLASSA_NSHIFT == IN_LOOPBACKNET;
 }
 
-settings settings_of(const sdk::Fabric& fabric, const sdk::LbEndpoint& bridge) {
+settings settings_of(const sdk::IngressTunnel& ingress_tunnel, const sdk::LbEndpoint& bridge) {
   const std::string& cidr = bridge.addresses.at(0);
   const uint32_t gateway = ipv4_address(cidr);
-  const uint32_t node = ipv4_address(fabric.address);
+  const uint32_t node = ipv4_address(ingress_tunnel.address);
   return {.scope = scope_number(kIngressScope),
           .node = node,
           // A single-node cluster may run on 127.0.0.1, which a container would treat as its own
@@ -84,8 +84,8 @@ settings settings_of(const sdk::Fabric& fabric, const sdk::LbEndpoint& bridge) {
           .bridge_address = gateway,
           .bridge_mask = ipv4_range(cidr).mask(),
           .bridge_index = device_index(bridge.interface),
-          .tunnel_index = device_index(fabric.device),
-          .segment_bytes_max = static_cast<uint32_t>(fabric.mtu - kTcpIpHeaderBytes)};
+          .tunnel_index = device_index(ingress_tunnel.device),
+          .segment_bytes_max = static_cast<uint32_t>(ingress_tunnel.mtu - kTcpIpHeaderBytes)};
 }
 
 }  // namespace
@@ -125,9 +125,9 @@ int64_t Mesh::port_max() const {
   return options_.conntrack ? UINT16_MAX : kEphemeralPortMin - 1;
 }
 
-void Mesh::attach(const sdk::Fabric& fabric, const sdk::LbEndpoint& bridge) {
+void Mesh::attach(const sdk::IngressTunnel& ingress_tunnel, const sdk::LbEndpoint& bridge) {
   const std::scoped_lock lock(mutex_);
-  node_ = settings_of(fabric, bridge);
+  node_ = settings_of(ingress_tunnel, bridge);
   write_number(options_.run_dir / kAttachedFile, 1);
   for (const auto& [name, value] : kLoopbackSwitches) {
     const uint32_t before = number_in(switch_path(name));

@@ -32,7 +32,7 @@ class Mesh {
   ~Mesh();
 
   // Replaces the programs of an earlier driver, and repairs what is missing. Idempotent.
-  void attach(const sdk::Fabric& fabric, const sdk::LbEndpoint& bridge);
+  void attach(const sdk::IngressTunnel& ingress_tunnel, const sdk::LbEndpoint& bridge);
   // Undoes attach(), even an earlier driver's. Requires: no Mesh exists.
   static void detach(const std::filesystem::path& run_dir);
 

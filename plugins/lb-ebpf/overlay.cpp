@@ -67,10 +67,10 @@ void Overlay::attach(const sdk::LbEndpoint& endpoint) {
   });
 }
 
-void Overlay::attach_fabric(const sdk::Fabric& fabric, const std::string& endpoint) {
-  in_namespace(fabric.netns, [&] {
+void Overlay::attach_ingress_tunnel(const sdk::IngressTunnel& ingress_tunnel, const std::string& endpoint) {
+  in_namespace(ingress_tunnel.netns, [&] {
     Hooks hooks;
-    const uint32_t tunnel = device_index(fabric.device);
+    const uint32_t tunnel = device_index(ingress_tunnel.device);
     if (std::exchange(wanted_settings_.tunnel_index, tunnel) != tunnel) {
       for (const Device& one : hooks.devices()) {
         if (one.ethernet && !one.subnets.empty()) bridge_mac_ = one.mac;
@@ -85,8 +85,8 @@ void Overlay::attach_fabric(const sdk::Fabric& fabric, const std::string& endpoi
   });
 }
 
-void Overlay::detach_fabric(const sdk::Fabric& fabric) {
-  in_namespace(fabric.netns, [&] {
+void Overlay::detach_ingress_tunnel(const sdk::IngressTunnel& ingress_tunnel) {
+  in_namespace(ingress_tunnel.netns, [&] {
     Hooks hooks;
     for (const Device& one : hooks.devices()) hooks.detach(one.index);
   });
@@ -99,7 +99,7 @@ void Overlay::forget(const std::string& endpoint) {
   task_ports_.assign(wanted_ports());
 }
 
-void Overlay::compare(const std::optional<sdk::Fabric>& fabric,
+void Overlay::compare(const std::optional<sdk::IngressTunnel>& ingress_tunnel,
                       std::vector<std::string>& drift) const {
   if (!settings_.holds(0, wanted_settings_)) drift.push_back("map skep_settings was changed");
   if (task_ports_.entries() != wanted_ports()) drift.push_back("map skep_task_ports was changed");
@@ -107,8 +107,8 @@ void Overlay::compare(const std::optional<sdk::Fabric>& fabric,
     if (!trie_.holds(known.owner, known.ranges))
       drift.push_back("map skep_ranges lacks a subnet of endpoint " + endpoint);
   }
-  if (!fabric) return;
-  in_namespace(fabric->netns, [&] {
+  if (!ingress_tunnel) return;
+  in_namespace(ingress_tunnel->netns, [&] {
     Hooks hooks;
     const auto expect = [&](uint32_t device, const char* program) {
       if (hooks.runs(device, Direction::ingress, programs_.descriptor(program))) return;
@@ -116,7 +116,7 @@ void Overlay::compare(const std::optional<sdk::Fabric>& fabric,
       if (const auto name = device_name(device))
         drift.push_back("device " + *name + " lacks the program " + program);
     };
-    expect(device_index(fabric->device), "skep_arrival");
+    expect(device_index(ingress_tunnel->device), "skep_arrival");
     for (const auto& [endpoint, port] : ports_) expect(port.index, "skep_departure");
   });
 }

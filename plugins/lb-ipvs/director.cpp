@@ -45,15 +45,15 @@ void stop_redirects() {
 }
 
 const fs::path& prepared_file(const Director::Place& place) {
-  if (place.is_ingress() || !place.fabric) {
+  if (place.is_ingress() || !place.ingress_tunnel) {
     if (net::is_namespace(place.file)) return place.file;
     fs::remove(place.file);
     // Without any route, IPVS treats every real server's address as a broadcast address.
     net::create_namespace(place.file,
                           [] { net::Netlink(net::LinkGroup()).set_up(kLoopbackIndex); });
-  } else if (!fs::is_symlink(place.file) || fs::read_symlink(place.file) != place.fabric->netns) {
+  } else if (!fs::is_symlink(place.file) || fs::read_symlink(place.file) != place.ingress_tunnel->netns) {
     Director::remove(place.file);
-    fs::create_symlink(place.fabric->netns, place.file);
+    fs::create_symlink(place.ingress_tunnel->netns, place.file);
   }
   return place.file;
 }
@@ -69,7 +69,7 @@ Elements elements_of(const Entries& entries) {
 
 Director::Director(Place place, const Entries& all)
     : place_(std::move(place)), netns_(prepared_file(place_)) {
-  const bool overlay = place_.fabric && !place_.is_ingress();
+  const bool overlay = place_.ingress_tunnel && !place_.is_ingress();
   inside([&] {
     ipvs_.emplace();
     stop_redirects();
@@ -79,10 +79,10 @@ Director::Director(Place place, const Entries& all)
   ipvs_->set_idle_limits(kIdleLimits);
   ipvs_->change(ipvs_->read(), all.table);
   if (overlay) {
-    rules_->install(overlay_tables(*place_.fabric), elements_of(all));
-  } else if (place_.fabric && place_.bridge) {
-    connect_director(netns_.descriptor(), *place_.fabric);
-    rules_.emplace().install(ingress_tables(*place_.fabric, *place_.bridge), elements_of(all));
+    rules_->install(overlay_tables(*place_.ingress_tunnel), elements_of(all));
+  } else if (place_.ingress_tunnel && place_.bridge) {
+    connect_director(netns_.descriptor(), *place_.ingress_tunnel);
+    rules_.emplace().install(ingress_tables(*place_.ingress_tunnel, *place_.bridge), elements_of(all));
   }
 }
 
@@ -167,7 +167,7 @@ std::vector<std::string> Director::drift(const Entries& all) {
   if (!net::is_namespace(place_.file)) add({"the namespace of the IPVS table is missing"});
   inside([&] { add(net::sysctl_drift(director_sysctls(place_))); });
   if (rules_) add(rules_->drift(elements_of(all)));
-  if (rules_ && place_.is_ingress()) add(director_drift(netns_.descriptor(), *place_.fabric));
+  if (rules_ && place_.is_ingress()) add(director_drift(netns_.descriptor(), *place_.ingress_tunnel));
   return sentences;
 }
 

@@ -1,7 +1,7 @@
 // One scope in the kernel: a network namespace with an IPVS table, and the packet path to it.
 //
 // An overlay's table is in the overlay's own namespace. The driver creates a namespace for the
-// published ports, and one for any scope without a fabric, which no packet reaches. Each scope has
+// published ports, and one for any scope without an ingress tunnel, which no packet reaches. Each scope has
 // one file in run_dir: the namespace, or a symbolic link to it. So a later driver can remove a
 // scope that it has never seen. Destroying the object changes nothing in the kernel.
 //
@@ -21,7 +21,7 @@ class Director {
  public:
   struct Place {
     std::filesystem::path file;  // its name is "ingress" for the published ports
-    std::optional<sdk::Fabric> fabric = {};
+    std::optional<sdk::IngressTunnel> ingress_tunnel = {};
     std::optional<sdk::LbEndpoint> bridge = {};  // for ingress
 
     bool is_ingress() const { return file.filename() == kIngressScope; }

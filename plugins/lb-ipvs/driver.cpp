@@ -31,7 +31,7 @@ class IpvsBalancer final : public sdk::BalancerDriver {
             .affinity = true,
             .keep_source = true,
             .draining = true,
-            .needs_fabric = true,
+            .needs_ingress_tunnel = true,
             .port_addresses = true,
             .allow_lists = true};
   }
@@ -64,9 +64,9 @@ class IpvsBalancer final : public sdk::BalancerDriver {
     }
   }
 
-  void fabric_set(const std::string& id, const sdk::Fabric& fabric) override {
+  void ingress_tunnel_set(const std::string& id, const sdk::IngressTunnel& ingress_tunnel) override {
     const std::scoped_lock lock(mutex_);
-    scope(id).set_fabric(fabric);
+    scope(id).set_ingress_tunnel(ingress_tunnel);
   }
 
   void endpoint_attach(const sdk::LbEndpoint& endpoint) override {

@@ -43,12 +43,12 @@ inline uint32_t mask_of(int prefix) {
 }
 
 // `bridge` is the node's own endpoint.
-Tables ingress_tables(const sdk::Fabric& fabric, const sdk::LbEndpoint& bridge);
+Tables ingress_tables(const sdk::IngressTunnel& ingress_tunnel, const sdk::LbEndpoint& bridge);
 
 // Creates or corrects links and routes. `director` is the descriptor of its namespace, borrowed.
-void connect_director(int director, const sdk::Fabric& fabric);
+void connect_director(int director, const sdk::IngressTunnel& ingress_tunnel);
 // One message for each difference that connect_director() would correct.
-std::vector<std::string> director_drift(int director, const sdk::Fabric& fabric);
+std::vector<std::string> director_drift(int director, const sdk::IngressTunnel& ingress_tunnel);
 // Needs no state from connect_director(). Succeeds if already disconnected.
 void disconnect_director();
 

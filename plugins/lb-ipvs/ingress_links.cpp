@@ -126,7 +126,7 @@ int bring_up(net::Netlink& netlink, const std::string& name, const std::string& 
 
 }  // namespace
 
-void connect_director(int director, const sdk::Fabric& fabric) {
+void connect_director(int director, const sdk::IngressTunnel& ingress_tunnel) {
   net::Netlink node(net::link_group("lb-ipvs"));
   net::Netlink inside(director);
   if (!inside.link(kDirectorLink)) {
@@ -137,17 +137,17 @@ void connect_director(int director, const sdk::Fabric& fabric) {
   const int veth = bring_up(node, kVethName, kVethAddress);
   inside.add_default_route(bring_up(inside, kDirectorLink, kDirectorAddress), kVethAddress);
   send_route(node, RTM_NEWROUTE, {kBehindVeth, kDirectorAddress, veth});
-  const int tunnel = link_index(node, fabric.device);
+  const int tunnel = link_index(node, ingress_tunnel.device);
   node.request([&](nl_sock* socket) {
     net::require(
         rtnl_neigh_add(socket, tunnel_neighbour(tunnel).get(), NLM_F_CREATE | NLM_F_REPLACE),
         "the tunnel's neighbour");
   });
-  send_route(node, RTM_NEWROUTE, {kAliasSubnet, kBehindTunnel, tunnel, fabric.address});
+  send_route(node, RTM_NEWROUTE, {kAliasSubnet, kBehindTunnel, tunnel, ingress_tunnel.address});
 }
 
 // A link that goes down, or loses its address, loses its routes.
-std::vector<std::string> director_drift(int director, const sdk::Fabric& fabric) {
+std::vector<std::string> director_drift(int director, const sdk::IngressTunnel& ingress_tunnel) {
   net::Netlink node(net::LinkGroup{});
   if (!node.link(kVethName)) return {std::string("link ") + kVethName + " is missing"};
   std::vector<std::string> drift = net::sysctl_drift(veth_sysctls());
@@ -156,9 +156,9 @@ std::vector<std::string> director_drift(int director, const sdk::Fabric& fabric)
   if (routed_link(kDirectorAddress) == 0 || way_back == 0)
     drift.push_back(std::string("a route over link ") + kVethName + " is missing");
   if (routed_link(kBehindTunnel) == 0)
-    drift.push_back("the route over link " + fabric.device + " is missing");
+    drift.push_back("the route over link " + ingress_tunnel.device + " is missing");
   if (neighbour_link(node) == 0)
-    drift.push_back("the neighbour on link " + fabric.device + " is missing");
+    drift.push_back("the neighbour on link " + ingress_tunnel.device + " is missing");
   return drift;
 }
 

@@ -240,7 +240,7 @@ constexpr const char* kDeviceRules = R"(
     type filter hook ingress device "$tunnel" priority 0
     meta protocol != ip drop
     meta pkttype set host
-    @ll,16,32 0 meta mark set 0  # a reply, which an encrypted fabric has marked
+    @ll,16,32 0 meta mark set 0  # a reply, which an encrypted ingress tunnel has marked
     @ll,16,32 != 0 ip protocol udp ip frag-off 0x4000 ip frag-off set 0
   }
   chain from_director {
@@ -276,20 +276,20 @@ uint32_t udp_port_of(const std::string& device) {
 
 }  // namespace
 
-Tables ingress_tables(const sdk::Fabric& fabric, const sdk::LbEndpoint& bridge) {
+Tables ingress_tables(const sdk::IngressTunnel& ingress_tunnel, const sdk::LbEndpoint& bridge) {
   const std::string& cidr = bridge.addresses.at(0);
   const std::string gateway = cidr.substr(0, cidr.find('/'));
   const int prefix = std::stoi(cidr.substr(gateway.size() + 1));
   const uint32_t mask = mask_of(prefix);
   const sdk::Ipv4Subnet subnet = {sdk::Ipv4Subnet::number_of(gateway).value() & mask, prefix};
   const std::map<std::string, std::string> values = {
-      {"node", fabric.address},
+      {"node", ingress_tunnel.address},
       // A single-node cluster may run on 127.0.0.1, which a container would treat as its own
       // address.
-      {"local_source", fabric.address.starts_with("127.") ? gateway : fabric.address},
-      {"tunnel", fabric.device},
-      {"tunnel_port", std::to_string(udp_port_of(fabric.device))},
-      {"segment_bytes", std::to_string(fabric.mtu - kTcpIpHeaderBytes)},
+      {"local_source", ingress_tunnel.address.starts_with("127.") ? gateway : ingress_tunnel.address},
+      {"tunnel", ingress_tunnel.device},
+      {"tunnel_port", std::to_string(udp_port_of(ingress_tunnel.device))},
+      {"segment_bytes", std::to_string(ingress_tunnel.mtu - kTcpIpHeaderBytes)},
       {"bridge", bridge.interface},
       // The default bridge and net-bridge's user-defined bridges. nftables knows a route's link
       // only by its name.

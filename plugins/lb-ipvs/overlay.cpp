@@ -57,15 +57,15 @@ constexpr const char* kOverlayBridgeRules = R"(
 
 }  // namespace
 
-Tables overlay_tables(const sdk::Fabric& fabric) {
-  net::Netlink netlink(net::NamespaceFile(fabric.netns).descriptor());
-  const std::optional<net::LinkInfo> tunnel = netlink.link(fabric.device);
+Tables overlay_tables(const sdk::IngressTunnel& ingress_tunnel) {
+  net::Netlink netlink(net::NamespaceFile(ingress_tunnel.netns).descriptor());
+  const std::optional<net::LinkInfo> tunnel = netlink.link(ingress_tunnel.device);
   for (const net::LinkInfo& link : netlink.links()) {
     if (!tunnel || link.index != tunnel->master) continue;
     return {{"ip", admission_rules() + kOverlayIpRules},
             {"bridge", filled(kOverlayBridgeRules, {{"bridge_mac", link.mac}})}};
   }
-  throw sdk::Failure(SKEP_E_UNAVAILABLE, "link " + fabric.device + " is not a port of a bridge");
+  throw sdk::Failure(SKEP_E_UNAVAILABLE, "link " + ingress_tunnel.device + " is not a port of a bridge");
 }
 
 std::set<std::string> ranges_behind(const sdk::LbEndpoint& endpoint) {

@@ -16,8 +16,8 @@
 
 namespace skep::lb_ipvs {
 
-// Looks for the bridge in the fabric's namespace. Throws sdk::Failure.
-Tables overlay_tables(const sdk::Fabric& fabric);
+// Looks for the bridge in the ingress tunnel's namespace. Throws sdk::Failure.
+Tables overlay_tables(const sdk::IngressTunnel& ingress_tunnel);
 
 // The ranges, as CIDRs, that a task reaches through this endpoint: an overlay may have several
 // subnets. None if the task is gone. Throws sdk::Failure.

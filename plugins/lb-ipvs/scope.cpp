@@ -24,16 +24,16 @@ Scope::Scope(std::filesystem::path file, std::string scheduler)
       scheduler_(std::move(scheduler)),
       translator_({place_.is_ingress(), scheduler_}) {}
 
-void Scope::set_fabric(const sdk::Fabric& fabric) {
+void Scope::set_ingress_tunnel(const sdk::IngressTunnel& ingress_tunnel) {
   const std::string kind = place_.is_ingress() ? "vxlan-external" : "vxlan-bridged";
-  if (fabric.kind != kind) {
+  if (ingress_tunnel.kind != kind) {
     throw sdk::Failure(SKEP_E_PRECONDITION,
-                       "lb-ipvs needs a fabric of kind " + kind + ", not " + fabric.kind);
+                       "lb-ipvs needs an ingress tunnel of kind " + kind + ", not " + ingress_tunnel.kind);
   }
-  if (!place_.is_ingress() && fabric.netns.empty())
+  if (!place_.is_ingress() && ingress_tunnel.netns.empty())
     throw sdk::Failure(SKEP_E_PRECONDITION, "lb-ipvs needs an overlay in a namespace of its own");
-  if (std::exchange(place_.fabric, fabric) == fabric) return;
-  translator_ = Translator({place_.is_ingress(), scheduler_, fabric.address});
+  if (std::exchange(place_.ingress_tunnel, ingress_tunnel) == ingress_tunnel) return;
+  translator_ = Translator({place_.is_ingress(), scheduler_, ingress_tunnel.address});
   for (auto& [id, service] : services_)
     service.entries = translator_.entries_of(service.applied, networks_);
   rebuild();

@@ -1,6 +1,6 @@
 // One scope's desired state, and the director that implements it in the kernel.
 //
-// A delta is applied to the driver's cached state. A full state, a new fabric, and the first call
+// A delta is applied to the driver's cached state. A full state, a new ingress tunnel, and the first call
 // after a failure rebuild the director from the kernel's actual state. Nothing is touched before
 // the first full state, so an earlier driver's entries serve until then.
 //
@@ -16,7 +16,7 @@ class Scope {
  public:
   Scope(std::filesystem::path file, std::string scheduler);
 
-  void set_fabric(const sdk::Fabric& fabric);
+  void set_ingress_tunnel(const sdk::IngressTunnel& ingress_tunnel);
   // Every task on an overlay's bridge is served, so a task's endpoint is only remembered.
   void attach(const sdk::LbEndpoint& endpoint);
   void detach(const std::string& endpoint);

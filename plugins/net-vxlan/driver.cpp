@@ -243,7 +243,7 @@ class VxlanDriver final : public sdk::NetworkDriver {
     return wireguard_namespace_->key(name);
   }
 
-  sdk::Fabric fabric(const std::string& id) override {
+  sdk::IngressTunnel ingress_tunnel(const std::string& id) override {
     const Network network = known_network(id);
     const NetworkSettings& settings = network.settings;
     const std::string own =
@@ -322,9 +322,9 @@ class VxlanDriver final : public sdk::NetworkDriver {
     keep_only_tunnel(sandbox ? *sandbox : *node_, settings.device(), settings.device_tunnel());
   }
 
-  static net::LinkSpec fabric_spec(const NetworkSettings& ingress) {
+  static net::LinkSpec ingress_tunnel_spec(const NetworkSettings& ingress) {
     net::LinkSpec spec{ingress.device(), ingress.mtu};
-    if (ingress.encryption) spec.ingress = WireguardVeth::fabric_filter();
+    if (ingress.encryption) spec.ingress = WireguardVeth::ingress_tunnel_filter();
     return spec;
   }
 
@@ -338,7 +338,7 @@ class VxlanDriver final : public sdk::NetworkDriver {
                     .mtu = settings.mtu,
                     .group = group_,
                     .external = true,
-                    .ingress = fabric_spec(settings).ingress});
+                    .ingress = ingress_tunnel_spec(settings).ingress});
     } else {
       Sandbox::create(path_of(settings.id));
       if (!sandbox) sandbox = std::make_shared<Sandbox>(path_of(settings.id));
@@ -405,7 +405,7 @@ class VxlanDriver final : public sdk::NetworkDriver {
     const NetworkSettings& settings = network.settings;
     const std::string device = settings.device();
     if (settings.is_ingress()) {
-      if (net::LinkSnapshot(*node_).compare(fabric_spec(settings), "VXLAN " + device, drift))
+      if (net::LinkSnapshot(*node_).compare(ingress_tunnel_spec(settings), "VXLAN " + device, drift))
         compare_tunnel(*node_, device, settings.device_tunnel(), drift);
     } else if (in_kernel(settings)) {
       network.sandbox->compare(settings, joined_.select(Sandbox::pair_of(settings, endpoint)),

@@ -31,7 +31,7 @@ std::map<int64_t, std::string> PortReservations::reserve(const std::map<int64_t,
   std::set<std::string> names;
   for (const auto& [port, kind] : ports) {
     const std::string name =
-        (kind == Kind::fabric ? "f" : "o") + std::to_string(port) + "-" + std::to_string(id_);
+        (kind == Kind::ingress_tunnel ? "f" : "o") + std::to_string(port) + "-" + std::to_string(id_);
     names.insert(name);
     try {
       ensure_vxlan(node_, home,
@@ -39,7 +39,7 @@ std::map<int64_t, std::string> PortReservations::reserve(const std::map<int64_t,
                     .tunnel = {id_, port, "127.0.0.1"},
                     .mtu = kAnyMtu,
                     .netns = file.descriptor(),
-                    .external = kind == Kind::fabric});
+                    .external = kind == Kind::ingress_tunnel});
     } catch (const sdk::Failure& failure) {
       // EXISTS: another VXLAN has this port and id, so the socket is the kernel's.
       if (failure.code() != SKEP_E_EXISTS) failures[port] = failure.what();
@@ -139,7 +139,7 @@ void TunnelGuard::save() {
 }
 
 void TunnelGuard::protect(const sdk::Tunnel& tunnel) {
-  ports_[tunnel.port] = tunnel.id == 0 ? PortReservations::Kind::fabric : PortReservations::Kind::overlay;
+  ports_[tunnel.port] = tunnel.id == 0 ? PortReservations::Kind::ingress_tunnel : PortReservations::Kind::overlay;
   holders_.avoid(tunnel.id);
   write();
 }
@@ -153,7 +153,7 @@ void TunnelGuard::reserve_ports() {
   std::map<int64_t, PortReservations::Kind> ports = ports_;
   if (const int64_t shared = shared_port_.port()) {
     ports.emplace(shared, PortReservations::Kind::overlay);
-    ports.emplace(shared + 1, PortReservations::Kind::fabric);
+    ports.emplace(shared + 1, PortReservations::Kind::ingress_tunnel);
   }
   unbound_ = holders_.reserve(ports);
 }

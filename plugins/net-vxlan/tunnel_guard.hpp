@@ -42,7 +42,7 @@ namespace skep::net_vxlan {
 class PortReservations {
  public:
   // The two kinds of VXLAN, which can't share a socket.
-  enum class Kind { overlay, fabric };
+  enum class Kind { overlay, ingress_tunnel };
 
   // `path` is the namespace's file.
   explicit PortReservations(std::string path) : path_(std::move(path)), node_(net::LinkGroup()) {}

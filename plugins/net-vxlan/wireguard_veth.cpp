@@ -120,7 +120,7 @@ bool has_routing_rules(net::Netlink& node) {
 
 // Passes packets whose mark is an address in 241.0.0.0/16. Versions of nft write the mark in
 // different byte orders, so both are accepted.
-net::FrameFilter WireguardVeth::fabric_filter() {
+net::FrameFilter WireguardVeth::ingress_tunnel_filter() {
   constexpr auto kMarkAt = static_cast<uint32_t>(SKF_AD_OFF + SKF_AD_MARK);
   return {BPF_STMT(BPF_LD | BPF_W | BPF_ABS, kMarkAt),
           BPF_STMT(BPF_ALU | BPF_RSH | BPF_K, 16),

@@ -24,7 +24,7 @@ class WireguardVeth {
 
   // A filter for packets that arrive on the ingress tunnel's device. It passes only what came
   // through the WireGuard veth.
-  static net::FrameFilter fabric_filter();
+  static net::FrameFilter ingress_tunnel_filter();
 
   // `wireguard_namespace` is the path of the WireGuard namespace, which must exist for build() and compare().
   WireguardVeth(net::LinkGroup owner, std::string wireguard_namespace);

@@ -216,7 +216,7 @@ LOCK_SLOT(skep_network_1, list, 64);
 LOCK_SLOT(skep_network_1, peers_apply, 72);
 LOCK_SLOT(skep_network_1, nodes_apply, 80);
 LOCK_SLOT(skep_network_1, vips_apply, 88);
-LOCK_SLOT(skep_network_1, fabric, 96);
+LOCK_SLOT(skep_network_1, ingress_tunnel, 96);
 LOCK_SLOT(skep_network_1, key, 104);
 LOCK_SLOT(skep_network_1, reach, 112);
 
@@ -236,7 +236,7 @@ LOCK_SLOT(skep_lb_1, dump, 40);
 LOCK_SLOT(skep_lb_1, check, 48);
 LOCK_SLOT(skep_lb_1, stats, 56);
 LOCK_SLOT(skep_lb_1, release, 64);
-LOCK_SLOT(skep_lb_1, fabric_set, 72);
+LOCK_SLOT(skep_lb_1, ingress_tunnel_set, 72);
 
 /* ---- skep/volume.h */
 

@@ -47,7 +47,7 @@ def routed(cluster):
     for node, peer, own, other, beyond in ((a, b, 1, 2, container), (b, a, 2, 1, CLIENT)):
         # These two forbid this path.
         node.run("set -- $(nft list tables | grep skep_bridge); nft delete chain $2 $3 forward; nft flush chain $2 $3 forgers")
-        # Like the fabric, this tunnel has no UDP checksum and is not tracked.
+        # Like the ingress tunnel, this tunnel has no UDP checksum and is not tracked.
         node.run(f"""ip link add routed up mtu 1450 type vxlan id 1 dstport 4800 remote {peer.address} noudpcsum
             ip address add 10.9.0.{own}/24 dev routed; ip route add {beyond} via 10.9.0.{other}
             nft 'table ip routed {{

@@ -66,7 +66,7 @@ awaitable<void> make_fuzzed_call(uint8_t choice) {
     case 20: co_await network.key(""); break;
     case 21: co_await network.reach({}); break;
     case 22: co_await balancer.stats(""); break;
-    case 23: co_await balancer.fabric_set("", fuzzed_reply); break;
+    case 23: co_await balancer.ingress_tunnel_set("", fuzzed_reply); break;
     case 24: co_await volume.list(1, ""); break;
     case 25: co_await volume.remove("", fuzzed_reply, {}); break;
     case 26: co_await volume.publish({}); break;

@@ -12,7 +12,7 @@ overlay() { nsenter --net=$OVERLAY "$@"; }
 task() { nsenter --net=$TASK "$@"; }
 first() { grep -om1 "$1[0-9a-f_]*"; }
 vxlan() { overlay ip link | first skx; }
-fabric() { ip link | first skx; }
+ingress_tunnel() { ip link | first skx; }
 port() { "$@" ip link | first skv; }
 table() { nft list tables | grep -m1 skep_$1; }
 map_of() {
@@ -52,8 +52,8 @@ KINDS = {
     "overlay unmounted": ("umount -l $OVERLAY", r"namespace \S+ is missing"),
     "virtual IP deleted": ("overlay ip address del $VIP/32 dev br0", r"virtual IP \S+ is missing"),
     "virtual IP stray": ("overlay ip address add 10.9.9.9/32 dev br0", "10.9.9.9 belongs to no service"),
-    "fabric down": ("ip link set $(fabric) down", r"VXLAN \S+ is down"),
-    "fabric deleted": ("ip link del $(fabric)", "skep_tunnel is gone|VXLAN .* is missing"),
+    "ingress tunnel down": ("ip link set $(ingress_tunnel) down", r"VXLAN \S+ is down"),
+    "ingress tunnel deleted": ("ip link del $(ingress_tunnel)", "skep_tunnel is gone|VXLAN .* is missing"),
     "bridge down": ("ip link set skep0 down", "bridge skep0 is down"),
     "bridge deleted": ("ip link del skep0", "bridge skep0 is missing"),
     "bridge's MAC wrong": ("ip link set skep0 address 02:00:00:00:00:01", "bridge skep0 has MAC"),
@@ -76,7 +76,7 @@ KINDS = {
     "task's default route deleted": ("task ip route del default", "lacks the default route"),
     "bridge's IPv6 on": ("echo 0 >/proc/sys/net/ipv6/conf/skep0/disable_ipv6", "bridge skep0 has IPv6 on"),
     "port's IPv6 on": ("echo 0 >/proc/sys/net/ipv6/conf/$(port)/disable_ipv6", "link skv.* has IPv6 on"),
-    "fabric's IPv6 on": ("echo 0 >/proc/sys/net/ipv6/conf/$(fabric)/disable_ipv6", r"VXLAN \S+ has IPv6 on"),
+    "ingress tunnel's IPv6 on": ("echo 0 >/proc/sys/net/ipv6/conf/$(ingress_tunnel)/disable_ipv6", r"VXLAN \S+ has IPv6 on"),
     "task's IPv6 on": ("echo 0 | task tee /proc/sys/net/ipv6/conf/all/disable_ipv6", "interface eth1 .* has IPv6 on"),
     "masquerading flushed": ("nft flush $(table bridge)", "table ip skep_bridge"),
     "tunnel's table deleted": ("nft delete $(table vxlan)", "table inet skep_vxlan"),

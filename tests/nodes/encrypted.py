@@ -62,7 +62,7 @@ def wait_for_repair(node):
     eventually(lambda: Node(node).skep("net check", check=False), containing("No differences on"))
 
 
-def wait_for_encrypted_fabrics():
+def wait_for_encrypted_ingress_tunnels():
     for node in all_nodes():
         eventually(lambda: node.run("ip link show type vxlan"), containing("mtu 1370"))
 

@@ -345,7 +345,7 @@ def test_a_checksum_that_is_left_to_the_device_opens_no_tunnel(bridge_netfilter)
     from_port = changed_late(thief.bridge, node1.address, port=8053, at=0)
     expect_arrivals(far.namespace, {"from another port"}, {
         "from the tunnel's port": to_port(TUNNEL_PORT, from_port),
-        "from the fabric's port": to_port(TUNNEL_PORT + 1, from_port),
+        "from the ingress tunnel's port": to_port(TUNNEL_PORT + 1, from_port),
         "from another port": to_port(TUNNEL_PORT + 2, from_port)})
 
 

@@ -8,7 +8,7 @@ SPDX-License-Identifier: Apache-2.0
 import pytest
 
 import images
-from encrypted import WIREGUARD, Capture, offer_wireguard, wait_for_encrypted_fabrics, wait_for_repair
+from encrypted import WIREGUARD, Capture, offer_wireguard, wait_for_encrypted_ingress_tunnels, wait_for_repair
 from harness import after, eventually, needs, node1, node2
 from traffic import OUTSIDE, converged, socket_in
 
@@ -64,7 +64,7 @@ def test_clients_use_their_servers_and_the_underlay_shows_nothing():
 @after(test_clients_use_their_servers_and_the_underlay_shows_nothing)
 def test_a_client_outside_causes_no_fragments():
     node1.skep("swarm update --encrypt-networks")
-    wait_for_encrypted_fabrics()
+    wait_for_encrypted_ingress_tunnels()
     wait_for_repair(1)
     with Capture() as capture:
         through_the_port()

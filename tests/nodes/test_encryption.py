@@ -15,7 +15,7 @@ from subprocess import STDOUT
 import pytest
 
 from encrypted import (IN_KERNEL, PORT, WIREGUARD, Capture, Chatter, datagram_frame, forge, in_wireguard_namespace, listener, mac_of,
-                       mtu_of, offer_wireguard, private_key, received_until, send, wait_for_encrypted_fabrics,
+                       mtu_of, offer_wireguard, private_key, received_until, send, wait_for_encrypted_ingress_tunnels,
                        wait_for_repair, wrong_overlay)
 from harness import SKEP, Node, after, containing, eventually, needs, node1, node2, node_numbers, run
 from traffic import OUTSIDE, OUTSIDE_ADDRESS, converged, socket_in, wrong_port
@@ -158,7 +158,7 @@ def test_one_setting_encrypts_running_tasks_and_published_ports():
     assert "Encrypt Networks: true" in node1.skep("info"), "the setting in `info`"
     eventually(lambda: "the encryption of all networks was switched on" in node1.log.read_text())
     eventually(lambda: [mtu_of(one, "open0") for one in tasks], [1370, 1370])
-    wait_for_encrypted_fabrics()
+    wait_for_encrypted_ingress_tunnels()
     eventually(lambda: wrong_port(8080, tasks), "")
     with Capture(b"mesh-marker") as capture, listener(tasks[1]) as peer:
         large = b"mesh-marker".ljust(1450)  # more than fits

@@ -19,7 +19,7 @@ REPAIR_S = 10
 ROUNDS = (
     ("neighbour deleted", "frontends flushed", "bridge down"),
     ("VXLAN deleted", "task's address deleted", "masquerading flushed"),
-    ("uplink's filter removed", "fabric deleted", "overlay's port unplugged"),
+    ("uplink's filter removed", "ingress tunnel deleted", "overlay's port unplugged"),
     ("tunnel's nodes flushed", "forwarding entry deleted", "virtual IP deleted"),
     ("bridge deleted", "overlay's port deleted", "forwarding off"),
 )

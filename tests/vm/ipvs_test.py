@@ -212,7 +212,7 @@ class PublishedPorts(Ipvs, published_ports_test.PublishedPorts):
         self.assertEqual(self.drift(), [])
 
     def test_damage_to_the_node_is_named_and_repaired(self):
-        tunnel = self.node.fabric["device"]
+        tunnel = self.node.ingress_tunnel["device"]
         self.expect_repair(self.node.run, {"nft delete table ip skep_ipvs": "is missing",
                                            "nft flush chain netdev skep_ipvs arrivals": "other rules",
                                            "nft flush map ip skep_ipvs nodes": "other elements",
@@ -262,7 +262,7 @@ class VirtualIps(Ipvs, virtual_ips_test.VirtualIps):
     def shares(self, scheduler, tasks, draining=()):
         """How 8 connections, which stay open, are spread. The first backend has the weight 3."""
         self.node.restart_balancer(scheduler=scheduler)
-        self.node.balancer("fabric_set", scope="overlay", fabric=self.node.vxlan("fabric", network="overlay"))
+        self.node.balancer("ingress_tunnel_set", scope="overlay", ingress_tunnel=self.node.vxlan("ingress_tunnel", network="overlay"))
         backends = cluster.backends("overlay", tasks, draining)
         backends[0]["weight"] = 3
         self.node.balancer.replace("apply", [{"service": "web", "vips": [cluster.VIP], "ports": [],

@@ -17,7 +17,7 @@ constexpr int kClientHost = 10;
 constexpr int kBackendHosts[] = {11, 12, 13};
 
 constexpr uint16_t kPublishedPort = 8'080;
-constexpr int kFabricMtu = 1'450;
+constexpr int kIngressTunnelMtu = 1'450;
 
 std::string testbed_address(int host) {
   return fmt::format("10.214.0.{}", host);
@@ -42,7 +42,7 @@ Result<Station> plug_task(const Run& run, const std::string& bridge_netns, int h
                                 "link set eth0 up mtu {}\n"
                                 "address add {}/24 dev eth0\n"
                                 "route add default via {}",
-                                kFabricMtu, testbed_address(host), testbed_address(kGatewayHost))));
+                                kIngressTunnelMtu, testbed_address(host), testbed_address(kGatewayHost))));
   return Station{netns, testbed_address(host)};
 }
 
@@ -69,8 +69,8 @@ json task_endpoint(const std::string& scope, const Station& task, int host) {
           {"interface", "eth0"}, {"addresses", {task.address + "/24"}}, {"mac", testbed_mac(host)}};
 }
 
-json fabric_of_kind(const char* kind) {
-  return {{"kind", kind}, {"device", "fabric"}, {"address", kNodeAddress}, {"mtu", kFabricMtu}};
+json ingress_tunnel_of_kind(const char* kind) {
+  return {{"kind", kind}, {"device", "ingress_tunnel"}, {"address", kNodeAddress}, {"mtu", kIngressTunnelMtu}};
 }
 
 }  // namespace
@@ -90,15 +90,15 @@ Result<Testbed> virtual_ip_testbed(const Run& run, const json& capabilities) {
     bed.endpoints.push_back(task_endpoint(bed.scope, bed.backends[i], kBackendHosts[i]));
   }
   SKEP_TRY(run_ip(overlay, fmt::format("address add {}/32 dev br0", bed.address)));
-  if (!capabilities.value("needs_fabric", false)) return bed;
+  if (!capabilities.value("needs_ingress_tunnel", false)) return bed;
 
   SKEP_TRY(run_ip(kNodeNetns, fmt::format("address add {0}/32 dev lo\n"
-                                          "link add fabric mtu {1} netns \"{2}\" type vxlan "
+                                          "link add ingress_tunnel mtu {1} netns \"{2}\" type vxlan "
                                           "id 4096 local {0} dstport 4789 nolearning proxy",
-                                          kNodeAddress, kFabricMtu, overlay)));
-  SKEP_TRY(run_ip(overlay, "link set fabric up master br0"));
-  bed.fabric = fabric_of_kind("vxlan-bridged");
-  bed.fabric["netns"] = overlay;
+                                          kNodeAddress, kIngressTunnelMtu, overlay)));
+  SKEP_TRY(run_ip(overlay, "link set ingress_tunnel up master br0"));
+  bed.ingress_tunnel = ingress_tunnel_of_kind("vxlan-bridged");
+  bed.ingress_tunnel["netns"] = overlay;
   return bed;
 }
 
@@ -117,13 +117,13 @@ Result<Testbed> published_port_testbed(const Run& run, const json& capabilities)
                            {"endpoint", "node"},
                            {"interface", "br0"},
                            {"addresses", {testbed_address(kGatewayHost) + "/24"}}});
-  if (!capabilities.value("needs_fabric", false)) return bed;
+  if (!capabilities.value("needs_ingress_tunnel", false)) return bed;
 
   SKEP_TRY(
       run_ip(kNodeNetns,
-             fmt::format("link add fabric up mtu {} type vxlan external dstport 4790 nolearning",
-                         kFabricMtu)));
-  bed.fabric = fabric_of_kind("vxlan-external");
+             fmt::format("link add ingress_tunnel up mtu {} type vxlan external dstport 4790 nolearning",
+                         kIngressTunnelMtu)));
+  bed.ingress_tunnel = ingress_tunnel_of_kind("vxlan-external");
   return bed;
 }
 

@@ -108,7 +108,7 @@ class TrafficRun {
     run_.when("the service was upserted unchanged");
     SKEP_TRY(apply(generation_));
     SKEP_TRY(check_held_flows());
-    run_.when("fabric, endpoints and the full state were sent again");
+    run_.when("ingress tunnel, endpoints and the full state were sent again");
     SKEP_TRY(tell_everything());
     SKEP_TRY(check_held_flows());
     const Outcome checked = driver_.call(lb("check"), {{"scope", bed_.scope}});
@@ -217,9 +217,9 @@ class TrafficRun {
   }
 
   Status tell_everything() {
-    if (!bed_.fabric.is_null()) {
-      const json request{{"scope", bed_.scope}, {"fabric", bed_.fabric}};
-      SKEP_TRY(run_.ok(driver_.call(lb("fabric_set"), request)));
+    if (!bed_.ingress_tunnel.is_null()) {
+      const json request{{"scope", bed_.scope}, {"ingress_tunnel", bed_.ingress_tunnel}};
+      SKEP_TRY(run_.ok(driver_.call(lb("ingress_tunnel_set"), request)));
     }
     for (const json& endpoint : bed_.endpoints) {
       SKEP_TRY(run_.ok(driver_.call(lb("endpoint_attach"), endpoint)));

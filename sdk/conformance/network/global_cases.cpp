@@ -116,26 +116,26 @@ Status virtual_ips_refuse(Run& run, GlobalNode& near, GlobalNode&) {
   return run.that(!refuses(kPacketSilence), "no answer from a removed virtual IP", "a refusal");
 }
 
-Status check_fabric(Run& run, GlobalNode& node, const std::string& id) {
-  const Outcome fabric = node.driver.call(network("fabric"), {{"network", id}});
-  SKEP_TRY(run.ok(fabric));
-  SKEP_TRY(run.that(fabric.text("address") == node.address, "the address " + node.address, fabric));
-  return inside_netns(fabric.reply.value("netns", kNodeNetns), [&] {
-    return run.that(std::ranges::count(interfaces_here(), fabric.text("device")) == 1,
-                    "a device that exists in that namespace", fabric);
+Status check_ingress_tunnel(Run& run, GlobalNode& node, const std::string& id) {
+  const Outcome ingress_tunnel = node.driver.call(network("ingress_tunnel"), {{"network", id}});
+  SKEP_TRY(run.ok(ingress_tunnel));
+  SKEP_TRY(run.that(ingress_tunnel.text("address") == node.address, "the address " + node.address, ingress_tunnel));
+  return inside_netns(ingress_tunnel.reply.value("netns", kNodeNetns), [&] {
+    return run.that(std::ranges::count(interfaces_here(), ingress_tunnel.text("device")) == 1,
+                    "a device that exists in that namespace", ingress_tunnel);
   });
 }
 
-Status fabrics_exist(Run& run, GlobalNode& near, GlobalNode&) {
-  SKEP_TRY(check_fabric(run, near, near.net.id));
+Status ingress_tunnels_exist(Run& run, GlobalNode& near, GlobalNode&) {
+  SKEP_TRY(check_ingress_tunnel(run, near, near.net.id));
   json ingress = with_tunnel(network_request(run, 1), 1);
   ingress["ingress"] = true;
   ingress["tunnel"] = {{"id", 0}, {"port", 4790}, {"local", near.address}};
   const json of_ingress{{"network", ingress.at("network")}};
   SKEP_TRY(run.ok(near.driver.call(network("create"), ingress)));
-  SKEP_TRY(check_fabric(run, near, ingress.at("network")));
+  SKEP_TRY(check_ingress_tunnel(run, near, ingress.at("network")));
   SKEP_TRY(run.ok(near.driver.call(network("remove"), of_ingress)));
-  return run.fails(near.driver.call(network("fabric"), of_ingress), {SKEP_E_NOTFOUND});
+  return run.fails(near.driver.call(network("ingress_tunnel"), of_ingress), {SKEP_E_NOTFOUND});
 }
 
 Status entries_outlive_the_driver(Run& run, GlobalNode& near, GlobalNode& far) {
@@ -242,9 +242,9 @@ std::vector<Case> network_global_cases() {
           "vips",
           {"network.h vips_apply", "a virtual IP refuses the connections that no balancer took"},
           virtual_ips_refuse),
-      global_case("fabric",
-                  {"network.h fabric", "the fabric is a device of this node, with its address"},
-                  fabrics_exist),
+      global_case("ingress-tunnel",
+                  {"network.h ingress_tunnel", "the ingress tunnel is a device of this node, with its address"},
+                  ingress_tunnels_exist),
       global_case("reach",
                   {"network.h reach", "a probe namespace answers probes, also while its driver is down"},
                   probe_namespaces_answer),

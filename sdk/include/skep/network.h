@@ -48,7 +48,7 @@ extern "C" {
  *                           another address moves the tunnel there. */
 
 /* How an encrypted network's packets travel: between the nodes' inner addresses. Peers' nodes and
- * the fabric have inner addresses, which are in 241.0.0.0/16; the driver may also use 241.1.0.0/16.
+ * the ingress tunnel have inner addresses, which are in 241.0.0.0/16; the driver may also use 241.1.0.0/16.
  * Object Encryption:
  *   address  ipv4  This node's inner address.
  *   port     port  UDP, of the encrypted packets; the same on every node. */
@@ -86,8 +86,8 @@ extern "C" {
  *   tunnel_ports?   [port]            The UDP ports of its tunnels. Containers must not reach them,
  *                                     even while this node has no network. Default: those of this
  *                                     node's networks.
- *   shared_port?    int 1..65534 = 0  It also takes the fabric's packets on this UDP port, the one
- *                                     before the fabric's, and may send them there
+ *   shared_port?    int 1..65534 = 0  It also takes the ingress tunnel's packets on this UDP port, the one
+ *                                     before the ingress tunnel's, and may send them there
  *                                     (docs/drivers/tunnel.md). The same in all entries that have
  *                                     it.
  *   public_key?     text              From that node's call of key. Without a key that the driver
@@ -123,7 +123,7 @@ typedef struct skep_network_1 {
    *   mtu?           mtu = 0          Default: the driver chooses.
    *   options?       map              The user's driver-specific --opt values.
    *   ingress?       bool             The ingress network: it has no endpoints, and creating it
-   *                                   creates the fabric.
+   *                                   creates the ingress tunnel.
    *   tunnel?        Tunnel
    *   more_subnets?  [NetworkSubnet]  An endpoint's address may be in any subnet, and it reaches
    *                                   the endpoints and virtual IPs of all.
@@ -275,7 +275,7 @@ typedef struct skep_network_1 {
    *
    * Request:
    *   network  id
-   * Reply Fabric:
+   * Reply IngressTunnel:
    *   kind     text 1..  "vxlan-external", of the ingress network: the device sends any packet of
    *                      up to mtu bytes from this address, and the sender chooses node and tunnel
    *                      id. "vxlan-bridged", of an overlay: each endpoint is a veth whose other
@@ -288,7 +288,7 @@ typedef struct skep_network_1 {
    * Errors:
    *   NOTFOUND  there is no such network
    * [reads network] [10 s] [optional] */
-  skep_call fabric;
+  skep_call ingress_tunnel;
 
   /* Returns the public half of the node's key; for the capability "encryption". The host calls it
    * before it creates an encrypted network, and every few seconds.

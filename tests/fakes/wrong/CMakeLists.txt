@@ -112,6 +112,6 @@ foreach(mistake
     only-claims-weights second-attach-detaches allows-everybody excepts-nothing opens-closed-ports)
   wrong_driver(ebpf ${mistake})
 endforeach()
-foreach(mistake never-removes invents-a-fabric reaches-nobody has-one-key adopts-nothing)
+foreach(mistake never-removes invents-an-ingress-tunnel reaches-nobody has-one-key adopts-nothing)
   wrong_driver(vxlan ${mistake})
 endforeach()

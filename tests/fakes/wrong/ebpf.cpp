@@ -39,7 +39,7 @@ const skep_instance* make(const skep_host* host) {
     misapply(SKEP_LB_1, "weight", "ignored");
     misapply(SKEP_LB_1, "wrr", "maglev");
     Tampered::pretend<skep_base_1, &skep_base_1::capabilities>(SKEP_BASE_1, R"({
-      "ingress": true, "east_west": true, "needs_fabric": true, "protocols": ["udp"],
+      "ingress": true, "east_west": true, "needs_ingress_tunnel": true, "protocols": ["udp"],
       "weights": true})");
   }
   if (wrong("second-attach-detaches")) {

@@ -17,8 +17,8 @@ const skep_instance* make(const skep_host* host) {
     Tampered::misread<Table, &Table::nodes_apply>(SKEP_NETWORK_1, "remove", "ignored");
     Tampered::misread<Table, &Table::vips_apply>(SKEP_NETWORK_1, "remove", "ignored");
   }
-  if (wrong("invents-a-fabric")) {
-    Tampered::pretend<Table, &Table::fabric>(SKEP_NETWORK_1, R"({
+  if (wrong("invents-an-ingress-tunnel")) {
+    Tampered::pretend<Table, &Table::ingress_tunnel>(SKEP_NETWORK_1, R"({
       "kind": "vxlan-external", "device": "none", "address": "192.0.2.1", "mtu": 1450})");
   }
   if (wrong("reaches-nobody")) {

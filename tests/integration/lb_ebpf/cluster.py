@@ -131,7 +131,7 @@ class Node(Namespace):
         self.bridge("create", network="bridge", name="bridge")
         self.vxlan("create", network="ingress", name="ingress", subnet="10.0.0.0/24", gateway="10.0.0.1", ingress=True,
                    tunnel={"id": 0, "port": 4790, "local": self.address})
-        self.fabric = self.vxlan("fabric", network="ingress")
+        self.ingress_tunnel = self.vxlan("ingress_tunnel", network="ingress")
 
     def restart_balancer(self, **config):
         self.balancer.process.kill()
@@ -139,7 +139,7 @@ class Node(Namespace):
         self.balancer = Driver(self, self.balancer.folder.name, **config)
 
     def serve_ports(self, services):
-        self.balancer("fabric_set", scope="ingress", fabric=self.fabric)
+        self.balancer("ingress_tunnel_set", scope="ingress", ingress_tunnel=self.ingress_tunnel)
         self.balancer("endpoint_attach", scope="ingress", endpoint="node", interface="skep0",
                       addresses=["172.30.0.1/16"])
         self.balancer.replace("apply", services, scope="ingress")
@@ -149,7 +149,7 @@ class Node(Namespace):
         self.serve_ports([{"service": "web", "ports": ports, "backends": backends("bridge", tasks, draining)}])
 
     def serve_vip(self, tasks, draining=()):
-        self.balancer("fabric_set", scope="overlay", fabric=self.vxlan("fabric", network="overlay"))
+        self.balancer("ingress_tunnel_set", scope="overlay", ingress_tunnel=self.vxlan("ingress_tunnel", network="overlay"))
         service = {"service": "web", "vips": [VIP], "ports": [], "backends": backends("overlay", tasks, draining)}
         self.balancer.replace("apply", [service], scope="overlay")
 
@@ -169,7 +169,7 @@ class Task(Namespace):
     def place(self, network):
         endpoint = self.endpoints[network]
         return {"address": endpoint["address"].split("/")[0], "mac": endpoint["mac"],
-                "node_address": self.node.fabric["address"]}
+                "node_address": self.node.ingress_tunnel["address"]}
 
     def attach(self, scope="overlay"):
         self.node.balancer("endpoint_attach", scope=scope, endpoint=self.name, netns=self.path, interface="eth1",

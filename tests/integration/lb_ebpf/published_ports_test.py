@@ -114,8 +114,8 @@ class PublishedPorts(Balancing, unittest.TestCase):
                     self.assertTrue(echoes(connection, 100_000 if kind == TCP else 1400))
 
     def test_a_single_node_may_have_a_loopback_address(self):
-        self.addCleanup(self.node.fabric.update, address=self.node.address)
-        self.node.fabric["address"] = "127.0.0.1"
+        self.addCleanup(self.node.ingress_tunnel.update, address=self.node.address)
+        self.node.ingress_tunnel["address"] = "127.0.0.1"
         self.node.publish([self.near])
         self.assertEqual(who(self.connect(TCP)), (self.near.name, CLIENT))
         self.assertEqual(who(self.node.connect("127.0.0.1", 8080)), (self.near.name, "172.30.0.1"))
@@ -171,7 +171,7 @@ class PublishedPorts(Balancing, unittest.TestCase):
 
     def test_segments_fit_into_the_tunnel(self):
         segment_bytes = self.connect(TCP).getsockopt(socket.IPPROTO_TCP, socket.TCP_MAXSEG)
-        self.assertLessEqual(segment_bytes + 40, self.node.fabric["mtu"])
+        self.assertLessEqual(segment_bytes + 40, self.node.ingress_tunnel["mtu"])
 
     def test_a_backend_learns_of_a_narrow_link_on_the_way_to_its_client(self):
         distant = Namespace()

@@ -22,7 +22,7 @@ class Repair(unittest.TestCase):
             serve(task)
         self.far.node.publish([self.near], draining=[self.far])
         self.repeat_calls()
-        self.victim = Victim(self.node.path, self.node.vxlan("fabric", network="overlay")["netns"], self.near.path,
+        self.victim = Victim(self.node.path, self.node.vxlan("ingress_tunnel", network="overlay")["netns"], self.near.path,
                              self.far.place("overlay")["address"], VIP)
 
     def repeat_calls(self):

@@ -324,12 +324,12 @@ class Strangers(unittest.TestCase):
     def test_7_a_tunnelled_reply_needs_a_flow(self):
         own, outside = self.receiver(self.node, 4001), self.receiver(self.client, 4001)
         self.publish(self.far, target=87)
-        fabric = mac_of(self.node, self.node.fabric["device"])
-        self.node.run(f"cd /proc/sys/net/ipv4/conf; echo 0 | tee all/rp_filter {self.node.fabric['device']}/rp_filter")
+        ingress_tunnel = mac_of(self.node, self.node.ingress_tunnel["device"])
+        self.node.run(f"cd /proc/sys/net/ipv4/conf; echo 0 | tee all/rp_filter {self.node.ingress_tunnel['device']}/rp_filter")
         self.addCleanup(self.node.run, "echo 1 > /proc/sys/net/ipv4/conf/all/rp_filter")
         for source, victim in itertools.product((self.node.address, "192.0.2.1", "240.0.1.1"),
                                                 ("127.0.0.1", "172.30.0.1", self.node.address, CLIENT)):
-            tunnel(self.far.node, self.node, REPLY, datagram((source, 8080), (victim, 4001), b"forged"), to_mac=fabric)
+            tunnel(self.far.node, self.node, REPLY, datagram((source, 8080), (victim, 4001), b"forged"), to_mac=ingress_tunnel)
         with self.far.new_socket(UDP, 87) as server:
             for receiver in (own, outside):
                 receiver.sendto(b"hello", (self.node.address, 8080))

@@ -40,7 +40,7 @@ class VirtualIps(Balancing, unittest.TestCase):
             self.assertEqual({who(flow)[0] for flow in flows * 2}, {self.far.name})
 
     def test_frames_between_nodes_skip_the_bridge_while_their_task_is_attached(self):
-        sandbox = self.far.node.vxlan("fabric", network="overlay")["netns"]
+        sandbox = self.far.node.vxlan("ingress_tunnel", network="overlay")["netns"]
 
         def bridged_frames():
             flow = self.connect(UDP)

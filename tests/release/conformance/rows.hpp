@@ -340,7 +340,7 @@ inline Group tampered_group() {
               row("ebpf-opens-closed-ports", {"lb.port.closed"}),
               row("vxlan-never-removes",
                   {"network.global.peers", "network.global.nodes", "network.global.vips"}),
-              row("vxlan-invents-a-fabric", {"network.global.fabric"}),
+              row("vxlan-invents-an-ingress-tunnel", {"network.global.ingress-tunnel"}),
               row("vxlan-reaches-nobody", {"network.global.reach"}),
               row("vxlan-has-one-key", {"network.global.key"}),
               row("vxlan-adopts-nothing", {"network.global.restart"}),

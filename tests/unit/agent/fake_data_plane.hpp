@@ -53,7 +53,7 @@ struct FakeOverlay final : FakeNetwork {
                             drivers::NumberedChange<drivers::VirtualIp> change) override {
     co_return vips.apply(change);
   }
-  Reply<std::string> fabric(std::string) override { co_return std::string("{}"); }
+  Reply<std::string> ingress_tunnel(std::string) override { co_return std::string("{}"); }
   Reply<drivers::NodeKey> key(std::string name) override {
     const drivers::NodeKey own{name, obstacle};
     co_return own;
@@ -98,7 +98,7 @@ struct FakeBalancer final : drivers::BalancerDriver {
   Reply<drivers::BalancerStats> stats(std::string) override {
     co_return drivers::BalancerStats{tables};
   }
-  Reply<void> fabric_set(std::string, std::string) override { co_return Status(); }
+  Reply<void> ingress_tunnel_set(std::string, std::string) override { co_return Status(); }
   Reply<void> restore_from(drivers::RestoreSource from) override {
     source = std::move(from);
     if (const auto ids = source().ids) co_return co_await restore_done(*ids);

@@ -281,7 +281,7 @@ TEST_CASE("the daemon's network requests match the schemas") {
   driver.ok(
       network.peers_apply("n1", {1, 2, {{"e2", "10.1.0.3", endpoint.mac, "192.0.2.2"}}, {"e3"}}));
   driver.ok(network.vips_apply("n1", {0, 1, {{"s1", "10.1.0.4"}}}));
-  driver.ok(network.fabric("n1"));
+  driver.ok(network.ingress_tunnel("n1"));
   driver.ok(network.leave("n1", "e1", "/run/skep/netns/t"));
   driver.ok(network.leave("n1", "e1", ""));
   driver.ok(network.check("n1", "e1"));
@@ -310,7 +310,7 @@ TEST_CASE("the daemon's balancer requests match the schemas") {
   skep::drivers::BalancerDriver balancer(driver.plugin());
   const std::string mac = "02:42:0a:01:00:02";
   driver.ok(
-      balancer.fabric_set("ingress", std::string(find_canned(SKEP_NETWORK_1, "fabric")->reply)));
+      balancer.ingress_tunnel_set("ingress", std::string(find_canned(SKEP_NETWORK_1, "ingress_tunnel")->reply)));
   driver.ok(balancer.endpoint_attach({"ingress", "node", "", "skep0", "172.30.0.1/16"}));
   driver.ok(
       balancer.endpoint_attach({"n1", "e1", "/run/skep/netns/t", "eth1", "10.1.0.2/24", mac}));
@@ -320,7 +320,7 @@ TEST_CASE("the daemon's balancer requests match the schemas") {
   driver.ok(balancer.cut("n1", "t1"));
   driver.ok(balancer.endpoint_detach("n1", "e1"));
   driver.ok(balancer.release("n1"));
-  CHECK(driver.check().contains("skep.lb/1 fabric_set"));
+  CHECK(driver.check().contains("skep.lb/1 ingress_tunnel_set"));
 }
 
 TEST_CASE("a balancer that can't check clients gets their ports as closed, and check says so") {

@@ -74,7 +74,7 @@ inline constexpr Canned kCanned[] = {
     {"skep.network/1", "peers_apply", R"({"generation":1})"},
     {"skep.network/1", "nodes_apply", R"({"generation":1})"},
     {"skep.network/1", "vips_apply", R"({"generation":1})"},
-    {"skep.network/1", "fabric",
+    {"skep.network/1", "ingress_tunnel",
      R"({"kind":"vxlan-external","device":"f0","address":"192.0.2.1","mtu":1450})"},
     {"skep.network/1", "key", R"({"public_key":"0a"})"},
     {"skep.network/1", "reach", R"({"answers":[{"node":"node2","mtu":1350,"note":""}]})"},

@@ -126,7 +126,7 @@ TEST_CASE("a tunnel and the options of a join reach the driver") {
 TEST_CASE(
     "a network driver has only the global operations that it overrides, and gets whole sets") {
   Networks host;
-  CHECK(host.table<skep_network_1>(SKEP_NETWORK_1).fabric == nullptr);
+  CHECK(host.table<skep_network_1>(SKEP_NETWORK_1).ingress_tunnel == nullptr);
   json page = {{"network", "n"}, {"base_generation", 0}, {"generation", 3}, {"more", true}};
   page["upsert"][0] = {{"endpoint", "a"},
                        {"address", "10.0.0.2"},

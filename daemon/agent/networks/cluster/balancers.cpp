@@ -114,7 +114,7 @@ asio::awaitable<Status> Balancers::endpoint_detach(std::string scope, std::strin
 }
 
 // A round that began before the swap must not send services to the new balancer before it has got
-// fabric_set() for their scope.
+// ingress_tunnel_set() for their scope.
 asio::awaitable<Result<int64_t>> Balancers::apply(
     std::string scope, drivers::NumberedChange<drivers::BalancedService> change) {
   return call_all<int64_t>([scope, change = std::move(change)](Member& one) -> Reply<int64_t> {
@@ -134,10 +134,10 @@ asio::awaitable<Status> Balancers::release(std::string scope) {
   });
 }
 
-asio::awaitable<Status> Balancers::fabric_set(std::string scope, std::string fabric) {
+asio::awaitable<Status> Balancers::ingress_tunnel_set(std::string scope, std::string ingress_tunnel) {
   return call_all<void>([=](Member& one) {
     one.scopes.insert(scope);
-    return one.driver->fabric_set(scope, fabric);
+    return one.driver->ingress_tunnel_set(scope, ingress_tunnel);
   });
 }
 

@@ -42,7 +42,7 @@ class Balancers final : public drivers::BalancerDriver {
                        drivers::NumberedChange<drivers::BalancedService> change) override;
   Reply<void> cut(std::string scope, std::string task) override;
   Reply<void> release(std::string scope) override;
-  Reply<void> fabric_set(std::string scope, std::string fabric) override;
+  Reply<void> ingress_tunnel_set(std::string scope, std::string ingress_tunnel) override;
   Reply<std::vector<std::string>> check(std::string scope) override {
     return chosen()->check(std::move(scope));
   }
@@ -57,7 +57,7 @@ class Balancers final : public drivers::BalancerDriver {
     std::string name;
     BalancerDriver* driver = nullptr;
     bool in_force = false;
-    std::set<std::string> scopes;  // the scopes for which it got fabric_set()
+    std::set<std::string> scopes;  // the scopes for which it got ingress_tunnel_set()
   };
 
   bool is_previous(const Member& member) const { return member.in_force && &member != chosen_; }
