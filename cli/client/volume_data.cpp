@@ -215,7 +215,7 @@ Result<std::string> VolumeLease::wait() const {
   for (const model::WallTime since = now(); now() - since < kLeaseWaitMax;
        std::this_thread::sleep_for(kLeasePoll)) {
     SKEP_TRY_ASSIGN(const Json lease, manager_.get(kLeasesPath + ("/" + id_)));
-    const std::string reason = model::printable(text_at(lease, "/Obstacle"));
+    const std::string reason = model::printable(text_at(lease, "/WaitsFor"));
     if (reason.empty()) return text_at(lease, "/Node");
     if (std::exchange(shown, reason) != reason) std::fprintf(stderr, "%s\n", shown.c_str());
   }

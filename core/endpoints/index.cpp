@@ -31,7 +31,7 @@ bool lacks_overlay_driver(const model::NodeDescription& node) {
     if (one.type == "Network" && one.name == "overlay") return false;
     has_network = has_network || one.type == "Network";
   }
-  return has_network && node.trouble.empty();
+  return has_network && node.error.empty();
 }
 
 // The address at which a node's tasks are reachable; none if they are unreachable.

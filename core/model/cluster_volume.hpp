@@ -55,11 +55,11 @@ struct ClusterVolumeSpec {
 };
 
 // The failures so far of a driver call that is still due.
-struct VolumeTrouble {
+struct VolumeFailure {
   std::string error{};    // of the last failure; empty: the call hasn't failed
   uint32_t failures = 0;  // sets the pause before the next try
   bool given_up = false;  // the call is not tried again
-  bool operator==(const VolumeTrouble&) const = default;
+  bool operator==(const VolumeFailure&) const = default;
 };
 
 enum class VolumeUse : uint32_t {
@@ -110,8 +110,8 @@ struct VolumeAttachment {
   std::string context{};       // JSON from the driver's attach, for its stage
   int64_t capacity_bytes = 0;  // the volume's size when the node last staged it
   std::vector<VolumeUser> users{};
-  std::string obstacle{};  // why its users wait; empty: only for the attachment's own steps
-  VolumeTrouble trouble{};
+  std::string wait_reason{};  // why its users wait; empty: only for the attachment's own steps
+  VolumeFailure failure{};
   uint32_t refusals = 0;  // how often `staging` hit a fence that the managers didn't know
   bool operator==(const VolumeAttachment&) const = default;
 
@@ -131,7 +131,7 @@ struct VolumeSnapshot {
   std::string name;
   WallTime created_at{};
   StorageState state = StorageState::creating;
-  VolumeTrouble trouble{};
+  VolumeFailure failure{};
   bool operator==(const VolumeSnapshot&) const = default;
 };
 
@@ -142,7 +142,7 @@ struct ClusterVolume {
   StorageState state = StorageState::creating;
   std::string handle{};        // JSON from the driver's create
   int64_t capacity_bytes = 0;  // 0: unknown
-  VolumeTrouble trouble{};     // failures of create, expand or remove
+  VolumeFailure failure{};     // failures of create, expand or remove
   // The node that talks to the storage for the managers. None: no call is due, or no node can make
   // it.
   NodeId controller{};

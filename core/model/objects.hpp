@@ -247,8 +247,8 @@ struct NodeDescription {
   std::string engine_version;
   Labels engine_labels;
   std::vector<EnginePlugin> plugins;  // usable plugins only
-  std::string trouble;                // a problem that needs attention; empty: none
-  // The node can't start tasks at the moment, and `trouble` says why. Running tasks continue.
+  std::string error;                // a problem that needs attention; empty: none
+  // The node can't start tasks at the moment, and `error` says why. Running tasks continue.
   bool takes_no_tasks = false;
   FeatureLevel feature_level = FeatureLevel::base;  // highest level its skepd can read
   std::vector<Cidr> routes;  // the machine's, sorted, without the default: new subnets avoid them

@@ -30,12 +30,12 @@ constexpr Transition kTransitions[] = {
     {AttachmentState::unfencing, VolumeAction::unfence, AttachmentState::waiting},
 };
 
-void note_failure(VolumeTrouble& trouble, const VolumeReport& report) {
-  trouble.error = printable(report.text.substr(0, kStepErrorBytesMax));
-  ++trouble.failures;
+void note_failure(VolumeFailure& failure, const VolumeReport& report) {
+  failure.error = printable(report.text.substr(0, kStepErrorBytesMax));
+  ++failure.failures;
   // A step that only cleans up, or keeps a task waiting, is never given up.
   const VolumeAction action = report.step.action;
-  trouble.given_up = report.outcome == StepOutcome::invalid &&
+  failure.given_up = report.outcome == StepOutcome::invalid &&
                      (action == VolumeAction::create || action == VolumeAction::expand ||
                       action == VolumeAction::snapshot);
 }
@@ -50,7 +50,7 @@ void report_to_attachment(ClusterVolume& volume, const VolumeReport& report, Wal
     ++attachment.refusals;
     return enter(volume, attachment, AttachmentState::fencing, now);
   }
-  if (report.outcome != StepOutcome::done) return note_failure(attachment.trouble, report);
+  if (report.outcome != StepOutcome::done) return note_failure(attachment.failure, report);
   std::erase_if(attachment.users, [&](const VolumeUser& user) {
     return user.id == step.user ||
            (step.action == VolumeAction::discard && user.state != UserState::waiting);
@@ -76,7 +76,7 @@ void report_to_attachment(ClusterVolume& volume, const VolumeReport& report, Wal
 void report_to_snapshot(ClusterVolume& volume, const VolumeReport& report) {
   const auto one = std::ranges::find(volume.snapshots, report.step.snapshot, &VolumeSnapshot::name);
   if (report.outcome != StepOutcome::done) {
-    note_failure(one->trouble, report);
+    note_failure(one->failure, report);
   } else if (one->state == StorageState::removing) {
     volume.snapshots.erase(one);
   } else {
@@ -88,9 +88,9 @@ void report_to_snapshot(ClusterVolume& volume, const VolumeReport& report) {
 
 std::vector<DueStep> due_steps(const ClusterVolume& volume) {
   std::vector<DueStep> all;
-  const auto add = [&](VolumeStep step, const VolumeTrouble& trouble) {
-    if (trouble.given_up) return;
-    DueStep& due = all.emplace_back(DueStep{step, step.node, trouble.failures});
+  const auto add = [&](VolumeStep step, const VolumeFailure& failure) {
+    if (failure.given_up) return;
+    DueStep& due = all.emplace_back(DueStep{step, step.node, failure.failures});
     if (due.is_for_controller()) due.worker = volume.controller;
   };
   for (const VolumeAttachment& one : volume.attachments) {
@@ -105,17 +105,17 @@ std::vector<DueStep> due_steps(const ClusterVolume& volume) {
         kTransitions, has_grown ? AttachmentState::staging : one.state, &Transition::from);
     if (next == std::end(kTransitions)) continue;
     const int64_t bytes = next->action == VolumeAction::stage ? volume.capacity_bytes : 0;
-    add({volume.id, next->action, one.node, one.epoch, bytes}, one.trouble);
+    add({volume.id, next->action, one.node, one.epoch, bytes}, one.failure);
   }
   const int64_t required = volume.spec.required_bytes;
   if (volume.state == StorageState::creating) {
     const int64_t bytes = required != 0 ? required : volume.spec.limit_bytes;
-    add({volume.id, VolumeAction::create, {}, 0, bytes}, volume.trouble);
+    add({volume.id, VolumeAction::create, {}, 0, bytes}, volume.failure);
   } else if (volume.state == StorageState::removing) {
     if (std::ranges::none_of(volume.attachments, &VolumeAttachment::has_access))
-      add({volume.id, VolumeAction::remove}, volume.trouble);
+      add({volume.id, VolumeAction::remove}, volume.failure);
   } else if (volume.capacity_bytes < required) {
-    add({volume.id, VolumeAction::expand, {}, 0, required}, volume.trouble);
+    add({volume.id, VolumeAction::expand, {}, 0, required}, volume.failure);
   }
   for (const VolumeSnapshot& one : volume.snapshots) {
     if (one.state == StorageState::ready) continue;
@@ -124,7 +124,7 @@ std::vector<DueStep> due_steps(const ClusterVolume& volume) {
          .action = is_new ? VolumeAction::snapshot : VolumeAction::remove_snapshot,
          .epoch = static_cast<uint64_t>(one.created_at.unix_ns),
          .snapshot = one.name},
-        one.trouble);
+        one.failure);
   }
   std::ranges::stable_sort(all, {}, &DueStep::failures);
   return all;
@@ -153,7 +153,7 @@ std::optional<ClusterVolume> after_report(ClusterVolume volume, NodeId worker,
   } else if (!report.step.snapshot.empty()) {
     report_to_snapshot(volume, report);
   } else if (failed) {
-    note_failure(volume.trouble, report);
+    note_failure(volume.failure, report);
   } else if (report.step.action == VolumeAction::remove) {
     return std::nullopt;
   } else {
@@ -163,7 +163,7 @@ std::optional<ClusterVolume> after_report(ClusterVolume volume, NodeId worker,
     volume.capacity_bytes = is_new && report.capacity_bytes > 0
                                 ? report.capacity_bytes
                                 : std::max(report.capacity_bytes, report.step.capacity_bytes);
-    volume.trouble = {};
+    volume.failure = {};
   }
   return volume;
 }
@@ -173,10 +173,10 @@ void enter(ClusterVolume& volume, VolumeAttachment& attachment, AttachmentState 
   volume.epoch = std::max(volume.epoch + 1, static_cast<uint64_t>(now.unix_ns / 1000));
   attachment.epoch = volume.epoch;
   attachment.state = state;
-  attachment.trouble = {};
+  attachment.failure = {};
   // Slows down the cycle of a fence that the node can't lift.
   if (state == AttachmentState::staging && attachment.refusals > 1)
-    attachment.trouble = {"the storage refuses this node", attachment.refusals};
+    attachment.failure = {"the storage refuses this node", attachment.refusals};
 }
 
 void add_user(ClusterVolume& volume, const Node& node, VolumeUser user) {
@@ -199,7 +199,7 @@ Status check_grant(const ClusterVolume& volume, NodeId node, TaskId user) {
       found->state == UserState::granted) {
     return {};
   }
-  std::string why = own->obstacle.empty() ? own->trouble.error : own->obstacle;
+  std::string why = own->wait_reason.empty() ? own->failure.error : own->wait_reason;
   if (why.empty() && own->is_revoked()) why = own->hostname + " is fenced";
   return fail(ErrorKind::busy,
               why.empty() ? "" : "waiting for volume " + volume.spec.name + ": " + why);

@@ -61,12 +61,12 @@ class VolumePass {
   ClusterVolume run() {
     for (VolumeAttachment& one : volume_.attachments) update_users(one);
     for (VolumeAttachment& one : volume_.attachments) {
-      one.obstacle.clear();
+      one.wait_reason.clear();
       follow_fence(one);
       admit_users(one);
       release_if_unused(one);
       if (volume_.state == model::StorageState::removing && one.has_access())
-        one.obstacle = take_from(one);
+        one.wait_reason = take_from(one);
     }
     std::erase_if(volume_.attachments, [&](const VolumeAttachment& one) {
       if (!view_.node(one.node)) return !one.has_access();
@@ -127,9 +127,9 @@ class VolumePass {
     for (VolumeUser& user : one.users) {
       if (may_have_mounted(user) || need_of(view_, user) != Need::now) continue;
       if (volume_.state != model::StorageState::ready) {
-        one.obstacle = volume_.trouble.error;
+        one.wait_reason = volume_.failure.error;
       } else if (std::string reason = clear_the_way(one, user); !reason.empty()) {
-        one.obstacle = std::move(reason);
+        one.wait_reason = std::move(reason);
       } else if (one.state == AttachmentState::waiting) {
         attach(one);
       } else if (one.state == AttachmentState::attached) {
@@ -142,9 +142,9 @@ class VolumePass {
     const store::Row<model::Node> node = view_.node(one.node);
     const model::ClusterDriver* driver = model::cluster_driver_of(*node, volume_.spec.driver);
     if (!driver) {
-      one.obstacle = one.hostname + " lacks the driver " + volume_.spec.driver;
+      one.wait_reason = one.hostname + " lacks the driver " + volume_.spec.driver;
     } else if (driver->fence == VolumeFence::node && is_fenced(one.node)) {
-      one.obstacle = one.hostname + " is fenced until it has dropped its former volumes";
+      one.wait_reason = one.hostname + " is fenced until it has dropped its former volumes";
     } else {
       one.driver = *driver;
       enter(one, AttachmentState::attaching);
@@ -199,7 +199,7 @@ class VolumePass {
       }
       enter(holder, AttachmentState::fencing);
     }
-    const std::string& error = holder.trouble.error;
+    const std::string& error = holder.failure.error;
     if (holder.state == AttachmentState::fencing)
       return error.empty() ? "fencing " + host : "can't fence " + host + ": " + error + advice;
     if (error.empty()) return "it is still in use on " + host;

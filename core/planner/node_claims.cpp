@@ -119,7 +119,7 @@ store::Row<model::Node> storage_name_owner(const store::View& view, const model:
 // description.
 void give_hostname(model::Node& node, const std::string& name) {
   node.description.hostname = name;
-  if (node.is_ready()) node.status.message = node.description.trouble;
+  if (node.is_ready()) node.status.message = node.description.error;
 }
 
 }  // namespace
@@ -127,7 +127,7 @@ void give_hostname(model::Node& node, const std::string& name) {
 void accept_description(const store::View& view, model::Node& node,
                         model::NodeDescription claimed) {
   std::vector<std::string> messages;
-  if (!claimed.trouble.empty()) messages.push_back(claimed.trouble);
+  if (!claimed.error.empty()) messages.push_back(claimed.error);
   if (drop_long_names(node, claimed))
     messages.push_back(
         "a name of this host, a driver or a resource is ignored; shorten it to 248 bytes");
@@ -214,9 +214,9 @@ void pass_on_hostname(store::Draft& draft, const model::Node& removed) {
     if (node.id == replacement || refusal.empty()) {
       give_hostname(node, name);
     } else if (node.is_ready()) {
-      const std::string& trouble = node.description.trouble;
+      const std::string& node_error = node.description.error;
       node.status.message =
-          trouble + (trouble.empty() ? "" : "; ") + refusal_message(node, name, refusal);
+          node_error + (node_error.empty() ? "" : "; ") + refusal_message(node, name, refusal);
     }
     draft.put(std::move(node));
   }

@@ -68,7 +68,7 @@ Status update_volume(ClusterVolume& volume, const model::VolumeChange& change) {
       return fail(ErrorKind::invalid,
                   fmt::format("it has {} bytes, and a volume can't shrink", volume.capacity_bytes));
     }
-    volume.trouble = {};
+    volume.failure = {};
   }
   volume.spec.availability = change.spec.availability;
   volume.spec.required_bytes = change.spec.required_bytes;
@@ -104,7 +104,7 @@ Status begin_removal(const store::View& view, ClusterVolume& volume) {
     return fail(ErrorKind::conflict, "it has snapshots; remove them with skep volume snapshot rm");
   }
   volume.state = StorageState::removing;
-  volume.trouble = {};
+  volume.failure = {};
   return {};
 }
 
@@ -129,7 +129,7 @@ Status release_volume(const store::View& view, ClusterVolume& volume, model::Wal
   std::string refusal = "no node has it";
   for (VolumeAttachment& one : volume.attachments) {
     if (!one.has_access()) continue;
-    const bool has_failed = !one.trouble.error.empty();
+    const bool has_failed = !one.failure.error.empty();
     const bool can_fence = one.driver.fence != model::VolumeFence::none;
     const bool is_given_up = std::ranges::none_of(one.users, [&](const auto& user) {
       return user.is_lease() || store::live_task(view, user);
@@ -140,7 +140,7 @@ Status release_volume(const store::View& view, ClusterVolume& volume, model::Wal
                                       : "";
     if (one.state == AttachmentState::breaking || (one.is_revoked() && !has_failed)) {
       refusal =
-          "it is being taken from " + one.hostname + (has_failed ? ": " : "") + one.trouble.error;
+          "it is being taken from " + one.hostname + (has_failed ? ": " : "") + one.failure.error;
     } else if (one.is_revoked() || one.state == AttachmentState::detaching) {
       model::enter(volume, one, AttachmentState::breaking, now);
     } else if (is_given_up && !bystander.empty()) {
@@ -174,7 +174,7 @@ Status add_snapshot(ClusterVolume& volume, const std::string& name, model::WallT
 Status remove_snapshot(ClusterVolume& volume, const std::string& name) {
   const auto one = std::ranges::find(volume.snapshots, name, &model::VolumeSnapshot::name);
   if (one == volume.snapshots.end()) return fail(ErrorKind::not_found, "no such snapshot: " + name);
-  if (one->trouble.given_up) {
+  if (one->failure.given_up) {
     volume.snapshots.erase(one);
   } else {
     *one = {name, one->created_at, StorageState::removing};

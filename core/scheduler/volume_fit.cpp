@@ -44,8 +44,8 @@ size_t count_users(const ClusterVolume& volume) {
 
 Status check_usable(const ClusterVolume& volume, VolumeUse use) {
   const model::ClusterVolumeSpec& spec = volume.spec;
-  if (volume.state == model::StorageState::creating && volume.trouble.given_up) {
-    return wait_because(spec.name, "can't be created: " + volume.trouble.error +
+  if (volume.state == model::StorageState::creating && volume.failure.given_up) {
+    return wait_because(spec.name, "can't be created: " + volume.failure.error +
                                        "; to try again: docker volume rm " + spec.name);
   }
   if (volume.state == model::StorageState::removing)
@@ -309,7 +309,7 @@ bool is_displaced(const ClusterVolume& volume, const VolumeAttachment& attachmen
                   const model::VolumeUser& user) {
   const bool closed = volume.spec.availability == model::NodeAvailability::drain ||
                       volume.state == model::StorageState::removing ||
-                      (volume.state == model::StorageState::creating && volume.trouble.given_up);
+                      (volume.state == model::StorageState::creating && volume.failure.given_up);
   return closed || (attachment.is_revoked() && user.state != model::UserState::waiting);
 }
 

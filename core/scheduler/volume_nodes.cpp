@@ -17,7 +17,7 @@ bool has_left(const store::Row<model::Node>& node) {
   return !node || node->has_left();
 }
 
-std::string obstacle_of(const VolumeNode& volume_node, const std::string& refusal) {
+std::string reason_against(const VolumeNode& volume_node, const std::string& refusal) {
   if (volume_node.is_split()) return "volume " + volume_node.apart->volume + " is on " + volume_node.apart->hostname;
   if (has_left(volume_node.node)) return "it has left the cluster";
   if (volume_node.node->is_down()) return "it is down";
@@ -116,7 +116,7 @@ std::string wait_reason(const store::View& view, const VolumeNode& volume_node, 
            "; remove it on one node and move the other there (skep volume move --node), or keep "
            "both with the label skep.volumes=pin";
   }
-  std::string text = "waiting for " + volume_node.claim->hostname + " (" + obstacle_of(volume_node, refusal) +
+  std::string text = "waiting for " + volume_node.claim->hostname + " (" + reason_against(volume_node, refusal) +
                      "), where volume " + volume_node.claim->volume + " was last used" +
                      same_hostname_advice(view, volume_node);
   if (volume_node.policy == model::VolumePolicy::move) return text;

@@ -125,8 +125,8 @@ class Assessment {
             node->description.takes_no_tasks ? "takes no new tasks" : "needs attention",
             node->status.message);
       } else if (const Vitals* vitals = vitals_of(*node);
-                 vitals && !vitals->driver_trouble.empty()) {
-        add(Check::nodes, *node, "has a driver that doesn't work", vitals->driver_trouble);
+                 vitals && !vitals->driver_error.empty()) {
+        add(Check::nodes, *node, "has a driver that doesn't work", vitals->driver_error);
       }
     }
     return share(ready_.size(), members_.size(), "ready") +
@@ -162,9 +162,9 @@ class Assessment {
   std::string volumes() {
     size_t all = 0, well = 0;
     view_.each<model::ClusterVolume>([&](const store::Row<model::ClusterVolume>& volume) {
-      std::string error = volume->trouble.error;
+      std::string error = volume->failure.error;
       for (const model::VolumeAttachment& one : volume->attachments) {
-        if (error.empty()) error = one.trouble.error;
+        if (error.empty()) error = one.failure.error;
       }
       ++all;
       well += error.empty();
@@ -206,10 +206,10 @@ class Assessment {
       if (!vitals) continue;
       const int64_t percent = vitals->disk_percent;
       if (!fullest || percent > fullest->first) fullest.emplace(percent, name_of(*node));
-      const bool is_critical = percent >= kDiskCriticalPercent || !vitals->disk_trouble.empty();
+      const bool is_critical = percent >= kDiskCriticalPercent || !vitals->disk_error.empty();
       if (!is_critical && percent < kDiskWarningPercent) continue;
       add(Check::disks, *node, fmt::format("has a disk that is {} % full", percent),
-          vitals->disk_trouble, is_critical ? Level::critical : Level::warning);
+          vitals->disk_error, is_critical ? Level::critical : Level::warning);
     }
     if (!fullest) return "not known";
     return fmt::format("the fullest is at {} %, on {}", fullest->first, fullest->second);
@@ -229,8 +229,8 @@ class Assessment {
       } else if (vitals.drift > 0) {
         add(Check::networks, *node, "has damaged networks",
             "`skep net check` lists what isn't repaired yet");
-      } else if (!vitals.network_trouble.empty()) {
-        add(Check::networks, *node, "has trouble reaching other nodes", vitals.network_trouble);
+      } else if (!vitals.network_error.empty()) {
+        add(Check::networks, *node, "has trouble reaching other nodes", vitals.network_error);
       } else {
         ++well;
       }

@@ -54,10 +54,10 @@ struct Problem {
 struct Vitals {
   std::string error{};            // why it gave no answer; the rest is then unset
   int64_t disk_percent = 0;       // in use, of its fullest disk
-  std::string disk_trouble{};     // an error of the disk with a manager's log
+  std::string disk_error{};     // an error of the disk with a manager's log
   int64_t drift = 0;              // differences in its networks that aren't repaired yet
-  std::string network_trouble{};  // a fault that its probes have found
-  std::string driver_trouble{};   // the error of a driver that the node needs
+  std::string network_error{};  // a fault that its probes have found
+  std::string driver_error{};   // the error of a driver that the node needs
 };
 
 // Whether the cluster has too many nodes to ask them all for their health.

@@ -258,7 +258,7 @@ class NodeAgent final : public Agent {
 
   netcheck::DriftCounts drift() const override { return audit_.drift(); }
   asio::awaitable<netcheck::Traffic> traffic() override { return audit_.traffic(); }
-  std::string tunnel_trouble() const override { return cluster_.probes().error(); }
+  std::string tunnel_error() const override { return cluster_.probes().error(); }
   asio::awaitable<Status> swap_balancer() override { return node_.sandboxes.swap_balancer(); }
   void refresh_volume_drivers() override { node_.volumes.driver_set().refresh_all(); }
   void add_volume_driver(NamedVolumeDriver driver) override {
@@ -274,16 +274,16 @@ class NodeAgent final : public Agent {
     node.plugins = std::move(plugins);
     node.cluster_drivers = node_.volumes.driver_set().cluster_drivers();
     node.low_on_disk = collector_.full();
-    if (node.low_on_disk) node.trouble = "the disk that holds the images is full";
+    if (node.low_on_disk) node.error = "the disk that holds the images is full";
     node.takes_no_tasks = out_of_space_;
     if (node.takes_no_tasks)
-      node.trouble =
+      node.error =
           "the disk that holds skep's data has no space or inodes left: remove containers, volumes "
           "or files there";
     node_.sandboxes.ports().describe(node);
     if (runtime_lost_at_ && base::mono_time() - *runtime_lost_at_ >= kRuntimeOutageMax) {
       node.takes_no_tasks = true;
-      model::append_item(node.trouble, "; ", node_.runtime_status.error);
+      model::append_item(node.error, "; ", node_.runtime_status.error);
     }
     cluster_.plane().describe_key(node);
     cluster_.probes().describe(node);

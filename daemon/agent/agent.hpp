@@ -64,13 +64,13 @@ class Agent {
   // nodes if `peers` is empty. Takes at most ten seconds. Requires: start() has succeeded.
   virtual asio::awaitable<netcheck::NodeReport> check_networks(
       netcheck::NodeChoice peers = netcheck::NodeChoice()) = 0;
-  // Probes a sample of the other nodes, without an audit, so that tunnel_trouble() is up to date.
+  // Probes a sample of the other nodes, without an audit, so that tunnel_error() is up to date.
   virtual asio::awaitable<void> probe_nodes() = 0;
   // What the audits have found so far, and what the balancer carries now.
   virtual netcheck::DriftCounts drift() const = 0;
   virtual asio::awaitable<netcheck::Traffic> traffic() = 0;
   // Why the tunnels fail, such as "node1 can't reach node2 on UDP 4789"; empty if they work.
-  virtual std::string tunnel_trouble() const = 0;
+  virtual std::string tunnel_error() const = 0;
   // Sets whether this node has a session with a leader. Without a session, the node itself stops
   // the traffic to tasks and nodes that have died.
   virtual void set_managed(bool managed) = 0;

@@ -16,7 +16,7 @@ bool is_balancer(const DriverState& state) {
 }
 
 // Why this plugin can't serve as the balancer; nullopt if it can.
-std::optional<std::string> obstacle_of(const DriverState& state) {
+std::optional<std::string> reason_against(const DriverState& state) {
   if (state.refused) return state.refused->message;
   if (!is_balancer(state)) return "it is not a balancer (skep.lb/1)";
   if (state.unhealthy()) return state.run.reason;
@@ -43,7 +43,7 @@ LbChoice choose_balancer(const std::vector<std::string>& list,
   for (const std::string& name : list) {
     const auto state = std::ranges::find(drivers, name, &DriverState::name);
     const std::optional<std::string> reason =
-        state == drivers.end() ? "no plugin of this name is configured" : obstacle_of(*state);
+        state == drivers.end() ? "no plugin of this name is configured" : reason_against(*state);
     if (choice.name.empty() && !reason) choice.name = name;
     if (choice.name == name) {
       after_chosen = true;

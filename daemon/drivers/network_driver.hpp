@@ -33,7 +33,7 @@ class NetworkDriver : public NetworkClient {
   // These two fail with `unimplemented` if the request needs a capability that the driver lacks.
   Reply<CreatedNetwork> create(CreateNetwork request) override;
   Reply<std::string> join(JoinEndpoint request) override;
-  // A driver without encryption has no key, and `obstacle` says so.
+  // A driver without encryption has no key, and `encryption_error` says so.
   Reply<NodeKey> key(std::string name) override;
 
  private:

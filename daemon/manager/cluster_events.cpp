@@ -147,7 +147,7 @@ std::optional<LogLine> line_of(const store::Replaced<model::Node>& change,
   const NodeState was = before ? before->status.state : NodeState::unknown;
   if (node.status.state == NodeState::ready && was != NodeState::ready) {
     const std::string role = node.role == model::NodeRole::manager ? "manager" : "worker";
-    const bool has_refusal = node.status.message != node.description.trouble;
+    const bool has_refusal = node.status.message != node.description.error;
     return LogLine{has_refusal ? LogLevel::warning : LogLevel::info,
                    name + (was == NodeState::down ? " is back" : " joined as a " + role) + ", at " +
                        node.status.address + (has_refusal ? ": " + node.status.message : "")};
@@ -262,13 +262,13 @@ std::string volume_news(const model::ClusterVolume& before, const model::Cluster
   std::string text;
   const auto add = [&](const std::string& more) { model::append_item(text, "; ", more); };
   if (before.spec != after.spec) add("its settings have changed");
-  if (before.trouble.failures == 0 && after.trouble.failures > 0) add(after.trouble.error);
+  if (before.failure.failures == 0 && after.failure.failures > 0) add(after.failure.error);
   for (const model::VolumeAttachment& was : before.attachments) {
     const model::VolumeAttachment* is = attachment_of(after, was.node);
     if (is && is->state == was.state) {
-      if (was.trouble.failures == 0 && is->trouble.failures > 0) {
+      if (was.failure.failures == 0 && is->failure.failures > 0) {
         add(std::string(model::kAttachmentStates[static_cast<size_t>(is->state)]) + " " +
-            was.hostname + " fails: " + is->trouble.error);
+            was.hostname + " fails: " + is->failure.error);
       }
       continue;
     }

@@ -93,7 +93,7 @@ struct Membership {
     std::string address;  // host:port
   };
   std::vector<Manager> managers;  // known managers
-  std::string network_trouble{};  // errors from probes or the session; empty: none
+  std::string network_error{};  // errors from probes or the session; empty: none
 };
 
 struct InitRequest {

@@ -42,7 +42,7 @@ manager::Membership NodeControl::membership() const {
   }
   // A manager that is still joining has no state to show.
   out.is_manager = store() != nullptr;
-  out.network_trouble = host_.agent().tunnel_trouble();
+  out.network_error = host_.agent().tunnel_error();
   out.state = LocalState::active;
   if (!state_.error().empty()) {
     out.state = LocalState::error;
@@ -56,7 +56,7 @@ manager::Membership NodeControl::membership() const {
     out.state = LocalState::pending;
     out.error = "no manager of the swarm has answered yet";
   } else if (!manager_.running() && !session_.connected()) {
-    model::append_item(out.network_trouble, "; ",
+    model::append_item(out.network_error, "; ",
                        "this node reaches no leader; if the managers have new addresses, "
                        "repeat `swarm join` with one");
   }

@@ -111,7 +111,7 @@ model::NodeDescription NodeSession::description() const {
   model::NodeDescription own = host_.description();
   own.data_path = model::Ipv4::parse(addresses_.get().data_path_address).value_or(model::Ipv4());
   if (const Status granted = data_path_granted(); !granted)
-    model::append_item(own.trouble, "; ", granted.error().message);
+    model::append_item(own.error, "; ", granted.error().message);
   return own;
 }
 

@@ -165,8 +165,8 @@ asio::awaitable<Status> TaskHost::can_encrypt() {
   }
   SKEP_CO_TRY_ASSIGN(drivers::NetworkDriver * driver, drivers_->network(overlay_driver_));
   SKEP_CO_TRY_ASSIGN(const drivers::NodeKey key, co_await driver->key("unused"));
-  if (key.obstacle.empty()) co_return Status();
-  co_return fail(ErrorKind::precondition, key.obstacle);
+  if (key.encryption_error.empty()) co_return Status();
+  co_return fail(ErrorKind::precondition, key.encryption_error);
 }
 
 asio::awaitable<Status> TaskHost::start_agent() {
@@ -304,7 +304,7 @@ model::NodeDescription TaskHost::description() const {
     model::append_item(errors, "; ", drivers_->lb().error().message);
   }
   model::NodeDescription description = agent_->description(std::move(plugins));
-  description.trouble += (description.trouble.empty() || errors.empty() ? "" : "; ") + errors;
+  description.error += (description.error.empty() || errors.empty() ? "" : "; ") + errors;
   if (!has_runtime) description.takes_no_tasks = true;
   description.resources.generic = model::parse_node_resources(config_.generic_resources).value();
   for (const auto& [key, value] : config_.engine_labels) description.engine_labels[key] = value;

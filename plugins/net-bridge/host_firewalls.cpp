@@ -198,7 +198,7 @@ bool HostFirewalls::visit_firewalld(Goal goal) {
 
 // If the chain has any rule about one of our links, its author has decided, and nothing is
 // reported.
-std::string HostFirewalls::complaint_about(const std::string& chain) {
+std::string HostFirewalls::error_about(const std::string& chain) {
   const std::string rules = nftables_.list("chain " + chain);
   const std::string bridge = '"' + links_.front() + '"';
   if (rules.find("\"sk") != std::string::npos || rules.find(bridge) != std::string::npos) return "";
@@ -246,7 +246,7 @@ std::vector<std::string> HostFirewalls::visit(Goal goal) {
       sentences.push_back(
           attempt("firewalld", kFirewalldAdvice, [&] { return visit_firewalld(goal); }));
     } else if (drops && !known && goal != Goal::close) {
-      sentences.push_back(complaint_about(chain));
+      sentences.push_back(error_about(chain));
     }
   }
   std::erase(sentences, std::string());

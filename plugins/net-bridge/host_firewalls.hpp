@@ -45,7 +45,7 @@ class HostFirewalls {
   // above.
   std::string attempt(const std::string& firewall, const char* advice,
                       const std::function<bool()>& work);
-  std::string complaint_about(const std::string& chain);  // "FAMILY TABLE NAME"
+  std::string error_about(const std::string& chain);  // "FAMILY TABLE NAME"
 
   const std::string chain_;
   const std::vector<std::string> links_;  // the configured bridge, then the prefixes

@@ -71,7 +71,7 @@ bool WireguardNamespace::exists() const {
 
 // Why this node can't encrypt, or "". Asking the kernel for WireGuard runs modprobe. So the answer
 // is cached, and a module that is sure to load isn't loaded before the first encrypted network.
-std::string WireguardNamespace::obstacle() {
+std::string WireguardNamespace::encryption_error() {
   if (!in_kernel_ && !built_ && loadable_) return "";
   if (!in_kernel_ || (!*in_kernel_ && std::filesystem::exists("/sys/module/wireguard")))
     in_kernel_ = WireGuard::in_kernel();
@@ -89,7 +89,7 @@ sdk::NodeKey WireguardNamespace::key(const std::string& name) {
     key_ = new_key_pair(key_file_, name);
     update_device();
   }
-  return {key_text(key_->shared), obstacle()};
+  return {key_text(key_->shared), encryption_error()};
 }
 
 void WireguardNamespace::set_nodes(const std::map<std::string, sdk::ClusterNode>& nodes) {
@@ -124,7 +124,7 @@ void WireguardNamespace::build(const NetworkSettings& network, uint32_t underlay
   mtu_ = underlay_mtu - kEncryptionOverheadBytes;
   if (!net::is_namespace(path_)) net::create_namespace(path_, [] {});
   if (network.is_ingress()) veth_.build(network, mtu_);
-  if (const std::string reason = obstacle(); !reason.empty())
+  if (const std::string reason = encryption_error(); !reason.empty())
     throw sdk::Failure(SKEP_E_UNAVAILABLE, reason);
   if (!key_) key_ = read_key_pair(key_file_);
   if (!key_) throw sdk::Failure(SKEP_E_UNAVAILABLE, "this node has no key yet");

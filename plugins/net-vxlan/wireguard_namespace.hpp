@@ -48,7 +48,7 @@ class WireguardNamespace {
   // Receives the description of a difference, and a function that corrects it.
   using Found = std::function<void(const std::string&, const std::function<void()>&)>;
 
-  std::string obstacle();
+  std::string encryption_error();
   net::LinkSpec device_spec(const std::string& name) const;
   void compare_own(WireGuard& device, const WireGuardSettings& present, const Found& found);
   void compare_peers(WireGuard& device, const WireGuardSettings& present, const Found& found);

@@ -78,16 +78,16 @@ std::string Ceph::rbd(Words arguments, int harmless, std::chrono::seconds timeou
                    {"--pool", pool_, "--log-to-stderr=false", "--err-to-stderr=false"});
   const Exit exit = run(command("rbd", arguments), timeout);
   const auto says = [&](const char* text) {
-    return exit.complaint.find(text) != std::string::npos;
+    return exit.error_text.find(text) != std::string::npos;
   };
   // A missing pool or keyring is ENOENT too, and says nothing about the image.
   if (says("opening pool") || says("opening default pool") || says("couldn't connect"))
     return exit.checked();
   if (exit.status == harmless) return exit.output;
   if (exit.status == ESHUTDOWN) throw Fenced();
-  if (exit.status == ENOENT) throw Failure(SKEP_E_NOTFOUND, exit.complaint);
+  if (exit.status == ENOENT) throw Failure(SKEP_E_NOTFOUND, exit.error_text);
   if (exit.status == ENOSPC || exit.status == EDQUOT)
-    throw Failure(SKEP_E_EXHAUSTED, exit.complaint);
+    throw Failure(SKEP_E_EXHAUSTED, exit.error_text);
   return exit.checked();
 }
 

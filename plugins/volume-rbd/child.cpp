@@ -19,7 +19,7 @@ namespace {
 
 constexpr std::chrono::milliseconds kPollInterval{5};
 constexpr int64_t kSpareMs = 500;  // to kill the child and answer in time
-constexpr size_t kComplaintBytesMax = 400;
+constexpr size_t kErrorBytesMax = 400;
 constexpr int kCantRun = 127;  // as in a shell
 
 // Runs `body` in a process that dies with the driver. Returns its status, or nullopt after
@@ -48,10 +48,10 @@ std::string content_of(const Descriptor& file) {
   return os::must(os::read_up_to(file.get(), SIZE_MAX, "a program's output", 0));
 }
 
-std::string complaint_of(const std::string& program, int status, const std::string& errors) {
+std::string error_of(const std::string& program, int status, const std::string& errors) {
   if (status == kCantRun) return program + " is not installed";
   std::istringstream words(
-      errors.substr(errors.size() - std::min(errors.size(), kComplaintBytesMax)));
+      errors.substr(errors.size() - std::min(errors.size(), kErrorBytesMax)));
   std::string line;
   for (std::string word; words >> word;) line += word == program + ":" ? "" : " " + word;
   return program + ":" + (line.empty() ? " exit status " + std::to_string(status) : line);
@@ -60,7 +60,7 @@ std::string complaint_of(const std::string& program, int status, const std::stri
 }  // namespace
 
 std::string Exit::checked() const {
-  if (status != 0) throw Failure(SKEP_E_UNAVAILABLE, complaint);
+  if (status != 0) throw Failure(SKEP_E_UNAVAILABLE, error_text);
   return output;
 }
 
@@ -79,7 +79,7 @@ Exit run(const Words& command, std::chrono::seconds timeout) {
     throw Failure(SKEP_E_UNAVAILABLE, command[0] + " got no answer from the storage within " +
                                           std::to_string(timeout.count()) + " s");
   }
-  return {*status, content_of(output), complaint_of(command[0], *status, content_of(errors))};
+  return {*status, content_of(output), error_of(command[0], *status, content_of(errors))};
 }
 
 void start_daemon(const Words& command, const std::function<bool()>& prepare) {

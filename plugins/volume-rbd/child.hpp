@@ -26,7 +26,7 @@ inline constexpr std::chrono::seconds kUntilDeadline = std::chrono::hours(1);
 struct Exit {
   int status = 0;
   std::string output;
-  std::string complaint;  // the program's name and the end of its error messages, on one line
+  std::string error_text;  // the program's name and the end of its error messages, on one line
 
   // Returns the output. Throws SKEP_E_UNAVAILABLE with the program's error message unless the
   // status is 0.

@@ -56,7 +56,7 @@ std::string Disk::map(const Image& image) {
 void Disk::mount(const std::string& device, const Image& image) {
   if (const Exit fsck = run({"e2fsck", "-p", device}); fsck.status >= kFsckLeftErrors) {
     throw Failure(SKEP_E_UNAVAILABLE,
-                  "the image holds no sound ext4, and is not reformatted: " + fsck.complaint);
+                  "the image holds no sound ext4, and is not reformatted: " + fsck.error_text);
   }
   if (!grows_while_mounted()) run({"resize2fs", "-f", device}).checked();
   mapping_->mount(root_, "errors=remount-ro,noinit_itable");

@@ -168,7 +168,7 @@ std::string VolumeScript::state() const {
   std::string text;
   view.each<model::ClusterVolume>([&](const store::Row<model::ClusterVolume>& volume) {
     text += volume->spec.name + ": " + name_in(model::kStorageStates, volume->state) +
-            in_quotes(volume->trouble.error);
+            in_quotes(volume->failure.error);
     for (const model::VolumeAttachment& one : volume->attachments) {
       text += "; " + one.hostname + " " + name_in(model::kAttachmentStates, one.state);
       for (const model::VolumeUser& user : one.users) {
@@ -179,11 +179,11 @@ std::string VolumeScript::state() const {
                                   : "a task") +
                 " " + name_in(kUserStates, user.state);
       }
-      text += in_quotes(one.obstacle);
+      text += in_quotes(one.wait_reason);
     }
     for (const model::VolumeSnapshot& one : volume->snapshots)
       text += "; @" + one.name + " " + name_in(model::kStorageStates, one.state) +
-              in_quotes(one.trouble.error);
+              in_quotes(one.failure.error);
     text += "\n";
   });
   view.each<model::VolumeLease>([&](const store::Row<model::VolumeLease>& held) {

@@ -63,7 +63,7 @@ struct RestartDue {
   int host;
 };
 // Ends a host's disk or clock fault.
-struct TroubleOver {
+struct FaultOver {
   int host;
   uint64_t trouble;
 };
@@ -85,6 +85,6 @@ struct RetireDue {
 
 using Event =
     std::variant<TickDue, Arrival, DiskDue, RequestArrival, AnswerArrival, ClientDue, RestartDue,
-                 TroubleOver, CutOver, FaultDue, MembershipDue, TransferDue, RetireDue>;
+                 FaultOver, CutOver, FaultDue, MembershipDue, TransferDue, RetireDue>;
 
 }  // namespace skep::sim

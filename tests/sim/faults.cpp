@@ -28,7 +28,7 @@ uint64_t Faults::mean_us(FaultKind kind) const {
     case FaultKind::pause:
       return profile.pause_every_us;
     case FaultKind::disk:
-      return profile.disk_trouble_every_us;
+      return profile.disk_fault_every_us;
     case FaultKind::rot:
       return profile.rot_every_us;
     case FaultKind::wipe:
@@ -61,7 +61,7 @@ void Faults::strike(FaultKind kind) {
     case FaultKind::pause:
       return pause_one();
     case FaultKind::disk:
-      return trouble_disk();
+      return break_disk();
     case FaultKind::rot:
       return rot_one();
     case FaultKind::wipe:
@@ -105,7 +105,7 @@ void Faults::set_clock(int host) {
   world_.note(What::clock_fault, host, {world_.host(host).clock_percent}, "rate");
 }
 
-void Faults::trouble_disk() {
+void Faults::break_disk() {
   Random& random = world_.random();
   const int victim = world_.any_host();
   Host& host = world_.host(victim);
@@ -133,11 +133,11 @@ void Faults::trouble_disk() {
       world_.note(What::disk_fault, victim, {host.disk_max_us}, "slow");
       break;
   }
-  world_.after(length, TroubleOver{victim, ++troubles_});
+  world_.after(length, FaultOver{victim, ++disk_faults_});
 }
 
 // The expiry of an earlier fault on the host may end this one early, which is harmless.
-void Faults::over(const TroubleOver& trouble) {
+void Faults::over(const FaultOver& trouble) {
   Host& host = world_.host(trouble.host);
   host.disk().faults().dead = false;
   host.disk().faults().full = false;

@@ -17,7 +17,7 @@ class Faults {
 
   void begin();
   void due(FaultKind kind);
-  void over(const TroubleOver& trouble);
+  void over(const FaultOver& trouble);
   // Stops injecting faults, repairs everything and restarts the hosts that are down.
   void heal();
 
@@ -28,14 +28,14 @@ class Faults {
   void crash_one();
   void cut_power();
   void pause_one();
-  void trouble_disk();
+  void break_disk();
   void rot_one();
   void wipe_one();
   void set_clock(int host);
 
   World& world_;
   bool healed_ = false;
-  uint64_t troubles_ = 0;
+  uint64_t disk_faults_ = 0;
 };
 
 }  // namespace skep::sim

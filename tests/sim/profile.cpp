@@ -32,7 +32,7 @@ Profile draw_profile(Random& random) {
   p.crash_every_us = sometimes(random, 500, 8'000) * kMillisecond;
   p.power_cut_every_us = random.below(4) == 0 ? random.between(5, 30) * kSecond : 0;
   p.pause_every_us = sometimes(random, 1000, 8'000) * kMillisecond;
-  p.disk_trouble_every_us = sometimes(random, 1000, 10'000) * kMillisecond;
+  p.disk_fault_every_us = sometimes(random, 1000, 10'000) * kMillisecond;
   p.rot_every_us = random.below(3) == 0 ? random.between(10, 40) * kSecond : 0;
   p.membership_every_us = sometimes(random, 500, 6'000) * kMillisecond;
   p.transfer_every_us = random.below(3) == 0 ? random.between(1, 10) * kSecond : 0;

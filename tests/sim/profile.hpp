@@ -34,7 +34,7 @@ struct Profile {
   uint64_t crash_every_us = 0;      // of one process, at once or in the middle of an output
   uint64_t power_cut_every_us = 0;  // of all hosts
   uint64_t pause_every_us = 0;
-  uint64_t disk_trouble_every_us = 0;
+  uint64_t disk_fault_every_us = 0;
   uint64_t rot_every_us = 0;   // damage at rest: the member is lost
   uint64_t wipe_every_us = 0;  // a blank disk with an old id: the member is lost
   uint64_t membership_every_us = 0;

@@ -33,7 +33,7 @@ class SqliteDisk final : public Disk {
   Result<std::optional<Contents>> load() override {
     take_faults();
     auto found = open_and_load();
-    const bool troubled = std::exchange(troubled_, false);
+    const bool troubled = std::exchange(faulty_, false);
     heal();
     // A read error on a faulty disk may be transient.
     if (!found && troubled) return fail(ErrorKind::unavailable, found.error().message);
@@ -59,7 +59,7 @@ class SqliteDisk final : public Disk {
   Result<bool> advance() override {
     take_faults();
     const Status done = do_work();
-    troubled_ = false;
+    faulty_ = false;
     heal();
     if (!done) return fail(done.error());
     return true;
@@ -165,10 +165,10 @@ class SqliteDisk final : public Disk {
     if (faults_.failing_flushes > 0) {
       faults_.failing_flushes -= 1;
       disk_->fail({FaultyDisk::Operation::sync, 1, FaultyDisk::Times::once, ""});
-      troubled_ = true;
+      faulty_ = true;
     }
     if (faults_.full) disk_->set_capacity(0);
-    troubled_ = troubled_ || faults_.dead || faults_.full;
+    faulty_ = faulty_ || faults_.dead || faults_.full;
   }
   void heal() {
     disk_->heal();
@@ -183,7 +183,7 @@ class SqliteDisk final : public Disk {
   raft::SnapshotPointer at_;
   std::string state_;
   DeviceFaults faults_;
-  bool troubled_ = false;
+  bool faulty_ = false;
 };
 
 }  // namespace

@@ -116,7 +116,7 @@ void World::handle(Event event) {
                  [&](AnswerArrival& e) { clients_.answered(e.answer); },
                  [&](ClientDue& e) { clients_.due(e); },
                  [&](RestartDue& e) { host(e.host).start(); },
-                 [&](TroubleOver& e) { faults_.over(e); },
+                 [&](FaultOver& e) { faults_.over(e); },
                  [&](CutOver& e) { network_.cut_over(e.cut); },
                  [&](FaultDue& e) { faults_.due(e.kind); },
                  [&](MembershipDue&) { handle_membership(); },

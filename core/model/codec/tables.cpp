@@ -196,7 +196,7 @@ void fields(auto& visit, Is<model::NodeDescription> auto& value) {
   SKEP_FIELD(engine_version);
   SKEP_FIELD(engine_labels);
   SKEP_FIELD(plugins);
-  SKEP_FIELD(trouble);
+  SKEP_FIELD(error);
   SKEP_FIELD(takes_no_tasks);
   SKEP_FIELD(low_on_disk);
   SKEP_FIELD(feature_level);
@@ -655,7 +655,7 @@ void fields(auto& visit, Is<model::ClusterVolumeSpec> auto& value) {
   SKEP_FIELD(limit_bytes);
 }
 
-void fields(auto& visit, Is<model::VolumeTrouble> auto& value) {
+void fields(auto& visit, Is<model::VolumeFailure> auto& value) {
   SKEP_FIELD(error);
   SKEP_FIELD(failures);
   SKEP_FIELD(given_up);
@@ -676,8 +676,8 @@ void fields(auto& visit, Is<model::VolumeAttachment> auto& value) {
   SKEP_FIELD(context);
   SKEP_FIELD(capacity_bytes);
   SKEP_FIELD(users);
-  SKEP_FIELD(obstacle);
-  SKEP_FIELD(trouble);
+  SKEP_FIELD(wait_reason);
+  SKEP_FIELD(failure);
   SKEP_FIELD(refusals);
 }
 
@@ -685,7 +685,7 @@ void fields(auto& visit, Is<model::VolumeSnapshot> auto& value) {
   SKEP_FIELD(name);
   SKEP_FIELD_AS(created_at, created_at_unix_ns);
   SKEP_FIELD(state);
-  SKEP_FIELD(trouble);
+  SKEP_FIELD(failure);
 }
 
 void fields(auto& visit, Is<model::ClusterVolume> auto& value) {
@@ -695,7 +695,7 @@ void fields(auto& visit, Is<model::ClusterVolume> auto& value) {
   SKEP_FIELD(state);
   SKEP_FIELD(handle);
   SKEP_FIELD(capacity_bytes);
-  SKEP_FIELD(trouble);
+  SKEP_FIELD(failure);
   visit(OrNone{value.controller}, SKEP_WIRE(controller));
   SKEP_FIELD(epoch);
   SKEP_FIELD(attachments);

@@ -68,13 +68,13 @@ void print_volume_status(const model::ClusterVolume& volume, const VolumeUserNam
                          Writer& out) {
   const auto print_state = [&](const auto& row) {
     out.member("State", row.state);
-    out.member("Error", row.trouble.error, Show::if_not_empty);
+    out.member("Error", row.failure.error, Show::if_not_empty);
   };
   const auto print_attachment = [&](const model::VolumeAttachment& one) {
     out.object([&] {
       out.member("Node", one.hostname);
       print_state(one);
-      out.member("WaitsFor", one.obstacle, Show::if_not_empty);
+      out.member("WaitsFor", one.wait_reason, Show::if_not_empty);
       std::vector<std::string> names;
       for (const model::VolumeUser& user : one.users) {
         if (users.contains(user.id)) names.push_back(users.at(user.id));

@@ -162,7 +162,7 @@ Answer info_of_node(Context& context, const Request&, Exchange&) {
   json["SecurityOptions"] = Json::array();
   json["Warnings"] = Json::array();
   const std::string runtime = context.containers.runtime_problem();
-  const std::string network = context.control.membership().network_trouble;
+  const std::string network = context.control.membership().network_error;
   if (!runtime.empty()) json["Warnings"].push_back("WARNING: " + runtime);
   if (!network.empty()) json["Warnings"].push_back("WARNING: " + network);
   co_return Response::json(json_text(json));

@@ -38,26 +38,26 @@ constexpr std::chrono::seconds kStorageWaitMax{20};  // below the clients' timeo
 constexpr std::chrono::milliseconds kStoragePollPause{20};
 
 // The errors so far of the step that `change` still waits for. Null once the change is complete.
-const model::VolumeTrouble* open_step(const ClusterVolume& volume, const VolumeChange& change) {
+const model::VolumeFailure* open_step(const ClusterVolume& volume, const VolumeChange& change) {
   const auto snapshot =
       std::ranges::find(volume.snapshots, change.snapshot, &model::VolumeSnapshot::name);
   switch (change.kind) {
     case VolumeChange::Kind::create:
-      return volume.state == StorageState::creating ? &volume.trouble : nullptr;
+      return volume.state == StorageState::creating ? &volume.failure : nullptr;
     case VolumeChange::Kind::update:
-      return volume.capacity_bytes < volume.spec.required_bytes ? &volume.trouble : nullptr;
+      return volume.capacity_bytes < volume.spec.required_bytes ? &volume.failure : nullptr;
     case VolumeChange::Kind::remove:
     case VolumeChange::Kind::release:
       for (const model::VolumeAttachment& one : volume.attachments) {
-        if (one.has_access() && one.state > model::AttachmentState::attached) return &one.trouble;
+        if (one.has_access() && one.state > model::AttachmentState::attached) return &one.failure;
       }
-      return change.kind == VolumeChange::Kind::remove ? &volume.trouble : nullptr;
+      return change.kind == VolumeChange::Kind::remove ? &volume.failure : nullptr;
     case VolumeChange::Kind::snapshot:
     case VolumeChange::Kind::remove_snapshot:
       break;
   }
   const bool is_open = snapshot != volume.snapshots.end() && snapshot->state != StorageState::ready;
-  return is_open ? &snapshot->trouble : nullptr;
+  return is_open ? &snapshot->failure : nullptr;
 }
 
 // Returns the change that undoes `change`, which the driver has refused permanently.
@@ -71,10 +71,10 @@ VolumeChange undoing(const ClusterVolume& volume, VolumeChange change) {
   return change;
 }
 
-std::string delay_of(const ClusterVolume& volume, const model::VolumeTrouble& errors) {
+std::string delay_of(const ClusterVolume& volume, const model::VolumeFailure& errors) {
   if (!errors.error.empty()) return errors.error;
   for (const model::VolumeAttachment& one : volume.attachments) {
-    if (!one.obstacle.empty()) return one.obstacle;
+    if (!one.wait_reason.empty()) return one.wait_reason;
   }
   return volume.controller ? "the storage has not answered yet"
                            : "no node with the driver " + volume.spec.driver + " is ready";
@@ -91,7 +91,7 @@ asio::awaitable<Result<store::Row<ClusterVolume>>> carry_out(Context& context,
     SKEP_CO_TRY_ASSIGN(const store::View* view, need_store(context));
     const store::Row<ClusterVolume> volume =
         view->get(model::VolumeId::parse(id).value_or(change.volume));
-    const model::VolumeTrouble* errors = volume ? open_step(*volume, change) : nullptr;
+    const model::VolumeFailure* errors = volume ? open_step(*volume, change) : nullptr;
     if (!errors) co_return volume;
     const std::string text = "volume " + volume->spec.name + ": " + delay_of(*volume, *errors);
     if (errors->given_up) {

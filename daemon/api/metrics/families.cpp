@@ -40,13 +40,13 @@ void add_member_metrics(Exposition& out, const model::Node& node) {
             "1 if the leader reaches this manager."}});
 }
 
-struct TaskTroubles {
+struct TaskFailures {
   size_t pending = 0;
   model::WallTime failure;  // when a task last failed
 };
 
 void add_service_metrics(Exposition& out, const store::View& store, const model::Service& service,
-                         const model::TaskCounts& counts, const TaskTroubles& errors) {
+                         const model::TaskCounts& counts, const TaskFailures& errors) {
   const auto& [pending, failure] = errors;
   MetricLabels labels = MetricLabels().with("service", service.name);
   if (const auto spec = store.spec_of(service); spec->labels.contains(model::kStackLabel))
@@ -70,7 +70,7 @@ void add_service_metrics(Exposition& out, const store::View& store, const model:
 void add_cluster_metrics(Exposition& out, const store::View& store) {
   store.each_node([&](const auto& node) { add_member_metrics(out, *node); });
   std::map<model::TaskState, size_t> tasks;
-  std::map<model::ServiceId, TaskTroubles> errors;
+  std::map<model::ServiceId, TaskFailures> errors;
   store.each_task([&](const store::Row<model::Task>& task) {
     const model::TaskState state = task->status.state;
     ++tasks[state];

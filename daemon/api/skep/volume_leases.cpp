@@ -2,7 +2,7 @@
 //
 //   POST   /volume-leases?volume=&volume=&node=&purpose=&stop=&write=     {"ID"}
 //   POST   /volume-leases/ID/keep         hijacked: input renews the lease, and EOF ends it
-//   GET    /volume-leases/ID              {"Node", "Obstacle"}; copy once "Obstacle" is empty
+//   GET    /volume-leases/ID              {"Node", "WaitsFor"}; copy once "WaitsFor" is empty
 //   DELETE /volume-leases/ID?moved-to=    fails if the lease has expired
 //   GET    /volumes/NAME/move?from=&to=  {"From", "Volumes"}: what a move must lease and copy
 //   GET    /volume-nodes?volume=         [{"Volume", "Node", "Hostname", "User"}]: the nodes that
@@ -84,7 +84,7 @@ Answer inspect_lease(Context& context, const Request& request, Exchange&) {
     co_return fail(ErrorKind::unavailable, "the volume's node is down");
   nlohmann::json json;
   json["Node"] = hold.node.str();
-  json["Obstacle"] = planner::lease_wait_reason(*store, hold);
+  json["WaitsFor"] = planner::lease_wait_reason(*store, hold);
   co_return Response::json(json_text(json));
 }
 

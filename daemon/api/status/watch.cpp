@@ -24,8 +24,8 @@
 #include "sdk/os/json.hpp"
 
 namespace skep::status {
-NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(Vitals, disk_percent, disk_trouble, drift, network_trouble,
-                                   driver_trouble)
+NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(Vitals, disk_percent, disk_error, drift, network_error,
+                                   driver_error)
 }
 
 namespace skep::api {
@@ -63,13 +63,13 @@ asio::awaitable<void> ask_vitals(Context& context, Role role, model::NodeId node
 // The handler of GET /skep/v1/status/node.
 Answer own_vitals(Context& context, const Request&, Exchange&) {
   const manager::Membership membership = context.control.membership();
-  status::Vitals vitals{.network_trouble = membership.network_trouble};
-  if (membership.is_manager || membership.log_lost) vitals.disk_trouble = membership.error;
+  status::Vitals vitals{.network_error = membership.network_error};
+  if (membership.is_manager || membership.log_lost) vitals.disk_error = membership.error;
   vitals.drift = static_cast<int64_t>(context.control.figures().drift.open);
-  vitals.driver_trouble = context.containers.runtime_problem();
+  vitals.driver_error = context.containers.runtime_problem();
   for (const NodeReadings::Driver& driver : read_drivers(context)) {
-    if (vitals.driver_trouble.empty() && driver.needed && !driver.is_up())
-      vitals.driver_trouble = driver.state.name + " isn't ready; see `skep plugin ls` there";
+    if (vitals.driver_error.empty() && driver.needed && !driver.is_up())
+      vitals.driver_error = driver.state.name + " isn't ready; see `skep plugin ls` there";
   }
   const Disks disks = co_await measure_disks(context);
   if (disks.empty()) co_return fail(ErrorKind::internal, "its disks can't be measured");

@@ -151,7 +151,7 @@ void escape(std::string* text) {
 Result<model::NodeDescription> read_description(proto::NodeDescription sent) {
   escape(sent.mutable_hostname());
   escape(sent.mutable_engine_version());
-  escape(sent.mutable_trouble());
+  escape(sent.mutable_error());
   escape(sent.mutable_platform()->mutable_os());
   escape(sent.mutable_platform()->mutable_architecture());
   for (proto::KeyValue& label : *sent.mutable_engine_labels()) {

@@ -297,8 +297,8 @@ typedef struct skep_network_1 {
    *   name        id      The key stays the same, also across reboots, until the name changes. The
    *                       driver then makes a new key and uses it at once.
    * Reply NodeKey:
-   *   public_key  base64  For the other nodes' nodes_apply.
-   *   obstacle?   text    Why the node can't encrypt now, and what to do. Default: it can.
+   *   public_key         base64  For the other nodes' nodes_apply.
+   *   encryption_error?  text    Why the node can't encrypt now, and what to do. Default: it can.
    * [changes] [10 s] [optional] */
   skep_call key;
 

@@ -196,7 +196,7 @@ class Cluster:
         entries = []
         for number, node in enumerate(self.nodes, start=1):
             key = node.vxlan("key", name="first")
-            if "obstacle" in key:
+            if "encryption_error" in key:
                 node.run(f"wireguard-go skepwg{node.name} </dev/null >/dev/null 2>&1")
             entries.append({"node": node.name, "address": node.address, "public_key": key["public_key"],
                             "inner_address": f"241.0.0.{number}"})

@@ -41,7 +41,7 @@ std::string volume_text(const model::ClusterVolume& volume) {
   std::string text = "volume " + volume.spec.name;
   for (const model::VolumeAttachment& one : volume.attachments) {
     text += ", " + std::string(model::kAttachmentStates[static_cast<size_t>(one.state)]) + " on " +
-            one.hostname + " for " + std::to_string(one.users.size()) + " " + one.obstacle;
+            one.hostname + " for " + std::to_string(one.users.size()) + " " + one.wait_reason;
   }
   return text;
 }

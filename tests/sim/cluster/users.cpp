@@ -299,7 +299,7 @@ void Users::repair_volume(size_t host, const model::ClusterVolume& volume) {
   bool is_stranded = false;
   for (const model::VolumeAttachment& one : volume.attachments) {
     const store::Row<model::Node> node = checks_.rows().node(one.node);
-    if (node && (checks_.excused(host_of(one.node)) || one.trouble.failures > 0)) return;
+    if (node && (checks_.excused(host_of(one.node)) || one.failure.failures > 0)) return;
     if (!node) checks_.storage().unplug(host_of(one.node));
     is_stranded |= !node;
   }

@@ -47,7 +47,7 @@ struct GrantedTask {
 
 TEST_CASE_METHOD(GrantedTask, "a task shows what it waits for, and starts with its grant") {
   own().users[0].state = model::UserState::waiting;
-  own().obstacle = "fencing node2";
+  own().wait_reason = "fencing node2";
   send();
   REQUIRE(world.shows(task, "waiting for volume data: fencing node2"));
   CHECK(world.nfs.steps.empty());

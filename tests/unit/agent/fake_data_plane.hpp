@@ -32,7 +32,7 @@ struct FakeSet {
 
 struct FakeOverlay final : FakeNetwork {
   Reply<drivers::CreatedNetwork> create(drivers::NetworkRequest request) override {
-    if (request.encryption && !obstacle.empty()) co_return fail(ErrorKind::unavailable, obstacle);
+    if (request.encryption && !encryption_error.empty()) co_return fail(ErrorKind::unavailable, encryption_error);
     inner_addresses[request.network] = request.encryption ? request.encryption->address : "";
     co_return co_await FakeNetwork::create(std::move(request));
   }
@@ -55,12 +55,12 @@ struct FakeOverlay final : FakeNetwork {
   }
   Reply<std::string> ingress_tunnel(std::string) override { co_return std::string("{}"); }
   Reply<drivers::NodeKey> key(std::string name) override {
-    const drivers::NodeKey own{name, obstacle};
+    const drivers::NodeKey own{name, encryption_error};
     co_return own;
   }
 
   std::string refusal;                                 // of peers; empty: accepted
-  std::string obstacle;                                // to encryption; empty: none
+  std::string encryption_error;                                // to encryption; empty: none
   std::map<std::string, std::string> inner_addresses;  // by network; empty: it is clear
   std::map<std::string, FakeSet<drivers::Peer, &drivers::Peer::endpoint>> peers;
   FakeSet<drivers::ClusterNode, &drivers::ClusterNode::node> nodes;

@@ -129,7 +129,7 @@ TEST_CASE_METHOD(NetworkedNode, "a network that becomes encrypted has inner addr
 }
 
 TEST_CASE_METHOD(NetworkedNode, "a node that can't encrypt rejects the task with the reason") {
-  overlay.obstacle = "it has no WireGuard";
+  overlay.encryption_error = "it has no WireGuard";
   world.start_agent();
   const endpoints::NetworkEntry secret{{.id = net, .spec = {"app"}}, 4789, true};
   tell({endpoints::kDirectory, true, {self, secret}});
@@ -141,7 +141,7 @@ TEST_CASE_METHOD(NetworkedNode, "a node that can't encrypt rejects the task with
 }
 
 TEST_CASE_METHOD(NetworkedNode, "a node that can't encrypt its published ports says why, once") {
-  overlay.obstacle = "it has no WireGuard";
+  overlay.encryption_error = "it has no WireGuard";
   overlay.drift = [this]() -> Result<std::vector<std::string>> {
     if (overlay.networks.empty()) return fail(ErrorKind::not_found, "there is no such network");
     return {};
@@ -153,11 +153,11 @@ TEST_CASE_METHOD(NetworkedNode, "a node that can't encrypt its published ports s
   tell({endpoints::kDirectory, true, {self, ports}});
   tell({ingress, true, published});
   world.run(world.agent->probe_nodes());
-  CHECK(world.agent->tunnel_trouble() == overlay.obstacle);
-  CHECK(world.agent->description({}).trouble == overlay.obstacle);
+  CHECK(world.agent->tunnel_error() == overlay.encryption_error);
+  CHECK(world.agent->description({}).error == overlay.encryption_error);
   const netcheck::NodeReport report = world.run(world.agent->check_networks());
   REQUIRE(report.findings.size() == 1);
-  CHECK(report.findings[0].text == overlay.obstacle);
+  CHECK(report.findings[0].text == overlay.encryption_error);
 }
 
 TEST_CASE_METHOD(NetworkedNode, "drivers that are behind or ahead get the full state") {
@@ -522,7 +522,7 @@ TEST_CASE_METHOD(ProbingNode, "a node reports a small MTU, and a closed port tha
   mtu = 1350;
   world.run(world.agent->probe_nodes());
   const std::string closed = "node-1 can't reach node-2 on UDP 4789";
-  CHECK(world.agent->tunnel_trouble() == closed + " with large packets: an MTU of 1350 works");
+  CHECK(world.agent->tunnel_error() == closed + " with large packets: an MTU of 1350 works");
   silent = true;
   CHECK(world.run(world.agent->check_networks()).findings.at(0).text == closed);
   CHECK(world.until(
@@ -539,10 +539,10 @@ TEST_CASE_METHOD(ProbingNode, "a node that can't set its tunnel up is cut off, a
   };
   start();
   REQUIRE(becomes(model::TunnelState::cut_off));
-  CHECK(world.agent->description({}).trouble == "it has no address");
+  CHECK(world.agent->description({}).error == "it has no address");
   overlay.reached = working;
   REQUIRE(becomes(model::TunnelState::probed));
-  CHECK(world.agent->tunnel_trouble().empty());
+  CHECK(world.agent->tunnel_error().empty());
 }
 
 TEST_CASE_METHOD(ProbingNode, "a node whose driver can't probe says so, and accuses nobody") {
@@ -551,7 +551,7 @@ TEST_CASE_METHOD(ProbingNode, "a node whose driver can't probe says so, and accu
   const netcheck::NodeReport report = world.run(world.agent->check_networks());
   CHECK(report.findings.at(0).state == netcheck::Finding::State::unchecked);
   CHECK(world.agent->description({}).clear_tunnel == model::TunnelState::unprobed);
-  CHECK(world.agent->tunnel_trouble().empty());
+  CHECK(world.agent->tunnel_error().empty());
 }
 
 // Regression: skepd crashed at the end of `swarm join`.
@@ -565,7 +565,7 @@ TEST_CASE_METHOD(NetworkedNode, "a node without an overlay driver joins and runs
     co_return Status();
   };
   REQUIRE(world.run(probe()));
-  CHECK(world.agent->tunnel_trouble().empty());
+  CHECK(world.agent->tunnel_error().empty());
 }
 
 TEST_CASE_METHOD(NetworkedNode, "a large change is applied in parts, and in order with the next") {

@@ -132,7 +132,7 @@ TEST_CASE("the samples leave no field of a message unset") {
 
 TEST_CASE("a cluster volume and a hold round-trip, and an unknown state is refused") {
   using namespace skep::model;
-  const VolumeTrouble trouble{"down", 2, true};
+  const VolumeFailure failure{"down", 2, true};
   const VolumeAttachment attachment{{{3, 4}},
                                     "a",
                                     samples::node().description.cluster_drivers[0],
@@ -142,7 +142,7 @@ TEST_CASE("a cluster volume and a hold round-trip, and an unknown state is refus
                                     6,
                                     {{{{7, 8}}, VolumeUse::owns, UserState::leaving}},
                                     "busy",
-                                    trouble,
+                                    failure,
                                     1};
   const ClusterVolumeSpec spec{"data",
                                "rbd",
@@ -160,11 +160,11 @@ TEST_CASE("a cluster volume and a hold round-trip, and an unknown state is refus
                              StorageState::ready,
                              "1",
                              6,
-                             trouble,
+                             failure,
                              {{3, 4}},
                              5,
                              {attachment},
-                             {{"monday", {9}, StorageState::ready, trouble}},
+                             {{"monday", {9}, StorageState::ready, failure}},
                              {"db.1:/data"}};
   survives<proto::ClusterVolume>(volume);
   sample_is_full<proto::ClusterVolume>(volume);

@@ -59,7 +59,7 @@ inline model::Node node() {
   n.description = {"host",  {"x86_64", "linux"}, {4'000'000'000, 1 << 30, 1000},
                    "0.1.0", {{"zone", "b"}},     {{"Network", "overlay"}, {"Log", "json-file"}}};
   n.description.resources.generic = {{"gpu", 1, "a"}};
-  n.description.trouble = "driver x is unhealthy";
+  n.description.error = "driver x is unhealthy";
   n.description.takes_no_tasks = true;
   n.description.low_on_disk = true;
   n.description.feature_level = model::FeatureLevel{7};

@@ -130,9 +130,9 @@ TEST_CASE_METHOD(FedNode, "a node without an overlay driver may not send into th
   };
   there.description.plugins = {{"Network", "net-bridge"}};
   CHECK_FALSE(is_listed());
-  there.description.trouble = "net-vxlan has crashed";  // its tunnels go on
+  there.description.error = "net-vxlan has crashed";  // its tunnels go on
   CHECK(is_listed());
-  there.description.trouble.clear();
+  there.description.error.clear();
   there.description.plugins.push_back({"Network", "overlay"});
   CHECK(is_listed());
 }

@@ -53,7 +53,7 @@ TEST_CASE_METHOD(HostileWorker, "a description of more than 32 KiB is refused") 
 TEST_CASE_METHOD(HostileWorker, "a description changes within a session, under the same limits") {
   auto request = in_session<rpc::StatusRequest>();
   request.mutable_description()->set_hostname("renamed");
-  request.mutable_description()->set_trouble("a\nb");
+  request.mutable_description()->set_error("a\nb");
   REQUIRE(call(worker, Method::status, request));
   CHECK(row(2)->description.hostname == "renamed");
   CHECK(row(2)->status.message == "a\\nb");

@@ -225,11 +225,11 @@ TEST_CASE("a paused node keeps its tasks and gets no new one") {
 TEST_CASE("a node that can't start tasks keeps its own and gets no new ones until it recovers") {
   World world(2);
   const model::ServiceId web = world.start("web", 2);
-  const auto say = [&](std::string trouble) {
+  const auto say = [&](std::string node_error) {
     return world.ask([&](store::Draft& draft) {
       model::NodeDescription description = draft.node(world.node(0))->description;
-      description.takes_no_tasks = !trouble.empty();
-      description.trouble = std::move(trouble);
+      description.takes_no_tasks = !node_error.empty();
+      description.error = std::move(node_error);
       return planner::node_ready(draft, world.node(0), description, "10.77.0.1");
     });
   };

@@ -78,13 +78,13 @@ asio::awaitable<void> DataPlane::ask_for_key() {
 }
 
 void DataPlane::describe_key(model::NodeDescription& node) const {
-  if (key_.obstacle.empty()) {
+  if (key_.encryption_error.empty()) {
     node.public_key = key_.public_key;
     return;
   }
   for (const auto* network : directory_.all<endpoints::NetworkEntry>()) {
     if (network->ingress && network->encrypted)
-      model::append_item(node.trouble, "; ", key_.obstacle);
+      model::append_item(node.error, "; ", key_.encryption_error);
   }
 }
 
@@ -96,7 +96,7 @@ model::Ipv4 DataPlane::inner_address() const {
 Result<drivers::Encryption> DataPlane::encryption() const {
   if (const model::Ipv4 inner = inner_address())
     return drivers::Encryption{inner.str(), model::kEncryptionPort};
-  if (!key_.obstacle.empty()) return fail(ErrorKind::precondition, key_.obstacle);
+  if (!key_.encryption_error.empty()) return fail(ErrorKind::precondition, key_.encryption_error);
   return fail(ErrorKind::unavailable, "waiting for the managers to accept this node's key");
 }
 

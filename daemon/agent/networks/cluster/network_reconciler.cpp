@@ -259,7 +259,7 @@ asio::awaitable<Status> NetworkReconciler::ready() {
   const uint64_t wakes = wakes_;
   while (wakes_served_ < wakes) co_await served_.changed();
   if (outcome_) co_return Status();
-  const bool unable = encrypted() && !context_.plane.key().obstacle.empty();
+  const bool unable = encrypted() && !context_.plane.key().encryption_error.empty();
   co_return fail(unable ? ErrorKind::precondition : ErrorKind::unavailable,
                  "network " + stored_.name + ": " + outcome_.error().message);
 }

@@ -256,15 +256,15 @@ std::vector<std::string> TunnelProbes::probe_namespaces() const {
 std::string TunnelProbes::error() const {
   model::NodeDescription node;
   context_.plane.describe_key(node);
-  for (const Lane& lane : lanes_) add_clause(node.trouble, lane.error);
-  return node.trouble;
+  for (const Lane& lane : lanes_) add_clause(node.error, lane.error);
+  return node.error;
 }
 
 void TunnelProbes::describe(model::NodeDescription& node) const {
   if (!context_.plane.configured()) return;
   node.clear_tunnel = lanes_.front().state;
   node.encrypted_tunnel = lanes_.back().state;
-  for (const Lane& lane : lanes_) add_clause(node.trouble, lane.error);
+  for (const Lane& lane : lanes_) add_clause(node.error, lane.error);
 }
 
 asio::awaitable<std::vector<netcheck::Finding>> TunnelProbes::examine(netcheck::NodeChoice nodes,
