@@ -17,7 +17,7 @@ constexpr size_t kLostTasksMax = 120;
 constexpr size_t kRumoursMax = 24;
 // For how many rounds a change is passed on as a rumour. It reaches 10 000 nodes in a third of that
 // time.
-constexpr uint64_t kRoundsOfNews = 15;
+constexpr uint64_t kRoundsOfChanges = 15;
 // Rounds without a manager before lost tasks are withdrawn. An election takes fewer, and so changes
 // no routing.
 constexpr uint64_t kRoundsBeforeWithdrawing = 3;
@@ -63,7 +63,7 @@ void Survey::set_managed(bool managed) {
 }
 
 void Survey::set_own_losses(std::set<model::TaskId> tasks) {
-  if (tasks != own_losses_) own_news_until_ = round_ + kRoundsOfNews;
+  if (tasks != own_losses_) own_changes_until_ = round_ + kRoundsOfChanges;
   own_losses_ = std::move(tasks);
 }
 
@@ -121,7 +121,7 @@ void Survey::end_round(const std::set<model::NodeId>& probed, const std::vector<
   std::erase_if(peers_, [this](const auto& one) {
     const Peer& peer = one.second;
     return peer.bad_rounds == 0 && peer.lost.empty() && !peer.rumoured && peer.examined_from == 0 &&
-           peer.news_until <= round_;
+           peer.changes_until <= round_;
   });
   const uint64_t delay = managed_ ? kRoundsOfOverlap : kRoundsBeforeWithdrawing;
   if (round_ - switched_in_ >= delay) withdraws_ = !managed_;
@@ -146,7 +146,7 @@ void Survey::record(Peer& peer, const Answer* answer) {
   peer.rumoured = false;
   peer.probed_in = round_;
   if (round_ >= peer.examined_from && !in_doubt(peer)) peer.examined_from = 0;
-  if (peer.state() != before) peer.news_until = round_ + kRoundsOfNews;
+  if (peer.state() != before) peer.changes_until = round_ + kRoundsOfChanges;
 }
 
 // Reads another node's note. Skips the items that it can't parse, so a later version may add some.
@@ -175,13 +175,13 @@ std::string Survey::note() const {
   for (const model::TaskId task : own_losses_) {
     if (++tasks <= kLostTasksMax) text += task.str() + " ";
   }
-  std::vector<std::pair<uint64_t, model::NodeId>> news;
+  std::vector<std::pair<uint64_t, model::NodeId>> changes;
   for (const auto& [id, peer] : peers_) {
-    if (!managed_ && peer.news_until > round_) news.emplace_back(peer.news_until, id);
+    if (!managed_ && peer.changes_until > round_) changes.emplace_back(peer.changes_until, id);
   }
-  std::sort(news.rbegin(), news.rend());
-  news.resize(std::min(news.size(), kRumoursMax));
-  for (const auto& [until, id] : news) text += id.str() + ":" + peers_.at(id).state() + " ";
+  std::sort(changes.rbegin(), changes.rend());
+  changes.resize(std::min(changes.size(), kRumoursMax));
+  for (const auto& [until, id] : changes) text += id.str() + ":" + peers_.at(id).state() + " ";
   return text;
 }
 
@@ -213,16 +213,16 @@ Losses Survey::losses() const {
   // The managers notice dead nodes and ended tasks, but not a closed tunnel between two live nodes.
   for (const auto& [id, peer] : peers_) {
     if (peer.faulty() && peer.silent() && (withdraws_ || peer.lasting)) all.silent.insert(id);
-    if (managed_ && peer.lasting && peer.silent() && peer.news_until <= round_)
+    if (managed_ && peer.lasting && peer.silent() && peer.changes_until <= round_)
       all.settled.insert(id);
   }
   if (!withdraws_) return all;
   if (!own_losses_.empty()) all.tasks[self_] = own_losses_;
-  if (!own_losses_.empty() && own_news_until_ <= round_) all.settled.insert(self_);
+  if (!own_losses_.empty() && own_changes_until_ <= round_) all.settled.insert(self_);
   for (const auto& [id, peer] : peers_) {
     if (!peer.lost.empty()) all.tasks[id] = peer.lost;
     const bool certain = peer.silent() ? answered_in_ == round_ : !peer.lost.empty();
-    if (certain && peer.news_until <= round_) all.settled.insert(id);
+    if (certain && peer.changes_until <= round_) all.settled.insert(id);
   }
   return all;
 }

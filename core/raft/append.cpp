@@ -47,7 +47,7 @@ void Raft::receive(const Sender& from, AppendRequest& request, Tick now, Output&
   follower.matched = std::max(follower.matched, below ? commit_ : request.previous_index);
   // Entries appended while a snapshot is replacing the log would be lost.
   if (!arrival_is_complete()) take_entries(request);
-  if (request.news) return;  // the sender knows what is durable here
+  if (request.commit_only) return;  // the sender knows what is durable here
   follower.reply_due =
       follower.reply_due || follower.matched <= log_.durable() || request.entries.empty();
 }

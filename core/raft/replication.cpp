@@ -66,7 +66,7 @@ void Raft::lead(Tick now, Output& out) {
 }
 
 void Raft::send_append(RaftId id, Progress& member, Index previous, std::vector<Entry> entries,
-                       Output& out, bool news) {
+                       Output& out, bool commit_only) {
   const std::optional<Term> term = log_.term_at(previous);
   SKEP_ASSERT(term.has_value(), "an append stands on an entry that is in memory");
   SKEP_ASSERT(entries.empty() || entries.front().index == previous.next(),
@@ -76,7 +76,7 @@ void Raft::send_append(RaftId id, Progress& member, Index previous, std::vector<
   request.previous_term = *term;
   request.commit = std::min(commit_, Index{previous.value + entries.size()});
   request.round = ++std::get<Leader>(role_).round;
-  request.news = news;
+  request.commit_only = commit_only;
   request.entries = std::move(entries);
   member.commit_sent = std::max(member.commit_sent, request.commit);
   send(id, std::move(request), out);

@@ -39,7 +39,7 @@ Status check(const AppendRequest& request, Term term) {
   if (request.previous_index.value > kCountMax) return wrong("a log index out of range");
   if (!request.previous_index && request.previous_term) return wrong("index 0 has no term");
   if (request.round == 0) return wrong("an append without a round");
-  if (request.news && !request.entries.empty())
+  if (request.commit_only && !request.entries.empty())
     return wrong("a commit notice that carries entries");
   if (request.entries.size() > kAppendEntriesMax) return wrong("too many entries in one append");
   Index index = request.previous_index;

@@ -79,9 +79,9 @@ class Assessment {
   }
 
   // Null if the node wasn't asked, or gave no answer.
-  const Vitals* vitals_of(const model::Node& node) const {
-    const auto found = facts_.vitals.find(node.id);
-    return found != facts_.vitals.end() && found->second.error.empty() ? &found->second : nullptr;
+  const NodeHealth* node_health_of(const model::Node& node) const {
+    const auto found = facts_.node_health.find(node.id);
+    return found != facts_.node_health.end() && found->second.error.empty() ? &found->second : nullptr;
   }
 
   std::string quorum() {
@@ -124,9 +124,9 @@ class Assessment {
         add(Check::nodes, *node,
             node->description.takes_no_tasks ? "takes no new tasks" : "needs attention",
             node->status.message);
-      } else if (const Vitals* vitals = vitals_of(*node);
-                 vitals && !vitals->driver_error.empty()) {
-        add(Check::nodes, *node, "has a driver that doesn't work", vitals->driver_error);
+      } else if (const NodeHealth* health = node_health_of(*node);
+                 health && !health->driver_error.empty()) {
+        add(Check::nodes, *node, "has a driver that doesn't work", health->driver_error);
       }
     }
     return share(ready_.size(), members_.size(), "ready") +
@@ -202,14 +202,14 @@ class Assessment {
   std::string disks() {
     std::optional<std::pair<int64_t, std::string>> fullest;
     for (const store::Row<model::Node>& node : ready_) {
-      const Vitals* vitals = vitals_of(*node);
-      if (!vitals) continue;
-      const int64_t percent = vitals->disk_percent;
+      const NodeHealth* health = node_health_of(*node);
+      if (!health) continue;
+      const int64_t percent = health->disk_percent;
       if (!fullest || percent > fullest->first) fullest.emplace(percent, name_of(*node));
-      const bool is_critical = percent >= kDiskCriticalPercent || !vitals->disk_error.empty();
+      const bool is_critical = percent >= kDiskCriticalPercent || !health->disk_error.empty();
       if (!is_critical && percent < kDiskWarningPercent) continue;
       add(Check::disks, *node, fmt::format("has a disk that is {} % full", percent),
-          vitals->disk_error, is_critical ? Level::critical : Level::warning);
+          health->disk_error, is_critical ? Level::critical : Level::warning);
     }
     if (!fullest) return "not known";
     return fmt::format("the fullest is at {} %, on {}", fullest->first, fullest->second);
@@ -221,21 +221,21 @@ class Assessment {
       for (const model::Port port : node->description.ports_in_use)
         add(Check::networks, *node, "doesn't serve port " + model::port_text(port),
             "a process or a standalone container had it first; stop that one");
-      const auto asked = facts_.vitals.find(node->id);
-      if (asked == facts_.vitals.end()) continue;
-      const Vitals& vitals = asked->second;
-      if (!vitals.error.empty()) {
-        add(Check::networks, *node, "can't be asked about its disks and networks", vitals.error);
-      } else if (vitals.drift > 0) {
+      const auto asked = facts_.node_health.find(node->id);
+      if (asked == facts_.node_health.end()) continue;
+      const NodeHealth& health = asked->second;
+      if (!health.error.empty()) {
+        add(Check::networks, *node, "can't be asked about its disks and networks", health.error);
+      } else if (health.drift > 0) {
         add(Check::networks, *node, "has damaged networks",
             "`skep net check` lists what isn't repaired yet");
-      } else if (!vitals.network_error.empty()) {
-        add(Check::networks, *node, "has trouble reaching other nodes", vitals.network_error);
+      } else if (!health.network_error.empty()) {
+        add(Check::networks, *node, "has trouble reaching other nodes", health.network_error);
       } else {
         ++well;
       }
     }
-    return facts_.vitals.empty() ? "not known"
+    return facts_.node_health.empty() ? "not known"
                                  : "no drift on " + share(well, ready_.size(), "nodes");
   }
 

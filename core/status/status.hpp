@@ -51,7 +51,7 @@ struct Problem {
 };
 
 // What a node says of itself when it is asked. None of it is in the store.
-struct Vitals {
+struct NodeHealth {
   std::string error{};            // why it gave no answer; the rest is then unset
   int64_t disk_percent = 0;       // in use, of its fullest disk
   std::string disk_error{};     // an error of the disk with a manager's log
@@ -67,7 +67,7 @@ bool asks_only_managers(const store::View& view);
 struct Facts {
   model::WallTime now;
   model::NodeId leader;                      // none: this manager knows no leader
-  std::map<model::NodeId, Vitals> vitals{};  // without the nodes that weren't asked
+  std::map<model::NodeId, NodeHealth> node_health{};  // without the nodes that weren't asked
 };
 
 using model::TaskCounts;

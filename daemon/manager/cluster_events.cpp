@@ -99,7 +99,7 @@ std::optional<ClusterEvent> row_event(const store::Replaced<model::ClusterVolume
   ClusterEvent event = bare_event(change, "volume", spec.name, spec.name);
   event.attributes["driver"] = spec.driver;
   if (!change.before || !change.after) return event;
-  event.attributes["message"] = volume_news(*change.before, *change.after);
+  event.attributes["message"] = volume_changes(*change.before, *change.after);
   return event.attributes["message"].empty() ? std::nullopt : std::optional(event);
 }
 
@@ -245,7 +245,7 @@ std::optional<LogLine> line_of(const store::Replaced<model::ClusterVolume>& chan
                                const store::View&) {
   const auto& [before, after] = change;
   if (!after) return LogLine{LogLevel::info, "volume " + before->spec.name + " is removed"};
-  const std::string changes = before ? volume_news(*before, *after) : "";
+  const std::string changes = before ? volume_changes(*before, *after) : "";
   if (changes.empty()) return std::nullopt;
   return LogLine{LogLevel::info, "volume " + after->spec.name + ": " + changes};
 }
@@ -257,7 +257,7 @@ std::optional<LogLine> line_of(const store::Replaced<Row>&, const store::View&) 
 
 }  // namespace
 
-std::string volume_news(const model::ClusterVolume& before, const model::ClusterVolume& after) {
+std::string volume_changes(const model::ClusterVolume& before, const model::ClusterVolume& after) {
   using State = model::AttachmentState;
   std::string text;
   const auto add = [&](const std::string& more) { model::append_item(text, "; ", more); };

@@ -36,6 +36,6 @@ std::optional<LogLine> log_line_of(const store::RowChange& change, const store::
 
 // What an update of a volume means for the operator: attachments, fences and new errors. Empty for
 // the steps in between.
-std::string volume_news(const model::ClusterVolume& before, const model::ClusterVolume& after);
+std::string volume_changes(const model::ClusterVolume& before, const model::ClusterVolume& after);
 
 }  // namespace skep::manager

@@ -39,7 +39,7 @@ namespace skep::manager {
 // These are plain values that any thread may read. Nothing here grows with the cluster. A manager's
 // counters start again when it opens its log.
 
-struct ManagerFigures {
+struct ManagerMetrics {
   bool leads = false;
   bool has_leader = false;
   uint64_t term = 0;
@@ -55,11 +55,11 @@ struct ManagerFigures {
   base::Durations commits;  // from the proposal until it is applied
 };
 
-struct NodeFigures {
+struct NodeMetrics {
   bool connected = false;  // the node has a session with the leader
   netcheck::DriftCounts drift;
   std::optional<identity::CertificateLife> certificate;  // absent outside a cluster, or if locked
-  std::optional<ManagerFigures> manager;
+  std::optional<ManagerMetrics> manager;
 };
 
 // --- requests
@@ -167,7 +167,7 @@ class Control {
   virtual model::NodeId leader() const = 0;
   virtual TrustInfo trust() const = 0;
   // Cheap: it only copies counters.
-  virtual NodeFigures figures() const = 0;
+  virtual NodeMetrics metrics() const = 0;
 
   // Forms a new cluster with this node as its manager; resolves when the node is leader and Ready.
   virtual asio::awaitable<Result<model::NodeId>> init(InitRequest request) = 0;

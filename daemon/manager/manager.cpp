@@ -316,7 +316,7 @@ bool Manager::has_session(model::NodeId node) const {
   return dispatcher_->find_session(node) != nullptr;
 }
 
-ManagerFigures Manager::figures() const {
+ManagerMetrics Manager::metrics() const {
   const raft::Raft& raft = queue_->member().raft();
   return {.leads = queue_->leading(),
           .has_leader = !leader().none(),

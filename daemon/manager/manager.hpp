@@ -140,7 +140,7 @@ class Manager {
   asio::awaitable<Status> set_unlock_key(std::optional<storage::UnlockKey> key);
   // Whether the node has an established session.
   bool has_session(model::NodeId node) const;
-  ManagerFigures figures() const;
+  ManagerMetrics metrics() const;
   // Stops listening, ends all sessions and answers all waiting callers.
   void stop();
 

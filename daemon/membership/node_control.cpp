@@ -83,10 +83,10 @@ manager::TrustInfo NodeControl::trust() const {
   return out;
 }
 
-manager::NodeFigures NodeControl::figures() const {
-  manager::NodeFigures out{session_.connected(), host_.agent().drift()};
+manager::NodeMetrics NodeControl::metrics() const {
+  manager::NodeMetrics out{session_.connected(), host_.agent().drift()};
   if (state_.member()) out.certificate = state_.credentials().life;
-  if (manager_.running()) out.manager = manager_->figures();
+  if (manager_.running()) out.manager = manager_->metrics();
   return out;
 }
 

@@ -31,7 +31,7 @@ class NodeControl final : public manager::Control {
   const store::Store* store() const override { return manager_.store(); }
   model::NodeId leader() const override;
   manager::TrustInfo trust() const override;
-  manager::NodeFigures figures() const override;
+  manager::NodeMetrics metrics() const override;
   asio::awaitable<Status> fresh() override { return manager_.fresh(); }
   asio::awaitable<Result<model::NodeId>> init(manager::InitRequest request) override;
   asio::awaitable<Status> join(manager::JoinRequest request) override;

@@ -163,7 +163,7 @@ std::string RaftGroup::step(uint64_t id, raft::Input input, Detail detail) {
 
 std::string RaftGroup::carry_out(uint64_t id, raft::Output output, Detail detail) {
   Member& member = members_.at(id);
-  std::string text = by(id, detail == Detail::news ? show_new_output(output) : show(output));
+  std::string text = by(id, detail == Detail::changes ? show_new_output(output) : show(output));
   if (output.persist) member.asked = output.persist;
   for (raft::Message& message : output.messages) {
     if (detail == Detail::everything) text += show(message) + "\n";
@@ -258,10 +258,10 @@ std::string RaftGroup::settle() {
   std::string text;
   for (bool moved = true; moved;) {
     moved = !in_flight_messages_.empty();
-    text += deliver("", Detail::news);
+    text += deliver("", Detail::changes);
     for (auto& [id, member] : members_) {
       if (!member.raft || !member.asked) continue;
-      text += persisted(id, Detail::news);
+      text += persisted(id, Detail::changes);
       moved = true;
     }
   }
@@ -273,7 +273,7 @@ std::string RaftGroup::ticks(uint64_t count) {
   for (; count > 0; --count) {
     now_ = now_.next();
     for (auto& [id, member] : members_) {
-      if (member.raft) text += step(id, raft::TimePassed{}, Detail::news);
+      if (member.raft) text += step(id, raft::TimePassed{}, Detail::changes);
     }
     text += settle();
   }

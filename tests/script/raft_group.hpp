@@ -48,7 +48,7 @@ class RaftGroup {
     std::vector<std::string> applied;
     raft::Index applied_index;
   };
-  enum class Detail : uint8_t { everything, news };
+  enum class Detail : uint8_t { everything, changes };
 
   std::string of_member(uint64_t id, std::istream& words);
   std::string start(uint64_t id);

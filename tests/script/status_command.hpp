@@ -18,9 +18,9 @@ inline std::string show_status(test::World& world, std::istream& words) {
   status::Facts facts{world.now(), world.node(0)};
   std::set<std::string, std::less<>> named;
   for (std::string word; words >> word; named.insert(word)) {
-    if (word == "disk") words >> facts.vitals[world.node(0)].disk_percent;
-    if (word == "drift") words >> facts.vitals[world.node(0)].drift;
-    if (word == "mute") facts.vitals[world.node(0)].error = "no answer";
+    if (word == "disk") words >> facts.node_health[world.node(0)].disk_percent;
+    if (word == "drift") words >> facts.node_health[world.node(0)].drift;
+    if (word == "mute") facts.node_health[world.node(0)].error = "no answer";
   }
   const status::Report report = status::assess(world.store(), facts);
   std::string text;

@@ -27,7 +27,7 @@ std::string& Exposition::family(std::string_view name, std::string_view type,
   return lines;
 }
 
-void Exposition::add(const MetricLabels& labels, std::initializer_list<Figure> metrics) {
+void Exposition::add(const MetricLabels& labels, std::initializer_list<Metric> metrics) {
   for (const auto& [name, value, help] : metrics) {
     std::string& lines = family(name, name.ends_with("_total") ? "counter" : "gauge", help);
     lines += name;

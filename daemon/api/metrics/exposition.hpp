@@ -27,9 +27,9 @@ class MetricLabels {
 };
 
 // One row of a table of metrics. `name` and `help` are literals.
-struct Figure {
+struct Metric {
   template <class Number>
-  Figure(std::string_view its_name, Number number, std::string_view its_help)
+  Metric(std::string_view its_name, Number number, std::string_view its_help)
       : name(its_name), value(static_cast<double>(number)), help(its_help) {}
 
   std::string_view name;
@@ -39,7 +39,7 @@ struct Figure {
 
 class Exposition {
  public:
-  void add(const MetricLabels& labels, std::initializer_list<Figure> metrics);
+  void add(const MetricLabels& labels, std::initializer_list<Metric> metrics);
   // `name` is a literal.
   void add_histogram(std::string_view name, const base::Durations& times, std::string_view help);
   std::string text() const;

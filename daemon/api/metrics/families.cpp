@@ -56,8 +56,8 @@ void add_service_metrics(Exposition& out, const store::View& store, const model:
       {{"skep_service_tasks_running", counts.running, "Tasks that run on nodes that aren't down."},
        {"skep_service_tasks_pending", pending, "Tasks that the scheduler can't place."},
        service.job
-           ? Figure("skep_service_tasks_completed", counts.completed, "Completions of a job.")
-           : Figure("skep_service_tasks_desired", counts.desired, "Tasks that should run."),
+           ? Metric("skep_service_tasks_completed", counts.completed, "Completions of a job.")
+           : Metric("skep_service_tasks_desired", counts.desired, "Tasks that should run."),
        {"skep_service_last_failure_timestamp_seconds", failure.unix_ns / 1e9,
         "When a task last failed or was rejected, or 0."}});
   if (!service.rollout || service.job) return;  // a failed job is "paused" for Docker's client
@@ -163,11 +163,11 @@ void add_daemon_metrics(Exposition& out, const NodeReadings& node) {
       {},
       {{"process_cpu_seconds_total", 1.0 * std::clock() / CLOCKS_PER_SEC, "CPU time of skepd."},
        {"process_resident_memory_bytes", resident_pages * getpagesize(), "Memory of skepd."},
-       {"skep_session_up", node.figures.connected, "1 if the node is connected to the leader."},
-       {"skep_network_drift", node.figures.drift.open, "Unrepaired differences in its networks."},
-       {"skep_network_repairs_total", node.figures.drift.repaired, "Repaired differences."}});
+       {"skep_session_up", node.metrics.connected, "1 if the node is connected to the leader."},
+       {"skep_network_drift", node.metrics.drift.open, "Unrepaired differences in its networks."},
+       {"skep_network_repairs_total", node.metrics.drift.repaired, "Repaired differences."}});
   out.add_histogram("skep_event_loop_lag_seconds", node.loop_lag, "How late a timer ran.");
-  if (const auto& life = node.figures.certificate) {
+  if (const auto& life = node.metrics.certificate) {
     out.add({}, {{"skep_certificate_start_timestamp_seconds", life->not_before.unix_ns / 1e9,
                   "When the node's certificate became valid."},
                  {"skep_certificate_expiry_timestamp_seconds", life->not_after.unix_ns / 1e9,
@@ -180,7 +180,7 @@ void add_daemon_metrics(Exposition& out, const NodeReadings& node) {
   }
 }
 
-void add_manager_metrics(Exposition& out, const manager::ManagerFigures& own) {
+void add_manager_metrics(Exposition& out, const manager::ManagerMetrics& own) {
   out.add({},
           {{"skep_raft_is_leader", own.leads, "1 if this manager leads."},
            {"skep_raft_has_leader", own.has_leader, "1 if this manager knows a leader."},
@@ -261,7 +261,7 @@ void add_health_metrics(Exposition& out, const ContainerRows& containers) {
 
 void add_node_metrics(Exposition& out, const NodeReadings& node) {
   add_daemon_metrics(out, node);
-  if (node.figures.manager) add_manager_metrics(out, *node.figures.manager);
+  if (node.metrics.manager) add_manager_metrics(out, *node.metrics.manager);
   for (const NodeReadings::Driver& driver : node.drivers) add_driver_metrics(out, driver);
   add_traffic_metrics(out, node.traffic);
   add_health_metrics(out, node.containers);

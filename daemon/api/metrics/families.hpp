@@ -35,7 +35,7 @@ struct NodeReadings {
 
   std::string version;
   manager::Membership membership;
-  manager::NodeFigures figures;
+  manager::NodeMetrics metrics;
   base::Durations loop_lag;
   netcheck::Traffic traffic;
   Disks disks;

@@ -27,7 +27,7 @@ asio::awaitable<void> refresh_traffic(Context& context) {
 }
 
 NodeReadings read_node(Context& context, Disks disks) {
-  return {context.options.version,   context.control.membership(), context.control.figures(),
+  return {context.options.version,   context.control.membership(), context.control.metrics(),
           context.records.loop_lag,  context.records.traffic,      std::move(disks),
           context.containers.list(), read_drivers(context)};
 }
@@ -54,7 +54,7 @@ Answer scrape_node(Context& context, const Request&, Exchange&) {
   const Result<const store::View*> store = read.store();
   const auto fill = [&](Exposition& out) {
     add_node_metrics(out, node);
-    if (store && node.figures.manager && node.figures.manager->leads)
+    if (store && node.metrics.manager && node.metrics.manager->leads)
       add_cluster_metrics(out, **store);
   };
   co_return co_await expose(read, fill);

@@ -101,7 +101,7 @@ Json operations(const drivers::Plugin& plugin) {
   return all;
 }
 
-Json figures(const drivers::Plugin& plugin) {
+Json driver_metrics_json(const drivers::Plugin& plugin) {
   Json all = Json::array();
   for (const auto& [name, metric] : plugin.driver_metrics().values()) {
     all.push_back(Json(
@@ -152,7 +152,7 @@ Answer inspect_plugin(Context& context, const Request& request, Exchange&) {
   json["options_schema"] = document(facts.options_schema);
   json["config"] = document(drivers::shown_config(plugin->config().config, facts));
   json["operations"] = operations(*plugin);
-  json["metrics"] = figures(*plugin);
+  json["metrics"] = driver_metrics_json(*plugin);
   co_return Response::json(json_text(json));
 }
 

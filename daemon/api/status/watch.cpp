@@ -16,7 +16,7 @@
 #include "daemon/api/handler/json_text.hpp"
 #include "daemon/api/metrics/families.hpp"
 #include "daemon/api/remote/node_client.hpp"
-#include "daemon/api/status/picture.hpp"
+#include "daemon/api/status/cluster_snapshot.hpp"
 #include "daemon/base/async/signal.hpp"
 #include "daemon/base/async/sleep.hpp"
 #include "daemon/base/async/spawn.hpp"
@@ -24,7 +24,7 @@
 #include "sdk/os/json.hpp"
 
 namespace skep::status {
-NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(Vitals, disk_percent, disk_error, drift, network_error,
+NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(NodeHealth, disk_percent, disk_error, drift, network_error,
                                    driver_error)
 }
 
@@ -38,54 +38,54 @@ namespace {
 // Node health changes too often for the store, so a manager asks the nodes, and only when a client
 // wants it. All of it runs on the loop. A worker may lie, so its answer is bounded and checked.
 
-using NodeVitals = std::map<model::NodeId, status::Vitals>;
+using HealthByNode = std::map<model::NodeId, status::NodeHealth>;
 
-constexpr size_t kVitalsBytesMax = 4096;
+constexpr size_t kNodeHealthBytesMax = 4096;
 
-status::Vitals parse_vitals(const Result<std::string>& body) {
+status::NodeHealth parse_node_health(const Result<std::string>& body) {
   if (!body) return {body.error().message};
   try {
-    return parse_json(*body).get<status::Vitals>();
+    return parse_json(*body).get<status::NodeHealth>();
   } catch (const nlohmann::json::exception&) {
     return {"its answer is malformed"};
   }
 }
 
-asio::awaitable<void> ask_vitals(Context& context, Role role, model::NodeId node,
-                                 status::Vitals& vitals) {
+asio::awaitable<void> ask_node_health(Context& context, Role role, model::NodeId node,
+                                 status::NodeHealth& node_health) {
   Request asker;
   asker.principal = {"the status", role};
   const Result<std::string> body = co_await fetch_from_node(
-      context, asker, node, "GET", "/skep/v1/status/node", kVitalsBytesMax);
-  vitals = parse_vitals(body);
+      context, asker, node, "GET", "/skep/v1/status/node", kNodeHealthBytesMax);
+  node_health = parse_node_health(body);
 }
 
 // The handler of GET /skep/v1/status/node.
-Answer own_vitals(Context& context, const Request&, Exchange&) {
+Answer own_node_health(Context& context, const Request&, Exchange&) {
   const manager::Membership membership = context.control.membership();
-  status::Vitals vitals{.network_error = membership.network_error};
-  if (membership.is_manager || membership.log_lost) vitals.disk_error = membership.error;
-  vitals.drift = static_cast<int64_t>(context.control.figures().drift.open);
-  vitals.driver_error = context.containers.runtime_problem();
+  status::NodeHealth node_health{.network_error = membership.network_error};
+  if (membership.is_manager || membership.log_lost) node_health.disk_error = membership.error;
+  node_health.drift = static_cast<int64_t>(context.control.metrics().drift.open);
+  node_health.driver_error = context.containers.runtime_problem();
   for (const NodeReadings::Driver& driver : read_drivers(context)) {
-    if (vitals.driver_error.empty() && driver.needed && !driver.is_up())
-      vitals.driver_error = driver.state.name + " isn't ready; see `skep plugin ls` there";
+    if (node_health.driver_error.empty() && driver.needed && !driver.is_up())
+      node_health.driver_error = driver.state.name + " isn't ready; see `skep plugin ls` there";
   }
   const Disks disks = co_await measure_disks(context);
   if (disks.empty()) co_return fail(ErrorKind::internal, "its disks can't be measured");
   for (const auto& [name, disk] : disks) {
     const int64_t size = std::max<int64_t>(1, disk.used_bytes + disk.free_bytes);
-    vitals.disk_percent = std::max(vitals.disk_percent, disk.used_bytes * 100 / size);
+    node_health.disk_percent = std::max(node_health.disk_percent, disk.used_bytes * 100 / size);
   }
-  const nlohmann::json json = vitals;
+  const nlohmann::json json = node_health;
   co_return Response::json(json_text(json));
 }
 
 // Asks the ready nodes for their health, for 20 s at most. In a large cluster it asks only the
 // managers, and without a leader none. Errors: those of need_store(). Requires: it isn't cancelled.
 // A `role` above read can use the tunnels that are kept back from readers.
-asio::awaitable<Result<NodeVitals>> gather_vitals(Context& context, Role role) {
-  NodeVitals all;
+asio::awaitable<Result<HealthByNode>> gather_node_health(Context& context, Role role) {
+  HealthByNode all;
   std::vector<model::NodeId> nodes;
   LargeRead read = co_await LargeRead::begin(context);
   SKEP_CO_TRY_ASSIGN(const store::View* store, read.store());
@@ -101,7 +101,7 @@ asio::awaitable<Result<NodeVitals>> gather_vitals(Context& context, Role role) {
   };
   SKEP_CO_TRY(co_await read.run(choose_nodes));
   const auto ask = [&](size_t at) {
-    return ask_vitals(context, role, nodes[at], all.at(nodes[at]));
+    return ask_node_health(context, role, nodes[at], all.at(nodes[at]));
   };
   co_await for_many_nodes(context, nodes.size(), ask);
   co_return all;
@@ -116,10 +116,10 @@ struct ClusterFeed {
 
   async::Signal changed;
   Status state;                            // an error has ended the feed
-  std::shared_ptr<const Picture> picture;  // the newest; null before the first
-  std::deque<std::string> lines;           // the last differences, which lead to `picture`
+  std::shared_ptr<const ClusterSnapshot> snapshot;  // the newest; null before the first
+  std::deque<std::string> lines;           // the last differences, which lead to `snapshot`
   uint64_t lines_made = 0;
-  NodeVitals vitals;
+  HealthByNode node_health;
   // The store's index and the leader at the last snapshot. The next snapshot is due when either
   // changes, or at `due_at`.
   std::pair<uint64_t, model::NodeId> pictured;
@@ -133,23 +133,23 @@ constexpr size_t kFeedLinesKept = 16;
 constexpr model::Nanoseconds kFeedRestMin = std::chrono::milliseconds(100);
 constexpr int kFeedRestFactor = 4;
 // Some problems appear without a change in the store.
-constexpr std::chrono::seconds kPictureAgeMax{10};
+constexpr std::chrono::seconds kSnapshotAgeMax{10};
 constexpr std::chrono::seconds kWatchSilenceMax{5};
 // The pause between two rounds of asking for node health. It grows with the cluster, because each
 // node costs a TLS handshake.
-constexpr std::chrono::seconds kVitalsRestMin{15};
-constexpr std::chrono::milliseconds kVitalsRestPerNode{200};
+constexpr std::chrono::seconds kNodeHealthRestMin{15};
+constexpr std::chrono::milliseconds kNodeHealthRestPerNode{200};
 
 // Takes a snapshot, and passes it to `use` on a worker thread.
-asio::awaitable<Status> with_picture(Context& context, NodeVitals vitals,
-                                     std::function<void(Picture)> use) {
+asio::awaitable<Status> with_snapshot(Context& context, HealthByNode node_health,
+                                     std::function<void(ClusterSnapshot)> use) {
   LargeRead read = co_await LargeRead::begin(context);
   SKEP_CO_TRY(read.store());
   std::shared_ptr<const store::View> view = read.shared_store();
-  const status::Facts facts{context.options.now(), context.control.leader(), std::move(vitals)};
+  const status::Facts facts{context.options.now(), context.control.leader(), std::move(node_health)};
   const model::NodeId self = context.control.membership().node;
   const auto take = [&] {
-    use(take_picture(std::move(view), facts, self));
+    use(take_cluster_snapshot(std::move(view), facts, self));
     return Status();
   };
   co_return co_await read.run(take);
@@ -158,21 +158,21 @@ asio::awaitable<Status> with_picture(Context& context, NodeVitals vitals,
 // A step of a feed's work. Returns how long to rest after it.
 using FeedStep = asio::awaitable<Result<model::Nanoseconds>>;
 
-FeedStep renew_picture(Context& context, ClusterFeed& feed) {
+FeedStep renew_snapshot(Context& context, ClusterFeed& feed) {
   SKEP_CO_TRY(need_store(context));
   const base::MonoTime begun = base::mono_time();
   const std::pair present(context.control.store()->applied_index(), context.control.leader());
   if (std::exchange(feed.pictured, present) == present && begun < feed.due_at)
     co_return kFeedRestMin;
-  feed.due_at = begun + kPictureAgeMax;
-  std::shared_ptr<const Picture> next;
+  feed.due_at = begun + kSnapshotAgeMax;
+  std::shared_ptr<const ClusterSnapshot> next;
   std::string line;
-  const auto compare = [&next, &line, before = feed.picture.get()](Picture picture) {
-    if (before) line = difference_line(before, picture);
-    next = std::make_shared<const Picture>(std::move(picture));
+  const auto compare = [&next, &line, before = feed.snapshot.get()](ClusterSnapshot snapshot) {
+    if (before) line = difference_line(before, snapshot);
+    next = std::make_shared<const ClusterSnapshot>(std::move(snapshot));
   };
-  SKEP_CO_TRY(co_await with_picture(context, feed.vitals, compare));
-  feed.picture = std::move(next);
+  SKEP_CO_TRY(co_await with_snapshot(context, feed.node_health, compare));
+  feed.snapshot = std::move(next);
   feed.lines_made += !line.empty();
   if (!line.empty()) feed.lines.push_back(std::move(line));
   if (feed.lines.size() > kFeedLinesKept) feed.lines.pop_front();
@@ -180,10 +180,10 @@ FeedStep renew_picture(Context& context, ClusterFeed& feed) {
   co_return std::max(kFeedRestMin, (base::mono_time() - begun) * kFeedRestFactor);
 }
 
-FeedStep renew_vitals(Context& context, ClusterFeed& feed) {
-  SKEP_CO_TRY_ASSIGN(feed.vitals, co_await gather_vitals(context, Role::deploy));
+FeedStep renew_node_health(Context& context, ClusterFeed& feed) {
+  SKEP_CO_TRY_ASSIGN(feed.node_health, co_await gather_node_health(context, Role::deploy));
   feed.due_at = {};
-  co_return kVitalsRestMin + kVitalsRestPerNode* std::ssize(feed.vitals);
+  co_return kNodeHealthRestMin + kNodeHealthRestPerNode* std::ssize(feed.node_health);
 }
 
 asio::awaitable<void> repeat_while_watched(Context& context, std::weak_ptr<ClusterFeed> watched,
@@ -201,13 +201,13 @@ asio::awaitable<void> repeat_while_watched(Context& context, std::weak_ptr<Clust
 
 // Prints the whole newest snapshot as one line. Sets `lines_seen` to the number of differences that
 // it includes.
-asio::awaitable<Result<std::string>> whole_picture(Context& context, ClusterFeed& feed,
+asio::awaitable<Result<std::string>> whole_snapshot(Context& context, ClusterFeed& feed,
                                                    std::optional<uint64_t>& lines_seen) {
   LargeRead read = co_await LargeRead::begin(context);
   lines_seen = feed.lines_made;
   std::string line;
-  const auto print = [&line, picture = feed.picture] {
-    line = difference_line(nullptr, *picture);
+  const auto print = [&line, snapshot = feed.snapshot] {
+    line = difference_line(nullptr, *snapshot);
     return Status();
   };
   SKEP_CO_TRY(co_await read.run(print));
@@ -216,13 +216,13 @@ asio::awaitable<Result<std::string>> whole_picture(Context& context, ClusterFeed
 
 // Streams the feed to one watcher, until the client leaves or the feed fails.
 asio::awaitable<Status> send_feed(Context& context, ClusterFeed& feed, Exchange& exchange) {
-  while (feed.state && !feed.picture) co_await feed.changed.changed();
+  while (feed.state && !feed.snapshot) co_await feed.changed.changed();
   std::optional<uint64_t> seen;
   while (feed.state) {
     if (seen == feed.lines_made) co_await feed.changed.changed_within(kWatchSilenceMax);
     std::string line = "{}\n";
     if (!seen || feed.lines_made - *seen > feed.lines.size()) {
-      SKEP_CO_TRY_ASSIGN(line, co_await whole_picture(context, feed, seen));
+      SKEP_CO_TRY_ASSIGN(line, co_await whole_snapshot(context, feed, seen));
     } else if (seen != feed.lines_made) {
       line = feed.lines[feed.lines.size() - (feed.lines_made - (*seen)++)];
     }
@@ -241,7 +241,7 @@ Answer watch_cluster(Context& context, const Request& request, Exchange& exchang
   std::shared_ptr<ClusterFeed> feed = context.feed.lock();
   if (!feed || !feed->state) {
     context.feed = feed = std::make_shared<ClusterFeed>(context.loop.get_executor());
-    for (const auto step : {&renew_picture, &renew_vitals})
+    for (const auto step : {&renew_snapshot, &renew_node_health})
       async::spawn(context.loop.get_executor(), repeat_while_watched(context, feed, step));
   }
   if (!co_await exchange.begin_stream(200, "application/x-ndjson")) co_return Response::sent();
@@ -250,10 +250,10 @@ Answer watch_cluster(Context& context, const Request& request, Exchange& exchang
 }
 
 Answer cluster_status(Context& context, const Request& request, Exchange&) {
-  SKEP_CO_TRY_ASSIGN(NodeVitals vitals, co_await gather_vitals(context, request.principal.role));
+  SKEP_CO_TRY_ASSIGN(HealthByNode node_health, co_await gather_node_health(context, request.principal.role));
   std::string text;
-  const auto keep = [&text](Picture picture) { text = std::move(picture.status); };
-  SKEP_CO_TRY(co_await with_picture(context, std::move(vitals), keep));
+  const auto keep = [&text](ClusterSnapshot snapshot) { text = std::move(snapshot.status); };
+  SKEP_CO_TRY(co_await with_snapshot(context, std::move(node_health), keep));
   co_return Response::json(std::move(text));
 }
 
@@ -262,7 +262,7 @@ Answer cluster_status(Context& context, const Request& request, Exchange&) {
 const Routes kStatusRoutes = {
     {"GET", "/skep/v1/watch", &watch_cluster, Role::read},
     {"GET", "/skep/v1/status", &cluster_status, Role::read, Fresh::preferred},
-    {"GET", "/skep/v1/status/node", &own_vitals, Role::read},
+    {"GET", "/skep/v1/status/node", &own_node_health, Role::read},
 };
 
 }  // namespace skep::api

@@ -17,7 +17,7 @@ std::vector<model::NodeId> nodes_of_volume(const store::Row<model::ClusterVolume
 }
 
 // Whether the change may affect the directory topic in any other way than by marking a node down.
-bool is_directory_news(const store::RowChange& change) {
+bool is_directory_change(const store::RowChange& change) {
   if (const auto* node = std::get_if<store::Replaced<model::Node>>(&change)) {
     return !node->before || !node->after || node->before->status.state == model::NodeState::down ||
            node->after->status.state != model::NodeState::down;
@@ -87,7 +87,7 @@ void Pacer::close(StreamId id) {
 
 void Pacer::follow(const std::vector<store::RowChange>& changes) {
   const endpoints::Index& index = sources_.endpoints.index();
-  const bool urgent = index.busy() || std::ranges::any_of(changes, is_directory_news);
+  const bool urgent = index.busy() || std::ranges::any_of(changes, is_directory_change);
   note_topics(sources_.endpoints.follow(changes), urgent ? directory_ : deaths_);
   if (index.busy()) wake_();
   for (const store::RowChange& change : changes) {

@@ -121,7 +121,7 @@ class Queue {
   void snapshot_soon();
   RaftMember& member() { return *member_; }
   const RaftMember& member() const { return *member_; }
-  // The queue's metrics, for ManagerFigures.
+  // The queue's metrics, for ManagerMetrics.
   size_t writes_waiting() const { return waiting_.size(); }
   const base::Durations& planning_times() const { return planning_times_; }
   const base::Durations& commit_times() const { return commit_times_; }

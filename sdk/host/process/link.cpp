@@ -120,7 +120,7 @@ void HostLink::logged(uint64_t number, int32_t level, std::string_view message) 
 }
 
 void HostLink::metric(std::string_view name, int64_t value, bool set) {
-  output_.figure(name, value, set);
+  output_.metric(name, value, set);
 }
 
 }  // namespace skep::host

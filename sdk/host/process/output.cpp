@@ -16,7 +16,7 @@ namespace skep::host {
 namespace {
 
 constexpr size_t kBacklogMax = size_t{512} << 10;  // bytes
-constexpr std::chrono::milliseconds kFiguresEvery{100};
+constexpr std::chrono::milliseconds kMetricsEvery{100};
 
 void wait_until_writable(int socket) {
   pollfd waiting{socket, POLLOUT, 0};
@@ -102,7 +102,7 @@ void Output::log(uint64_t number, int32_t level, std::string_view message) {
   offer(lock, head, message);
 }
 
-void Output::figure(std::string_view name, int64_t value, bool set) {
+void Output::metric(std::string_view name, int64_t value, bool set) {
   const Lock lock(mutex_);
   int64_t& total = metrics_[{std::string(name), set}];
   // Wrap around like any counter, avoiding signed overflow.
@@ -111,7 +111,7 @@ void Output::figure(std::string_view name, int64_t value, bool set) {
   if (need_thread() && metrics_.size() == 1) work_.notify_one();
 }
 
-void Output::collect_figures() {
+void Output::collect_metrics() {
   for (const auto& [key, value] : metrics_) {
     FrameHead head;
     head.kind = FrameKind::metric;
@@ -120,7 +120,7 @@ void Output::collect_figures() {
     enqueue(FramePieces(head, {}, {}, key.first));
   }
   metrics_.clear();
-  figures_next_ = std::chrono::steady_clock::now() + kFiguresEvery;
+  metrics_next_ = std::chrono::steady_clock::now() + kMetricsEvery;
 }
 
 bool Output::need_thread() {
@@ -162,10 +162,10 @@ void Output::serve() {
       }
     } else if (metrics_.empty()) {
       work_.wait(lock);
-    } else if (std::chrono::steady_clock::now() >= figures_next_) {
-      collect_figures();
+    } else if (std::chrono::steady_clock::now() >= metrics_next_) {
+      collect_metrics();
     } else {
-      work_.wait_until(lock, figures_next_);
+      work_.wait_until(lock, metrics_next_);
     }
   }
 }
@@ -173,7 +173,7 @@ void Output::serve() {
 void Output::flush() {
   Lock lock(mutex_);
   if (!metrics_.empty()) {
-    collect_figures();
+    collect_metrics();
     work_.notify_one();
   }
   free_.wait(lock, [this] { return !writing_ && flushed_ == queued_; });

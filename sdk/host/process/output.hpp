@@ -35,7 +35,7 @@ class Output {
   void log(uint64_t number, int32_t level, std::string_view message);
   // Sends one metric within a tenth of a second. Never waits for the host. `name` comes from a
   // bounded set.
-  void figure(std::string_view name, int64_t value, bool set);
+  void metric(std::string_view name, int64_t value, bool set);
   // Waits until all output so far has been sent.
   void flush();
 
@@ -45,7 +45,7 @@ class Output {
   void write_out(Lock& lock, FramePieces& pieces);
   void write_out(Lock& lock, std::string bytes);
   void enqueue(const FramePieces& pieces);
-  void collect_figures();
+  void collect_metrics();
   bool need_thread();
   void serve();
   bool is_next_a_sender() const;
@@ -63,7 +63,7 @@ class Output {
   std::multiset<uint64_t> senders_;  // the flushed_ value that each blocked sender waits for
   uint64_t dropped_ = 0;             // log lines dropped since the last report
   std::map<std::pair<std::string, bool>, int64_t, std::less<>> metrics_;  // not sent yet
-  std::chrono::steady_clock::time_point figures_next_{};
+  std::chrono::steady_clock::time_point metrics_next_{};
 };
 
 // Exits immediately, regardless of other threads. `error` is the socket's errno, or 0 at EOF. If

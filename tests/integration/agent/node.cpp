@@ -139,8 +139,8 @@ void Node::start_agent(const std::string& balancer) {
   options.clock = [] {
     return model::WallTime{std::chrono::system_clock::now().time_since_epoch().count()};
   };
-  const Agent::Report collect = [this](std::vector<TaskReport> news) {
-    for (TaskReport& report : news) reports.push_back(report);
+  const Agent::Report collect = [this](std::vector<TaskReport> changes) {
+    for (TaskReport& report : changes) reports.push_back(report);
   };
   auto opened = Agent::open(loop.get_executor(), *drivers->runtime().value(), networks,
                             std::vector<NamedVolumeDriver>(), options, collect);

@@ -117,8 +117,8 @@ void Node::start_session(asio::io_context& loop) {
     volumes_->assign(set);
     tasks_.assign(set);
   };
-  events.on_networks = [this](const agent::NetworkChanges& news) {
-    checks_.follows(host_, news.followed);
+  events.on_networks = [this](const agent::NetworkChanges& changes) {
+    checks_.follows(host_, changes.followed);
   };
   events.on_connected = [this](bool connected, const std::string&) {
     if (connected) session_->report(tasks_.reports());

@@ -35,7 +35,7 @@ class FakeControl final : public manager::Control {
   asio::awaitable<Status> fresh() override { co_return cluster_.catch_up(); }
   model::NodeId leader() const override { return cluster_.leader; }
   manager::TrustInfo trust() const override { return {}; }
-  manager::NodeFigures figures() const override { return {}; }
+  manager::NodeMetrics metrics() const override { return {}; }
   asio::awaitable<netcheck::Traffic> traffic() override { co_return netcheck::Traffic(); }
   asio::awaitable<Result<model::NodeId>> init(manager::InitRequest) override {
     co_return fail(not_here());

@@ -4,7 +4,7 @@
 #include <catch2/catch.hpp>
 
 #include "core/model/limits.hpp"
-#include "daemon/api/status/picture.hpp"
+#include "daemon/api/status/cluster_snapshot.hpp"
 #include "tests/unit/api/api_world.hpp"
 #include "tests/unit/store/rows.hpp"
 
@@ -112,15 +112,15 @@ TEST_CASE_METHOD(RefusingWorld,
 TEST_CASE_METHOD(RefusingWorld,
                  "a watcher loses the tasks while they are too many, but keeps their counts") {
   add("few", 1);
-  const Picture small = take_picture(cluster.store.snapshot(), {}, {});
+  const ClusterSnapshot small = take_cluster_snapshot(cluster.store.snapshot(), {}, {});
   add("many", 50'000);
-  const Picture large = take_picture(cluster.store.snapshot(), {}, {});
+  const ClusterSnapshot large = take_cluster_snapshot(cluster.store.snapshot(), {}, {});
   CHECK_THAT(difference_line(nullptr, large), Catch::Contains(R"("TasksOver":50000)") &&
                                                   Catch::Contains(R"("Running":50000)") &&
                                                   !Catch::Contains(R"("Tasks":)"));
   CHECK_THAT(difference_line(&small, large), Catch::EndsWith(":null}}\n"));
   CHECK_THAT(difference_line(&large, small), Catch::Contains(R"("Slot":1)"));
-  CHECK(difference_line(&large, take_picture(cluster.store.snapshot(), {}, {})).empty());
+  CHECK(difference_line(&large, take_cluster_snapshot(cluster.store.snapshot(), {}, {})).empty());
 }
 
 }  // namespace

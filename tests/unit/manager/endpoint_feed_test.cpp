@@ -72,7 +72,7 @@ struct FedNode {
     REQUIRE(state.apply(item));
     held.note(item);
     CHECK(text->size() < 2 * AssignmentFeed::kItemBytes);
-    if (state.complete()) take_news();
+    if (state.complete()) take_changes();
     return text->size();
   }
   // Returns the number of bytes sent.
@@ -82,7 +82,7 @@ struct FedNode {
     REQUIRE(state.complete());
     return bytes;
   }
-  void take_news() {
+  void take_changes() {
     if (const std::optional<agent::NetworkChanges> update = state.take_network_changes(here.id)) {
       for (const endpoints::Change& change : update->changes) tables[change.topic].apply(change);
       std::erase_if(tables, [&](const auto& one) { return !update->followed.contains(one.first); });

@@ -153,7 +153,7 @@ class HelperDriver : public host::HelperEvents {
     if (output.size() < 2000) output.emplace_back(line);
   }
   void metric(std::string_view name, int64_t value, bool set) override {
-    int64_t& figure = figures[std::string(name)];
+    int64_t& figure = metrics[std::string(name)];
     figure = set ? value : figure + value;
   }
   void lost(std::string_view reason) override {
@@ -179,7 +179,7 @@ class HelperDriver : public host::HelperEvents {
   std::vector<std::string> items;
   std::vector<std::string> log;
   std::vector<std::string> output;
-  std::map<std::string, int64_t> figures;
+  std::map<std::string, int64_t> metrics;
   size_t item_count = 0;
   size_t log_count = 0;
   size_t printed_count = 0;

@@ -208,7 +208,7 @@ TEST_CASE("metrics arrive aggregated, and output arrives line by line") {
   ReadyDriver driver("fake-crashes");
   driver.misbehave("count");
   const std::map<std::string, int64_t> wanted = {{"turns", 5}, {"level.now", -4}};
-  CHECK(driver.step_until([&] { return driver.figures == wanted; }));
+  CHECK(driver.step_until([&] { return driver.metrics == wanted; }));
   driver.misbehave("print");
   REQUIRE(driver.step_until([&] { return driver.output.size() >= 3; }));
   const std::set<std::string> lines(driver.output.begin(), driver.output.end());

@@ -138,7 +138,7 @@ TEST_CASE("metrics are counted under the names that the contract allows") {
   Loaded driver("fake-crashes");
   driver.misbehave("count");
   const std::map<std::string, int64_t> wanted = {{"turns", 5}, {"level.now", -4}};
-  CHECK(driver.recorder.figures() == wanted);
+  CHECK(driver.recorder.metrics() == wanted);
   CHECK(told(driver.recorder.lines(), "a metric is named \"No such name\""));
 }
 

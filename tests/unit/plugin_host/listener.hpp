@@ -54,7 +54,7 @@ class Recorder : public host::Listener {
   int32_t log_level() override { return SKEP_LOG_INFO; }
   void metric(std::string_view name, int64_t value, bool set) override {
     const std::lock_guard lock(mutex_);
-    int64_t& figure = figures_[std::string(name)];
+    int64_t& figure = metrics_[std::string(name)];
     figure = set ? value : figure + value;
   }
 
@@ -68,9 +68,9 @@ class Recorder : public host::Listener {
     const std::lock_guard lock(mutex_);
     return lines_;
   }
-  std::map<std::string, int64_t> figures() {
+  std::map<std::string, int64_t> metrics() {
     const std::lock_guard lock(mutex_);
-    return figures_;
+    return metrics_;
   }
 
  private:
@@ -79,7 +79,7 @@ class Recorder : public host::Listener {
   std::vector<End> ends_;
   std::vector<std::string> items_;
   std::vector<std::string> lines_;
-  std::map<std::string, int64_t> figures_;
+  std::map<std::string, int64_t> metrics_;
 };
 
 }  // namespace skep::test

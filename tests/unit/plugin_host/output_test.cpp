@@ -61,7 +61,7 @@ TEST_CASE("frames from many threads stay intact and keep per-thread order") {
       for (int turn = 1; turn <= kTurns; ++turn) {
         output.log(talker, turn, line);
         output.send({.kind = FrameKind::item, .code = turn, .number = talker}, {}, "item");
-        output.figure("turns", 1, false);
+        output.metric("turns", 1, false);
       }
     });
   }

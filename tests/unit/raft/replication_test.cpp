@@ -53,7 +53,7 @@ TEST_CASE("a commit notification needs no reply, and is refused by a log that la
   CHECK(group.raft(2).commit() == group.raft(1).commit());
   CHECK(answers == 1);  // for the entry, not its commit
   AppendRequest news = append(group.raft(1).term().value, 9, {}, 9);
-  news.news = true;
+  news.commit_only = true;
   group.dropped_by_the_network = nullptr;
   group.step(2, message(1, 2, group.raft(1).term().value, news));
   CHECK(last_reply(group, 2).rejected);

@@ -12,7 +12,7 @@
 
 namespace skep::api {
 
-struct Picture {
+struct ClusterSnapshot {
   std::shared_ptr<const store::View> view;  // without tasks, if they are too many for a watcher
   model::WallTime time;
   std::map<model::ServiceId, status::TaskCounts> counts;
@@ -20,11 +20,11 @@ struct Picture {
 };
 
 // `self` is the manager that has `view` and `facts`.
-Picture take_picture(std::shared_ptr<const store::View> view, const status::Facts& facts,
+ClusterSnapshot take_cluster_snapshot(std::shared_ptr<const store::View> view, const status::Facts& facts,
                      model::NodeId self);
 
 // The line of JSON that brings a watcher from `before` to `after`; empty if it would see no change.
 // Without `before`, the line has everything.
-std::string difference_line(const Picture* before, const Picture& after);
+std::string difference_line(const ClusterSnapshot* before, const ClusterSnapshot& after);
 
 }  // namespace skep::api

@@ -1,7 +1,7 @@
 // Prints a snapshot of the cluster for its watchers. Rows are printed one at a time, so that a
 // large cluster is never one tree of JSON.
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/api/status/picture.hpp"
+#include "daemon/api/status/cluster_snapshot.hpp"
 
 #include <nlohmann/json.hpp>
 
@@ -54,7 +54,7 @@ nlohmann::json status_json(const status::Report& report) {
   return json;
 }
 
-nlohmann::json short_row(const Picture&, const model::Node& node) {
+nlohmann::json short_row(const ClusterSnapshot&, const model::Node& node) {
   nlohmann::json json = {
       {"Name", node.description.hostname},
       {"Role", word_for(node.spec.role, {"worker", "manager"})},
@@ -70,7 +70,7 @@ nlohmann::json short_row(const Picture&, const model::Node& node) {
   return json;
 }
 
-nlohmann::json short_row(const Picture& snapshot, const model::Service& service) {
+nlohmann::json short_row(const ClusterSnapshot& snapshot, const model::Service& service) {
   const store::Row<model::ServiceSpec> spec = snapshot.view->spec_of(service);
   const status::TaskCounts& counts = snapshot.counts.at(service.id);
   nlohmann::json json = {{"Name", service.name},
@@ -97,7 +97,7 @@ nlohmann::json short_row(const Picture& snapshot, const model::Service& service)
   return json;
 }
 
-nlohmann::json short_row(const Picture& snapshot, const model::Task& task) {
+nlohmann::json short_row(const ClusterSnapshot& snapshot, const model::Task& task) {
   const store::View& view = *snapshot.view;
   nlohmann::json json;
   json["Service"] = task.service.str();
@@ -118,7 +118,7 @@ nlohmann::json short_row(const Picture& snapshot, const model::Task& task) {
 
 // The ids of the rows that were made, changed or removed.
 template <class T>
-std::set<store::IdOf<T>> changed_rows(const Picture* before, const Picture& after) {
+std::set<store::IdOf<T>> changed_rows(const ClusterSnapshot* before, const ClusterSnapshot& after) {
   std::vector<const T*> old;  // in the order of their ids
   if (before) before->view->each<T>([&](const store::Row<T>& row) { old.push_back(row.get()); });
   std::set<store::IdOf<T>> ids;
@@ -138,7 +138,7 @@ std::set<store::IdOf<T>> changed_rows(const Picture* before, const Picture& afte
 
 // Prints the rows as the field `,"NAME":{ID:row}`. Returns "" if `ids` is empty.
 template <class Id>
-std::string rows_member(const std::string& name, const Picture& snapshot, const std::set<Id>& ids) {
+std::string rows_member(const std::string& name, const ClusterSnapshot& snapshot, const std::set<Id>& ids) {
   std::string text;
   for (const Id id : ids) {
     const auto row = snapshot.view->get(id);
@@ -148,7 +148,7 @@ std::string rows_member(const std::string& name, const Picture& snapshot, const 
   return text.empty() ? text : std::move(text) + "}";
 }
 
-std::string changed_lists_member(const Picture* before, const Picture& after) {
+std::string changed_lists_member(const ClusterSnapshot* before, const ClusterSnapshot& after) {
   nlohmann::json names;
   if (!changed_rows<model::Network>(before, after).empty()) names.push_back("networks");
   if (!changed_rows<model::Secret>(before, after).empty()) names.push_back("secrets");
@@ -184,7 +184,7 @@ std::shared_ptr<const store::View> without_tasks(const store::View& view) {
 
 }  // namespace
 
-Picture take_picture(std::shared_ptr<const store::View> view, const status::Facts& facts,
+ClusterSnapshot take_cluster_snapshot(std::shared_ptr<const store::View> view, const status::Facts& facts,
                      model::NodeId self) {
   status::Report report = status::assess(*view, facts);
   nlohmann::json json = status_json(report);
@@ -197,7 +197,7 @@ Picture take_picture(std::shared_ptr<const store::View> view, const status::Fact
   return {std::move(view), facts.now, std::move(report.counts), json_text(json)};
 }
 
-std::string difference_line(const Picture* before, const Picture& after) {
+std::string difference_line(const ClusterSnapshot* before, const ClusterSnapshot& after) {
   std::set<model::ServiceId> services = changed_rows<model::Service>(before, after);
   std::set<model::TaskId> tasks = changed_rows<model::Task>(before, after);
   // Short rows also depend on other rows: a service's on its tasks, and a task's on its service.
