@@ -14,7 +14,7 @@ namespace {
 struct Touched {
   template <class T>
   std::pair<Kind, model::IdBits> operator()(const Replaced<T>& change) const {
-    return {Noun<T>::kKind, change.row().id.bits};
+    return {ObjectType<T>::kKind, change.row().id.bits};
   }
 };
 
@@ -85,7 +85,7 @@ std::vector<RowChange> Draft::take_journal() {
 
 bool Draft::empty() const {
   bool empty = specs_.empty() && answers_.empty();
-  each_noun([&]<class T>() { empty = empty && this->own<T>().empty(); });
+  each_object_type([&]<class T>() { empty = empty && this->own<T>().empty(); });
   return empty;
 }
 
@@ -106,7 +106,7 @@ std::vector<Change> Draft::changes() const {
     if (spec == specs_.end() || !brought.insert(key).second) return;
     out.emplace_back(SpecRow{spec->first, spec->second});
   };
-  each_noun([&]<class T>() {
+  each_object_type([&]<class T>() {
     for (const auto& [id, row] : this->own<T>()) {
       if (row) {
         if constexpr (std::is_same_v<T, model::Service>) {
@@ -117,7 +117,7 @@ std::vector<Change> Draft::changes() const {
         out.emplace_back(Upsert<T>{row});
       } else if (base_.get(id)) {
         // A row created and erased within the draft never existed in the base.
-        gone.emplace_back(store::erase(Noun<T>::kKind, id));
+        gone.emplace_back(store::erase(ObjectType<T>::kKind, id));
       }
     }
   });

@@ -65,11 +65,11 @@ class Overlays : public Rows... {
  protected:
   explicit Overlays(const View& base) : Rows(base)... {}
 };
-using DraftOfNouns = OfEachNoun<Overlays, DraftRows>;
+using DraftOfObjectTypes = OfEachObjectType<Overlays, DraftRows>;
 
-class Draft final : public View, private DraftOfNouns {
+class Draft final : public View, private DraftOfObjectTypes {
  public:
-  explicit Draft(const View& base) : DraftOfNouns(base), base_(base), totals_(base.totals()) {}
+  explicit Draft(const View& base) : DraftOfObjectTypes(base), base_(base), totals_(base.totals()) {}
 
   // A no-op if the row equals the existing one.
   template <class T>
@@ -127,7 +127,7 @@ class Draft final : public View, private DraftOfNouns {
   // True when this draft has put or erased the object.
   template <class Id>
   bool touched(Id id) const {
-    return own<NounOf<Id>>().count(id) != 0;
+    return own<ObjectTypeOf<Id>>().count(id) != 0;
   }
   // The rows of type T that this draft has changed. A null row was erased.
   template <class T>
@@ -169,7 +169,7 @@ void Draft::put(T row) {
   if constexpr (HasSpec<T>) {
     row.meta = {};
     if (before) row.meta.created_at = before->meta.created_at;
-    if (before && Noun<T>::same_spec(*before, row)) {
+    if (before && ObjectType<T>::same_spec(*before, row)) {
       row.meta = before->meta;
       row.meta.same_spec_since = before->meta.spec_since();
     }
@@ -179,15 +179,15 @@ void Draft::put(T row) {
 
 template <class Id>
 void Draft::erase(Id id) {
-  if (auto before = get(id)) change<NounOf<Id>>(id, std::move(before), nullptr);
+  if (auto before = get(id)) change<ObjectTypeOf<Id>>(id, std::move(before), nullptr);
 }
 
 template <class T>
 void Draft::change(IdOf<T> id, Row<T> before, Row<T> after) {
   ++writes_;
   index(before, after);
-  if (before) set_tags(Noun<T>::kKind, id.bits, tags_of(*this, *before), /*present=*/false);
-  if (after) set_tags(Noun<T>::kKind, id.bits, tags_of(*this, *after), /*present=*/true);
+  if (before) set_tags(ObjectType<T>::kKind, id.bits, tags_of(*this, *before), /*present=*/false);
+  if (after) set_tags(ObjectType<T>::kKind, id.bits, tags_of(*this, *after), /*present=*/true);
   static_cast<store::DraftRows<T>&>(*this).own[id] = after;
   journal_.emplace_back(Replaced<T>{std::move(before), std::move(after)});
 }

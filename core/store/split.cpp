@@ -14,7 +14,7 @@ struct KeyOf {
   using Key = std::pair<Kind, model::IdBits>;
   template <class T>
   Key operator()(const Upsert<T>& c) const {
-    return {Noun<T>::kKind, c.row->id.bits};
+    return {ObjectType<T>::kKind, c.row->id.bits};
   }
   Key operator()(const SpecRow& c) const { return {Kind::spec, c.key.service.bits}; }
   Key operator()(const Erase& c) const { return {c.kind, c.id}; }

@@ -22,18 +22,18 @@ template <class T>
 using TableOf = Table<IdOf<T>, Row<T>>;
 
 struct State {
-  OfEachNoun<std::tuple, TableOf> nouns;
+  OfEachObjectType<std::tuple, TableOf> tables;
   Table<model::SpecKey, Row<model::ServiceSpec>> specs;
   // In the order answered. The keys are local to this manager and are not stored in snapshots.
   Table<uint64_t, Row<AnsweredRequest>> answered;
 
   template <class T>
   TableOf<T>& rows() {
-    return std::get<TableOf<T>>(nouns);
+    return std::get<TableOf<T>>(tables);
   }
   template <class T>
   const TableOf<T>& rows() const {
-    return std::get<TableOf<T>>(nouns);
+    return std::get<TableOf<T>>(tables);
   }
 };
 

@@ -106,7 +106,7 @@ Status encode(const State& state, const Sink& sink) {
     const size_t size = encoded_bytes(row);
     writer.add(std::move(row), size);
   });
-  each_noun([&]<class T>() {
+  each_object_type([&]<class T>() {
     state.rows<T>().each([&](const IdOf<T>&, const Row<T>& row) {
       writer.add(Upsert<T>{row}, codec::heap_bytes(*row));
     });

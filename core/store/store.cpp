@@ -78,7 +78,7 @@ Applied Store::apply(uint64_t index, const Transaction& transaction) {
   time_ = transaction.time;
   if (transaction.stepped_from) {
     const ClockStep step{transaction.stepped_from, transaction.time};
-    each_noun([&]<class T>() { step.move(this->stored<T>().table); });
+    each_object_type([&]<class T>() { step.move(this->stored<T>().table); });
     step.move(answered_);
   }
   Applied out{index, transaction.time, {}};
@@ -115,8 +115,8 @@ void Store::put(const Erase& gone, Applied& out) {
     count_bytes(totals_.stored_bytes, spec(key), {});
     specs_.erase(key);
   }
-  each_noun([&]<class T>() {
-    if (gone.kind == Noun<T>::kKind) this->erase<T>(IdOf<T>{gone.id}, out);
+  each_object_type([&]<class T>() {
+    if (gone.kind == ObjectType<T>::kKind) this->erase<T>(IdOf<T>{gone.id}, out);
   });
 }
 
@@ -152,7 +152,7 @@ void Store::remember(const Transaction& transaction) {
 
 State Store::dump() const {
   State state;
-  each_noun([&]<class T>() { state.rows<T>() = this->stored<T>().table; });
+  each_object_type([&]<class T>() { state.rows<T>() = this->stored<T>().table; });
   state.specs = specs_;
   state.answered = answered_;
   return state;
@@ -160,7 +160,7 @@ State Store::dump() const {
 
 std::shared_ptr<const View> Store::snapshot() const {
   const auto copy = std::make_shared<Store>();
-  each_noun([&]<class T>() { copy->stored<T>() = this->stored<T>(); });
+  each_object_type([&]<class T>() { copy->stored<T>() = this->stored<T>(); });
   copy->specs_ = specs_;
   copy->weights_ = weights_;
   copy->tags_ = tags_;
@@ -178,7 +178,7 @@ void Store::load(uint64_t index_loaded, State state) {
     weigh(key, *spec);
     count_bytes(totals_.stored_bytes, {}, spec);
   });
-  each_noun([&]<class T>() {
+  each_object_type([&]<class T>() {
     store::StoredRows<T>& rows = this->stored<T>();
     rows.table = std::move(state.rows<T>());
     if constexpr (std::is_same_v<T, model::Task>) {
@@ -212,8 +212,8 @@ void Store::index_tags(const Row<T>& before, const Row<T>& after) {
   const Tags had = before ? tags_of(*this, *before) : Tags();
   const Tags has = after ? tags_of(*this, *after) : Tags();
   if (had == has) return;
-  for (const std::string& tag : had) tags_.erase({Noun<T>::kKind, tag, before->id.bits});
-  for (const std::string& tag : has) tags_.at({Noun<T>::kKind, tag, after->id.bits});
+  for (const std::string& tag : had) tags_.erase({ObjectType<T>::kKind, tag, before->id.bits});
+  for (const std::string& tag : has) tags_.at({ObjectType<T>::kKind, tag, after->id.bits});
 }
 
 void Store::index(const Row<model::Node>&, const Row<model::Node>&) {

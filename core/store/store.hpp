@@ -46,7 +46,7 @@ class StoredRows : public virtual RowsOf<T> {
 template <class... Rows>
 class Tables : public Rows... {};
 
-class Store final : public View, private OfEachNoun<Tables, StoredRows> {
+class Store final : public View, private OfEachObjectType<Tables, StoredRows> {
  public:
   // Applies a committed transaction, and returns each changed row's old and new value. The store
   // keeps no history. Requires: `index` is greater than every earlier one.

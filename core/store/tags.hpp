@@ -11,7 +11,7 @@
 #include <vector>
 
 #include "core/model/ids.hpp"
-#include "core/store/nouns.hpp"
+#include "core/store/object_types.hpp"
 
 namespace skep::store {
 
@@ -55,7 +55,7 @@ Tags tags_of(const View& view, const model::Network& network);
 Tags tags_of(const View& view, const model::StackRevision& revision);
 template <class T>
 Tags tags_of(const View&, [[maybe_unused]] const T& row) {
-  if constexpr (Named<T>) return {name_tag(Noun<T>::name(row))};
+  if constexpr (Named<T>) return {name_tag(ObjectType<T>::name(row))};
   return {};
 }
 

@@ -15,7 +15,7 @@
 
 #include "core/model/objects.hpp"
 #include "core/model/result.hpp"
-#include "core/store/nouns.hpp"
+#include "core/store/object_types.hpp"
 
 namespace skep::store {
 
@@ -39,7 +39,7 @@ struct Erase {
   bool operator==(const Erase&) const = default;
 };
 
-using Change = OfEachNoun<std::variant, Upsert, SpecRow, Erase>;
+using Change = OfEachObjectType<std::variant, Upsert, SpecRow, Erase>;
 
 // The size limit for a request's outcome, so that remembering many is cheap.
 inline constexpr size_t kAnswerBytesMax = 1024;

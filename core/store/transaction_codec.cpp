@@ -38,7 +38,7 @@ const google::protobuf::FieldDescriptor* field_of() {
   static const google::protobuf::FieldDescriptor* const found = [] {
     const google::protobuf::Descriptor* change = proto::Change::descriptor();
     for (int i = 0; i < change->field_count(); ++i) {
-      if (change->field(i)->message_type() == Noun<T>::Message::descriptor()) {
+      if (change->field(i)->message_type() == ObjectType<T>::Message::descriptor()) {
         return change->field(i);
       }
     }
@@ -55,7 +55,7 @@ struct Encoder {
   template <class T>
   void operator()(const Upsert<T>& c) {
     google::protobuf::Message* message = to->GetReflection()->MutableMessage(to, field_of<T>());
-    codec::encode(*c.row, static_cast<typename Noun<T>::Message*>(message));
+    codec::encode(*c.row, static_cast<typename ObjectType<T>::Message*>(message));
   }
   void operator()(const SpecRow& row) {
     to->mutable_spec()->set_service(codec::encode_id(row.key.service));
@@ -72,7 +72,7 @@ struct Encoder {
 template <class T>
 Result<Change> decode_row(const proto::Change& from) {
   const google::protobuf::Message& message = from.GetReflection()->GetMessage(from, field_of<T>());
-  SKEP_TRY_ASSIGN(T row, codec::decode(static_cast<const typename Noun<T>::Message&>(message)));
+  SKEP_TRY_ASSIGN(T row, codec::decode(static_cast<const typename ObjectType<T>::Message&>(message)));
   return Change(upsert(std::move(row)));
 }
 
@@ -88,7 +88,7 @@ Result<Change> decode_spec(const proto::SpecRow& from) {
 
 Result<Kind> decode_kind(proto::RowKind from) {
   bool known = from == proto::ROW_KIND_SPEC;
-  each_noun([&]<class T>() { known = known || from == static_cast<int>(Noun<T>::kKind); });
+  each_object_type([&]<class T>() { known = known || from == static_cast<int>(ObjectType<T>::kKind); });
   if (known) return static_cast<Kind>(from);
   return fail(ErrorKind::invalid,
               "erase: kind: unknown value " + std::to_string(static_cast<int>(from)));
@@ -106,7 +106,7 @@ Result<Change> decode_change(const proto::Change& from) {
   if (from.has_spec()) return decode_spec(from.spec());
   if (from.has_erase()) return decode_erase(from.erase());
   std::optional<Result<Change>> row;
-  each_noun([&]<class T>() {
+  each_object_type([&]<class T>() {
     if (from.change_case() == field_of<T>()->number()) row = decode_row<T>(from);
   });
   if (row) return std::move(*row);

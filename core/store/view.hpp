@@ -5,7 +5,7 @@
 // order depends on ids, never on addresses or hashes. The same state gives the same order on every
 // machine, which the simulator and replay rely on.
 //
-// get(), walk(), each() and by_name() read any type in core/store/nouns.hpp. The type-specific
+// get(), walk(), each() and by_name() read any type in core/store/object_types.hpp. The type-specific
 // functions (node(), walk_tasks(), service_by_name()) are more readable equivalents.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
@@ -40,7 +40,7 @@ struct Replaced {
   const T& row() const { return after ? *after : *before; }
 };
 
-using RowChange = OfEachNoun<std::variant, Replaced>;
+using RowChange = OfEachObjectType<std::variant, Replaced>;
 
 // One applied transaction.
 struct Applied {
@@ -90,7 +90,7 @@ class RowsOf {
 template <class... Rows>
 class AllTables : public virtual Rows... {};
 
-class View : public OfEachNoun<AllTables, RowsOf> {
+class View : public OfEachObjectType<AllTables, RowsOf> {
  public:
   template <class T>
   using Walk = typename RowsOf<T>::Walk;
@@ -99,8 +99,8 @@ class View : public OfEachNoun<AllTables, RowsOf> {
 
   // Looks up a row of any type by id.
   template <class Id>
-  Row<NounOf<Id>> get(Id id) const {
-    return rows<NounOf<Id>>().find(id);
+  Row<ObjectTypeOf<Id>> get(Id id) const {
+    return rows<ObjectTypeOf<Id>>().find(id);
   }
   // Names are DNS labels, and case-insensitive as in Docker. Null if there is no match.
   template <Named T>
@@ -117,7 +117,7 @@ class View : public OfEachNoun<AllTables, RowsOf> {
   template <class T>
   std::vector<Row<T>> tagged(std::string_view tag) const {
     std::vector<Row<T>> found;
-    for (const model::IdBits id : tagged_ids(Noun<T>::kKind, tag))
+    for (const model::IdBits id : tagged_ids(ObjectType<T>::kKind, tag))
       found.push_back(get(IdOf<T>{id}));
     return found;
   }
@@ -127,8 +127,8 @@ class View : public OfEachNoun<AllTables, RowsOf> {
   // resume where it stopped. It may or may not see a row changed in between, but never sees a
   // partial change.
   template <class Id>
-  void walk(Id from, const Walk<NounOf<Id>>& visit) const {
-    rows<NounOf<Id>>().walk_from(from, visit);
+  void walk(Id from, const Walk<ObjectTypeOf<Id>>& visit) const {
+    rows<ObjectTypeOf<Id>>().walk_from(from, visit);
   }
   // Visits all rows in id order.
   template <class T>

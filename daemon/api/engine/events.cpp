@@ -101,9 +101,9 @@ void follow_other_managers(Context& context, const Request& request, EventSpan s
 constexpr std::chrono::seconds kPastAuditsWait{5};
 
 // The types of object. Each is also the name of a filter.
-#define SKEP_FILE_NOUN(Type, noun) noun,
+#define SKEP_FILE_OBJECT_TYPE(Type, noun) noun,
 #define SKEP_EVENT_TYPES          \
-  SKEP_FILE_KINDS(SKEP_FILE_NOUN) \
+  SKEP_FILE_KINDS(SKEP_FILE_OBJECT_TYPE) \
   "container", "daemon", "image", "network", "node", "plugin", "service", "volume"
 
 std::string line_of(const Event& event) {

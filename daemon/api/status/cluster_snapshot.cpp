@@ -170,7 +170,7 @@ bool has_too_many_tasks(const store::View& view) {
 // is cheap enough for the loop.
 std::shared_ptr<const store::View> without_tasks(const store::View& view) {
   store::State state;
-  store::each_noun([&]<class T>() {
+  store::each_object_type([&]<class T>() {
     if constexpr (!std::is_same_v<T, model::Task>)
       view.each<T>([&](const store::Row<T>& row) { state.rows<T>().at(row->id) = row; });
   });

@@ -65,8 +65,8 @@ TEST_CASE("a transaction with every kind of change comes back equal and in order
 }
 
 TEST_CASE("every row type has a field and a number in a transaction") {
-  each_noun([]<class T>() {
-    const int number = static_cast<int>(Noun<T>::kKind);
+  each_object_type([]<class T>() {
+    const int number = static_cast<int>(ObjectType<T>::kKind);
     INFO("row kind " << number);
     CHECK(proto::RowKind_IsValid(number));
     T row;
@@ -78,7 +78,7 @@ TEST_CASE("every row type has a field and a number in a transaction") {
     } else {
       CHECK(put.error().message.find("does not know") == std::string::npos);
     }
-    const Erase gone = erase(Noun<T>::kKind, row.id);
+    const Erase gone = erase(ObjectType<T>::kKind, row.id);
     const Result<Transaction> erased = decode_transaction(encode({{}, {gone}, {}}));
     REQUIRE(erased);
     CHECK(std::get<Erase>(erased->changes.at(0)) == gone);

@@ -1,6 +1,6 @@
 // The single list of the object types that the store keeps as rows.
 //
-// State, Store, Draft and the codecs are generated from `Nouns`. They name a type only if it has
+// State, Store, Draft and the codecs are generated from `ObjectTypes`. They name a type only if it has
 // its own index (tasks by service, slot and node). A new type needs a struct and an id
 // (core/model), a message and a table (core/model/codec), a field in `Change` and a number in
 // `RowKind` (transaction.proto), and here a Kind, a `Noun<T>` and an entry in the list. It also
@@ -63,7 +63,7 @@ enum class Kind : uint8_t {
 //   same_spec(a, b)  only for types that clients change by quoting a version: whether two states of
 //                    one row look the same to clients
 template <class T>
-struct Noun;
+struct ObjectType;
 
 template <Kind kTable, class Proto>
 struct StoredAs {
@@ -72,7 +72,7 @@ struct StoredAs {
 };
 
 template <>
-struct Noun<model::Cluster> : StoredAs<Kind::cluster, proto::Cluster> {
+struct ObjectType<model::Cluster> : StoredAs<Kind::cluster, proto::Cluster> {
   // Includes the trust state: new keys and tokens are prepared from its value at the given version.
   static bool same_spec(const model::Cluster& a, const model::Cluster& b) {
     const auto seen = [](const model::Cluster& c) {
@@ -84,29 +84,29 @@ struct Noun<model::Cluster> : StoredAs<Kind::cluster, proto::Cluster> {
 };
 
 template <>
-struct Noun<model::Network> : StoredAs<Kind::network, proto::Network> {
+struct ObjectType<model::Network> : StoredAs<Kind::network, proto::Network> {
   static const std::string& name(const model::Network& row) { return row.spec.name; }
 };
 
 template <class File>
-struct FileNoun {
+struct FileObjectType {
   static const std::string& name(const File& row) { return row.spec.name; }
   static bool same_spec(const File& a, const File& b) { return a.spec == b.spec; }
 };
 
 template <>
-struct Noun<model::Config> : FileNoun<model::Config>, StoredAs<Kind::config, proto::Config> {};
+struct ObjectType<model::Config> : FileObjectType<model::Config>, StoredAs<Kind::config, proto::Config> {};
 
 template <>
-struct Noun<model::Secret> : FileNoun<model::Secret>, StoredAs<Kind::secret, proto::Secret> {};
+struct ObjectType<model::Secret> : FileObjectType<model::Secret>, StoredAs<Kind::secret, proto::Secret> {};
 
 template <>
-struct Noun<model::Node> : StoredAs<Kind::node, proto::Node> {
+struct ObjectType<model::Node> : StoredAs<Kind::node, proto::Node> {
   static bool same_spec(const model::Node& a, const model::Node& b) { return a.spec == b.spec; }
 };
 
 template <>
-struct Noun<model::Service> : StoredAs<Kind::service, proto::Service> {
+struct ObjectType<model::Service> : StoredAs<Kind::service, proto::Service> {
   static const std::string& name(const model::Service& row) { return row.name; }
   static bool same_spec(const model::Service& a, const model::Service& b) {
     return a.spec_version == b.spec_version;
@@ -114,13 +114,13 @@ struct Noun<model::Service> : StoredAs<Kind::service, proto::Service> {
 };
 
 template <>
-struct Noun<model::Task> : StoredAs<Kind::task, proto::Task> {};
+struct ObjectType<model::Task> : StoredAs<Kind::task, proto::Task> {};
 
 template <>
-struct Noun<model::VolumeClaim> : StoredAs<Kind::volume_claim, proto::VolumeClaim> {};
+struct ObjectType<model::VolumeClaim> : StoredAs<Kind::volume_claim, proto::VolumeClaim> {};
 
 template <>
-struct Noun<model::ClusterVolume> : StoredAs<Kind::volume, proto::ClusterVolume> {
+struct ObjectType<model::ClusterVolume> : StoredAs<Kind::volume, proto::ClusterVolume> {
   static const std::string& name(const model::ClusterVolume& row) { return row.spec.name; }
   static bool same_spec(const model::ClusterVolume& a, const model::ClusterVolume& b) {
     return a.spec == b.spec;
@@ -128,20 +128,20 @@ struct Noun<model::ClusterVolume> : StoredAs<Kind::volume, proto::ClusterVolume>
 };
 
 template <>
-struct Noun<model::VolumeLease> : StoredAs<Kind::volume_lease, proto::VolumeLease> {};
+struct ObjectType<model::VolumeLease> : StoredAs<Kind::volume_lease, proto::VolumeLease> {};
 
 template <>
-struct Noun<model::StackRevision> : StoredAs<Kind::stack_revision, proto::StackRevision> {};
+struct ObjectType<model::StackRevision> : StoredAs<Kind::stack_revision, proto::StackRevision> {};
 
 template <>
-struct Noun<model::RemovedNode> : StoredAs<Kind::removed_node, proto::RemovedNode> {};
+struct ObjectType<model::RemovedNode> : StoredAs<Kind::removed_node, proto::RemovedNode> {};
 
 template <class... T>
-struct NounList {};
+struct ObjectTypeList {};
 
 // In the order in which a transaction puts rows: a type comes after those it refers to. Rows are
 // erased in reverse order.
-using Nouns = NounList<model::Cluster, model::Network, model::Config, model::Secret, model::Node,
+using ObjectTypes = ObjectTypeList<model::Cluster, model::Network, model::Config, model::Secret, model::Node,
                        model::RemovedNode, model::Service, model::StackRevision, model::VolumeClaim,
                        model::VolumeLease, model::ClusterVolume, model::Task>;
 
@@ -150,22 +150,22 @@ using IdOf = decltype(T::id);
 
 template <class T>
 concept Named = requires(const T& row) {
-  { Noun<T>::name(row) } -> std::same_as<const std::string&>;
+  { ObjectType<T>::name(row) } -> std::same_as<const std::string&>;
 };
 
 template <class T>
 concept HasSpec = requires(const T& row) {
-  { Noun<T>::same_spec(row, row) } -> std::same_as<bool>;
+  { ObjectType<T>::same_spec(row, row) } -> std::same_as<bool>;
 };
 
-// each_noun([&]<class T>() { ... }) runs once for every object type, in list order.
+// each_object_type([&]<class T>() { ... }) runs once for every object type, in list order.
 template <class Visit, class... T>
-void each_noun(NounList<T...>, Visit& visit) {
+void each_object_type(ObjectTypeList<T...>, Visit& visit) {
   (visit.template operator()<T>(), ...);
 }
 template <class Visit>
-void each_noun(Visit visit) {
-  each_noun(Nouns(), visit);
+void each_object_type(Visit visit) {
+  each_object_type(ObjectTypes(), visit);
 }
 
 namespace detail {
@@ -174,24 +174,24 @@ struct HasId : std::is_same<Id, IdOf<T>> {
   using Type = T;
 };
 template <class Id, class... T>
-typename std::disjunction<HasId<Id, T>...>::Type noun_with(NounList<T...>);
+typename std::disjunction<HasId<Id, T>...>::Type object_type_with(ObjectTypeList<T...>);
 }  // namespace detail
 
-// The object type for an id type: NounOf<model::TaskId> is model::Task.
+// The object type for an id type: ObjectTypeOf<model::TaskId> is model::Task.
 template <class Id>
-using NounOf = decltype(detail::noun_with<Id>(Nouns()));
+using ObjectTypeOf = decltype(detail::object_type_with<Id>(ObjectTypes()));
 
 namespace detail {
-template <template <class...> class All, template <class> class Each, class Nouns, class... More>
+template <template <class...> class All, template <class> class Each, class ObjectTypes, class... More>
 struct OfEach;
 template <template <class...> class All, template <class> class Each, class... T, class... More>
-struct OfEach<All, Each, NounList<T...>, More...> {
+struct OfEach<All, Each, ObjectTypeList<T...>, More...> {
   using Type = All<Each<T>..., More...>;
 };
 }  // namespace detail
 
 // All<Each<A>, Each<B>, ..., More...> for the object types A, B, ...
 template <template <class...> class All, template <class> class Each, class... More>
-using OfEachNoun = typename detail::OfEach<All, Each, Nouns, More...>::Type;
+using OfEachObjectType = typename detail::OfEach<All, Each, ObjectTypes, More...>::Type;
 
 }  // namespace skep::store
