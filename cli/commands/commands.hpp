@@ -12,7 +12,7 @@ namespace skep::cli {
 // The options that every `ls` has: --quiet, --filter and --format.
 struct LsOptions {
   ListingOptions listing;
-  Words filters;
+  Strings filters;
 
   void declare(const Command& command, std::string_view about_quiet = "Only display IDs") {
     command.flag("-q,--quiet", listing.quiet, about_quiet);

@@ -134,7 +134,7 @@ void add_stop(const Command& parent, const Daemon& daemon) {
   Options& options = command.own<Options>();
   command.text("-s,--signal", options.signal, "string", "Signal to send to the container");
   command.integer("-t,--timeout", options.timeout, "Seconds to wait before killing the container");
-  command.run([&](const Words& names) {
+  command.run([&](const Strings& names) {
     return request_each(names, [&](const std::string& name) {
       std::string query;
       if (options.timeout) query += "?t=" + std::to_string(*options.timeout);
@@ -157,14 +157,14 @@ void add_remove(const Command& parent, const Daemon& daemon) {
                "Force the removal of a running container (uses SIGKILL)");
   command.flag("-v,--volumes", options.volumes,
                "Remove anonymous volumes associated with the container");
-  command.run([&](const Words& names) {
+  command.run([&](const Strings& names) {
     return remove_each(
         daemon, "/containers", names,
         fmt::format("?force={}&v={}", options.force ? 1 : 0, options.volumes ? 1 : 0));
   });
 }
 
-Result<int> wait_for(const Words& names, const Daemon& daemon) {
+Result<int> wait_for(const Strings& names, const Daemon& daemon) {
   for (const std::string& name : names) {
     SKEP_TRY_ASSIGN(const Json ended, daemon.post_without_timeout(container_path(name) + "/wait"));
     std::printf("%lld\n", static_cast<long long>(integer_at(ended, "/StatusCode")));
@@ -185,7 +185,7 @@ void add_container_list(Command parent, std::string_view name, const Daemon& dae
   command.flag("-l,--latest", options.latest, "Show the latest created container");
   command.flag("--no-trunc", options.no_trunc, "Don't truncate output");
   command.integer("-n,--last", options.last, "Show n last created containers");
-  command.run([&](const Words&) { return list(options, daemon); });
+  command.run([&](const Strings&) { return list(options, daemon); });
 }
 
 void add_container_commands(Command parent, const Daemon& daemon) {
@@ -194,7 +194,7 @@ void add_container_commands(Command parent, const Daemon& daemon) {
   const Command kill = parent.command("kill", "Kill one or more running containers", kContainers);
   auto& signal = kill.own<std::optional<std::string>>();
   kill.text("-s,--signal", signal, "string", "Signal to send to the container");
-  kill.run([&](const Words& names) {
+  kill.run([&](const Strings& names) {
     return request_each(names, [&](const std::string& name) {
       const std::string query = signal ? "?signal=" + url_escape(*signal) : "";
       return daemon.post(container_path(name) + "/kill" + query);
@@ -203,7 +203,7 @@ void add_container_commands(Command parent, const Daemon& daemon) {
   parent
       .command("wait", "Block until one or more containers stop, then print their exit codes",
                kContainers)
-      .run([&](const Words& names) { return wait_for(names, daemon); });
+      .run([&](const Strings& names) { return wait_for(names, daemon); });
 }
 
 }  // namespace skep::cli

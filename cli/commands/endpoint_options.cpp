@@ -208,7 +208,7 @@ Status edit_networks(const ListChange& change, const NetworkIdOf& id_of, Json& s
   Json& task = spec["TaskTemplate"];
   std::set<std::string> attached;
   for (const Json& network : array_at(task, "/Networks")) attached.insert(target(network));
-  Words removed;
+  Strings removed;
   for (const std::string& name : change.remove) {
     SKEP_TRY_ASSIGN(removed.emplace_back(), id_of(name));
     attached.erase(removed.back());

@@ -15,7 +15,7 @@ namespace skep::cli {
 namespace {
 
 struct EventsOptions {
-  Words filters;
+  Strings filters;
   std::optional<std::string> since;
   std::optional<std::string> until;
   std::optional<std::string> format;
@@ -75,7 +75,7 @@ void add_event_commands(Command root, const Daemon& daemon) {
   command.text("--since", options.since, "string", "Show all events created since timestamp");
   command.text("--until", options.until, "string", "Stream events until this timestamp");
   command.text("--format", options.format, "string", "Format output: 'json' or a Go template");
-  command.run([&](const Words&) { return watch(options, daemon); });
+  command.run([&](const Strings&) { return watch(options, daemon); });
 }
 
 }  // namespace skep::cli

@@ -39,7 +39,7 @@ Result<std::string> read_file_data(const model::FileKind& kind, const std::strin
 
 void add_file_create(const Command& group, const model::FileKind& kind, const Daemon& daemon) {
   struct Options {
-    Words labels;
+    Strings labels;
     std::optional<std::string> templating;
   };
   const Command command = group.command(
@@ -49,7 +49,7 @@ void add_file_create(const Command& group, const model::FileKind& kind, const Da
   command.list("-l,--label", options.labels, "list", "Labels", check_label);
   command.text("--template-driver", options.templating, "string", "Template driver (\"golang\")");
   if (kind.confidential) command.unbuilt("-d,--driver", "string", "secret drivers");
-  command.run([&](const Words& arguments) -> Result<int> {
+  command.run([&](const Strings& arguments) -> Result<int> {
     SKEP_TRY_ASSIGN(const std::string data, read_file_data(kind, arguments[1]));
     Json spec = {{"Name", arguments[0]}, {"Data", model::to_base64(data)}};
     add_pairs(spec["Labels"], options.labels);
@@ -76,7 +76,7 @@ void add_file_list(const Command& group, const model::FileKind& kind, const Daem
   const Command command = group.command("ls", "List " + std::string(kind.noun) + "s").alias("list");
   LsOptions& options = command.own<LsOptions>();
   options.declare(command);
-  command.run([&](const Words&) -> Result<int> {
+  command.run([&](const Strings&) -> Result<int> {
     SKEP_TRY_ASSIGN(const std::string filters, filters_value(options.filters));
     SKEP_TRY_ASSIGN(const Json files, daemon.get(files_path(kind) + "?filters=" + filters));
     std::vector<Json> rows;
@@ -94,7 +94,7 @@ void add_file_remove(const Command& group, const model::FileKind& kind, const Da
   const Command command =
       group.command("rm", "Remove one or more " + std::string(kind.noun) + "s", "NAME [NAME...]")
           .alias("remove");
-  command.run([&](const Words& names) { return remove_each(daemon, files_path(kind), names); });
+  command.run([&](const Strings& names) { return remove_each(daemon, files_path(kind), names); });
 }
 
 // "0444" is octal and "292" decimal, as for docker.

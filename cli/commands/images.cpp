@@ -40,14 +40,14 @@ struct ImageListOptions : LsOptions {
   bool cluster = false;
 };
 
-Result<int> list(const ImageListOptions& options, const Words& arguments, const Daemon& daemon) {
+Result<int> list(const ImageListOptions& options, const Strings& arguments, const Daemon& daemon) {
   if (options.cluster) {
     if (arguments.empty() && options.filters.empty()) {
       return list_stored_images(options.listing, options.no_trunc, daemon);
     }
     return fail(ErrorKind::invalid, "--cluster takes no name and no filter");
   }
-  Words wanted = options.filters;
+  Strings wanted = options.filters;
   if (!arguments.empty()) wanted.push_back("reference=" + arguments[0]);
   SKEP_TRY_ASSIGN(const std::string filters, filters_value(wanted));
   SKEP_TRY_ASSIGN(const Json images, daemon.get(std::string("/images/json?all=") +
@@ -164,7 +164,7 @@ Result<int> pull(const PullOptions& options, const std::string& text, const Daem
   return 0;
 }
 
-Result<int> remove(bool force, bool no_prune, const Words& names, const Daemon& daemon) {
+Result<int> remove(bool force, bool no_prune, const Strings& names, const Daemon& daemon) {
   std::string failures;
   for (const std::string& name : names) {
     const Result<Json> gone =
@@ -192,7 +192,7 @@ void add_list(const Command& parent, std::string_view name, const Daemon& daemon
   options.declare(command, "Only show image IDs");
   command.flag("--no-trunc", options.no_trunc, "Don't truncate output");
   command.flag("--cluster", options.cluster, "List the images that the managers store");
-  command.run([&](const Words& arguments) { return list(options, arguments, daemon); });
+  command.run([&](const Strings& arguments) { return list(options, arguments, daemon); });
 }
 
 void add_pull(const Command& parent, const Daemon& daemon) {
@@ -204,7 +204,7 @@ void add_pull(const Command& parent, const Daemon& daemon) {
   command.text("--platform", options.platform, "string",
                "Set platform if server is multi-platform capable");
   command.hide_options({"--all-tags", "--platform"});
-  command.run([&](const Words& arguments) { return pull(options, arguments[0], daemon); });
+  command.run([&](const Strings& arguments) { return pull(options, arguments[0], daemon); });
 }
 
 void add_remove(const Command& parent, std::string_view name, const Daemon& daemon) {
@@ -218,7 +218,7 @@ void add_remove(const Command& parent, std::string_view name, const Daemon& daem
   command.flag("-f,--force", options.force, "Force removal of the image");
   command.flag("--no-prune", options.no_prune, "Do not delete untagged parents");
   command.flag("--cluster", options.cluster, "Remove images that the managers store");
-  command.run([&](const Words& names) -> Result<int> {
+  command.run([&](const Strings& names) -> Result<int> {
     if (!options.cluster) return remove(options.force, options.no_prune, names, daemon);
     return remove_each(daemon, kStoredImagesPath, names, options.force ? "?force=1" : "");
   });

@@ -56,7 +56,7 @@ struct InspectOptions {
   std::optional<std::string> type;
 };
 
-Result<int> inspect(const InspectOptions& options, const Words& names, const Daemon& daemon) {
+Result<int> inspect(const InspectOptions& options, const Strings& names, const Daemon& daemon) {
   std::vector<Json> objects;
   std::string failures;
   for (const std::string& name : names) {
@@ -84,7 +84,7 @@ void add_inspect_of(Command parent, std::string_view kind_word, const Daemon& da
   InspectOptions& options = command.own<InspectOptions>();
   options.type = kind;
   command.text("-f,--format", options.format, "string", "Format output: 'json' or a Go template");
-  command.run([&](const Words& names) { return inspect(options, names, daemon); });
+  command.run([&](const Strings& names) { return inspect(options, names, daemon); });
 }
 
 void add_inspect_commands(Command root, const Daemon& daemon) {
@@ -93,7 +93,7 @@ void add_inspect_commands(Command root, const Daemon& daemon) {
   InspectOptions& options = command.own<InspectOptions>();
   command.text("-f,--format", options.format, "string", "Format output: 'json' or a Go template");
   command.text("--type", options.type, "string", "Only inspect objects of the given type");
-  command.run([&](const Words& names) { return inspect(options, names, daemon); });
+  command.run([&](const Strings& names) { return inspect(options, names, daemon); });
 }
 
 }  // namespace skep::cli

@@ -223,7 +223,7 @@ void add_log_command(Command parent, const Daemon& daemon) {
   command.text("--until", options.until, "string",
                "Show logs before a timestamp or relative (e.g. \"42m\" for 42 minutes)");
   command.run(
-      [&](const Words& arguments) { return container_logs(options, arguments[0], daemon); });
+      [&](const Strings& arguments) { return container_logs(options, arguments[0], daemon); });
 }
 
 void add_service_logs(const Command& group, const Daemon& daemon) {
@@ -239,7 +239,7 @@ Action declare_service_logs(const Command& command, const Daemon& daemon) {
   command.flag("--no-resolve", options.no_resolve, "Show ids instead of names");
   command.flag("--no-task-ids", options.no_task_ids, "Leave out the tasks' ids");
   command.flag("--no-trunc", options.no_trunc, "Don't shorten the tasks' ids");
-  return [&](const Words& names) -> Result<int> {
+  return [&](const Strings& names) -> Result<int> {
     if (names.size() == 1) return service_logs(options, names[0], daemon);
     std::atomic<int> code = 0;
     std::vector<std::jthread> readers;

@@ -82,7 +82,7 @@ Result<int> net_check(bool with_flows, const Daemon& daemon) {
   return 0;
 }
 
-Result<int> net_trace(const Daemon& daemon, const Words& ends) {
+Result<int> net_trace(const Daemon& daemon, const Strings& ends) {
   SKEP_TRY_ASSIGN(const Json trace, daemon.post("/skep/v1/net/trace?from=" + url_escape(ends[0]) +
                                                 "&to=" + url_escape(ends[1])));
   for (const Json& step : array_at(trace, "/steps")) {
@@ -107,11 +107,11 @@ void add_net_commands(Command root, const Daemon& daemon) {
       group.command("check", "Compare the nodes' networks with the store, and repair them");
   bool& with_flows = check.own<bool>();
   check.flag("--flows", with_flows, "Also show how full the balancers' tables of flows are");
-  check.run([&](const Words&) { return net_check(with_flows, daemon); });
+  check.run([&](const Strings&) { return net_check(with_flows, daemon); });
   group
       .command("trace", "Say where a connection goes and where it ends",
                "SERVICE|TASK|NODE HOST[:PORT]|PORT")
-      .run([&](const Words& ends) { return net_trace(daemon, ends); });
+      .run([&](const Strings& ends) { return net_trace(daemon, ends); });
 }
 
 }  // namespace skep::cli

@@ -37,7 +37,7 @@ constexpr OptionRow kNetworkOptions[] = {
 
 struct NetworkCreateOptions {
   OptionTable table;
-  Words labels, subnets, ip_ranges, gateways, aux_addresses;
+  Strings labels, subnets, ip_ranges, gateways, aux_addresses;
 };
 
 // Finds the IPAM entry whose subnet contains this address or range. If there is none, returns the
@@ -51,7 +51,7 @@ Json& entry_with(Json& config, const std::string& text) {
   return config[0];
 }
 
-Status add_to_subnets(Json& config, const char* field, const Words& values) {
+Status add_to_subnets(Json& config, const char* field, const Strings& values) {
   for (const std::string& value : values) {
     Json& entry = entry_with(config, value);
     if (entry.contains(field)) {
@@ -104,7 +104,7 @@ void add_network_create(const Command& group, const Daemon& daemon) {
   command.list("--aux-address", options.aux_addresses, "map", "Addresses to keep unallocated");
   command.hide_options(
       {"--ipam-driver", "--ipam-opt", "--ipv4", "--ipv6", "--config-only", "--config-from"});
-  command.run([&](const Words& names) { return create(options, names[0], daemon); });
+  command.run([&](const Strings& names) { return create(options, names[0], daemon); });
 }
 
 void add_network_remove(const Command& group, const Daemon& daemon) {
@@ -112,7 +112,7 @@ void add_network_remove(const Command& group, const Daemon& daemon) {
       group.command("rm", "Remove one or more networks", kSomeNetworks).alias("remove");
   bool& force = command.own<bool>();
   command.flag("-f,--force", force, "Ignore networks that don't exist");
-  command.run([&](const Words& names) -> Result<int> {
+  command.run([&](const Strings& names) -> Result<int> {
     int exit_code = 0;
     for (const std::string& name : names) {
       const Result<Json> gone = daemon.del("/networks/" + url_escape(name));
@@ -131,10 +131,10 @@ void add_network_remove(const Command& group, const Daemon& daemon) {
 void add_network_prune(const Command& group, const Daemon& daemon) {
   const Command command = group.command("prune", "Remove all unused networks");
   bool& force = command.own<bool>();
-  Words& filters = command.own<Words>();
+  Strings& filters = command.own<Strings>();
   command.flag("-f,--force", force, "Do not prompt for confirmation");
   command.list("--filter", filters, "filter", "Provide filter values (e.g. \"until=24h\")");
-  command.run([&](const Words&) -> Result<int> {
+  command.run([&](const Strings&) -> Result<int> {
     SKEP_TRY_ASSIGN(const std::string value, filters_value(filters));
     if (!force && !confirmed("This will remove all custom networks that no service uses.")) {
       return fail(ErrorKind::cancelled, "network prune has been cancelled");
@@ -182,7 +182,7 @@ void add_network_list(const Command& group, const Daemon& daemon) {
   NetworkListOptions& options = ls.own<NetworkListOptions>();
   options.declare(ls, "Only display network IDs");
   ls.flag("--no-trunc", options.no_trunc, "Do not truncate the output");
-  ls.run([&](const Words&) { return list(options, daemon); });
+  ls.run([&](const Strings&) { return list(options, daemon); });
 }
 
 void add_network_inspect(const Command& group, const Daemon& daemon) {
@@ -195,7 +195,7 @@ void add_network_inspect(const Command& group, const Daemon& daemon) {
   InspectOptions& show_options = show.own<InspectOptions>();
   show.text("-f,--format", show_options.format, "string", "Format output: 'json' or a Go template");
   show.flag("-v,--verbose", show_options.verbose, "Verbose output for diagnostics");
-  show.run([&](const Words& names) -> Result<int> {
+  show.run([&](const Strings& names) -> Result<int> {
     std::vector<Json> networks;
     for (const std::string& name : names) {
       SKEP_TRY_ASSIGN(networks.emplace_back(),

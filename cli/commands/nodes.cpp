@@ -127,7 +127,7 @@ struct NodeInspectOptions {
   std::optional<std::string> format;
 };
 
-Result<int> inspect(const NodeInspectOptions& options, const Words& names, const Daemon& daemon) {
+Result<int> inspect(const NodeInspectOptions& options, const Strings& names, const Daemon& daemon) {
   if (options.pretty && options.format) {
     return fail(ErrorKind::invalid, "--format is incompatible with human friendly format");
   }
@@ -168,8 +168,8 @@ Status change_spec(const Daemon& daemon, const std::string& name, Change change)
 struct UpdateOptions {
   std::optional<std::string> availability;
   std::optional<std::string> role;
-  Words labels_added;
-  Words labels_removed;
+  Strings labels_added;
+  Strings labels_removed;
 };
 
 Result<int> update(const UpdateOptions& options, const std::string& name, const Daemon& daemon) {
@@ -188,7 +188,7 @@ Result<int> update(const UpdateOptions& options, const std::string& name, const 
   return 0;
 }
 
-Result<int> set_role(const std::string& role, const Words& names, const Daemon& daemon) {
+Result<int> set_role(const std::string& role, const Strings& names, const Daemon& daemon) {
   for (const std::string& name : names) {
     SKEP_TRY_ASSIGN(const Json node, daemon.get("/nodes/" + url_escape(name)));
     if (text_at(node, "/Spec/Role") == role) {
@@ -208,7 +208,7 @@ Result<int> set_role(const std::string& role, const Words& names, const Daemon& 
   return 0;
 }
 
-Result<int> list_node_tasks(const TaskListOptions& options, Words names, const Daemon& daemon) {
+Result<int> list_node_tasks(const TaskListOptions& options, Strings names, const Daemon& daemon) {
   if (names.empty()) names.emplace_back("self");
   Json tasks = Json::array();
   for (const std::string& name : names) {
@@ -227,7 +227,7 @@ void add_node_list(const Command& group, const Daemon& daemon) {
   const Command command = group.command("ls", "List nodes in the swarm").alias("list");
   LsOptions& options = command.own<LsOptions>();
   options.declare(command);
-  command.run([&](const Words&) { return list_nodes(options, daemon); });
+  command.run([&](const Strings&) { return list_nodes(options, daemon); });
 }
 
 void add_update(const Command& group, const Daemon& daemon) {
@@ -239,7 +239,7 @@ void add_update(const Command& group, const Daemon& daemon) {
   command.list("--label-add", options.labels_added, "list",
                "Add or update a node label (\"key=value\")");
   command.list("--label-rm", options.labels_removed, "list", "Remove a node label if exists");
-  command.run([&](const Words& arguments) { return update(options, arguments[0], daemon); });
+  command.run([&](const Strings& arguments) { return update(options, arguments[0], daemon); });
 }
 
 void add_node_remove(const Command& group, const Daemon& daemon) {
@@ -248,7 +248,7 @@ void add_node_remove(const Command& group, const Daemon& daemon) {
           .alias("remove");
   bool& force = command.own<bool>();
   command.flag("-f,--force", force, "Force remove a node from the swarm");
-  command.run([&](const Words& names) -> Result<int> {
+  command.run([&](const Strings& names) -> Result<int> {
     for (const std::string& name : names) {
       SKEP_TRY(daemon.del("/nodes/" + url_escape(name) + (force ? "?force=1" : "")));
       std::printf("%s\n", name.c_str());
@@ -270,19 +270,19 @@ void add_node_commands(Command root, const Daemon& daemon) {
   NodeInspectOptions& show_options = show.own<NodeInspectOptions>();
   show.flag("--pretty", show_options.pretty, "Print the information in a human friendly format");
   show.text("-f,--format", show_options.format, "string", "Format output: 'json' or a Go template");
-  show.run([&](const Words& names) { return inspect(show_options, names, daemon); });
+  show.run([&](const Strings& names) { return inspect(show_options, names, daemon); });
 
   const Command tasks = group.command(
       "ps", "List tasks running on one or more nodes, defaults to current node", "[NODE...]");
   TaskListOptions& task_options = tasks.own<TaskListOptions>();
   task_options.declare(tasks);
-  tasks.run([&](const Words& names) { return list_node_tasks(task_options, names, daemon); });
+  tasks.run([&](const Strings& names) { return list_node_tasks(task_options, names, daemon); });
 
   const std::string_view nodes = "NODE [NODE...]";
   group.command("promote", "Promote one or more nodes to manager in the swarm", nodes)
-      .run([&](const Words& names) { return set_role("manager", names, daemon); });
+      .run([&](const Strings& names) { return set_role("manager", names, daemon); });
   group.command("demote", "Demote one or more nodes from manager in the swarm", nodes)
-      .run([&](const Words& names) { return set_role("worker", names, daemon); });
+      .run([&](const Strings& names) { return set_role("worker", names, daemon); });
 }
 
 }  // namespace skep::cli

@@ -42,14 +42,14 @@ void OptionTable::Option::declare(const Command& command) {
       return command.cpus(names, value.emplace<std::optional<int64_t>>(), about);
     case Takes::list:
     case Takes::pairs:
-      return command.list(names, value.emplace<Words>(), row.placeholder ? row.placeholder : "list",
+      return command.list(names, value.emplace<Strings>(), row.placeholder ? row.placeholder : "list",
                           about);
   }
 }
 
 Json OptionTable::Option::given() const {
   const auto json = []<class T>(const T& held) {
-    if constexpr (std::is_same_v<T, Words>) {
+    if constexpr (std::is_same_v<T, Strings>) {
       return held.empty() ? Json() : Json(held);
     } else {
       return held ? Json(*held) : Json();
@@ -63,9 +63,9 @@ Status OptionTable::Option::apply(Json& body) const {
   if (json.is_null()) return {};
   Json& place = body[Json::json_pointer(path)];
   if (row.takes == Takes::pairs) {
-    add_pairs(place, std::get<Words>(value));
+    add_pairs(place, std::get<Strings>(value));
   } else if (row.takes == Takes::list) {
-    for (const std::string& text : std::get<Words>(value)) {
+    for (const std::string& text : std::get<Strings>(value)) {
       SKEP_TRY_ASSIGN(place.emplace_back(), row.parse(text));
     }
   } else if (row.takes == Takes::text) {

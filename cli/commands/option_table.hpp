@@ -61,7 +61,7 @@ class OptionTable {
   struct Option {
     OptionRow row;
     std::string path;
-    std::variant<Words, std::optional<bool>, std::optional<std::string>, std::optional<uint64_t>,
+    std::variant<Strings, std::optional<bool>, std::optional<std::string>, std::optional<uint64_t>,
                  std::optional<int64_t>, std::optional<double>>
         value{};
 

@@ -75,7 +75,7 @@ void add_plugin_inspect(const Command& group, const Daemon& daemon) {
   PluginInspectOptions& options = command.own<PluginInspectOptions>();
   command.text("-f,--format", options.format, "string", "Format output: 'json' or a Go template");
   command.flag("--json", options.json, "Print a JSON document");
-  command.run([&](const Words& arguments) -> Result<int> {
+  command.run([&](const Strings& arguments) -> Result<int> {
     if (options.json && options.format) {
       return fail(ErrorKind::invalid, "--json and --format exclude each other");
     }
@@ -88,7 +88,7 @@ void add_plugin_inspect(const Command& group, const Daemon& daemon) {
 //
 // `skep plugin new`: creates a project that builds and passes the tests, and prints the next steps.
 
-Result<int> make(const std::optional<std::string>& language, const Words& arguments) {
+Result<int> make(const std::optional<std::string>& language, const Strings& arguments) {
   const NewPlugin wanted{
       .kind = arguments[0], .language = language.value_or("cpp"), .name = arguments[1]};
   SKEP_TRY(make_plugin_project(wanted, ".", plugin_template_files()));
@@ -107,7 +107,7 @@ void add_plugin_new(const Command& group) {
       "new", "Create a project for a new plugin, in a folder named after it", "KIND NAME");
   auto& language = command.own<std::optional<std::string>>();
   command.text("--lang", language, "string", "Language: 'c' or 'cpp' (default \"cpp\")");
-  command.run([&](const Words& arguments) { return make(language, arguments); });
+  command.run([&](const Strings& arguments) { return make(language, arguments); });
 }
 
 // --- run
@@ -132,7 +132,7 @@ Result<std::string> config_text(const std::string& given) {
   return or_error(ErrorKind::invalid, os::read_file(given));
 }
 
-Result<int> run(const PluginRunOptions& given, const Words& arguments) {
+Result<int> run(const PluginRunOptions& given, const Strings& arguments) {
   ConsoleOptions options{.file = arguments[0],
                          .keep = given.keep.value_or(""),
                          .host_program = given.host_program.value_or(""),
@@ -176,7 +176,7 @@ void add_plugin_run(const Command& group) {
                    "How long a script listens to a stream (default 1s)");
   command.text("--host", options.host_program, "string",
                "The skep-plugin-host to use (default: the one beside skep, or in PATH)");
-  command.run([&](const Words& arguments) { return run(options, arguments); });
+  command.run([&](const Strings& arguments) { return run(options, arguments); });
 }
 
 // --- test
@@ -196,7 +196,7 @@ struct PluginTestOptions {
 };
 
 // Returns only if the kit can't be started.
-int start_kit(const PluginTestOptions& given, Words arguments) {
+int start_kit(const PluginTestOptions& given, Strings arguments) {
   arguments.insert(arguments.begin(), kKitProgram);
   for (const auto& [name, value] : given.texts) {
     if (value) arguments.push_back(name + "=" + *value);
@@ -236,7 +236,7 @@ void add_plugin_test(const Command& group) {
   text("--junit", "Write a JUnit report to this file");
   text("--scratch", "Folder to work in (default: a temporary one)");
   text("--host", "The skep-plugin-host to use (default: the one beside skep, or in PATH)");
-  command.run([&](const Words& files) -> Result<int> { return start_kit(options, files); });
+  command.run([&](const Strings& files) -> Result<int> { return start_kit(options, files); });
 }
 
 // --- ls, reload and log-level
@@ -276,7 +276,7 @@ void add_plugin_list(const Command& group, const Daemon& daemon) {
   command.flag("-q,--quiet", options.quiet, "Only display names");
   command.flag("--no-trunc", options.no_trunc, "Do not truncate the output");
   command.list_format(options.format);
-  command.run([&](const Words&) { return list(options, daemon); });
+  command.run([&](const Strings&) { return list(options, daemon); });
 }
 
 std::string path_of(const std::string& name, const char* action) {
@@ -296,7 +296,7 @@ Result<int> reload_balancers(const Daemon& daemon) {
   return 0;
 }
 
-Result<int> set_log_level(const Words& arguments, const Daemon& daemon) {
+Result<int> set_log_level(const Strings& arguments, const Daemon& daemon) {
   constexpr std::array<std::string_view, 4> kLevels = {"debug", "info", "warning", "error"};
   if (std::find(kLevels.begin(), kLevels.end(), arguments[1]) == kLevels.end()) {
     return fail(ErrorKind::invalid,
@@ -318,12 +318,12 @@ void add_plugin_commands(Command root, const Daemon& daemon) {
       .command("reload",
                "Reload a plugin's file and configuration, or without NAME the list of balancers",
                "[NAME]")
-      .run([&](const Words& arguments) {
+      .run([&](const Strings& arguments) {
         return arguments.empty() ? reload_balancers(daemon) : reload(arguments[0], daemon);
       });
   group
       .command("log-level", "Set a plugin's log level: debug, info, warning or error", "NAME LEVEL")
-      .run([&](const Words& arguments) { return set_log_level(arguments, daemon); });
+      .run([&](const Strings& arguments) { return set_log_level(arguments, daemon); });
   add_plugin_new(group);
   add_plugin_run(group);
   add_plugin_test(group);

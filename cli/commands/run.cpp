@@ -35,15 +35,15 @@ struct ProcessOptions {
   void declare(const Command& command);
   // The request fields that run and exec share. `arguments`: the container or image, then the
   // command.
-  Result<Json> body(const Words& arguments) const;
+  Result<Json> body(const Strings& arguments) const;
   Status check_terminal() const;  // fails if the options need a terminal and stdin isn't a terminal
 
   bool interactive = false;
   bool tty = false;
   bool detach = false;
   bool privileged = false;
-  Words env;
-  Words env_files;
+  Strings env;
+  Strings env_files;
   OptionTable table;
 };
 
@@ -79,14 +79,14 @@ void ProcessOptions::declare(const Command& command) {
   command.list("--env-file", env_files, "list", "Read in a file of environment variables");
 }
 
-Result<Json> ProcessOptions::body(const Words& arguments) const {
-  Words all;  // the variables of --env-file, then of --env
+Result<Json> ProcessOptions::body(const Strings& arguments) const {
+  Strings all;  // the variables of --env-file, then of --env
   for (const std::string& file : env_files) {
-    SKEP_TRY_ASSIGN(const Words some, variables_of_file(file));
+    SKEP_TRY_ASSIGN(const Strings some, variables_of_file(file));
     all.insert(all.end(), some.begin(), some.end());
   }
   for (const std::string& variable : env) all.push_back(resolved_variable(variable));
-  Json json = {{"Cmd", Words(arguments.begin() + 1, arguments.end())},
+  Json json = {{"Cmd", Strings(arguments.begin() + 1, arguments.end())},
                {"Env", all},
                {"User", ""},
                {"WorkingDir", ""},
@@ -168,8 +168,8 @@ struct RunOptions {
   OptionTable table;
   bool remove = false;
   std::optional<std::string> name;
-  Words volumes;
-  Words ports;
+  Strings volumes;
+  Strings ports;
 };
 
 // Adds a port, "[[ADDRESS:]NODE_PORT:]PORT[/PROTOCOL]", to the request. The daemon checks the
@@ -209,7 +209,7 @@ constexpr OptionRow kRunOptions[] = {
      "mount", &parse_mount},
 };
 
-Result<Json> run_body(const RunOptions& options, const Words& arguments) {
+Result<Json> run_body(const RunOptions& options, const Strings& arguments) {
   const ProcessOptions& process = options.process;
   SKEP_TRY_ASSIGN(Json body, process.body(arguments));
   body["Image"] = arguments[0];
@@ -240,7 +240,7 @@ Result<Json> run_body(const RunOptions& options, const Words& arguments) {
 
 // Returns the container's id. A volume may take long to fill, so there is no timeout.
 Result<std::string> create_to_run(const Daemon& daemon, const RunOptions& options,
-                                  const Words& arguments) {
+                                  const Strings& arguments) {
   SKEP_TRY_ASSIGN(const Json body, run_body(options, arguments));
   const std::string path = "/containers/create?name=" + url_escape(options.name.value_or(""));
   Result<Json> created = daemon.post_without_timeout(path, compact(body));
@@ -274,7 +274,7 @@ Result<int> awaited_exit(HijackedConnection& wait) {
   return fail(ErrorKind::unavailable, "the connection ended before the container did");
 }
 
-Result<int> run_container(const RunOptions& options, const Words& arguments, const Daemon& daemon) {
+Result<int> run_container(const RunOptions& options, const Strings& arguments, const Daemon& daemon) {
   const ProcessOptions& process = options.process;
   SKEP_TRY(process.check_terminal());
   SKEP_TRY_ASSIGN(const std::string id, create_to_run(daemon, options, arguments));
@@ -310,7 +310,7 @@ void add_run_command(Command parent, const Daemon& daemon) {
   command.list("-v,--volume", options.volumes, "list", "Mount a volume or a path of the node");
   command.list("-p,--publish", options.ports, "list",
                "Publish a port of the container on the node");
-  command.run([&](const Words& arguments) -> Result<int> {
+  command.run([&](const Strings& arguments) -> Result<int> {
     const Result<int> code = run_container(options, arguments, daemon);
     if (code) return code;
     std::fprintf(stderr, "%s\n", code.error().message.c_str());
@@ -328,7 +328,7 @@ void add_run_command(Command parent, const Daemon& daemon) {
 
 namespace {
 
-Result<Json> request_body(const ProcessOptions& options, const Words& arguments) {
+Result<Json> request_body(const ProcessOptions& options, const Strings& arguments) {
   SKEP_TRY_ASSIGN(Json body, options.body(arguments));
   body["Detach"] = options.detach;
   body["Privileged"] = options.privileged;
@@ -337,7 +337,7 @@ Result<Json> request_body(const ProcessOptions& options, const Words& arguments)
   return body;
 }
 
-Result<int> exec(const ProcessOptions& options, const Words& arguments, const Daemon& daemon) {
+Result<int> exec(const ProcessOptions& options, const Strings& arguments, const Daemon& daemon) {
   SKEP_TRY(options.check_terminal());
   SKEP_TRY_ASSIGN(const Json body, request_body(options, arguments));
   SKEP_TRY_ASSIGN(const Json made,
@@ -366,7 +366,7 @@ void add_exec_command(Command parent, const Daemon& daemon) {
                                          "CONTAINER COMMAND [ARG...]");
   ProcessOptions& options = command.own<ProcessOptions>();
   options.declare(command);
-  command.run([&](const Words& arguments) { return exec(options, arguments, daemon); });
+  command.run([&](const Strings& arguments) { return exec(options, arguments, daemon); });
 }
 
 }  // namespace skep::cli

@@ -76,7 +76,7 @@ constexpr const char* kAll = "ALL";
 constexpr const char* kReset = "RESET";
 
 // Normalises the names of capabilities: "net_admin" becomes "CAP_NET_ADMIN".
-Capabilities capabilities(const Words& words) {
+Capabilities capabilities(const Strings& words) {
   Capabilities out;
   for (std::string word : words) {
     std::ranges::transform(word, word.begin(), [](unsigned char c) { return std::toupper(c); });
@@ -87,7 +87,7 @@ Capabilities capabilities(const Words& words) {
 }
 
 Capabilities present(const Json& container, const char* key) {
-  return capabilities(array_at(container, std::string("/") + key).get<Words>());
+  return capabilities(array_at(container, std::string("/") + key).get<Strings>());
 }
 
 void store(Json& container, const char* key, Capabilities now) {
@@ -152,8 +152,8 @@ Result<Json> parse_search_domain(const std::string& text) {
 
 // Removes "name" or "name:address" from the lines "address name [alias...]". Drops lines with no
 // name left.
-Words without_hosts(const Words& lines, const Words& removed) {
-  Words kept;
+Strings without_hosts(const Strings& lines, const Strings& removed) {
+  Strings kept;
   for (const std::string& line : lines) {
     const std::string address = line.substr(0, line.find(' '));
     std::string names;
@@ -172,7 +172,7 @@ Words without_hosts(const Words& lines, const Words& removed) {
 // the drop; it must be named again to be added, and vice versa. "RESET" clears the existing
 // entries, "ALL" supersedes the others, and adding wins over dropping. An unchanged list is left as
 // it is.
-void change_capabilities(Json& container, const Words& add, const Words& drop) {
+void change_capabilities(Json& container, const Strings& add, const Strings& drop) {
   Capabilities added = present(container, "CapabilityAdd");
   Capabilities dropped = present(container, "CapabilityDrop");
   Capabilities to_add = capabilities(add);
@@ -201,7 +201,7 @@ Result<Json> parse_image(const std::string& image) {
 }
 
 Result<Json> parse_command_line(const std::string& text) {
-  SKEP_TRY_ASSIGN(const Words arguments, shell_words(text));
+  SKEP_TRY_ASSIGN(const Strings arguments, shell_words(text));
   return Json(arguments);
 }
 
@@ -365,31 +365,31 @@ constexpr auto kBySpread = [](const Json& item) {
 };
 
 // Changes a list or a map of the spec, which is null if the spec lacks it.
-using EditList = Status (*)(const Words& removed, const std::vector<Json>& added, Json& list);
+using EditList = Status (*)(const Strings& removed, const std::vector<Json>& added, Json& list);
 
-Status append_items(const Words&, const std::vector<Json>& added, Json& list) {
+Status append_items(const Strings&, const std::vector<Json>& added, Json& list) {
   for (const Json& item : added) list.push_back(item);
   return {};
 }
 
 template <auto name_of>
-Status edit_items(const Words& removed, const std::vector<Json>& added, Json& list) {
+Status edit_items(const Strings& removed, const std::vector<Json>& added, Json& list) {
   change_list(list, removed, added, name_of);
   return {};
 }
 
-Status edit_pairs(const Words& removed, const std::vector<Json>& added, Json& object) {
-  for (const std::string& name : object.is_object() ? removed : Words()) object.erase(name);
+Status edit_pairs(const Strings& removed, const std::vector<Json>& added, Json& object) {
+  for (const std::string& name : object.is_object() ? removed : Strings()) object.erase(name);
   for (const Json& pair : added) add_pairs(object, {kByText(pair)});
   return {};
 }
 
-Status edit_hosts(const Words& removed, const std::vector<Json>& added, Json& hosts) {
-  hosts = without_hosts(array_at(hosts, "").get<Words>(), removed);
+Status edit_hosts(const Strings& removed, const std::vector<Json>& added, Json& hosts) {
+  hosts = without_hosts(array_at(hosts, "").get<Strings>(), removed);
   return edit_items<kByText>({}, added, hosts);
 }
 
-Status edit_mounts(const Words& removed, const std::vector<Json>& added, Json& mounts) {
+Status edit_mounts(const Strings& removed, const std::vector<Json>& added, Json& mounts) {
   std::set<std::string> targets;
   for (const Json& mount : added) {
     if (!targets.insert(kByTarget(mount)).second) {
@@ -550,12 +550,12 @@ Status ServiceOptions::apply_health_check(Json& container) const {
   return {};
 }
 
-Result<Json> ServiceOptions::make_spec(const Words& arguments) const {
+Result<Json> ServiceOptions::make_spec(const Strings& arguments) const {
   Json container;
   SKEP_TRY_ASSIGN(container["Image"], parse_image(arguments[0]));
-  if (arguments.size() > 1) container["Args"] = Words(arguments.begin() + 1, arguments.end());
+  if (arguments.size() > 1) container["Args"] = Strings(arguments.begin() + 1, arguments.end());
   for (const std::string& file : env_files_) {
-    SKEP_TRY_ASSIGN(const Words variables, variables_of_file(file));
+    SKEP_TRY_ASSIGN(const Strings variables, variables_of_file(file));
     const std::vector<Json> added(variables.begin(), variables.end());
     if (!added.empty()) change_list(container["Env"], {}, added, kByVariable);
   }
@@ -642,10 +642,10 @@ std::string resolved_variable(const std::string& variable) {
   return variable + "=" + value;
 }
 
-Result<Words> variables_of_file(const std::string& path) {
+Result<Strings> variables_of_file(const std::string& path) {
   std::ifstream file(path);
   if (!file) return fail(ErrorKind::not_found, "cannot open the environment file " + path);
-  Words variables;
+  Strings variables;
   for (std::string line; std::getline(file, line);) {
     line.erase(0, std::min(line.find_first_not_of(" \t"), line.size()));
     if (line.ends_with('\r')) line.pop_back();

@@ -25,7 +25,7 @@ class ServiceOptions {
 
   // The spec for `create`. `arguments`: IMAGE [COMMAND] [ARG...]. Errors: invalid; not_found for an
   // --env-file.
-  Result<Json> make_spec(const Words& arguments) const;
+  Result<Json> make_spec(const Strings& arguments) const;
   // Changes the spec for `update`. Errors: invalid.
   Status edit_spec(Json& spec) const;
   bool sets_image() const { return values_.sets("/TaskTemplate/ContainerSpec/Image"); }
@@ -55,7 +55,7 @@ class ServiceOptions {
   std::optional<uint64_t> replicas_, max_concurrent_, replicas_max_per_node_;
   std::optional<std::string> health_cmd_;
   std::optional<bool> no_healthcheck_;
-  Words env_files_, cap_add_, cap_drop_;
+  Strings env_files_, cap_add_, cap_drop_;
   bool force_ = false;
 };
 
@@ -67,7 +67,7 @@ bool set_replicas(Json& spec, uint64_t count);
 std::string resolved_variable(const std::string& variable);
 
 // Reads an --env-file: one variable per line, with '#' comments.
-Result<Words> variables_of_file(const std::string& path);
+Result<Strings> variables_of_file(const std::string& path);
 
 // The LogDriver for --log-driver. It has no options: naming a driver discards the earlier ones.
 Result<Json> parse_log_driver(const std::string& name);

@@ -84,7 +84,7 @@ Result<int> report_service(const Daemon& daemon, const std::string& service, boo
   return 0;
 }
 
-Result<int> create(const ServiceOptions& options, const Words& arguments, const Daemon& daemon) {
+Result<int> create(const ServiceOptions& options, const Strings& arguments, const Daemon& daemon) {
   SKEP_TRY_ASSIGN(Json spec, options.make_spec(arguments));
   SKEP_TRY(edit_files(options.files, daemon, spec));
   SKEP_TRY_ASSIGN(const std::vector<Header> headers, login_headers(options, spec));
@@ -116,8 +116,8 @@ std::string replica_counts(const Json& service) {
   return counts;
 }
 
-Result<int> list_tasks(const TaskListOptions& options, const Words& names, const Daemon& daemon) {
-  Words ids;
+Result<int> list_tasks(const TaskListOptions& options, const Strings& names, const Daemon& daemon) {
+  Strings ids;
   std::string blocked;  // notes on blocked updates, which no task's row would show
   std::string missing;
   for (const std::string& name : names) {
@@ -165,7 +165,7 @@ struct ServiceInspectOptions {
   std::optional<std::string> format;
 };
 
-Result<int> inspect(const ServiceInspectOptions& options, const Words& names,
+Result<int> inspect(const ServiceInspectOptions& options, const Strings& names,
                     const Daemon& daemon) {
   if (options.pretty && options.format) {
     return fail(ErrorKind::invalid, "--format is incompatible with human friendly format");
@@ -236,12 +236,12 @@ Status scale_one(const Daemon& daemon, const Scale& scale) {
   return {};
 }
 
-Result<int> scale(bool detach, const Words& arguments, const Daemon& daemon) {
+Result<int> scale(bool detach, const Strings& arguments, const Daemon& daemon) {
   std::vector<Scale> wanted;
   for (const std::string& argument : arguments) {
     SKEP_TRY_ASSIGN(wanted.emplace_back(), parse_scale(argument));
   }
-  Words scaled;
+  Strings scaled;
   std::string failures;
   for (const Scale& one : wanted) {
     if (const Status status = scale_one(daemon, one)) {
@@ -251,7 +251,7 @@ Result<int> scale(bool detach, const Words& arguments, const Daemon& daemon) {
     }
   }
   std::fflush(stdout);
-  for (const std::string& service : detach ? Words() : scaled) {
+  for (const std::string& service : detach ? Strings() : scaled) {
     SKEP_TRY(wait_until_converged(daemon, service, {}));
   }
   if (!failures.empty()) return fail(ErrorKind::conflict, failures);
@@ -301,10 +301,10 @@ Result<int> steer(const Daemon& daemon, Steering request, const std::string& nam
 }
 
 // `given`: the long names of the options on the command line.
-Result<int> update(const ServiceOptions& options, const Words& given, const std::string& name,
+Result<int> update(const ServiceOptions& options, const Strings& given, const std::string& name,
                    const Daemon& daemon) {
   if (options.rollback) {
-    const Words allowed = {"--rollback", "--detach", "--quiet"};
+    const Strings allowed = {"--rollback", "--detach", "--quiet"};
     for (const std::string& option : given) {
       if (std::ranges::find(allowed, option) != allowed.end()) continue;
       return fail(ErrorKind::invalid, "other flags may not be combined with --rollback");
@@ -334,27 +334,27 @@ void add_looking(const Command& group, const Daemon& daemon) {
   const Command ls = group.command("ls", "List services").alias("list");
   LsOptions& list_options = ls.own<LsOptions>();
   list_options.declare(ls);
-  ls.run([&](const Words&) { return list_services(list_options, daemon); });
+  ls.run([&](const Strings&) { return list_services(list_options, daemon); });
 
   const std::string_view services = "SERVICE [SERVICE...]";
   const Command ps = group.command("ps", "List the tasks of one or more services", services);
   TaskListOptions& task_options = ps.own<TaskListOptions>();
   task_options.declare(ps);
-  ps.run([&](const Words& names) { return list_tasks(task_options, names, daemon); });
+  ps.run([&](const Strings& names) { return list_tasks(task_options, names, daemon); });
 
   const Command show =
       group.command("inspect", "Display detailed information on one or more services", services);
   ServiceInspectOptions& show_options = show.own<ServiceInspectOptions>();
   show.flag("--pretty", show_options.pretty, "Print the information in a human friendly format");
   show.text("-f,--format", show_options.format, "string", "Format output: 'json' or a Go template");
-  show.run([&](const Words& names) { return inspect(show_options, names, daemon); });
+  show.run([&](const Strings& names) { return inspect(show_options, names, daemon); });
 }
 
 void add_changing(const Command& group, const Daemon& daemon) {
   const Command change = group.command("update", "Update a service", "SERVICE");
   ServiceOptions& edit = change.own<ServiceOptions>();
   edit.declare(change, ServiceOptions::For::update);
-  change.run([&, change](const Words& arguments) {
+  change.run([&, change](const Strings& arguments) {
     return update(edit, change.options_given(), arguments[0], daemon);
   });
 
@@ -363,7 +363,7 @@ void add_changing(const Command& group, const Daemon& daemon) {
   bool& detach = sizing.own<bool>();
   sizing.flag("-d,--detach", detach,
               "Exit immediately instead of waiting for the service to converge");
-  sizing.run([&](const Words& arguments) { return scale(detach, arguments, daemon); });
+  sizing.run([&](const Strings& arguments) { return scale(detach, arguments, daemon); });
 
   const auto add_steering = [&](std::string_view name, std::string_view about, Steering request) {
     const Command command = group.command(name, about, "SERVICE");
@@ -371,7 +371,7 @@ void add_changing(const Command& group, const Daemon& daemon) {
     command.flag("-d,--detach", options.detach,
                  "Exit immediately instead of waiting for the service to converge");
     command.flag("-q,--quiet", options.quiet, "Suppress progress output");
-    command.run([&daemon, &options, request](const Words& arguments) -> Result<int> {
+    command.run([&daemon, &options, request](const Strings& arguments) -> Result<int> {
       return steer(daemon, request, arguments[0], options);
     });
   };
@@ -382,7 +382,7 @@ void add_changing(const Command& group, const Daemon& daemon) {
 
   group.command("rm", "Remove one or more services", "SERVICE [SERVICE...]")
       .alias("remove")
-      .run([&](const Words& names) { return remove_each(daemon, "/services", names); });
+      .run([&](const Strings& names) { return remove_each(daemon, "/services", names); });
 }
 
 }  // namespace
@@ -414,7 +414,7 @@ void add_service_commands(Command root, const Daemon& daemon) {
   const Command make = group.command("create", "Create a new service", "IMAGE [COMMAND] [ARG...]");
   ServiceOptions& options = make.own<ServiceOptions>();
   options.declare(make, ServiceOptions::For::create);
-  make.run([&](const Words& arguments) { return create(options, arguments, daemon); });
+  make.run([&](const Strings& arguments) { return create(options, arguments, daemon); });
   add_looking(group, daemon);
   add_changing(group, daemon);
   add_service_logs(group, daemon);

@@ -157,7 +157,7 @@ void add_snapshot_commands(Command root, const Daemon& daemon) {
               "Take the passphrase from the first line of this file (- for standard input)");
   saving.flag("--plain", secret.plain,
               "Don't seal the file: anyone who reads it has the cluster's root key");
-  saving.run([&](const Words& arguments) { return save(secret, arguments[0], daemon); });
+  saving.run([&](const Strings& arguments) { return save(secret, arguments[0], daemon); });
 
   const Command restoring =
       group.command("restore", "Make this machine the only manager of a saved cluster", "FILE");
@@ -168,7 +168,7 @@ void add_snapshot_commands(Command root, const Daemon& daemon) {
                  "Advertised address (format: \"<ip|interface>[:port]\")");
   restoring.text("--listen-addr", options.listen, "node-addr",
                  "Listen address (format: \"<ip|interface>[:port]\") (default 0.0.0.0:2377)");
-  restoring.run([&](const Words& arguments) { return restore(options, arguments[0], daemon); });
+  restoring.run([&](const Strings& arguments) { return restore(options, arguments[0], daemon); });
 }
 
 }  // namespace skep::cli

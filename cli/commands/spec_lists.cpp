@@ -16,7 +16,7 @@ Status check_label(const std::string& label) {
   return fail(ErrorKind::invalid, "label '" + name + "' contains whitespaces");
 }
 
-void add_pairs(Json& object, const Words& pairs) {
+void add_pairs(Json& object, const Strings& pairs) {
   if (!object.is_object()) object = Json::object();
   for (const std::string& pair : pairs) {
     const size_t equals = std::min(pair.find('='), pair.size());
@@ -24,7 +24,7 @@ void add_pairs(Json& object, const Words& pairs) {
   }
 }
 
-void change_list(Json& list, const Words& remove, const std::vector<Json>& add,
+void change_list(Json& list, const Strings& remove, const std::vector<Json>& add,
                  const NameOf& name_of) {
   const auto is_added = [&](const std::string& name) {
     return std::ranges::any_of(add, [&](const Json& one) { return name_of(one) == name; });

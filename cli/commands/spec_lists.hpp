@@ -20,8 +20,8 @@
 namespace skep::cli {
 
 struct ListChange {
-  Words add;
-  Words remove;
+  Strings add;
+  Strings remove;
 
   bool empty() const { return add.empty() && remove.empty(); }
 };
@@ -30,13 +30,13 @@ struct ListChange {
 Status check_label(const std::string& label);
 
 // Adds "k=v" pairs to an object, creating it if needed. A bare "k" gets an empty value.
-void add_pairs(Json& object, const Words& pairs);
+void add_pairs(Json& object, const Strings& pairs);
 
 // Returns an item's identity: its text, or the name within it.
 using NameOf = std::function<std::string(const Json& item)>;
 
 // Changes `list`, which may be null. `remove` has the names of items, as `name_of` returns them.
-void change_list(Json& list, const Words& remove, const std::vector<Json>& add,
+void change_list(Json& list, const Strings& remove, const std::vector<Json>& add,
                  const NameOf& name_of);
 
 // --- the fields of a list's item

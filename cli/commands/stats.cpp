@@ -65,7 +65,7 @@ Status print_stats(const Json& stats, const std::set<std::string>& names,
   return {};
 }
 
-Result<int> show_stats(const StatsOptions& options, const Words& services, const Daemon& daemon) {
+Result<int> show_stats(const StatsOptions& options, const Strings& services, const Daemon& daemon) {
   std::set<std::string> names;
   std::string path = "/skep/v1/stats";
   for (const std::string& reference : services) {
@@ -90,7 +90,7 @@ void add_stats_command(Command root, const Daemon& daemon) {
   StatsOptions& options = command.own<StatsOptions>();
   command.flag("--no-stream", options.no_stream, "Print one result and exit");
   command.text("--format", options.format, "string", "Pretty-print services using a Go template");
-  command.run([&](const Words& arguments) { return show_stats(options, arguments, daemon); });
+  command.run([&](const Strings& arguments) { return show_stats(options, arguments, daemon); });
 }
 
 }  // namespace skep::cli

@@ -76,7 +76,7 @@ void add_status_command(Command root, const Daemon& daemon) {
   StatusOptions& options = command.own<StatusOptions>();
   command.flag("-a,--all", options.all, "List all problems, not only each check's worst");
   command.text("--format", options.format, "string", "Format output: 'json', or a Go template");
-  command.run([&](const Words&) -> Result<int> {
+  command.run([&](const Strings&) -> Result<int> {
     const Result<int> code = show_status(options, daemon);
     if (!code)
       std::fprintf(options.format ? stderr : stdout, "UNKNOWN: %s\n", code.error().message.c_str());

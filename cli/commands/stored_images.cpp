@@ -85,7 +85,7 @@ void add_image_push(const Command& group, const Daemon& daemon) {
   command.text("--from", options.from, "string",
                "A Docker socket, or 'manager' for the manager's own image (default: "
                "/var/run/docker.sock if it exists, else manager)");
-  command.run([&](const Words& arguments) -> Result<int> {
+  command.run([&](const Strings& arguments) -> Result<int> {
     if (options.input && options.from) {
       return fail(ErrorKind::invalid, "--input and --from exclude each other");
     }

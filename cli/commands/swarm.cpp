@@ -164,7 +164,7 @@ void add_swarm_ca(const Command& group, const Daemon& daemon) {
   command.flag("--rotate", options.rotate,
                "Rotate the swarm CA - if no certificate or key are provided, new ones will be "
                "generated");
-  command.run([&](const Words&) { return ca(options, daemon); });
+  command.run([&](const Strings&) { return ca(options, daemon); });
 }
 
 // --- init, join, leave and update
@@ -360,7 +360,7 @@ void add_init(const Command& group, const Daemon& daemon) {
   options.declare(command, kClusterOptions, "/Spec");
   options.declare(command, kInitOptions);
   command.hide_options({"--max-snapshots"});
-  command.run([&](const Words&) { return init(options, daemon); });
+  command.run([&](const Strings&) { return init(options, daemon); });
 }
 
 void add_join(const Command& group, const Daemon& daemon) {
@@ -369,7 +369,7 @@ void add_join(const Command& group, const Daemon& daemon) {
   OptionTable& options = command.own<OptionTable>();
   options.declare(command, kJoinOptions);
   options.declare(command, kAddressOptions);
-  command.run([&](const Words& arguments) { return join(options, arguments[0], daemon); });
+  command.run([&](const Strings& arguments) { return join(options, arguments[0], daemon); });
 }
 
 }  // namespace
@@ -384,7 +384,7 @@ void add_swarm_commands(Command root, const Daemon& daemon) {
   token.flag("--rotate", token_options.rotate, "Rotate join token");
   token.flag("-q,--quiet", token_options.quiet, "Only display token");
   token.run(
-      [&](const Words& arguments) { return join_token(token_options, arguments[0], daemon); });
+      [&](const Strings& arguments) { return join_token(token_options, arguments[0], daemon); });
 
   add_swarm_ca(group, daemon);
   add_swarm_lock(group, daemon);
@@ -392,7 +392,7 @@ void add_swarm_commands(Command root, const Daemon& daemon) {
   const Command leave = group.command("leave", "Leave the swarm");
   bool& force = leave.own<bool>();
   leave.flag("-f,--force", force, "Force this node to leave the swarm, ignoring warnings");
-  leave.run([&](const Words&) -> Result<int> {
+  leave.run([&](const Strings&) -> Result<int> {
     SKEP_TRY(daemon.post(force ? "/swarm/leave?force=1" : "/swarm/leave"));
     std::printf("Node left the swarm.\n");
     return 0;
@@ -405,7 +405,7 @@ void add_swarm_commands(Command root, const Daemon& daemon) {
   bool& rotates_keys = change.own<bool>();
   change.flag("--rotate-network-keys", rotates_keys,
               "Give every node a new key for encrypted networks");
-  change.run([&](const Words&) -> Result<int> {
+  change.run([&](const Strings&) -> Result<int> {
     if (!settings.sets("") && !rotates_keys)
       return fail(ErrorKind::invalid, "no changes were asked for: see 'skep swarm update --help'");
     return update(settings, rotates_keys, daemon);

@@ -95,13 +95,13 @@ Result<std::string> read_unlock_key(int file) {
 
 void add_swarm_lock(const Command& group, const Daemon& daemon) {
   const Command open = group.command("unlock", "Unlock swarm");
-  open.run([&](const Words&) { return unlock(daemon); });
+  open.run([&](const Strings&) { return unlock(daemon); });
 
   const Command key = group.command("unlock-key", "Manage the unlock key");
   KeyOptions& options = key.own<KeyOptions>();
   key.flag("--rotate", options.rotate, "Rotate unlock key");
   key.flag("-q,--quiet", options.quiet, "Only display token");
-  key.run([&](const Words&) { return unlock_key(options, daemon); });
+  key.run([&](const Strings&) { return unlock_key(options, daemon); });
 }
 
 }  // namespace skep::cli

@@ -118,18 +118,18 @@ void add_system_commands(Command root, const Daemon& daemon) {
   const Command about = root.command("version", "Show the version information");
   auto& version_format = about.own<std::optional<std::string>>();
   about.text("-f,--format", version_format, "string", "Format output: 'json' or a Go template");
-  about.run([&](const Words&) { return version(version_format, daemon); });
+  about.run([&](const Strings&) { return version(version_format, daemon); });
 
   const Command wide = root.command("info", "Display system-wide information");
   auto& info_format = wide.own<std::optional<std::string>>();
   wide.text("-f,--format", info_format, "string", "Format output: 'json' or a Go template");
-  wide.run([&](const Words&) { return info(info_format, daemon); });
+  wide.run([&](const Strings&) { return info(info_format, daemon); });
 
   const Command group = root.group("system", "Commands for the docker client");
   group.hide();
   group.leave_to_docker("df events info prune");
   group.command("dial-stdio", "Connect the standard input and output to the daemon")
-      .run([&](const Words&) { return dial_stdio(daemon); });
+      .run([&](const Strings&) { return dial_stdio(daemon); });
 }
 
 }  // namespace skep::cli

@@ -164,9 +164,9 @@ void print_last_failures(const Daemon& daemon, const Json& tasks, const TaskList
   }
 }
 
-Result<std::string> task_filters(const Words& filters, const std::string& key,
-                                 const Words& owners) {
-  Words all = filters;
+Result<std::string> task_filters(const Strings& filters, const std::string& key,
+                                 const Strings& owners) {
+  Strings all = filters;
   for (const std::string& owner : owners) all.push_back(key + "=" + owner);
   return filters_value(all);
 }

@@ -36,7 +36,7 @@ struct TaskListOptions {
   bool quiet = false;
   bool no_trunc = false;
   bool no_resolve = false;
-  Words filters;
+  Strings filters;
   std::optional<std::string> format;
 
   void declare(const Command& command);
@@ -51,7 +51,7 @@ void print_last_failures(const Daemon& daemon, const Json& tasks, const TaskList
 
 // Builds the API's task filters: the user's, plus one that matches any of `owners` under `key`
 // ("service" or "node").
-Result<std::string> task_filters(const Words& filters, const std::string& key, const Words& owners);
+Result<std::string> task_filters(const Strings& filters, const std::string& key, const Strings& owners);
 
 // --- history
 //

@@ -54,7 +54,7 @@ void add_ui_command(Command root, const Daemon& daemon) {
   command.text("--user", options.user, "string", "Log in as this user of `skep user ls`");
   command.duration("--valid-for", options.valid_ns, "How long the login lasts (default 12h)");
   command.flag("--off", options.off, "Stop serving the page, and end all logins");
-  command.run([&](const Words&) -> Result<int> {
+  command.run([&](const Strings&) -> Result<int> {
     if (!options.off) return print_link(daemon, options);
     if (options.role || options.user || options.valid_ns) {
       return fail(ErrorKind::invalid, "--off ends all logins, and takes no other option");

@@ -67,7 +67,7 @@ void add_user_add(const Command& group, const Daemon& daemon) {
   command.text("--role", options.role, "string", "read, deploy or admin (required)");
   command.text("-o,--output", options.output, "string",
                "The file to create (default NAME.dockercontext)");
-  command.run([&](const Words& arguments) -> Result<int> {
+  command.run([&](const Strings& arguments) -> Result<int> {
     const std::string& name = arguments[0];
     SKEP_TRY(model::validate_user_name(name));
     if (!model::parse_role(options.role.value_or(""))) {
@@ -94,7 +94,7 @@ void add_user_list(const Command& group, const Daemon& daemon) {
   ListingOptions& options = command.own<ListingOptions>();
   command.flag("-q,--quiet", options.quiet, "Only display names");
   command.list_format(options.format);
-  command.run([&](const Words&) -> Result<int> {
+  command.run([&](const Strings&) -> Result<int> {
     SKEP_TRY_ASSIGN(const Json users, daemon.get(kUsersPath));
     std::vector<Json> rows(users.begin(), users.end());
     for (Json& row : rows) {
@@ -117,7 +117,7 @@ void add_user_commands(Command root, const Daemon& daemon) {
   add_user_list(group, daemon);
   group.command("rm", "Remove users, and end their connections", "NAME [NAME...]")
       .alias("remove")
-      .run([&](const Words& names) { return remove_each(daemon, kUsersPath, names); });
+      .run([&](const Strings& names) { return remove_each(daemon, kUsersPath, names); });
 }
 
 }  // namespace skep::cli

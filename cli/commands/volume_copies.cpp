@@ -91,7 +91,7 @@ void warn_of_other_nodes(const VolumeSite& site, const CopyOptions& options) {
 }
 
 Result<int> back_up_volume(const Daemon& daemon, const CopyOptions& options,
-                           const Words& arguments) {
+                           const Strings& arguments) {
   const std::string& path = arguments[1];
   if (options.stop && options.pause)
     return fail(ErrorKind::invalid, "--stop and --pause exclude each other");
@@ -136,7 +136,7 @@ Status check_restore(const Daemon& daemon, VolumeSite site, std::string query) {
 }
 
 Result<int> restore_volume(const Daemon& daemon, const CopyOptions& options,
-                           const Words& arguments) {
+                           const Strings& arguments) {
   const std::string& path = arguments[1];
   const Descriptor file(path == "-" ? ::dup(STDIN_FILENO) : ::open(path.c_str(), O_RDONLY));
   if (!file || ::read(file.get(), nullptr, 0) != 0)  // the empty read fails for a folder
@@ -274,7 +274,7 @@ Result<int> move_without_copy(const Daemon& daemon, const std::string& lost, con
   return 0;
 }
 
-Result<int> move_volume(const Daemon& daemon, const CopyOptions& options, const Words& arguments) {
+Result<int> move_volume(const Daemon& daemon, const CopyOptions& options, const Strings& arguments) {
   SKEP_TRY_ASSIGN(const VolumeSite to, volume_on(daemon, arguments[1], arguments[0]));
   if (options.no_copy) return move_without_copy(daemon, options.node.value_or(""), to);
   SKEP_TRY_ASSIGN(const VolumeSite from, find_volume(daemon, options.node, to.name));
@@ -317,7 +317,7 @@ void add_volume_copy_commands(const Command& group, const Daemon& daemon) {
     const Command command = group.command(name, about, usage);
     command.text("--node", options.node, "string",
                  "The volume's node (default: the one that has it)");
-    command.run([&options, &daemon, action](const Words& arguments) -> Result<int> {
+    command.run([&options, &daemon, action](const Strings& arguments) -> Result<int> {
       if (!options.node) options.node = daemon.node;
       return action(Daemon{.host = daemon.host}, options, arguments);
     });

@@ -85,7 +85,7 @@ Result<int> release_volume(bool force, const std::string& name, const Daemon& da
   return 0;
 }
 
-Result<int> change_snapshot(Method method, const Words& names, const Daemon& daemon) {
+Result<int> change_snapshot(Method method, const Strings& names, const Daemon& daemon) {
   const std::string path =
       "/skep/v1/volumes/" + url_escape(names[0]) + "/snapshots/" + url_escape(names[1]);
   SKEP_TRY(method == Method::post ? daemon.post(path) : daemon.del(path));
@@ -145,22 +145,22 @@ void add_cluster_volume_commands(const Command& group, const Daemon& daemon) {
   const Command update = group.command("update", "Update or expand a cluster volume", volume);
   ClusterVolumeOptions& values = update.own<ClusterVolumeOptions>();
   values.table.declare(update, std::span(kVolumeSpecOptions).first(2));
-  update.run([&](const Words& names) { return update_volume(values, names[0], daemon); });
+  update.run([&](const Strings& names) { return update_volume(values, names[0], daemon); });
 
   const Command release =
       group.command("release", "Take a cluster volume from a node that can't give it back", volume);
   bool& force = release.own<bool>();
   release.flag("-f,--force", force, "Confirm that the node is off, or can't reach the storage");
-  release.run([&](const Words& names) { return release_volume(force, names[0], daemon); });
+  release.run([&](const Strings& names) { return release_volume(force, names[0], daemon); });
 
   const Command snapshot = group.group("snapshot", "Manage the snapshots of a cluster volume");
   const std::string_view both = "VOLUME SNAPSHOT";
   snapshot.command("create", "Take a snapshot in the volume's storage", both)
-      .run([&](const Words& names) { return change_snapshot(Method::post, names, daemon); });
-  snapshot.command("ls", "List a volume's snapshots", volume).run([&](const Words& names) {
+      .run([&](const Strings& names) { return change_snapshot(Method::post, names, daemon); });
+  snapshot.command("ls", "List a volume's snapshots", volume).run([&](const Strings& names) {
     return list_snapshots(names[0], daemon);
   });
-  snapshot.command("rm", "Remove a snapshot", both).run([&](const Words& names) {
+  snapshot.command("rm", "Remove a snapshot", both).run([&](const Strings& names) {
     return change_snapshot(Method::del, names, daemon);
   });
 }
@@ -171,12 +171,12 @@ constexpr size_t kNodesListedAtOnce = 16;  // each takes a thread and a tunnel
 
 struct VolumeCreateOptions {
   std::optional<std::string> driver;
-  Words labels;
-  Words options;
+  Strings labels;
+  Strings options;
   ClusterVolumeOptions cluster;
 };
 
-Result<int> create(const VolumeCreateOptions& options, const Words& names, const Daemon& daemon) {
+Result<int> create(const VolumeCreateOptions& options, const Strings& names, const Daemon& daemon) {
   for (const std::string& label : options.labels) {
     if (!label.starts_with('=')) continue;
     return fail(ErrorKind::invalid, "invalid argument \"" + label +
@@ -338,11 +338,11 @@ Result<int> list(const VolumeListOptions& options, const Daemon& daemon) {
 struct PruneOptions {
   bool all = false;
   bool force = false;
-  Words filters;
+  Strings filters;
 };
 
 Result<int> prune(const PruneOptions& options, const Daemon& daemon) {
-  Words filters = options.filters;
+  Strings filters = options.filters;
   const bool says_all = std::any_of(filters.begin(), filters.end(), [](const std::string& filter) {
     return filter.starts_with("all=");
   });
@@ -380,7 +380,7 @@ void add_create(const Command& group, const Daemon& daemon) {
   command.list("--label", options.labels, "list", "Set metadata for a volume");
   command.list("-o,--opt", options.options, "map", "Set driver specific options");
   add_cluster_volume_options(command, options.cluster);
-  command.run([&](const Words& names) { return create(options, names, daemon); });
+  command.run([&](const Strings& names) { return create(options, names, daemon); });
 }
 
 void add_volume_list(const Command& group, const Daemon& daemon) {
@@ -390,7 +390,7 @@ void add_volume_list(const Command& group, const Daemon& daemon) {
   command.flag("--all-nodes", options.all_nodes,
                "List the volumes of every node, with their sizes and users");
   command.flag("--cluster", options.cluster, "List only cluster volumes, with their states");
-  command.run([&](const Words&) { return list(options, daemon); });
+  command.run([&](const Strings&) { return list(options, daemon); });
 }
 
 void add_volume_remove(const Command& group, const Daemon& daemon) {
@@ -403,7 +403,7 @@ void add_volume_remove(const Command& group, const Daemon& daemon) {
           .alias("remove");
   bool& force = command.own<bool>();
   command.flag("-f,--force", force, "Force the removal of one or more volumes");
-  command.run([&](const Words& names) {
+  command.run([&](const Strings& names) {
     return remove_each(daemon, "/volumes", names, force ? "?force=1" : "");
   });
 }
@@ -415,7 +415,7 @@ void add_prune(const Command& group, const Daemon& daemon) {
   command.flag("-f,--force", options.force, "Do not prompt for confirmation");
   command.list("--filter", options.filters, "filter",
                "Provide filter values (e.g. \"label=<label>\")");
-  command.run([&](const Words&) { return prune(options, daemon); });
+  command.run([&](const Strings&) { return prune(options, daemon); });
 }
 
 }  // namespace

@@ -47,12 +47,12 @@ struct CommandRecord {
   std::string name;
   std::string path;  // "skep service ls"
   std::string about;
-  Words aliases;
+  Strings aliases;
   bool is_group = false;
   bool hidden = false;
-  Words left_to_docker;  // subcommands that only the docker client has
+  Strings left_to_docker;  // subcommands that only the docker client has
   Positionals takes;
-  Words given;  // positional arguments as parsed
+  Strings given;  // positional arguments as parsed
   Action action;
   std::vector<OptionRecord> options;
   std::vector<std::unique_ptr<CommandRecord>> children;
@@ -74,8 +74,8 @@ constexpr size_t kPageColumns = 80;
 constexpr size_t kAboutColumnsMin = 30;
 
 // Wraps `text` at spaces into lines of at most `columns`. A longer word gets its own line.
-Words wrapped(std::string_view text, size_t columns) {
-  Words lines;
+Strings wrapped(std::string_view text, size_t columns) {
+  Strings lines;
   std::string line;
   while (!text.empty()) {
     const size_t space = text.find(' ');
@@ -273,7 +273,7 @@ int report_unknown_option(const CommandRecord& command, const std::string& argum
   std::string sentence = is_long ? "unknown flag: " + name
                                  : std::string("unknown shorthand flag: '") +
                                        (name.size() > 1 ? name[1] : '-') + "' in " + name;
-  Words known;
+  Strings known;
   for (const OptionRecord& option : command.options) {
     if (!option.hidden) known.push_back(option.long_name);
   }
@@ -293,7 +293,7 @@ int report_unknown_command(const CommandRecord& group, const std::string& argume
     return kExitFailure;
   }
   std::string sentence = "skep: unknown command: " + group.path + " " + argument;
-  Words known;
+  Strings known;
   for (const auto& child : group.children) {
     if (child->hidden) continue;
     known.push_back(child->name);
@@ -308,7 +308,7 @@ int report_unknown_command(const CommandRecord& group, const std::string& argume
 
 // Reports an unknown argument in the place of a command. Otherwise CLI11 would go on to the
 // arguments after it, and take `stack ps` for `ps`, or the -v of `run -v` for --version.
-std::optional<int> refuse_unknown_command(const CommandRecord& root, const Words& arguments) {
+std::optional<int> refuse_unknown_command(const CommandRecord& root, const Strings& arguments) {
   const CommandRecord* group = &root;
   for (size_t i = 0; i < arguments.size() && group->is_group; ++i) {
     const std::string& argument = arguments[i];
@@ -394,7 +394,7 @@ int run_command(CommandRecord& command) {
 
 int report_parse_error(CommandRecord& command, const CLI::ParseError& error) {
   if (dynamic_cast<const CLI::ExtrasError*>(&error) != nullptr) {
-    const Words extra = command.app->remaining();
+    const Strings extra = command.app->remaining();
     if (!extra.empty() && extra.front().starts_with('-')) {
       return report_unknown_option(command, extra.front());
     }
@@ -457,15 +457,15 @@ void Command::text(std::string_view names, std::optional<std::string>& into, std
       [](std::string_view text) -> Result<std::string> { return std::string(text); });
 }
 
-void Command::list(std::string_view names, Words& into, std::string_view kind,
+void Command::list(std::string_view names, Strings& into, std::string_view kind,
                    std::string_view about, Check check) const {
   OptionRecord record = option_record(names, kind, about);
   const std::string shown = display_name(record);
   record_->options.push_back(std::move(record));
   // One value per occurrence: more would swallow the positional arguments that follow.
   record_->app
-      ->add_option_function<Words>(std::string(names),
-                                   [&into, shown, check = std::move(check)](const Words& given) {
+      ->add_option_function<Strings>(std::string(names),
+                                   [&into, shown, check = std::move(check)](const Strings& given) {
                                      for (const std::string& value : given) {
                                        const Status status = check ? check(value) : Status();
                                        if (!status) throw wrong_value(value, shown, status.error());
@@ -478,7 +478,7 @@ void Command::list(std::string_view names, Words& into, std::string_view kind,
       ->allow_extra_args(false);
 }
 
-void Command::filters(Words& into) const {
+void Command::filters(Strings& into) const {
   list("-f,--filter", into, "filter", "Filter output based on conditions provided",
        [](const std::string& filter) -> Status {
          if (filter.find('=') != std::string::npos && !filter.starts_with('=')) return {};
@@ -532,13 +532,13 @@ void Command::unbuilt(std::string_view names, std::string_view kind,
   if (kind.empty()) {
     flag(names, own<bool>(), "");
   } else {
-    list(names, own<Words>(), kind, "");
+    list(names, own<Strings>(), kind, "");
   }
   record_->options.back().unbuilt = feature;
   record_->options.back().hidden = true;
 }
 
-void Command::hide_options(const Words& names) const {
+void Command::hide_options(const Strings& names) const {
   for (const std::string& name : names) {
     const auto option = std::ranges::find(record_->options, name, &OptionRecord::long_name);
     SKEP_ASSERT(option != record_->options.end(), "only a declared option can be hidden");
@@ -554,8 +554,8 @@ void Command::leave_to_docker(std::string_view names) const {
   record_->left_to_docker = CLI::detail::split(std::string(names), ' ');
 }
 
-Words Command::options_given() const {
-  Words given;
+Strings Command::options_given() const {
+  Strings given;
   for (const OptionRecord& option : record_->options) {
     if (was_given(*record_, option)) given.push_back(option.long_name);
   }

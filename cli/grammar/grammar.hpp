@@ -27,10 +27,10 @@ class App;
 namespace skep::cli {
 
 using model::nearest_word, model::shell_words;
-using Words = std::vector<std::string>;
+using Strings = std::vector<std::string>;
 
 // A command's implementation. Returns the program's exit code.
-using Action = std::function<Result<int>(const Words& positionals)>;
+using Action = std::function<Result<int>(const Strings& positionals)>;
 
 // Validates one option value before the command runs.
 using Check = std::function<Status(const std::string& value)>;
@@ -57,10 +57,10 @@ class Command {
   void flag(std::string_view names, std::optional<bool>& into, std::string_view about) const;
   void text(std::string_view names, std::optional<std::string>& into, std::string_view kind,
             std::string_view about) const;
-  void list(std::string_view names, Words& into, std::string_view kind, std::string_view about,
+  void list(std::string_view names, Strings& into, std::string_view kind, std::string_view about,
             Check check = nullptr) const;
   // The repeatable option that every list command has: -f, --filter NAME=VALUE.
-  void filters(Words& into) const;
+  void filters(Strings& into) const;
   // The --format option of every list command.
   void list_format(std::optional<std::string>& into) const;
   void number(std::string_view names, std::optional<uint64_t>& into, std::string_view about) const;
@@ -79,7 +79,7 @@ class Command {
 
   // Leaves options out of --help, because the daemon answers them with 501. They are still sent, so
   // they work with a daemon that has the feature. Requires: long names of declared options.
-  void hide_options(const Words& names) const;
+  void hide_options(const Strings& names) const;
   // Leaves this command out of its group's --help.
   void hide() const;
   // Names the subcommands of this group that docker has and skep doesn't, separated by spaces.
@@ -90,7 +90,7 @@ class Command {
 
   // The long names of the options that were given, for checking mutual exclusion. Empty before
   // parsing.
-  Words options_given() const;
+  Strings options_given() const;
 
   // Creates a T that lives as long as the Grammar, for options to write into.
   template <class T>

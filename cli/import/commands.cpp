@@ -117,7 +117,7 @@ class Import {
       if (name == kReaderName || text_at(object, "/Scope") == "local" ||
           flag_at(object, "/Ingress"))
         continue;
-      Words notes;
+      Strings notes;
       if (present.contains(name)) {
         const Status current =
             kind == "service" ? check_current(object, present[name]["Spec"]) : Status();
@@ -149,7 +149,7 @@ class Import {
         " since its import; to take it as it is now, remove it in skep and import again";
     if (before["Version"] != value_at(service, "/Version/Index"))
       return fail(ErrorKind::conflict, "it has changed" + advice);
-    Words ignored;
+    Strings ignored;
     SKEP_TRY_ASSIGN(const Json copy, stopped_copy(service, tasks_, hostnames_, ignored));
     const Json machines = import_state(copy)["Machines"];
     if (before["Data"] == Data::none || before["Machines"] == machines) return {};
@@ -196,7 +196,7 @@ class Import {
                 "import again");
   }
 
-  Result<Json> service_spec(const Json& service, Words& notes) {
+  Result<Json> service_spec(const Json& service, Strings& notes) {
     SKEP_TRY_ASSIGN(Json spec, stopped_copy(service, tasks_, hostnames_, notes));
     Json state = import_state(spec);
     if (state.is_null() && stack_in(spec).empty())
@@ -236,7 +236,7 @@ class Import {
     }
     if (value_at(state, "/Mode/Replicated/Replicas") == 0) return spec;
     const std::set<std::string> unique = state["Machines"];
-    const Words machines(unique.begin(), unique.end());
+    const Strings machines(unique.begin(), unique.end());
     const bool needs_all = state["Data"] != Data::none && spec["Mode"].contains("Replicated");
     notes.push_back(
         state["Data"] == Data::shared || machines.empty()
@@ -289,7 +289,7 @@ class Import {
   std::map<std::string, std::string> hostnames_;  // by node id
   std::map<std::string, Json> machines_;          // each node's spec, by host name
   std::map<std::string, Json> new_;               // the objects to create, by kind
-  Words refused_;
+  Strings refused_;
 };
 
 }  // namespace
@@ -325,7 +325,7 @@ void add_import_commands(Command root, const Daemon& skep) {
       "With --take-over: a service that may start now, since you have stopped it in the swarm");
   command.list("--lost", options.assured.lost, "list",
                "With --take-over: a machine that is gone for good, and isn't waited for");
-  command.run([&](const Words&) -> Result<int> {
+  command.run([&](const Strings&) -> Result<int> {
     if (options.take_over && (options.dry_run || options.image || options.with_login))
       return fail(ErrorKind::invalid,
                   "--take-over excludes --dry-run, --image and --with-registry-auth");

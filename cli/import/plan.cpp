@@ -37,7 +37,7 @@ Data data_in(const Json& mount) {
 // constraint.
 void confine(Json& spec, const std::string& value) {
   const std::string prefix = std::string("node.labels.") + kTakenOverLabel + "==";
-  Words constraints = array_at(spec, "/TaskTemplate/Placement/Constraints");
+  Strings constraints = array_at(spec, "/TaskTemplate/Placement/Constraints");
   std::erase_if(constraints, [&](const std::string& one) { return one.starts_with(prefix); });
   if (!value.empty()) constraints.push_back(prefix + value);
   spec["TaskTemplate"]["Placement"]["Constraints"] = constraints;
@@ -64,9 +64,9 @@ std::map<std::pair<int64_t, std::string>, const Json*> last_tasks(const Json& se
 }
 
 // Rewrites the constraints on node ids to use host names, because nodes get new ids in skep.
-Words constraints_by_hostname(const Json& spec,
+Strings constraints_by_hostname(const Json& spec,
                               const std::map<std::string, std::string>& hostnames) {
-  Words constraints = array_at(spec, "/TaskTemplate/Placement/Constraints");
+  Strings constraints = array_at(spec, "/TaskTemplate/Placement/Constraints");
   for (std::string& one : constraints) {
     const auto host = hostnames.find(one.substr(one.find_last_of("= ") + 1));
     if (one.starts_with("node.id") && host != hostnames.end())
@@ -77,7 +77,7 @@ Words constraints_by_hostname(const Json& spec,
 
 // Restricts the placement to the machines that have the service's bind folders, because the
 // managers record a node only for volumes. Returns a note for the user.
-std::string keep_at_binds(Json& placement, const Words& machines,
+std::string keep_at_binds(Json& placement, const Strings& machines,
                           const std::map<std::string, std::string>& hostnames) {
   if (std::ranges::count(machines, machines[0]) == std::ssize(machines)) {
     placement["Constraints"] += "node.hostname==" + machines[0];
@@ -97,7 +97,7 @@ std::string keep_at_binds(Json& placement, const Words& machines,
 }  // namespace
 
 Result<Json> stopped_copy(const Json& service, const Json& tasks,
-                          const std::map<std::string, std::string>& hostnames, Words& notes) {
+                          const std::map<std::string, std::string>& hostnames, Strings& notes) {
   const auto cannot = [](const std::string& why) { return fail(ErrorKind::unimplemented, why); };
   Json spec = value_at(service, "/Spec");
   spec["TaskTemplate"]["Placement"]["Constraints"] = constraints_by_hostname(spec, hostnames);
@@ -115,7 +115,7 @@ Result<Json> stopped_copy(const Json& service, const Json& tasks,
     has_bind |= type == "bind" && data_in(mount) == Data::shared;
     by_slot |= source.find(".Task.Slot") != source.npos;
   }
-  Words machines;
+  Strings machines;
   // Before Swarm had jobs, users ran one-off work as a service that isn't restarted. Such a service
   // must not run again.
   bool has_ended =
@@ -202,8 +202,8 @@ Json advanced(Json spec, const std::set<std::string>& taken, size_t remaining, S
   return spec;
 }
 
-Words volumes_of_slot(const Json& spec, size_t slot) {
-  Words names;
+Strings volumes_of_slot(const Json& spec, size_t slot) {
+  Strings names;
   for (const Json& mount : array_at(spec, kMountsPath)) {
     if (data_in(mount) != Data::local) continue;
     std::string name = model::replace_all(text_at(mount, "/Source"), " ", "");

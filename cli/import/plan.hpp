@@ -33,7 +33,7 @@ enum class Data : uint8_t {
 // `hostnames` the names of its nodes, by id. Adds remarks for the user to `notes`. A job's spec
 // isn't stopped, because a job is stored without running. Errors: unimplemented, with the reason.
 Result<Json> stopped_copy(const Json& service, const Json& tasks,
-                          const std::map<std::string, std::string>& hostnames, Words& notes);
+                          const std::map<std::string, std::string>& hostnames, Strings& notes);
 
 // Parses the spec's import label; null if there is none. Its fields are "Data", "Machines" (a host
 // name for each slot), the swarm's "Version", "Mode" and "Ports", and later "Copied" (an object
@@ -52,6 +52,6 @@ enum class Swarm : uint8_t { may_run_it, stopped };
 Json advanced(Json spec, const std::set<std::string>& taken, size_t remaining, Swarm swarm);
 
 // The names of the local volumes that a slot mounts.
-Words volumes_of_slot(const Json& spec, size_t slot);
+Strings volumes_of_slot(const Json& spec, size_t slot);
 
 }  // namespace skep::cli

@@ -17,8 +17,8 @@ Status read_secrets(const Daemon& swarm, const std::string& image, Json& secrets
 
 // Facts about the swarm that skep can't check, and that the user states with options.
 struct Assurances {
-  Words stopped;  // services that the swarm no longer runs
-  Words lost;     // machines that will never run again
+  Strings stopped;  // services that the swarm no longer runs
+  Strings lost;     // machines that will never run again
 };
 
 // Copies this machine's volumes from `docker`, labels its node, and starts the services that no

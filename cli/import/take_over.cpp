@@ -34,10 +34,10 @@ Status copy_folder(const std::string& from, const std::string& to) {
   const std::string partial = to + ".import";
   std::fflush(stdout);
   // The rename fails unless `to` is empty.
-  for (const Words& arguments : {Words{"rm", "-rf", "--", partial},
-                                 Words{"cp", "-a", "--reflink=auto", "--", from + "/.", partial},
-                                 Words{"sync", "-f", partial}, Words{"mv", "-T", "--", partial, to},
-                                 Words{"sync", "-f", to}}) {
+  for (const Strings& arguments : {Strings{"rm", "-rf", "--", partial},
+                                 Strings{"cp", "-a", "--reflink=auto", "--", from + "/.", partial},
+                                 Strings{"sync", "-f", partial}, Strings{"mv", "-T", "--", partial, to},
+                                 Strings{"sync", "-f", to}}) {
     const os::Command command{.arguments = arguments, .output = STDERR_FILENO};
     SKEP_TRY_ASSIGN(const os::Exit exit, or_error(ErrorKind::precondition, os::run(command)));
     if (exit.status == 0) continue;
@@ -54,7 +54,7 @@ class TakeOver {
 
   Status run(const Assurances& assured) {
     SKEP_TRY(find_machine());
-    Words stopped;  // by name, also if the user gave an id
+    Strings stopped;  // by name, also if the user gave an id
     for (const std::string& reference : assured.stopped) {
       SKEP_TRY_ASSIGN(const Json service, skep_.get("/services/" + url_escape(reference)));
       stopped.push_back(text_at(service, "/Spec/Name"));
@@ -81,7 +81,7 @@ class TakeOver {
           " is taken over too: it is a node, and the swarm may hold its ports.");
       return {};
     }
-    Words remaining;
+    Strings remaining;
     for (const auto& machine : machines_.items()) {
       if (!taken_.contains(machine.key())) remaining.push_back(machine.key());
     }
@@ -135,7 +135,7 @@ class TakeOver {
     return {};
   }
 
-  Status forget(const Words& lost) {
+  Status forget(const Strings& lost) {
     for (const std::string& name : lost) {
       if (taken_.contains(name) || name == host_ || machines_.erase(name) == 0)
         return fail(ErrorKind::invalid, "--lost: " + name +
@@ -156,7 +156,7 @@ class TakeOver {
                               ? flag_at(service, "/JobStatus/Skipped") && !taken_.contains(host_)
                               : !value_at(state, "/Copied").contains(host_);
       if (!is_due) continue;
-      const Words machines = array_at(state, "/Machines");
+      const Strings machines = array_at(state, "/Machines");
       const bool has_slots = spec["Mode"].contains("Replicated");
       Data found = Data::none;
       for (const Json& volume : array_at(volumes, "/Volumes")) {
@@ -212,7 +212,7 @@ class TakeOver {
 
   // Tells the managers which slots have their volumes on this machine. Other machines may have an
   // outdated volume of the same name.
-  Status record_volume_nodes(const Json& spec, const Words& machines,
+  Status record_volume_nodes(const Json& spec, const Strings& machines,
                       const std::set<std::string>& copied) {
     for (size_t slot = 1; slot <= machines.size(); ++slot) {
       if (machines[slot - 1] != host_) continue;
@@ -228,7 +228,7 @@ class TakeOver {
     return {};
   }
 
-  Status advance(const Json& service, size_t remaining, const Words& stopped) {
+  Status advance(const Json& service, size_t remaining, const Strings& stopped) {
     const Json& before = service["Spec"];
     const std::string name = text_at(before, "/Name");
     const Json after =

@@ -389,14 +389,14 @@ class Console {
     if (!options_.interactive && !empty) say("> " + text);
     if (!line) {
       complain("error: " + line.error().message);
-    } else if (const auto* word = std::get_if<ConsoleWord>(&*line)) {
-      return obey_word(*word);
+    } else if (const auto* word = std::get_if<ConsoleCommand>(&*line)) {
+      return obey_command(*word);
     } else if (const auto* called = std::get_if<ConsoleCall>(&*line)) {
       call(*called);
     }
     return true;
   }
-  bool obey_word(const ConsoleWord& line) {
+  bool obey_command(const ConsoleCommand& line) {
     if (line.word == "quit") return false;
     if (line.word == "help") std::fputs(kHelp, out_);
     if (line.word == "kill") kill();

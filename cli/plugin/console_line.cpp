@@ -31,7 +31,7 @@ const host::Operation* find(std::string_view word,
 }
 
 tl::unexpected<Error> unknown(std::string_view word,
-                              const std::vector<const host::Operation*>& operations, Words known) {
+                              const std::vector<const host::Operation*>& operations, Strings known) {
   for (const host::Operation* operation : operations) {
     known.emplace_back(operation->name);
     known.push_back(full_name(*operation));
@@ -89,9 +89,9 @@ Result<ConsoleLine> parse_console_line(std::string_view line,
   call.operation = find(word, operations);
   if (call.operation == nullptr) {
     if (!call.has_to_fail && std::ranges::find(kWords, word) != kWords.end()) {
-      return ConsoleWord{std::string(word), std::string(rest)};
+      return ConsoleCommand{std::string(word), std::string(rest)};
     }
-    const Words own = call.has_to_fail ? Words() : Words(kWords.begin(), kWords.end());
+    const Strings own = call.has_to_fail ? Strings() : Strings(kWords.begin(), kWords.end());
     return unknown(word, operations, own);
   }
   call.request = rest.empty() ? "{}" : rest;

@@ -25,14 +25,14 @@ struct ConsoleCall {
   bool has_to_fail = false;
 };
 
-struct ConsoleWord {
+struct ConsoleCommand {
   std::string word;  // help, ops, log, kill, restart, metrics, quit
   std::string argument;
 };
 
 struct Nothing {};  // an empty line or a comment
 
-using ConsoleLine = std::variant<Nothing, ConsoleWord, ConsoleCall>;
+using ConsoleLine = std::variant<Nothing, ConsoleCommand, ConsoleCall>;
 
 // `interfaces` are the ids that the plugin declares. Errors: invalid, for an unknown command
 // (suggesting the closest one) or a request that is not a JSON object.

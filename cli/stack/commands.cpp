@@ -35,7 +35,7 @@ std::string stack_filter(const std::string& stack) {
 
 // The stack's "services", "tasks", "networks", "configs" or "secrets" that pass the filters.
 Result<Json> stack_objects(const Daemon& daemon, const std::string& stack, const std::string& kind,
-                           Words filters) {
+                           Strings filters) {
   if (stack.empty()) return fail(ErrorKind::invalid, "a stack's name can't be empty");
   filters.push_back(stack_filter(stack));
   SKEP_TRY_ASSIGN(const std::string value, filters_value(filters));
@@ -159,7 +159,7 @@ class StackClient {
       return kInterruptedCode;
     }
     SKEP_TRY(check_still_newest());
-    const Words& down = rollout.passed_over();
+    const Strings& down = rollout.passed_over();
     say("Stack " + name_ + (kind == Rollout::Kind::deploy ? " is up, at" : " is rolled back, as") +
         " revision " + compact(answer_["Revision"]) +
         (down.empty() ? "."
@@ -207,7 +207,7 @@ class StackClient {
  private:
   // Lists the stack's tasks. One slot represents all slots that are alike
   // (docs/api.md#waiting-for-tasks).
-  Result<Json> folded_tasks(Words filters = {}) const {
+  Result<Json> folded_tasks(Strings filters = {}) const {
     filters.push_back(stack_filter(name_));
     SKEP_TRY_ASSIGN(const std::string value, filters_value(filters));
     return daemon_.get("/tasks?fold=1&filters=" + value);
@@ -260,7 +260,7 @@ Status build_image(const Daemon& daemon, const DeployOptions& options,
   if (options.wait.dry_run) return {};
   // DOCKER_HOST isn't used: it may point at skepd, which can't build images.
   const std::string builder = options.builder.value_or(std::string("unix://") + kLocalDockerSocket);
-  Words arguments = {"docker", "--host", builder, "build"};
+  Strings arguments = {"docker", "--host", builder, "build"};
   arguments.insert(arguments.end(), build.arguments.begin(), build.arguments.end());
   std::fflush(stdout);
   // There is no deadline: Ctrl-C ends both programs.
@@ -313,7 +313,7 @@ Status find_filled_volumes(const Daemon& daemon, const Json& services) {
   return {};
 }
 
-Result<int> deploy_project(const DeployOptions& options, const Words& arguments,
+Result<int> deploy_project(const DeployOptions& options, const Strings& arguments,
                            const Daemon& daemon) {
   SKEP_TRY_ASSIGN(const compose::Project project, options.project.load(arguments));
   SKEP_TRY_ASSIGN(const compose::Translation translation, compose::translate(project, LocalDisk()));
@@ -361,7 +361,7 @@ void add_deploy(const Command& group, const Daemon& daemon) {
   command.flag("--build", options.build, "Build images even if they exist");
   command.text("--builder", options.builder, "string",
                "The Docker that builds (default unix:///var/run/docker.sock)");
-  command.run([&](const Words& arguments) { return deploy_project(options, arguments, daemon); });
+  command.run([&](const Strings& arguments) { return deploy_project(options, arguments, daemon); });
 }
 
 void add_stack_changes(const Command& group, const Daemon& daemon) {
@@ -373,7 +373,7 @@ void add_stack_changes(const Command& group, const Daemon& daemon) {
   options.declare(rollback);
   rollback.flag("--dry-run", options.dry_run, "Only show what would change");
   rollback.number("--to", to, "A revision of `stack history` (default: the state before this one)");
-  rollback.run([&](const Words& arguments) -> Result<int> {
+  rollback.run([&](const Strings& arguments) -> Result<int> {
     SKEP_TRY_ASSIGN(const std::string name, named_stack(arguments));
     StackClient stack(daemon, name, options);
     SKEP_TRY(stack.send("rollback?" + (to ? "to=" + std::to_string(*to) : ""), Json::object()));
@@ -384,7 +384,7 @@ void add_stack_changes(const Command& group, const Daemon& daemon) {
       group.command("rm", "Remove stacks, but not their volumes", "STACK [STACK...]");
   remove.alias("remove").alias("down");
   options.declare(remove);
-  remove.run([&](const Words& names) -> Result<int> {
+  remove.run([&](const Strings& names) -> Result<int> {
     int worst = 0;
     for (const std::string& name : names) {
       SKEP_TRY_ASSIGN(const int code, StackClient(daemon, name, options).remove());
@@ -400,14 +400,14 @@ struct FoundStack {
   const Daemon& daemon;
   const std::string& name;
   const Json& services;  // at least one
-  Words rest;            // the arguments after the stack's name
+  Strings rest;            // the arguments after the stack's name
 };
 
 // Makes `command` run `action` on a stack. The first argument names the stack, or else the Compose
 // file in the working directory does.
 void run_on_stack(const Command& command, const Daemon& daemon,
                   std::function<Result<int>(const FoundStack&)> action) {
-  command.run([&daemon, action](const Words& arguments) -> Result<int> {
+  command.run([&daemon, action](const Strings& arguments) -> Result<int> {
     SKEP_TRY_ASSIGN(const std::string name, named_stack(arguments));
     SKEP_TRY_ASSIGN(const Json services, stack_objects(daemon, name, "services"));
     if (services.empty())
@@ -440,7 +440,7 @@ void add_config(const Command& group) {
   auto& format = command.own<std::optional<std::string>>();
   options.declare(command);
   command.text("--format", format, "string", "yaml (default) or json");
-  command.run([&](const Words& arguments) -> Result<int> {
+  command.run([&](const Strings& arguments) -> Result<int> {
     if (format && format != "yaml" && format != "json")
       return fail(ErrorKind::invalid, "--format is yaml or json");
     SKEP_TRY_ASSIGN(const compose::Project project, options.load(arguments));
@@ -473,7 +473,7 @@ Result<int> list_revisions(const ListingOptions& listing, const FoundStack& stac
     row["Revision"] = compact(row["Revision"]);
     row["Created"] =
         human_duration(now() - model::time_or_unset(text_at(row, "/CreatedAt"))) + " ago";
-    row["Changed"] = model::join(array_at(row, "/Changed").get<Words>(), ", ");
+    row["Changed"] = model::join(array_at(row, "/Changed").get<Strings>(), ", ");
   }
   SKEP_TRY(print_listing({{"REVISION", "Revision"},
                           {"CREATED", "Created"},
@@ -503,7 +503,7 @@ void add_stack_commands(Command root, const Daemon& daemon) {
                &export_found);
 
   const Command ls = group.command("ls", "List stacks");
-  ls.alias("list").run([&daemon, &listing = declare_format(ls)](const Words&) {
+  ls.alias("list").run([&daemon, &listing = declare_format(ls)](const Strings&) {
     return list_stacks(listing, daemon);
   });
 
@@ -514,7 +514,7 @@ void add_stack_commands(Command root, const Daemon& daemon) {
 
   const Command services = group.command("services", "List a stack's services", one);
   ListingOptions& listing = declare_format(services);
-  Words& filters = services.own<Words>();
+  Strings& filters = services.own<Strings>();
   services.flag("-q,--quiet", listing.quiet, "Only display IDs");
   services.filters(filters);
   run_on_stack(services, daemon, [&](const FoundStack& stack) {

@@ -61,7 +61,7 @@ void ProjectOptions::declare(const Command& command) {
   command.list("--profile", profiles, "list", "Include the services of this profile");
 }
 
-Result<compose::Project> ProjectOptions::load(const Words& name) const {
+Result<compose::Project> ProjectOptions::load(const Strings& name) const {
   std::error_code error;
   compose::LoadOptions options{.folder = std::filesystem::current_path(error),
                                .files = files,
@@ -79,7 +79,7 @@ Result<compose::Project> ProjectOptions::load(const Words& name) const {
   return compose::load(options, LocalDisk());
 }
 
-Result<std::string> named_stack(const Words& arguments) {
+Result<std::string> named_stack(const Strings& arguments) {
   if (!arguments.empty()) return arguments[0];
   const Result<compose::Project> project = ProjectOptions().load({});
   if (project) return project->name;

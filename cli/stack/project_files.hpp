@@ -14,14 +14,14 @@ class LocalDisk final : public compose::Disk {
 };
 
 struct ProjectOptions {
-  Words files, env_files, profiles;
+  Strings files, env_files, profiles;
 
   void declare(const Command& command);
   // Loads the project. `name` has the stack's name, or is empty. Errors: those of compose::load().
-  Result<compose::Project> load(const Words& name) const;
+  Result<compose::Project> load(const Strings& name) const;
 };
 
 // The stack's name: the first argument, or else the name of the project in the working directory.
-Result<std::string> named_stack(const Words& arguments);
+Result<std::string> named_stack(const Strings& arguments);
 
 }  // namespace skep::cli

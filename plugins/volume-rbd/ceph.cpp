@@ -66,14 +66,14 @@ Ceph::Ceph(const sdk::Members& config)
   if (config.has("address")) address_ = canonical(config.text("address"));
 }
 
-Words Ceph::command(const std::string& program, const Words& arguments) const {
-  Words words = {program};
+Arguments Ceph::command(const std::string& program, const Arguments& arguments) const {
+  Arguments words = {program};
   words.insert(words.end(), login_.begin(), login_.end());
   words.insert(words.end(), arguments.begin(), arguments.end());
   return words;
 }
 
-std::string Ceph::rbd(Words arguments, int harmless, std::chrono::seconds timeout) const {
+std::string Ceph::rbd(Arguments arguments, int harmless, std::chrono::seconds timeout) const {
   arguments.insert(arguments.end(),
                    {"--pool", pool_, "--log-to-stderr=false", "--err-to-stderr=false"});
   const Exit exit = run(command("rbd", arguments), timeout);
@@ -91,7 +91,7 @@ std::string Ceph::rbd(Words arguments, int harmless, std::chrono::seconds timeou
   return exit.checked();
 }
 
-std::string Ceph::blocklist(Words arguments) const {
+std::string Ceph::blocklist(Arguments arguments) const {
   arguments.insert(arguments.begin(), {"osd", "blocklist"});
   return run(command("ceph", arguments), kPatience).checked();
 }
@@ -112,9 +112,9 @@ sdk::TextMap Ceph::metadata(const std::string& image) const {
   return text.empty() ? sdk::TextMap() : parse_json(text).get<sdk::TextMap>();
 }
 
-Words Ceph::clients(const std::string& image) const {
+Arguments Ceph::clients(const std::string& image) const {
   const json status = parse_json(rbd({"status", image, "--format=json"}));
-  Words names;
+  Arguments names;
   for (const json& watcher : status.at("watchers")) names.push_back(watcher.at("address"));
   return names;
 }

@@ -41,24 +41,24 @@ class Ceph {
 
   const std::string& pool() const { return pool_; }
   // The command line of one of Ceph's programs, with the login.
-  Words command(const std::string& program, const Words& arguments) const;
+  Arguments command(const std::string& program, const Arguments& arguments) const;
   // Runs `rbd` in the pool, and returns its output. The errno `harmless` counts as success.
-  std::string rbd(Words arguments, int harmless = 0,
+  std::string rbd(Arguments arguments, int harmless = 0,
                   std::chrono::seconds timeout = kPatience) const;
   // Runs `ceph osd blocklist`.
-  std::string blocklist(Words arguments) const;
+  std::string blocklist(Arguments arguments) const;
 
   std::optional<Image> find(const std::string& image) const;
   sdk::TextMap metadata(const std::string& image) const;
   // The clients that have the image open. A client that is silent for 30 s leaves the list, but can
   // still write.
-  Words clients(const std::string& image) const;
+  Arguments clients(const std::string& image) const;
   // The address from which this node reaches Ceph. Sends nothing to Ceph.
   std::string own_address();
 
  private:
   std::string pool_;
-  Words login_;
+  Arguments login_;
   std::mutex mutex_;
   std::string address_;  // guarded by mutex_; empty until known
 };

@@ -64,7 +64,7 @@ std::string Exit::checked() const {
   return output;
 }
 
-Exit run(const Words& command, std::chrono::seconds timeout) {
+Exit run(const Arguments& command, std::chrono::seconds timeout) {
   const std::vector<char*> arguments = os::pointers_to(command);
   const Descriptor output = os::must(os::memory_file());
   const Descriptor errors = os::must(os::memory_file());
@@ -82,7 +82,7 @@ Exit run(const Words& command, std::chrono::seconds timeout) {
   return {*status, content_of(output), error_of(command[0], *status, content_of(errors))};
 }
 
-void start_daemon(const Words& command, const std::function<bool()>& prepare) {
+void start_daemon(const Arguments& command, const std::function<bool()>& prepare) {
   const std::vector<char*> arguments = os::pointers_to(command);
   const auto detach = [&] {
     int started[2];  // closed by exec, or else it carries errno

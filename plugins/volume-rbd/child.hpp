@@ -18,7 +18,7 @@ namespace skep::volume_rbd {
 
 using sdk::Failure;
 using sdk::json;
-using Words = std::vector<std::string>;
+using Arguments = std::vector<std::string>;
 
 // No limit besides the call's deadline.
 inline constexpr std::chrono::seconds kUntilDeadline = std::chrono::hours(1);
@@ -34,10 +34,10 @@ struct Exit {
 };
 
 // Runs a program from PATH. Throws SKEP_E_UNAVAILABLE if it hasn't ended after `timeout`.
-Exit run(const Words& command, std::chrono::seconds timeout = kUntilDeadline);
+Exit run(const Arguments& command, std::chrono::seconds timeout = kUntilDeadline);
 
 // Starts a program that outlives the driver. `prepare` runs first in its process, as for attempt().
-void start_daemon(const Words& command, const std::function<bool()>& prepare);
+void start_daemon(const Arguments& command, const std::function<bool()>& prepare);
 
 // Runs `calls`, which may make only system calls. Returns 0 if it returns true, or else its errno.
 int attempt(const std::function<bool()>& calls);

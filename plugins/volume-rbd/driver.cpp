@@ -318,7 +318,7 @@ class RbdVolumes final : public sdk::VolumeDriver {
     const std::string doomed = ".removed." + id;
     const std::string pool = "--dest-pool=" + ceph_->pool();
     if (const std::optional<Image> image = ceph_->find(name); image && image->id == id) {
-      if (const Words clients = ceph_->clients(name); !clients.empty()) {
+      if (const Arguments clients = ceph_->clients(name); !clients.empty()) {
         throw Failure(SKEP_E_BUSY, "image " + name + " is open at " + address_of(clients[0]));
       }
       ceph_->rbd({"rename", name, doomed, pool});

@@ -58,7 +58,7 @@ class FuseMapping final : public Mapping {
     // e2fsck and mkfs ask for the attributes of every loop device's file, also of one that hangs.
     // A refused read looks like the end of the file. Without direct_io the kernel repeats it
     // forever, and its process can't be killed.
-    Words arguments = {"--rbd-cache=false", "-o", "attr_timeout=1e9,direct_io", "-f", point_};
+    Arguments arguments = {"--rbd-cache=false", "-o", "attr_timeout=1e9,direct_io", "-f", point_};
     arguments.insert(arguments.end(), {"-p", ceph_.pool(), "-r", file_.filename()});
     start_daemon(ceph_.command("rbd-fuse", arguments), [&] {
       const struct flock lock = whole_file();

@@ -8,7 +8,7 @@
 namespace skep::cli {
 namespace {
 
-std::string ports_column(const Words& published) {
+std::string ports_column(const Strings& published) {
   Json spec;
   REQUIRE(edit_ports({.add = published, .remove = {}}, spec));
   return ingress_ports_text(spec["EndpointSpec"]["Ports"]);

@@ -11,10 +11,10 @@ using namespace skep::cli;
 namespace {
 
 struct Seen {
-  Words positionals;
-  Words env;
-  Words colours;
-  Words given;
+  Strings positionals;
+  Strings env;
+  Strings colours;
+  Strings given;
   std::optional<uint64_t> replicas;
   std::optional<std::string> format;
   bool all = false;
@@ -24,13 +24,13 @@ struct Seen {
   int exit_code = -1;
 };
 
-Seen parse(Words arguments) {
+Seen parse(Strings arguments) {
   Seen seen;
   Grammar grammar("skep", "test", "skep version 0");
   const Command run = grammar.root().command("run", "", "IMAGE [ARG...]");
   run.list("-e,--env", seen.env, "list", "");
   run.number("--replicas", seen.replicas, "");
-  const auto note = [&](const Words& words) -> skep::Result<int> {
+  const auto note = [&](const Strings& words) -> skep::Result<int> {
     seen.positionals = words;
     seen.ran = true;
     return 0;
@@ -48,7 +48,7 @@ Seen parse(Words arguments) {
   });
   list.unbuilt("--tree", "", "trees");
   list.unbuilt("--leaf", "list", "trees");
-  list.run([&](const Words& words) {
+  list.run([&](const Strings& words) {
     seen.given = list.options_given();
     return note(words);
   });
@@ -63,19 +63,19 @@ Seen parse(Words arguments) {
 
 TEST_CASE("options end at the image, and later arguments go to the program") {
   const Seen seen = parse({"run", "-e", "A=1", "--env", "B=[2]", "image", "sh", "-c", "--env"});
-  CHECK(seen.env == Words{"A=1", "B=[2]"});
-  CHECK(seen.positionals == Words{"image", "sh", "-c", "--env"});
+  CHECK(seen.env == Strings{"A=1", "B=[2]"});
+  CHECK(seen.positionals == Strings{"image", "sh", "-c", "--env"});
 }
 
 TEST_CASE("elsewhere options and arguments mix, and short flags combine") {
   const Seen seen = parse({"service", "ls", "x", "-aq", "--format", "{{.A}}", "ls"});
-  CHECK(seen.positionals == Words{"x", "ls"});
+  CHECK(seen.positionals == Strings{"x", "ls"});
   CHECK((seen.all && seen.quiet));
   CHECK(seen.format == "{{.A}}");
 }
 
 TEST_CASE("an argument may have the name of a command") {
-  CHECK(parse({"service", "list", "run", "service"}).positionals == Words{"run", "service"});
+  CHECK(parse({"service", "list", "run", "service"}).positionals == Strings{"run", "service"});
 }
 
 TEST_CASE("the last occurrence of an option wins") {
@@ -92,14 +92,14 @@ TEST_CASE("a flag accepts only a boolean value") {
 }
 
 TEST_CASE("a command knows which options were given, whatever their values") {
-  CHECK(parse({"service", "ls", "-q", "--all=false", "x"}).given == Words{"--all", "--quiet"});
+  CHECK(parse({"service", "ls", "-q", "--all=false", "x"}).given == Strings{"--all", "--quiet"});
   CHECK(parse({"service", "ls"}).given.empty());
 }
 
 TEST_CASE("an unimplemented option is recognised, and nothing runs") {
-  for (const Words& arguments :
-       {Words{"service", "ls", "--tree"}, Words{"service", "ls", "--leaf", "a"},
-        Words{"service", "ls", "--leaf=a", "--leaf", "b", "x"}}) {
+  for (const Strings& arguments :
+       {Strings{"service", "ls", "--tree"}, Strings{"service", "ls", "--leaf", "a"},
+        Strings{"service", "ls", "--leaf=a", "--leaf", "b", "x"}}) {
     const Seen seen = parse(arguments);
     CHECK(seen.exit_code == 1);
     CHECK_FALSE(seen.ran);
@@ -107,16 +107,16 @@ TEST_CASE("an unimplemented option is recognised, and nothing runs") {
 }
 
 TEST_CASE("wrong options exit with 125, wrong arguments with 1, and nothing runs") {
-  for (const Words& arguments : {Words{"run", "--bogus", "i"}, Words{"run", "--replicas", "x", "i"},
-                                 Words{"run", "--replicas", "-1", "i"},
-                                 Words{"service", "ls", "-Z"}, Words{"service", "ls", "--format"},
-                                 Words{"service", "ls", "--colour", "red", "--colour", "blue"}}) {
+  for (const Strings& arguments : {Strings{"run", "--bogus", "i"}, Strings{"run", "--replicas", "x", "i"},
+                                 Strings{"run", "--replicas", "-1", "i"},
+                                 Strings{"service", "ls", "-Z"}, Strings{"service", "ls", "--format"},
+                                 Strings{"service", "ls", "--colour", "red", "--colour", "blue"}}) {
     const Seen seen = parse(arguments);
     CHECK(seen.exit_code == 125);
     CHECK_FALSE(seen.ran);
   }
-  for (const Words& arguments : {Words{"run"}, Words{"service", "ls", "a", "b", "c"}, Words{"rnu"},
-                                 Words{"service", "lss"}}) {
+  for (const Strings& arguments : {Strings{"run"}, Strings{"service", "ls", "a", "b", "c"}, Strings{"rnu"},
+                                 Strings{"service", "lss"}}) {
     const Seen seen = parse(arguments);
     CHECK(seen.exit_code == 1);
     CHECK_FALSE(seen.ran);
@@ -124,7 +124,7 @@ TEST_CASE("wrong options exit with 125, wrong arguments with 1, and nothing runs
 }
 
 TEST_CASE("a suggestion is offered only for a close match") {
-  const Words words = {"create", "inspect", "ls", "rm"};
+  const Strings words = {"create", "inspect", "ls", "rm"};
   CHECK(nearest_word("creat", words) == "create");
   CHECK(nearest_word("inpsect", words) == "inspect");
   CHECK_FALSE(nearest_word("frobnicate", words));

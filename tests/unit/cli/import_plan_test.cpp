@@ -30,7 +30,7 @@ struct InSwarm {
     return tasks.back();
   }
   skep::Result<Json> copy() const {
-    Words notes;
+    Strings notes;
     return stopped_copy(service, tasks, {{"id-a", "a"}, {"id-b", "b"}, {"id-c", "c"}}, notes);
   }
   // The service's spec after these machines were taken over.
@@ -48,7 +48,7 @@ struct InSwarm {
 int64_t replicas_in(const Json& spec) {
   return integer_at(spec, "/Mode/Replicated/Replicas");
 }
-Words constraints_in(const Json& spec) {
+Strings constraints_in(const Json& spec) {
   return array_at(spec, "/TaskTemplate/Placement/Constraints");
 }
 
@@ -60,7 +60,7 @@ TEST_CASE("an imported service has no task and no port until a machine that ran 
   CHECK(array_at(web.after("a"), "/EndpointSpec/Ports").empty());
   CHECK(replicas_in(web.after("ab")) == 2);
   CHECK(web.after("ab")["EndpointSpec"]["Ports"] == web.service["Endpoint"]["Ports"]);
-  CHECK(constraints_in(web.after("ab")) == Words{"node.labels.left-swarm==true"});
+  CHECK(constraints_in(web.after("ab")) == Strings{"node.labels.left-swarm==true"});
   CHECK(constraints_in(web.after("abc")).empty());
   CHECK(import_state(web.after("abc")).is_null());
 }
@@ -78,8 +78,8 @@ TEST_CASE("an imported global service starts with the first machine, and only on
   InSwarm agent(kLocalMount, "abc");
   agent.service["Spec"]["Mode"] = Json::parse(R"({"Global":{}})");
   for (Json& task : agent.tasks) task.erase("Slot");
-  CHECK(constraints_in(agent.after("")) == Words{"node.labels.left-swarm==not-yet"});
-  CHECK(constraints_in(agent.after("c")) == Words{"node.labels.left-swarm==true"});
+  CHECK(constraints_in(agent.after("")) == Strings{"node.labels.left-swarm==not-yet"});
+  CHECK(constraints_in(agent.after("c")) == Strings{"node.labels.left-swarm==true"});
   const Json late = with_volumes_of(*agent.copy(), "b", Data::none);
   CHECK(advanced(late, {"a", "b"}, 1, Swarm::stopped) == late);
 }
@@ -95,9 +95,9 @@ TEST_CASE("an imported service waits while the swarm may write to the same files
 }
 
 TEST_CASE("imported replicas with a bind keep their machines, and don't meet in one folder") {
-  CHECK(constraints_in(InSwarm(kBindMount, "b").after("abc")) == Words{"node.hostname==b"});
+  CHECK(constraints_in(InSwarm(kBindMount, "b").after("abc")) == Strings{"node.hostname==b"});
   const Json spec = InSwarm(kBindMount, "ac").after("abc");
-  CHECK(constraints_in(spec) == Words{"node.hostname!=b"});
+  CHECK(constraints_in(spec) == Strings{"node.hostname!=b"});
   CHECK(integer_at(spec, "/TaskTemplate/Placement/MaxReplicas") == 1);
 }
 
@@ -114,7 +114,7 @@ TEST_CASE("a service isn't imported if a replica might get other data") {
   CHECK_FALSE(InSwarm(R"({"Type":"volume","Source":"{{.Node.ID}}"})", "a").copy());
   CHECK_FALSE(InSwarm(R"({"Type":"bind","Source":"/srv/{{.Task.Slot}}"})", "ab").copy());
   InSwarm slots(R"({"Type":"volume","Source":"data{{ .Task.Slot }}"})", "ab");
-  CHECK(volumes_of_slot(slots.after(""), 2) == Words{"data2"});
+  CHECK(volumes_of_slot(slots.after(""), 2) == Strings{"data2"});
   slots.tasks[1]["Slot"] = 3;
   CHECK_FALSE(slots.copy());
 }
@@ -130,6 +130,6 @@ TEST_CASE("a service that has run to its end in the swarm doesn't run again") {
 TEST_CASE("an imported constraint on a node's id names its host") {
   InSwarm web("", "a");
   web.service["Spec"]["TaskTemplate"]["Placement"]["Constraints"] =
-      Words{"node.id == id-a", "node.id!=id-b"};
-  CHECK(constraints_in(web.after("abc")) == Words{"node.hostname==a", "node.hostname!=b"});
+      Strings{"node.id == id-a", "node.id!=id-b"};
+  CHECK(constraints_in(web.after("abc")) == Strings{"node.hostname==a", "node.hostname!=b"});
 }

@@ -54,9 +54,9 @@ TEST_CASE("empty lines and comments are ignored, and console commands are recogn
   CHECK(std::holds_alternative<Nothing>(*parse_console_line("   ", kVolume)));
   CHECK(std::holds_alternative<Nothing>(*parse_console_line("# publish", kVolume)));
   const Result<ConsoleLine> log = parse_console_line("log debug", kVolume);
-  REQUIRE(std::holds_alternative<ConsoleWord>(*log));
-  CHECK(std::get<ConsoleWord>(*log).word == "log");
-  CHECK(std::get<ConsoleWord>(*log).argument == "debug");
+  REQUIRE(std::holds_alternative<ConsoleCommand>(*log));
+  CHECK(std::get<ConsoleCommand>(*log).word == "log");
+  CHECK(std::get<ConsoleCommand>(*log).argument == "debug");
 }
 
 TEST_CASE("an unknown word is reported with a suggestion") {

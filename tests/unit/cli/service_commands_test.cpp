@@ -8,7 +8,7 @@
 namespace skep::cli::test {
 namespace {
 
-using Words = std::vector<std::string>;
+using Strings = std::vector<std::string>;
 
 constexpr const char* kSpec =
     R"({"Name":"web","TaskTemplate":{"ContainerSpec":{"Image":"httpd:2.4"}},)"

@@ -36,12 +36,12 @@ Json spec_after(const std::string& words, Json spec) {
   ServiceOptions options;
   options.declare(command,
                   spec.is_null() ? ServiceOptions::For::create : ServiceOptions::For::update);
-  command.run([&](const Words& given) -> Result<int> {
+  command.run([&](const Strings& given) -> Result<int> {
     if (!spec.is_null()) return options.edit_spec(spec).map([] { return 0; });
     SKEP_TRY_ASSIGN(spec, options.make_spec(given));
     return 0;
   });
-  Words arguments = shell_words("skep set " + words).value();
+  Strings arguments = shell_words("skep set " + words).value();
   std::vector<char*> raw;
   for (std::string& word : arguments) raw.push_back(word.data());
   return grammar.parse_and_run(static_cast<int>(raw.size()), raw.data()) == 0 ? spec : Json();
@@ -286,6 +286,6 @@ TEST_CASE("an edit that changes nothing sends the spec back as it was") {
 }
 
 TEST_CASE("shell words are read") {
-  CHECK(shell_words("sh -c 'a b' \"c\\\"d\"").value() == Words{"sh", "-c", "a b", "c\"d"});
+  CHECK(shell_words("sh -c 'a b' \"c\\\"d\"").value() == Strings{"sh", "-c", "a b", "c\"d"});
   CHECK_FALSE(shell_words("'open"));
 }

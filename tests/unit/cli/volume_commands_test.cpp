@@ -7,7 +7,7 @@
 namespace skep::cli::test {
 namespace {
 
-using Words = std::vector<std::string>;
+using Strings = std::vector<std::string>;
 
 TEST_CASE("volume create sends the same request as the docker CLI and prints the name") {
   FakeDaemon daemon;
@@ -16,7 +16,7 @@ TEST_CASE("volume create sends the same request as the docker CLI and prints the
         "data\n");
   CHECK(run_skep(daemon, "volume create") == "data\n");
   CHECK(daemon.asked() ==
-        Words{R"(POST /volumes/create {"Name":"data","Driver":"nfs",)"
+        Strings{R"(POST /volumes/create {"Name":"data","Driver":"nfs",)"
               R"("DriverOpts":{"a":"b=c","flag":""},"Labels":{"tier":"gold"}})",
               R"(POST /volumes/create {"Name":"","Driver":"local","DriverOpts":{},"Labels":{}})"});
 }
@@ -35,7 +35,7 @@ TEST_CASE("any option of cluster volumes makes one") {
   CHECK(run_skep(daemon, "volume create -d rbd --required-bytes 1k --sharing all data") ==
         "data\n");
   CHECK(daemon.asked() ==
-        Words{R"(POST /volumes/create {"Name":"data","Driver":"rbd","DriverOpts":{},"Labels":{},)"
+        Strings{R"(POST /volumes/create {"Name":"data","Driver":"rbd","DriverOpts":{},"Labels":{},)"
               R"("ClusterVolumeSpec":{"CapacityRange":{"RequiredBytes":1024},)"
               R"("AccessMode":{"Sharing":"all"}}})"});
 }
@@ -54,7 +54,7 @@ TEST_CASE("what cluster volumes lack, or an unconfirmed release, never reaches t
 
 TEST_CASE("help lists every docker option that works") {
   FakeDaemon daemon;
-  const auto has = [&](const std::string& command, const Words& options) {
+  const auto has = [&](const std::string& command, const Strings& options) {
     const std::string help = run_skep(daemon, "volume " + command + " --help");
     for (const std::string& option : options) {
       INFO(command << " " << option);
@@ -75,7 +75,7 @@ TEST_CASE("volume ls sends its filters as they are, and lists in docker's order 
   CHECK(run_skep(daemon, "volume ls -f name=^v --filter label=a=b") ==
         "DRIVER    VOLUME NAME\nnfs       v9\nlocal     v10\n");
   CHECK(daemon.asked() ==
-        Words{R"(GET /volumes?filters={"name":{"^v":true},"label":{"a=b":true}})"});
+        Strings{R"(GET /volumes?filters={"name":{"^v":true},"label":{"a=b":true}})"});
   CHECK(run_skep(daemon, "volume list -q") == "v9\nv10\n");
   CHECK(run_skep(daemon, "volume ls --format 'table {{.Name}}\t{{.Size}}'") ==
         "VOLUME NAME   SIZE\nv9            N/A\nv10           N/A\n");
@@ -96,7 +96,7 @@ TEST_CASE("volume rm continues after a failure and exits with an error") {
         "b\nError response from daemon: remove a: volume is in use - [c]\nexit 1\n");
   run_skep(daemon, "volume rm -f b");
   CHECK(daemon.asked() ==
-        Words{"DELETE /volumes/a", "DELETE /volumes/b", "DELETE /volumes/b?force=1"});
+        Strings{"DELETE /volumes/a", "DELETE /volumes/b", "DELETE /volumes/b?force=1"});
 }
 
 TEST_CASE("once confirmed, volume prune prints removals and failures") {
@@ -113,7 +113,7 @@ TEST_CASE("once confirmed, volume prune prints removals and failures") {
   const std::string yes = run_skep(daemon, "volume prune", "y\\n");
   CHECK(yes.find(question) != std::string::npos);
   CHECK(yes.ends_with("Total reclaimed space: 1.5kB\n"));
-  CHECK(daemon.asked() == Words{R"(POST /volumes/prune?filters={"label":{"x":true,"y":true},"all":)"
+  CHECK(daemon.asked() == Strings{R"(POST /volumes/prune?filters={"label":{"x":true,"y":true},"all":)"
                                 R"({"true":true}})",
                                 "POST /volumes/prune?filters={}"});
   const std::string no = run_skep(daemon, "volume prune", "n\\n");
