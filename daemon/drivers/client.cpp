@@ -16,7 +16,7 @@
 #include "daemon/base/log.hpp"
 #include "daemon/drivers/plugin.hpp"
 #include "sdk/os/json.hpp"
-#include "skep/cpp/members.hpp"
+#include "skep/cpp/fields.hpp"
 
 namespace skep::drivers {
 namespace {
@@ -31,7 +31,7 @@ constexpr size_t kBytesPerBatch = 64 << 10;
 
 using OnItem = std::function<void(std::string_view)>;
 template <class T>
-using Reader = T (*)(const sdk::Members&);
+using Reader = T (*)(const sdk::Fields&);
 
 // Text that isn't JSON can't have come from a driver. It becomes null, which counts as absent.
 json from_text(const std::string& text) {
@@ -77,7 +77,7 @@ template <class T>
 asio::awaitable<Result<T>> ask(Plugin* plugin, const host::Operation& operation, json request,
                                OnItem on_item, Reader<T> read) {
   T value{};
-  const auto keep = [&value, read](const json& reply) { value = read(sdk::Members(reply)); };
+  const auto keep = [&value, read](const json& reply) { value = read(sdk::Fields(reply)); };
   SKEP_CO_TRY(co_await ask(plugin, operation, std::move(request), std::move(on_item), keep));
   co_return value;
 }
@@ -90,7 +90,7 @@ OnItem items_to(std::function<void(T)> on_item, const Plugin* plugin, Reader<T> 
   return [on_item = std::move(on_item), plugin, read](std::string_view text) {
     T value{};
     const Status status =
-        read_document(*plugin, text, [&](const json& item) { value = read(sdk::Members(item)); });
+        read_document(*plugin, text, [&](const json& item) { value = read(sdk::Fields(item)); });
     if (status) return on_item(std::move(value));
     base::log_error("drivers", "plugin misbehaving: " + status.error().message);
   };
@@ -160,7 +160,7 @@ asio::awaitable<Result<int64_t>> apply_in_pages(Plugin* plugin, const host::Oper
   const CallOptions options{operation.deadline_ms};
   int64_t in_force = 0;
   const auto keep = [&in_force](const json& reply) {
-    in_force = sdk::Members(reply).integer("generation");
+    in_force = sdk::Fields(reply).integer("generation");
   };
   for (std::string& page : pages) {
     SKEP_CO_TRY_ASSIGN(const std::string reply,

@@ -42,7 +42,7 @@ class Redactor {
     if (dependent != schema.end() && dependent->is_object()) {
       for (const json& one : *dependent) hide(value, one, depth + 1);
     }
-    if (value.is_object()) hide_members(value, schema, depth);
+    if (value.is_object()) hide_fields(value, schema, depth);
     if (value.is_array()) hide_items(value, schema, depth);
   }
 
@@ -63,7 +63,7 @@ class Redactor {
     }
   }
 
-  void hide_members(json& value, const json& schema, int depth) {
+  void hide_fields(json& value, const json& schema, int depth) {
     const auto properties = schema.find("properties");
     const auto patterns = schema.find("patternProperties");
     const auto others = schema.find("additionalProperties");

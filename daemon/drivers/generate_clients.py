@@ -77,10 +77,10 @@ class DaemonSide(cpp.Side):
 
     def reply_reader(self, reply):
         if is_opaque(reply):
-            return "+[](const sdk::Members& in) { return to_text(in.document()); }"
+            return "+[](const sdk::Fields& in) { return to_text(in.document()); }"
         if reply.name:
             return f"read_{reply.name}"
-        return (f"+[](const sdk::Members& in) {{\n{self.read_variables(reply.fields)}"
+        return (f"+[](const sdk::Fields& in) {{\n{self.read_variables(reply.fields)}"
                 f"    return {reply.fields[0].name};\n  }}")
 
     def body(self, interface, operation):

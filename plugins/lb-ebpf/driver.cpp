@@ -65,7 +65,7 @@ class EbpfBalancer final : public sdk::BalancerDriver {
             .allow_lists = true};
   }
 
-  void configure(const sdk::Members& config, const sdk::Place& place) override {
+  void configure(const sdk::Fields& config, const sdk::Place& place) override {
     flows_max_ = static_cast<uint32_t>(
         config.integer_within("flows", kFlowsDefault, kFlowsMin, kFlowsLimit));
     options_ = {place.run_dir, config.boolean("conntrack", true),

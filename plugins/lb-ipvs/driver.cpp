@@ -36,7 +36,7 @@ class IpvsBalancer final : public sdk::BalancerDriver {
             .allow_lists = true};
   }
 
-  void configure(const sdk::Members& config, const sdk::Place& place) override {
+  void configure(const sdk::Fields& config, const sdk::Place& place) override {
     scheduler_ = config.text("scheduler", "wrr");
     if (!std::set<std::string>{"rr", "wrr", "lc", "sh"}.contains(scheduler_))
       throw sdk::Failure(SKEP_E_INVALID, "\"scheduler\" must be rr, wrr, lc or sh");

@@ -45,7 +45,7 @@ using net::LinkInfo;
 using net::Netlink;
 using sdk::Failure;
 using sdk::json;
-using sdk::Members;
+using sdk::Fields;
 
 constexpr int kHandleVersion = 1;
 constexpr uint32_t kMtuMin = 576;  // every IPv4 host accepts it
@@ -142,7 +142,7 @@ uint32_t checked_address(const std::string& text, const char* field) {
 }
 
 // Adds the filters and entries that a join asks for. Requires: the pair has the task's end.
-void restrict_pair(const NetworkEntry& network, const Members& join, net::VethPair& pair) {
+void restrict_pair(const NetworkEntry& network, const Fields& join, net::VethPair& pair) {
   const bool isolated = join.boolean("isolated", /*fallback=*/false);
   const bool confined = join.boolean("confined", /*fallback=*/false);
   if (confined && !pair.interface.mac.starts_with(kConfinedMacPrefix)) {
@@ -208,7 +208,7 @@ class BridgeDriver : public sdk::Driver {
   };
 
   Node& node();
-  NetworkEntry network_entry(const Members& in);
+  NetworkEntry network_entry(const Fields& in);
   void raise(const NetworkEntry& network);  // under shape_
   static json network_reply(const NetworkEntry& entry);
   void apply_firewall();                       // under shape_
@@ -232,7 +232,7 @@ BridgeDriver::Node& BridgeDriver::node() {
 }
 
 json BridgeDriver::configure(const json& request) {
-  const Members in(request);
+  const Fields in(request);
   const json settings = request.value("config", json());
   if (!settings.is_object()) throw Failure(SKEP_E_INVALID, "config: missing or not an object");
   for (const auto& [name, value] : settings.items()) {
@@ -244,8 +244,8 @@ json BridgeDriver::configure(const json& request) {
     }
   }
   Config config;
-  config.subnet = checked_subnet(Members(settings).text("subnet", "172.30.0.0/16"));
-  config.bridge = Members(settings).text("bridge", "skep0");
+  config.subnet = checked_subnet(Fields(settings).text("subnet", "172.30.0.0/16"));
+  config.bridge = Fields(settings).text("bridge", "skep0");
   check_interface_name(config.bridge, "bridge");
   config.mtu = checked_mtu(settings.value("mtu", int64_t{1500}));
   config.plugin = std::filesystem::path(in.text("data_dir", "")).filename();
@@ -268,7 +268,7 @@ json BridgeDriver::probe(const json&) {
   return {{"state", "ready"}, {"reason", ""}};
 }
 
-NetworkEntry BridgeDriver::network_entry(const Members& in) {
+NetworkEntry BridgeDriver::network_entry(const Fields& in) {
   NetworkEntry entry;
   entry.id = in.id("network");
   const Config& config = node().config;
@@ -320,7 +320,7 @@ void BridgeDriver::change_host_firewalls(HostFirewalls::Goal goal) {
 }
 
 json BridgeDriver::create(const json& request) {
-  const NetworkEntry entry = network_entry(Members(request));
+  const NetworkEntry entry = network_entry(Fields(request));
   const std::lock_guard lock(shape_);
   // A rollback must not remove anything that already existed.
   const bool known = node().netlink.link(entry.device).has_value();
@@ -391,7 +391,7 @@ void BridgeDriver::remove_bridge(const LinkInfo& bridge) {
 
 json BridgeDriver::remove(const json& request) {
   const std::lock_guard lock(shape_);
-  const std::string id = Members(request).id("network");
+  const std::string id = Fields(request).id("network");
   const std::optional<NetworkEntry> gone = networks_.remove(id);
   Rollback rollback(
       [&] {
@@ -429,7 +429,7 @@ json BridgeDriver::endpoint_reply(const EndpointEntry& endpoint) {
 }
 
 json BridgeDriver::endpoint_create(const json& request) {
-  const Members in(request);
+  const Fields in(request);
   const std::string id = in.id("endpoint");
   std::optional<uint32_t> wanted;
   if (const std::string address = in.text("address", ""); !address.empty()) {
@@ -449,7 +449,7 @@ json BridgeDriver::endpoint_create(const json& request) {
 }
 
 json BridgeDriver::endpoint_remove(const json& request) {
-  const Members in(request);
+  const Fields in(request);
   // If leave was never called, the port would keep the address alive on the bridge.
   leave(request);
   networks_.remove_endpoint(in.id("network"), in.id("endpoint"));
@@ -457,7 +457,7 @@ json BridgeDriver::endpoint_remove(const json& request) {
 }
 
 json BridgeDriver::join(const json& request) {
-  const Members in(request);
+  const Fields in(request);
   const std::string network_id = in.id("network");
   const std::string interface = in.text("interface", "eth0");
   check_interface_name(interface, "interface");
@@ -481,7 +481,7 @@ json BridgeDriver::join(const json& request) {
 }
 
 json BridgeDriver::leave(const json& request) {
-  const Members in(request);
+  const Fields in(request);
   const std::string endpoint = in.id("endpoint");
   joined_.forget(endpoint);
   node().netlink.remove_link(port_name(endpoint));
@@ -493,7 +493,7 @@ json BridgeDriver::leave(const json& request) {
 }
 
 json BridgeDriver::check(const json& request) {
-  const Members in(request);
+  const Fields in(request);
   const std::string network_id = in.id("network");
   const std::string endpoint = request.contains("endpoint") ? in.id("endpoint") : "";
   if (!endpoint.empty()) networks_.require_endpoint(network_id, endpoint);
@@ -559,7 +559,7 @@ void BridgeDriver::plug_in(const EndpointEntry& endpoint) {
 
 json BridgeDriver::restore(const json& request) {
   const json handle = request.value("handle", json());
-  const std::string id = Members(request).id("id");
+  const std::string id = Fields(request).id("id");
   // The reply never reached the host. Any leftovers are cleaned up when the id is created again or
   // removed.
   if (handle.is_null()) throw Failure(SKEP_E_NOTFOUND, "nothing is known of " + id);

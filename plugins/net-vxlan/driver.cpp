@@ -30,7 +30,7 @@ class VxlanDriver final : public sdk::NetworkDriver {
     return {.scope = "global", .several_subnets = true, .encryption = true};
   }
 
-  void configure(const sdk::Members& config, const sdk::Place& place) override {
+  void configure(const sdk::Fields& config, const sdk::Place& place) override {
     if (!config.document().empty()) {
       throw Failure(SKEP_E_INVALID,
                     "there is no setting \"" + config.document().begin().key() + "\"");

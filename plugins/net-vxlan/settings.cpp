@@ -146,14 +146,14 @@ bool is_endpoint_handle(const sdk::json& handle) {
 }
 
 NetworkSettings network_of_handle(const sdk::RestoreNetworkObject& object) {
-  const sdk::Members handle(object.handle);
+  const sdk::Fields handle(object.handle);
   const sdk::Tunnel tunnel{handle.integer("tunnel"), handle.integer("port"), handle.text("local")};
-  const auto read_subnet = [](const sdk::Members& one) {
+  const auto read_subnet = [](const sdk::Fields& one) {
     return sdk::NetworkSubnet{one.text("subnet"), one.text("gateway")};
   };
   std::optional<sdk::Encryption> encryption;
   if (handle.has("encryption")) {
-    const sdk::Members way = handle.object("encryption");
+    const sdk::Fields way = handle.object("encryption");
     encryption = sdk::Encryption{way.text("address"), way.integer("port")};
   }
   return network_settings({.network = object.id,
@@ -167,7 +167,7 @@ NetworkSettings network_of_handle(const sdk::RestoreNetworkObject& object) {
 }
 
 sdk::CreateEndpoint endpoint_of_handle(const sdk::RestoreNetworkObject& object) {
-  const sdk::Members handle(object.handle);
+  const sdk::Fields handle(object.handle);
   return {handle.id("network"), object.id, handle.text("address"), handle.text("mac")};
 }
 

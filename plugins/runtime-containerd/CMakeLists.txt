@@ -49,7 +49,7 @@ target_link_libraries(skep_containerd_messages PUBLIC protobuf)
 set_target_properties(skep_containerd_messages PROPERTIES CXX_VISIBILITY_PRESET hidden UNITY_BUILD ON
   UNITY_BUILD_BATCH_SIZE 0)
 
-# schema_members.hpp lists the fields of each create request, as the SDK's schemas have them. A
+# schema_fields.hpp lists the fields of each create request, as the SDK's schemas have them. A
 # repeated request is compared by these: the contract says to ignore any other.
 set(members "#pragma once\n#include <array>\n")
 function(list_members constant schema)
@@ -63,9 +63,9 @@ function(list_members constant schema)
   endforeach()
   set(members "${members}inline constexpr std::array ${constant}{${names}};\n" PARENT_SCOPE)
 endfunction()
-list_members(kRecordMembers runtime.json definitions CreateContainer)
-list_members(kExecMembers runtime-exec.json definitions ExecRequest)
-file(CONFIGURE OUTPUT ${proto_out}/schema_members.hpp CONTENT "${members}")
+list_members(kRecordFields runtime.json definitions CreateContainer)
+list_members(kExecFields runtime-exec.json definitions ExecRequest)
+file(CONFIGURE OUTPUT ${proto_out}/schema_fields.hpp CONTENT "${members}")
 
 set(SKEP_HEADERS plugin)
 skep_add_plugin(runtime-containerd

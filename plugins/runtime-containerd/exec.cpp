@@ -17,7 +17,7 @@
 #include "runtime-containerd/record.hpp"
 #include "runtime-containerd/text.hpp"
 #include "runtime-containerd/user.hpp"
-#include "schema_members.hpp"
+#include "schema_fields.hpp"
 #include "sdk/os/files.hpp"
 
 namespace skep::containerd {
@@ -41,7 +41,7 @@ Request for_process(const json& request) {
 }
 
 bool asks_the_same_process(const json& one, const json& other) {
-  return std::ranges::all_of(kExecMembers, [&](const char* field) {
+  return std::ranges::all_of(kExecFields, [&](const char* field) {
     return one.value(field, json()) == other.value(field, json());
   });
 }

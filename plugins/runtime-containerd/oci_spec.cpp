@@ -178,7 +178,7 @@ uint64_t open_files_limit() {
   return std::min<uint64_t>(kOpenFilesMax, own.rlim_max);
 }
 
-json user_member(const User& user) {
+json user_field(const User& user) {
   json field = {{"uid", user.uid}, {"gid", user.gid}};
   if (!user.groups.empty()) field["additionalGids"] = user.groups;
   return field;
@@ -204,7 +204,7 @@ json limits(const json& request) {
   return list;
 }
 
-json process_member(const json& request, const json& image, const User& user) {
+json process_field(const json& request, const json& image, const User& user) {
   const bool tty = request.value("tty", false);
   std::vector<std::string> env = {kDefaultPath};
   if (const std::string host = request.value("hostname", std::string()); !host.empty()) {
@@ -220,7 +220,7 @@ json process_member(const json& request, const json& image, const User& user) {
     throw Failure(SKEP_E_INVALID, "the working directory '" + directory + "' is not absolute");
   }
   json process = {{"terminal", tty},
-                  {"user", user_member(user)},
+                  {"user", user_field(user)},
                   {"args", arguments(request, image)},
                   {"env", env},
                   {"cwd", directory},
@@ -392,7 +392,7 @@ bool is_own_network(const std::string& netns) {
          named.st_dev == own.st_dev && named.st_ino == own.st_ino;
 }
 
-json linux_member(const json& request) {
+json linux_field(const json& request) {
   json namespaces = {{{"type", "pid"}}, {{"type", "ipc"}}, {{"type", "uts"}}, {{"type", "mount"}}};
   if (request.value("host_pid", false)) namespaces.erase(namespaces.begin());
   json network = {{"type", "network"}};
@@ -464,10 +464,10 @@ std::string user_text(const json& request, const json& image) {
 
 json container_spec(const json& request, const json& image, const User& user) {
   json spec = {{"ociVersion", "1.0.2"},
-               {"process", process_member(request, image, user)},
+               {"process", process_field(request, image, user)},
                {"root", {{"path", "rootfs"}, {"readonly", request.value("read_only", false)}}},
                {"mounts", mounts(request)},
-               {"linux", linux_member(request)}};
+               {"linux", linux_field(request)}};
   if (const std::string host = request.value("hostname", std::string()); !host.empty()) {
     spec["hostname"] = host;
   }
@@ -530,7 +530,7 @@ json exec_process(const json& request, const json& spec, const User& user) {
       !directory.empty()) {
     process["cwd"] = directory;
   }
-  process["user"] = user_member(user);
+  process["user"] = user_field(user);
   std::set<std::string> names =
       process.at("capabilities").at("bounding").get<std::set<std::string>>();
   if (request.value("privileged", false)) names = available_capabilities();

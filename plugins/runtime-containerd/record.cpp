@@ -6,8 +6,8 @@
 #include <algorithm>
 
 #include "github.com/containerd/containerd/api/services/containers/v1/containers.pb.h"
-#include "schema_members.hpp"
-#include "skep/cpp/members.hpp"
+#include "schema_fields.hpp"
+#include "skep/cpp/fields.hpp"
 
 namespace skep::containerd {
 
@@ -15,15 +15,15 @@ using sdk::Failure;
 using sdk::json;
 
 std::string text_of(const json& request, const char* field) {
-  return sdk::Members(request).text(field);
+  return sdk::Fields(request).text(field);
 }
 
 std::string id_of(const json& request, const char* field) {
-  return sdk::Members(request).id(field);
+  return sdk::Fields(request).id(field);
 }
 
 bool is_same_request(const json& one, const json& other) {
-  return std::ranges::all_of(kRecordMembers, [&](const char* field) {
+  return std::ranges::all_of(kRecordFields, [&](const char* field) {
     return one.value(field, json()) == other.value(field, json());
   });
 }

@@ -43,7 +43,7 @@ Failure malformed_profile(const std::string& reason) {
 }
 
 // Null, which iterates as an empty list, if the field or the object itself is absent.
-json member_or_null(const json& object, const char* name) {
+json field_or_null(const json& object, const char* name) {
   return object.is_null() ? json() : object.value(name, json());
 }
 
@@ -58,13 +58,13 @@ std::pair<int, int> kernel_version(const std::string& text) {
 // The outcomes of the conditions in an "includes" or "excludes" object.
 std::set<bool> condition_outcomes(const json& conditions, const SeccompTarget& target) {
   std::set<bool> outcomes;
-  if (const json arches = member_or_null(conditions, "arches"); !arches.empty()) {
+  if (const json arches = field_or_null(conditions, "arches"); !arches.empty()) {
     outcomes.insert(arches.get<std::set<std::string>>().contains(architecture_of(target).docker));
   }
-  for (const json& capability : member_or_null(conditions, "caps")) {
+  for (const json& capability : field_or_null(conditions, "caps")) {
     outcomes.insert(target.capabilities.contains(capability.get<std::string>()));
   }
-  if (const json oldest = member_or_null(conditions, "minKernel"); !oldest.is_null()) {
+  if (const json oldest = field_or_null(conditions, "minKernel"); !oldest.is_null()) {
     outcomes.insert(kernel_version(target.kernel) >= kernel_version(oldest.get<std::string>()));
   }
   return outcomes;
@@ -72,9 +72,9 @@ std::set<bool> condition_outcomes(const json& conditions, const SeccompTarget& t
 
 json applicable_rules(const json& profile, const SeccompTarget& target) {
   json rules = json::array();
-  for (json& rule : member_or_null(profile, "syscalls")) {
-    if (condition_outcomes(member_or_null(rule, "includes"), target).contains(false)) continue;
-    if (condition_outcomes(member_or_null(rule, "excludes"), target).contains(true)) continue;
+  for (json& rule : field_or_null(profile, "syscalls")) {
+    if (condition_outcomes(field_or_null(rule, "includes"), target).contains(false)) continue;
+    if (condition_outcomes(field_or_null(rule, "excludes"), target).contains(true)) continue;
     if (const std::string name = rule.value("name", ""); !name.empty()) {
       rule["names"].push_back(name);
     }
@@ -92,10 +92,10 @@ json seccomp_filter(const json& profile, const SeccompTarget& target) try {
   json filter = profile;
   filter["syscalls"] = applicable_rules(profile, target);
   filter.erase("archMap");
-  for (const json& entry : member_or_null(profile, "archMap")) {
+  for (const json& entry : field_or_null(profile, "archMap")) {
     if (entry.at("architecture") != architecture_of(target).libseccomp) continue;
     filter["architectures"].push_back(entry.at("architecture"));
-    for (const json& compatible : member_or_null(entry, "subArchitectures")) {
+    for (const json& compatible : field_or_null(entry, "subArchitectures")) {
       filter["architectures"].push_back(compatible);
     }
   }

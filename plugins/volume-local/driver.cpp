@@ -53,7 +53,7 @@ constexpr const char* kOptionsSchema = R"({
 
 class LocalVolumes final : public sdk::VolumeDriver {
  public:
-  void configure(const sdk::Members& config, const sdk::Place& place) override {
+  void configure(const sdk::Fields& config, const sdk::Place& place) override {
     const fs::path root = config.text("root", place.data_dir + "/volumes");
     if (!root.is_absolute()) throw Failure(SKEP_E_INVALID, "\"config.root\" must be absolute");
     fs::create_directories(root);

@@ -91,7 +91,7 @@ std::optional<Record> Folders::read(const std::string& volume) const {
                          "with the volume's options between the inner braces");
   }
   try {
-    const sdk::Members members(document);
+    const sdk::Fields members(document);
     if (members.integer("version") != kRecordVersion) {
       throw Failure(SKEP_E_INTERNAL, path + " was written by another version of the driver");
     }

@@ -58,7 +58,7 @@ std::string clients_at(const std::string& address) {
   return (text.find(':') == text.npos ? text : "[" + text + "]") + ":0/0";
 }
 
-Ceph::Ceph(const sdk::Members& config)
+Ceph::Ceph(const sdk::Fields& config)
     : pool_(config.text("pool", "rbd")),
       login_{"-c", config.text("conf", "/etc/ceph/ceph.conf"), "--id",
              config.text("user", "admin")} {

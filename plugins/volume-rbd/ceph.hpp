@@ -10,7 +10,7 @@
 #include <optional>
 
 #include "child.hpp"
-#include "skep/cpp/members.hpp"
+#include "skep/cpp/fields.hpp"
 
 namespace skep::volume_rbd {
 
@@ -37,7 +37,7 @@ class Ceph {
   static constexpr std::chrono::seconds kPatience{25};
 
   // Takes pool, user, conf, keyring and address from the driver's configuration. Runs nothing.
-  explicit Ceph(const sdk::Members& config);
+  explicit Ceph(const sdk::Fields& config);
 
   const std::string& pool() const { return pool_; }
   // The command line of one of Ceph's programs, with the login.

@@ -97,7 +97,7 @@ Wanted wanted_by(const sdk::TextMap& options, std::optional<int64_t> capacity_by
 
 class RbdVolumes final : public sdk::VolumeDriver {
  public:
-  void configure(const sdk::Members& config, const sdk::Place& place) override {
+  void configure(const sdk::Fields& config, const sdk::Place& place) override {
     ceph_.emplace(config);
     fuse_ = config.text("client", "kernel") == "fuse";
     map_options_ = config.text("map_options", "");
@@ -276,7 +276,7 @@ class RbdVolumes final : public sdk::VolumeDriver {
 
   std::string id_of(const std::string& volume, const json& handle) const {
     sdk::only_file_name(volume, "volume");
-    return handle.is_null() ? image_of(volume, handle).id : sdk::Members(handle, "handle").id("id");
+    return handle.is_null() ? image_of(volume, handle).id : sdk::Fields(handle, "handle").id("id");
   }
 
   std::string snapshot_name(const sdk::SnapshotVolume& request) const {
@@ -371,7 +371,7 @@ class RbdVolumes final : public sdk::VolumeDriver {
       wait_until([&] { return std::unique_lock(unfencing_, std::try_to_lock).owns_lock(); });
       const sdk::TextMap metadata = ceph_->metadata(name);
       const Holder holder = holder_in(metadata, image.id);
-      if (sdk::Members(request.context, "context").text("address", address) != address ||
+      if (sdk::Fields(request.context, "context").text("address", address) != address ||
           (holder.epoch >= request.epoch && holder.node != address)) {
         throw Failure(SKEP_E_BUSY, "volume " + name + " is not attached to this node, " + address);
       }

@@ -58,7 +58,7 @@ std::string with_volume_name(std::string text, const std::string& volume) {
 
 class DockerVolumes final : public sdk::VolumeDriver {
  public:
-  void configure(const sdk::Members& config, const sdk::Place& place) override {
+  void configure(const sdk::Fields& config, const sdk::Place& place) override {
     const std::string name = config.text("name", "rexray");
     sdk::only_file_name(name, "config.name");
     std::vector<std::string> directories = {"/run/docker/plugins"};

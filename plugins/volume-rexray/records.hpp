@@ -9,7 +9,7 @@
 #include <filesystem>
 #include <optional>
 
-#include "skep/cpp/members.hpp"
+#include "skep/cpp/fields.hpp"
 
 namespace skep::volume_rexray {
 

@@ -64,7 +64,7 @@ struct Step {
   const host::Operation* operation = nullptr;
   std::function<json(const Object&)> request;
   // Additional reply fields that vary between calls ("time"). Comparisons ignore them.
-  std::vector<std::string> volatile_members;
+  std::vector<std::string> volatile_fields;
   // For a down step: the up step that it undoes. Empty means the last one not yet undone.
   std::string undoes;
 };

@@ -31,7 +31,7 @@ Status repeated(Run& run, Driver& driver, Walk& walk) {
     SKEP_TRY(run.ok(first));
     for (int again = 0; again < 2; ++again) {
       const Outcome repeat = driver.call(*step.operation, request);
-      SKEP_TRY(run.same(first, repeat, step.volatile_members));
+      SKEP_TRY(run.same(first, repeat, step.volatile_fields));
     }
     SKEP_TRY(walk.check_there());
   }
@@ -129,7 +129,7 @@ Status one_object(Run& run, Driver& driver, Walk& walk) {
     std::vector<Outcome> outcomes;
     for (const uint64_t number : numbers) outcomes.push_back(driver.wait(number));
     for (const Outcome& outcome : outcomes) {
-      SKEP_TRY(run.same(outcomes.front(), outcome, walk.steps()[step].volatile_members));
+      SKEP_TRY(run.same(outcomes.front(), outcome, walk.steps()[step].volatile_fields));
     }
     walk.remember(step, outcomes.front());
     SKEP_TRY(walk.check_there());
@@ -242,7 +242,7 @@ Status lifecycle_with_crash(Run& run, Driver& driver, size_t step, int number, M
   if (moment != Moment::during) SKEP_TRY(walk.check_there());
   const Outcome again = driver.call(operation, request);
   if (moment == Moment::after) {
-    SKEP_TRY(run.same(first, again, walk.steps()[step].volatile_members));
+    SKEP_TRY(run.same(first, again, walk.steps()[step].volatile_fields));
   }
   SKEP_TRY(run.ok(again));
   if (moment != Moment::after) walk.remember(step, again);

@@ -10,11 +10,11 @@
 namespace skep::conformance {
 
 std::string Outcome::text(std::string_view member) const {
-  const json value = this->member(member);
+  const json value = this->field(member);
   return value.is_string() ? value.get<std::string>() : std::string();
 }
 
-json Outcome::member(std::string_view name) const {
+json Outcome::field(std::string_view name) const {
   if (!reply.is_object()) return nullptr;
   const auto found = reply.find(std::string(name));
   return found == reply.end() ? json(nullptr) : *found;

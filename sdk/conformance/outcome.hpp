@@ -30,7 +30,7 @@ struct Outcome {
   // A string field of the reply. Empty if it is absent or has another type.
   std::string text(std::string_view member) const;
   // A field of the reply; null when it is absent.
-  json member(std::string_view name) const;
+  json field(std::string_view name) const;
 };
 
 // "SKEP_E_BUSY", "SKEP_OK"; an unknown code as its number.

@@ -36,7 +36,7 @@ uint64_t Walk::begin_step(size_t step) {
 void Walk::remember(size_t step, const Outcome& outcome) {
   if (!outcome.ok()) return;
   const std::string name(steps_[step].operation->name);
-  if (step == 0) object_.handle = outcome.member("handle");
+  if (step == 0) object_.handle = outcome.field("handle");
   object_.replies[name] = outcome.reply;
   if (steps_[step].place == Step::Place::up) {
     if (std::ranges::find(done_, name) == done_.end()) done_.push_back(name);

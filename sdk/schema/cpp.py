@@ -80,7 +80,7 @@ class Side:
             return self.type(reply)
         return self.field_type(reply.fields[0]) if reply.fields else "void"
 
-    # ---- reading: `in` is an sdk::Members, and `value` an sdk::Value (skep/cpp/members.hpp)
+    # ---- reading: `in` is an sdk::Fields, and `value` an sdk::Value (skep/cpp/fields.hpp)
 
     def bounds(self, _):
         """The arguments with which a reader checks a type's range."""
@@ -88,12 +88,12 @@ class Side:
 
     def read(self, of, value):
         if of.kind == "struct":
-            return f"read_{of.name}(sdk::Members({value}))"
+            return f"read_{of.name}(sdk::Fields({value}))"
         if of.kind == "list":
             each = f"[](const sdk::Value& entry) {{ return {self.read(of.entry, 'entry')}; }}"
             return f"{value}.list({', '.join([each, *self.bounds(of)])})"
         if of.kind == "object":
-            return f"sdk::Members({value}).document()"
+            return f"sdk::Fields({value}).document()"
         return value if of.kind == "json" else f"{value}.{self.READERS[of.kind]}({', '.join(self.bounds(of))})"
 
     def read_field(self, field, owner):
@@ -107,7 +107,7 @@ class Side:
 
     def reader(self, struct):
         body = "".join("  " + self.read_field(field, "out.") for field in struct.fields)
-        return (f"static {struct.name} read_{struct.name}(const sdk::Members& in) {{\n"
+        return (f"static {struct.name} read_{struct.name}(const sdk::Fields& in) {{\n"
                 f"  {struct.name} out;\n{body}  return out;\n}}\n\n")
 
     # ---- writing: `out` is a JSON object

@@ -193,7 +193,7 @@ class DriverSide(cpp.Side):
 
     def wrapper(self, operation):
         return (f"  json call_{operation.name}(const json& document) {{\n    check_in_service();\n"
-                f"    const Members in(document);\n{self.wrapper_body(operation)}  }}\n")
+                f"    const Fields in(document);\n{self.wrapper_body(operation)}  }}\n")
 
     def slot(self, operation):
         form = "if_overridden<&D::{0}, &Me::{0}, &Me::call_{0}>()" if operation.optional else "op<&Me::call_{0}>"

@@ -67,32 +67,32 @@ void print_publish_status(const model::ClusterVolume& volume, Writer& out) {
 void print_volume_status(const model::ClusterVolume& volume, const VolumeUserNames& users,
                          Writer& out) {
   const auto print_state = [&](const auto& row) {
-    out.member("State", row.state);
-    out.member("Error", row.failure.error, Show::if_not_empty);
+    out.field("State", row.state);
+    out.field("Error", row.failure.error, Show::if_not_empty);
   };
   const auto print_attachment = [&](const model::VolumeAttachment& one) {
     out.object([&] {
-      out.member("Node", one.hostname);
+      out.field("Node", one.hostname);
       print_state(one);
-      out.member("WaitsFor", one.wait_reason, Show::if_not_empty);
+      out.field("WaitsFor", one.wait_reason, Show::if_not_empty);
       std::vector<std::string> names;
       for (const model::VolumeUser& user : one.users) {
         if (users.contains(user.id)) names.push_back(users.at(user.id));
       }
-      out.member("Users", names);
+      out.field("Users", names);
     });
   };
   const auto print_snapshot = [&](const model::VolumeSnapshot& one) {
     out.object([&] {
-      out.member("Name", one.name);
-      out.member("CreatedAt", one.created_at);
+      out.field("Name", one.name);
+      out.field("CreatedAt", one.created_at);
       print_state(one);
     });
   };
   print_state(volume);
-  out.member("Attachments", [&] { out.list(volume.attachments, print_attachment); });
-  out.member("Snapshots", [&] { out.list(volume.snapshots, print_snapshot); });
-  out.member("Owners", volume.owners, Show::if_not_empty);
+  out.field("Attachments", [&] { out.list(volume.attachments, print_attachment); });
+  out.field("Snapshots", [&] { out.list(volume.snapshots, print_snapshot); });
+  out.field("Owners", volume.owners, Show::if_not_empty);
 }
 
 }  // namespace
@@ -104,7 +104,7 @@ Status parse_cluster_spec(const Json& json, model::ClusterVolumeSpec& spec, cons
 
 Status parse_volume_update(std::string_view text, model::ClusterVolumeSpec& spec) {
   SKEP_TRY_ASSIGN(const Json json, parse_document(text));
-  const Json* given = find_member(json, "Spec");
+  const Json* given = find_field(json, "Spec");
   if (!given) return fail(ErrorKind::invalid, "the body has no Spec");
   return parse_cluster_spec(*given, spec, {nullptr, "Spec"});
 }
@@ -114,25 +114,25 @@ std::string cluster_volume_to_json(const model::ClusterVolume& volume,
   Writer out;
   out.object([&] {
     out.object("ClusterVolume", [&] {
-      out.member("ID", volume.id);
-      out.object("Version", [&] { out.member("Index", volume.meta.version); });
-      out.member("CreatedAt", volume.meta.created_at);
-      out.member("UpdatedAt", volume.meta.updated_at);
-      out.member("Spec", volume.spec);
-      out.member("PublishStatus", [&] { print_publish_status(volume, out); });
+      out.field("ID", volume.id);
+      out.object("Version", [&] { out.field("Index", volume.meta.version); });
+      out.field("CreatedAt", volume.meta.created_at);
+      out.field("UpdatedAt", volume.meta.updated_at);
+      out.field("Spec", volume.spec);
+      out.field("PublishStatus", [&] { print_publish_status(volume, out); });
       if (volume.state == model::StorageState::creating) return;
       out.object("Info", [&] {
-        out.member("CapacityBytes", volume.capacity_bytes);
-        out.member("VolumeID", volume.spec.name);
+        out.field("CapacityBytes", volume.capacity_bytes);
+        out.field("VolumeID", volume.spec.name);
       });
     });
-    out.member("CreatedAt", volume.meta.created_at);
-    out.member("Driver", volume.spec.driver);
-    out.member("Labels", volume.spec.labels);
-    out.member("Mountpoint", std::string());
-    out.member("Name", volume.spec.name);
-    out.member("Options", volume.spec.options);
-    out.member("Scope", std::string("global"));
+    out.field("CreatedAt", volume.meta.created_at);
+    out.field("Driver", volume.spec.driver);
+    out.field("Labels", volume.spec.labels);
+    out.field("Mountpoint", std::string());
+    out.field("Name", volume.spec.name);
+    out.field("Options", volume.spec.options);
+    out.field("Scope", std::string("global"));
     out.object("Status", [&] { print_volume_status(volume, users, out); });
   });
   return std::move(out.text);

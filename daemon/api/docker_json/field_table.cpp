@@ -19,7 +19,7 @@ constexpr JsonBounds kBodyBounds{.depth = 16, .values = 100'000, .members = 4096
 
 }  // namespace
 
-const Json* find_member(const Json& json, std::string_view name) {
+const Json* find_field(const Json& json, std::string_view name) {
   if (!json.is_object()) return nullptr;
   const Json* last = nullptr;
   for (const auto& [key, value] : json.get_ref<const Json::object_t&>()) {
@@ -30,7 +30,7 @@ const Json* find_member(const Json& json, std::string_view name) {
 
 const Json* find_path(const Json& json, std::string_view path) {
   const size_t dot = path.find('.');
-  const Json* found = find_member(json, path.substr(0, dot));
+  const Json* found = find_field(json, path.substr(0, dot));
   if (!found || dot == std::string_view::npos) return found;
   return find_path(*found, path.substr(dot + 1));
 }

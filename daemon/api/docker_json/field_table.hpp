@@ -71,7 +71,7 @@ class Writer {
     }
   }
 
-  // Prints an object. The given function prints its fields, by calling member().
+  // Prints an object. The given function prints its fields, by calling field().
   template <std::invocable Members>
   void object(const Members& members) {
     text += '{';
@@ -80,7 +80,7 @@ class Writer {
   }
   // Prints one field of an object. The field is left out if `value` prints nothing.
   template <class V>
-  void member(std::string_view key, const V& value, Show show = Show::always) {
+  void field(std::string_view key, const V& value, Show show = Show::always) {
     const size_t start = text.size();
     const Place outer = enter(key);
     const std::string* given = given_here();
@@ -93,7 +93,7 @@ class Writer {
   // Prints a field whose value is an object.
   template <std::invocable Members>
   void object(std::string_view key, const Members& members) {
-    member(key, [&] { object(members); });
+    field(key, [&] { object(members); });
   }
 
   // Prints a list, by calling print_one(element) for each of `elements`.
@@ -286,8 +286,8 @@ inline bool is_empty_value(const Json& value) {
 // Docker parses requests with Go's encoding/json, which matches names this way, and clients rely on
 // it: docker-py sends {"Mode": {"replicated": ...}}. So every API-defined field is looked up here.
 // Map keys (labels, options, sysctls) are user data and are left unchanged.
-const Json* find_member(const Json& json, std::string_view name);
-// Like find_member(), for a dotted path such as "CAConfig.ExternalCAs".
+const Json* find_field(const Json& json, std::string_view name);
+// Like find_field(), for a dotted path such as "CAConfig.ExternalCAs".
 const Json* find_path(const Json& json, std::string_view path);
 
 // True for null, false, 0, "", [] and {}, which an if_not_empty row omits. A label without a value
@@ -304,7 +304,7 @@ Status parse_fields(const Json& json, T& object, const Path& path,
                     Rows<T> fields = Table<T>::kRows) {
   if (!json.is_object()) return wrong_type(path, "an object", json);
   for (const Field<T>& field : fields) {
-    const Json* found = field.parse || field.group ? find_member(json, field.key) : nullptr;
+    const Json* found = field.parse || field.group ? find_field(json, field.key) : nullptr;
     if (!found) continue;
     const Path inner{&path, field.key};
     SKEP_TRY(field.group ? parse_fields(*found, object, inner, *field.group)
@@ -318,12 +318,12 @@ template <class T>
 void print_fields(const T& object, Rows<T> fields, Writer& out) {
   out.object([&] {
     for (const Field<T>& field : fields) {
-      // Even a row without a printer goes to member(), which may print what the client sent.
+      // Even a row without a printer goes to field(), which may print what the client sent.
       const auto value = [&] {
         if (field.print) return field.print(object, out);
         if (field.group) print_fields(object, *field.group, out);
       };
-      out.member(field.key, value, field.show);
+      out.field(field.key, value, field.show);
     }
   });
 }
@@ -500,7 +500,7 @@ struct Codec<std::map<std::string, V>> {
   }
   static void print(const std::map<std::string, V>& values, Writer& out) {
     out.object([&] {
-      for (const auto& [key, value] : values) out.member(key, value);
+      for (const auto& [key, value] : values) out.field(key, value);
     });
   }
 };
@@ -515,7 +515,7 @@ std::string document_text(const Json& json);
 // Parses one field of `object`, whose path is `path`. If the field is absent, `out` is unchanged.
 template <class V>
 Status parse_field(const Json& object, std::string_view key, V& out, const Path& path = {}) {
-  const Json* given = find_member(object, key);
+  const Json* given = find_field(object, key);
   return given ? Codec<V>::parse(*given, out, Path{&path, key}) : Status();
 }
 

@@ -131,7 +131,7 @@ namespace {
 // expose or lose data.
 template <class Options>
 Status refuse_unknown_options(const Json& mount, const std::string& key) {
-  const Json* options = find_member(mount, key);
+  const Json* options = find_field(mount, key);
   if (!options || !options->is_object()) return {};
   for (const auto& option : options->items()) {
     const bool known = std::ranges::any_of(
@@ -149,7 +149,7 @@ Status refuse_unsupported_mounts(const Json& json, std::string_view path) {
   const Json* mounts = find_path(json, path);
   if (!mounts || !mounts->is_array()) return {};
   for (const Json& mount : *mounts) {
-    const Json* type = find_member(mount, "Type");
+    const Json* type = find_field(mount, "Type");
     for (const char* known : {"npipe", "image"}) {
       if (type && type->is_string() && same_word(type->get_ref<const std::string&>(), known)) {
         return fail(ErrorKind::unimplemented,
@@ -171,7 +171,7 @@ std::string volume_to_json(const VolumeView& volume) {
 Result<VolumeCreate> parse_volume_create(std::string_view text) {
   SKEP_TRY_ASSIGN(const Json json, parse_document(text));
   SKEP_TRY_ASSIGN(VolumeCreate request, parse_body<VolumeCreate>(json));
-  if (const Json* spec = find_member(json, "ClusterVolumeSpec")) {
+  if (const Json* spec = find_field(json, "ClusterVolumeSpec")) {
     request.cluster = {request.name, request.driver, request.options, request.labels};
     SKEP_TRY(parse_cluster_spec(*spec, *request.cluster, {nullptr, "ClusterVolumeSpec"}));
   }

@@ -138,7 +138,7 @@ Result<NetworkCreate> parse_network_create(std::string_view text) {
 
 // A link is "NAME" or "NAME:ALIAS", or as Docker's `inspect` shows it, "/NAME:/CONTAINER/ALIAS".
 Status parse_links(const Json& object, model::NetworkAttachment& network, const Path& path) {
-  const Json* json = find_member(object, "Links");
+  const Json* json = find_field(object, "Links");
   if (!json || is_empty_value(*json)) return {};
   const Path inner{&path, "Links"};
   std::vector<std::string> links;
@@ -157,7 +157,7 @@ Status parse_links(const Json& object, model::NetworkAttachment& network, const 
 }
 
 Status parse_mac(const Json& object, model::NetworkAttachment& network, const Path& path) {
-  const Json* json = find_member(object, "MacAddress");
+  const Json* json = find_field(object, "MacAddress");
   if (!json || is_empty_value(*json)) return {};
   std::string& mac = network.options[model::kMacOption];
   SKEP_TRY(Codec<std::string>::parse(*json, mac, Path{&path, "MacAddress"}));
@@ -189,7 +189,7 @@ Result<NetworkConnect> parse_network_connect(std::string_view text) {
   SKEP_TRY(parse_fields(json, request, top, rows));
   if (request.container.empty()) return fail(ErrorKind::invalid, "Container: missing");
   const Path inner{&top, "EndpointConfig"};
-  if (const Json* settings = find_member(json, "EndpointConfig"))
+  if (const Json* settings = find_field(json, "EndpointConfig"))
     SKEP_TRY(parse_endpoint_config(*settings, request.settings, inner));
   return request;
 }

@@ -43,9 +43,9 @@ const Rows<NodeView> kStatusRows = {
 void print_manager(const NodeView& view, Writer& out) {
   if (!view.node.manager) return;
   out.object([&] {
-    out.member("Leader", view.leader, Show::if_not_empty);
-    out.member("Reachability", std::string(view.reachable ? "reachable" : "unreachable"));
-    out.member("Addr", view.node.manager->address);
+    out.field("Leader", view.leader, Show::if_not_empty);
+    out.field("Reachability", std::string(view.reachable ? "reachable" : "unreachable"));
+    out.field("Addr", view.node.manager->address);
   });
 }
 
@@ -53,8 +53,8 @@ Status parse_manager(const Json& json, NodeView& view, const Path& path) {
   if (!json.is_object()) return wrong_type(path, "an object", json);
   view.node.manager.emplace();
   view.node.role = model::NodeRole::manager;
-  const Json* leader = find_member(json, "Leader");
-  const Json* reachability = find_member(json, "Reachability");
+  const Json* leader = find_field(json, "Leader");
+  const Json* reachability = find_field(json, "Reachability");
   view.leader = leader && *leader == true;
   view.reachable = reachability && *reachability == "reachable";
   return parse_field(json, "Addr", view.node.manager->address, path);
@@ -102,7 +102,7 @@ Result<model::NodeSpec> parse_node_spec(std::string_view text) {
   SKEP_TRY_ASSIGN(const Json json, parse_document(text));
   if (!json.is_object()) return wrong_type(Path{}, "an object", json);
   for (const char* key : {"Role", "Availability"}) {
-    const Json* found = find_member(json, key);
+    const Json* found = find_field(json, key);
     if (!found || is_empty_value(*found)) {
       return fail(ErrorKind::invalid, std::string(key) + ": must be given");
     }

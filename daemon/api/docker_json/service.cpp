@@ -17,7 +17,7 @@ SKEP_NAMES(model::UpdateOrder, Case::exact, {E::stop_first, "stop-first"},
 namespace {
 
 // The fields of Mode, in the order of the alternatives of model::Mode.
-const std::pair<std::string_view, model::Mode> kModeMembers[] = {
+const std::pair<std::string_view, model::Mode> kModeFields[] = {
     {"Replicated", model::Replicated()},
     {"Global", model::Global()},
     {"ReplicatedJob", model::ReplicatedJob()},
@@ -39,8 +39,8 @@ Status parse_numbers(const Json& json, model::Mode& mode, const Path& path) {
 Status parse_mode(const Json& json, model::ServiceSpec& spec, const Path& path) {
   if (!json.is_object()) return wrong_type(path, "an object", json);
   bool found = false;
-  for (const auto& [name, mode] : kModeMembers) {
-    const Json* member = find_member(json, name);
+  for (const auto& [name, mode] : kModeFields) {
+    const Json* member = find_field(json, name);
     if (!member) continue;
     if (std::exchange(found, true)) return wrong_value(path, "must specify only one service mode");
     spec.mode = mode;
@@ -52,35 +52,35 @@ Status parse_mode(const Json& json, model::ServiceSpec& spec, const Path& path) 
 void print_mode(const model::ServiceSpec& spec, Writer& out) {
   const auto numbers = [&] {
     if (const auto* replicated = std::get_if<model::Replicated>(&spec.mode)) {
-      out.member("Replicas", replicated->replicas);
+      out.field("Replicas", replicated->replicas);
     } else if (const auto* job = std::get_if<model::ReplicatedJob>(&spec.mode)) {
-      out.member("MaxConcurrent", job->max_concurrent);
-      out.member("TotalCompletions", job->total_completions);
+      out.field("MaxConcurrent", job->max_concurrent);
+      out.field("TotalCompletions", job->total_completions);
     }
   };
-  out.object([&] { out.object(kModeMembers[spec.mode.index()].first, numbers); });
+  out.object([&] { out.object(kModeFields[spec.mode.index()].first, numbers); });
 }
 
 void print_update_status(const ServiceView& service, Writer& out) {
   if (!service.rollout) return;
   const model::Rollout& rollout = *service.rollout;
   out.object([&] {
-    out.member("State", std::string(model::update_state_name(rollout)));
-    out.member("StartedAt", rollout.started_at);
-    if (rollout.completed_at) out.member("CompletedAt", rollout.completed_at);
-    out.member("Message", service.rollout_message);
-    out.member("Canary", rollout.canary, Show::if_not_empty);
-    out.member("Stage", service.rollout_stage, Show::if_not_empty);
-    if (rollout.is_incomplete()) out.member("Incomplete", true);
+    out.field("State", std::string(model::update_state_name(rollout)));
+    out.field("StartedAt", rollout.started_at);
+    if (rollout.completed_at) out.field("CompletedAt", rollout.completed_at);
+    out.field("Message", service.rollout_message);
+    out.field("Canary", rollout.canary, Show::if_not_empty);
+    out.field("Stage", service.rollout_stage, Show::if_not_empty);
+    if (rollout.is_incomplete()) out.field("Incomplete", true);
   });
 }
 
 void print_job_status(const ServiceView& service, Writer& out) {
   if (!service.job) return;
   out.object([&] {
-    out.object("JobIteration", [&] { out.member("Index", service.job->iteration); });
-    out.member("LastExecution", service.job->last_execution);
-    if (service.job->skipped) out.member("Skipped", service.job->skipped);
+    out.object("JobIteration", [&] { out.field("Index", service.job->iteration); });
+    out.field("LastExecution", service.job->last_execution);
+    if (service.job->skipped) out.field("Skipped", service.job->skipped);
   });
 }
 
@@ -121,7 +121,7 @@ Status Codec<model::UpdateConfig>::parse(const Json& json, model::UpdateConfig& 
                                          const Path& path) {
   out.parallelism = 0;
   SKEP_TRY(parse_fields(json, out, path));
-  if (!find_member(json, "Monitor")) note_given(Path{&path, "Monitor"}, nullptr);
+  if (!find_field(json, "Monitor")) note_given(Path{&path, "Monitor"}, nullptr);
   return {};
 }
 

@@ -18,7 +18,7 @@ Status parse_objects(const Json& list, const Path& path, const std::string& noun
   if (list.size() > kListedMax)
     return fail(ErrorKind::too_large, "this stack has too many " + noun + "s; split it");
   for (const Json& object : list) {
-    const Json* name = find_member(object, "Name");
+    const Json* name = find_field(object, "Name");
     if (!name || !name->is_string())
       return fail(ErrorKind::invalid, "a stack's " + noun + " needs a name");
     Result<Spec> spec = parse(document_text(object));
@@ -34,7 +34,7 @@ Result<model::NetworkSpec> parse_overlay(std::string_view text) {
   return fail(ErrorKind::invalid, "a stack's network must be an overlay, and not the ingress");
 }
 
-Status parse_deploy_member(const std::string& key, const Json& json, StackDeploy& deploy,
+Status parse_deploy_field(const std::string& key, const Json& json, StackDeploy& deploy,
                            model::Labels& logins) {
   const Path path{nullptr, key};
   model::StackChange& change = deploy.change;
@@ -63,7 +63,7 @@ Result<StackDeploy> parse_stack_deploy(std::string_view text) {
   model::Labels logins;
   for (const auto& item : json.items()) {
     if (!item.value().is_null())
-      SKEP_TRY(parse_deploy_member(item.key(), item.value(), deploy, logins));
+      SKEP_TRY(parse_deploy_field(item.key(), item.value(), deploy, logins));
   }
   if (const std::string& when = deploy.resolve_image;
       when != "always" && when != "changed" && when != "never")

@@ -107,11 +107,11 @@ Status parse_port_bindings(const Json& json, AskedContainer& asked, const Path& 
       if (!binding.is_object()) return wrong_type(inner, "an object", binding);
       if (ports.size() >= model::kHostPortsMax) return wrong_value(path, "more than 256 ports");
       model::PortConfig port{"", target.protocol, target.number, 0, model::PublishMode::host};
-      const Json* address = find_member(binding, "HostIp");
+      const Json* address = find_field(binding, "HostIp");
       if (address && *address != "0.0.0.0")
         SKEP_TRY(Codec<model::Ipv4>::parse(*address, port.address, inner));
       std::string number;
-      if (const Json* given = find_member(binding, "HostPort"))
+      if (const Json* given = find_field(binding, "HostPort"))
         SKEP_TRY(Codec<std::string>::parse(*given, number, inner));
       if (const size_t dash = number.find('-'); dash != number.npos) {
         SKEP_TRY_ASSIGN(const model::Port first, model::parse_port_text(number.substr(0, dash)));
@@ -218,7 +218,7 @@ const Rows<AskedContainer> kAskedConfigRows = {
 
 // Reads the rows of all `tables`, and refuses any other field unless its value is empty or
 // harmless.
-Status parse_all_members(const Json& json, AskedContainer& asked, const Path& path,
+Status parse_all_fields(const Json& json, AskedContainer& asked, const Path& path,
                          std::initializer_list<AskedRows> tables) {
   for (const AskedRows rows : tables) SKEP_TRY(parse_fields(json, asked, path, rows));
   for (const auto& item : json.items()) {
@@ -495,10 +495,10 @@ Status apply_rest(AskedContainer& asked) {
   return {};
 }
 
-Json given_members(const Json& object, std::span<const char* const> keys) {
+Json given_fields(const Json& object, std::span<const char* const> keys) {
   Json given = Json::object();
   for (const char* key : keys) {
-    if (const Json* value = find_member(object, key)) given[key] = *value;
+    if (const Json* value = find_field(object, key)) given[key] = *value;
   }
   return given;
 }
@@ -512,16 +512,16 @@ Result<agent::StandaloneRequest> parse_container_create(std::string_view text) {
   // Unknown top-level fields are ignored: some clients copy their query and their own options into
   // the body.
   SKEP_TRY(parse_fields(json, asked, top, kAskedConfigRows));
-  const Json* domain = find_member(json, "Domainname");
+  const Json* domain = find_field(json, "Domainname");
   if (domain && !is_empty_value(*domain)) return not_honoured("Domainname");
   // An empty Entrypoint disables the image's entrypoint.
-  if (find_member(json, "Entrypoint") && asked.spec.task.container.command.empty())
+  if (find_field(json, "Entrypoint") && asked.spec.task.container.command.empty())
     asked.spec.task.container.command = {""};
-  const Json* found = find_member(json, "HostConfig");
+  const Json* found = find_field(json, "HostConfig");
   const Json host = found ? *found : Json::object();
   SKEP_TRY(refuse_unsupported_mounts(json, "HostConfig.Mounts"));
   const Path inner{&top, "HostConfig"};
-  SKEP_TRY(parse_all_members(host, asked, inner, {kAskedHostRows, kAskedUpdateRows}));
+  SKEP_TRY(parse_all_fields(host, asked, inner, {kAskedHostRows, kAskedUpdateRows}));
   SKEP_TRY(apply_limits(asked));
   SKEP_TRY(apply_mounts(asked));
   SKEP_TRY(apply_network(json, asked));
@@ -531,8 +531,8 @@ Result<agent::StandaloneRequest> parse_container_create(std::string_view text) {
   SKEP_TRY(apply_mac(json, asked.spec.task.networks));
   SKEP_TRY(apply_rest(asked));
   Json given = Json::object();
-  given["Config"] = given_members(json, kGivenConfig);
-  given["HostConfig"] = given_members(host, kGivenHostConfig);
+  given["Config"] = given_fields(json, kGivenConfig);
+  given["HostConfig"] = given_fields(host, kGivenHostConfig);
   // `inspect` shows the other container's id instead.
   if (shares) given["HostConfig"].erase("NetworkMode");
   asked.spec.as_given = document_text(given);
@@ -544,7 +544,7 @@ Status apply_container_update(std::string_view text, agent::StandaloneSpec& spec
   AskedContainer asked;
   asked.spec = spec;
   const Path top;
-  SKEP_TRY(parse_all_members(json, asked, top, {kAskedUpdateRows}));
+  SKEP_TRY(parse_all_fields(json, asked, top, {kAskedUpdateRows}));
   // A limit can't be lifted: if an update omits it, the runtime may keep the old limit.
   if (asked.cpu_quota < 0) return not_honoured("an update that lifts CpuQuota");
   SKEP_TRY(apply_limits(asked));

@@ -141,7 +141,7 @@ Result<SigningRoot> parse_signing_root(std::string_view text) {
   SKEP_TRY_ASSIGN(const Json json, parse_document(text));
   SigningRoot root;
   const Path config{nullptr, "CAConfig"};
-  const Json* from = find_member(json, "CAConfig");
+  const Json* from = find_field(json, "CAConfig");
   if (!from) return root;
   SKEP_TRY(parse_field(*from, "SigningCACert", root.certificate_pem, config));
   SKEP_TRY(parse_field(*from, "SigningCAKey", root.key_pem, config));
@@ -151,7 +151,7 @@ Result<SigningRoot> parse_signing_root(std::string_view text) {
 Result<SwarmInit> parse_swarm_init(std::string_view text) {
   SKEP_TRY_ASSIGN(const Json json, parse_document(text));
   SKEP_TRY(refuse_unsupported("SwarmInit", json));
-  const Json* spec = find_member(json, "Spec");
+  const Json* spec = find_field(json, "Spec");
   if (spec) SKEP_TRY(refuse_unsupported("SwarmSpec", *spec));
   return parse_body<SwarmInit>(json);
 }

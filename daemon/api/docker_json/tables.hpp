@@ -114,7 +114,7 @@ struct Indexed {
     return parse_field(json, "Index", out, path);
   }
   static void print(uint64_t index, Writer& out) {
-    out.object([&] { out.member("Index", index); });
+    out.object([&] { out.field("Index", index); });
   }
 };
 

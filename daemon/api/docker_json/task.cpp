@@ -25,34 +25,34 @@ struct Codec<model::TaskState> {
 namespace {
 
 // Inside a task, a network has the shape of a cluster object and not that of /networks.
-void print_network_members(const model::Network& network, Writer& out) {
+void print_network_fields(const model::Network& network, Writer& out) {
   const NetworkView view = cluster_network_view(network);
   const auto driver = [&](std::string_view key, const model::Labels& options) {
     out.object(key, [&] {
-      out.member("Name", view.driver);
-      out.member("Options", options);
+      out.field("Name", view.driver);
+      out.field("Options", options);
     });
   };
-  out.member("ID", view.id);
-  out.object("Version", [&] { out.member("Index", network.meta.version); });
-  out.member("CreatedAt", network.meta.created_at);
-  out.member("UpdatedAt", network.meta.updated_at);
+  out.field("ID", view.id);
+  out.object("Version", [&] { out.field("Index", network.meta.version); });
+  out.field("CreatedAt", network.meta.created_at);
+  out.field("UpdatedAt", network.meta.updated_at);
   out.object("Spec", [&] {
-    out.member("Name", view.name);
-    out.member("Labels", view.labels);
+    out.field("Name", view.name);
+    out.field("Labels", view.labels);
     driver("DriverConfiguration", network.spec.options);
-    out.member("Internal", view.internal, Show::if_not_empty);
-    out.member("Attachable", view.attachable);
-    out.member("Scope", view.scope);
+    out.field("Internal", view.internal, Show::if_not_empty);
+    out.field("Attachable", view.attachable);
+    out.field("Scope", view.scope);
   });
   driver("DriverState", view.options);
-  out.member("IPAMOptions", [&] {
+  out.field("IPAMOptions", [&] {
     out.raw(R"({"Driver":{"Name":"default"},"Configs":)");
     out.list(view.subnets, [&](const model::Subnet& one) {
       out.object([&] {
-        out.member("Subnet", one.subnet);
-        out.member("Gateway", one.gateway);
-        out.member("Range", one.ip_range, Show::if_not_empty);
+        out.field("Subnet", one.subnet);
+        out.field("Gateway", one.gateway);
+        out.field("Range", one.ip_range, Show::if_not_empty);
       });
     });
     out.raw("}");
@@ -62,8 +62,8 @@ void print_network_members(const model::Network& network, Writer& out) {
 void print_attachments(const TaskView& task, Writer& out) {
   out.list(task.attachments, [&](const TaskView::Attachment& attachment) {
     out.object([&] {
-      out.object("Network", [&] { print_network_members(attachment.network, out); });
-      out.member("Addresses", std::vector(1, attachment.address));
+      out.object("Network", [&] { print_network_fields(attachment.network, out); });
+      out.field("Addresses", std::vector(1, attachment.address));
     });
   });
 }
@@ -86,13 +86,13 @@ void print_task_volumes(const TaskView& view, Writer& out) {
 }
 
 void print_job_iteration(const TaskView& task, Writer& out) {
-  if (task.job_iteration != 0) out.object([&] { out.member("Index", task.job_iteration); });
+  if (task.job_iteration != 0) out.object([&] { out.field("Index", task.job_iteration); });
 }
 
 // Prints only host-mode ports, because clients assume that each port listed here leads to this
 // task.
 void print_port_status(const TaskView& task, Writer& out) {
-  out.object([&] { out.member("Ports", task.task.status.host_ports, Show::if_not_empty); });
+  out.object([&] { out.field("Ports", task.task.status.host_ports, Show::if_not_empty); });
 }
 
 const Rows<TaskView> kTaskStatusRows = {

@@ -41,8 +41,8 @@ const Rows<model::GenericResource> kNamedRows = {{"Kind", SKEP_AT(kind)}, {"Valu
 
 Status Codec<model::GenericResource>::parse(const Json& json, model::GenericResource& out,
                                             const Path& path) {
-  const Json* counted = find_member(json, "DiscreteResourceSpec");
-  const Json* named = find_member(json, "NamedResourceSpec");
+  const Json* counted = find_field(json, "DiscreteResourceSpec");
+  const Json* named = find_field(json, "NamedResourceSpec");
   if (!counted == !named)
     return wrong_value(path, "expected either DiscreteResourceSpec or NamedResourceSpec");
   const Path inner{&path, named ? "NamedResourceSpec" : "DiscreteResourceSpec"};
@@ -55,7 +55,7 @@ void Codec<model::GenericResource>::print(const model::GenericResource& value, W
   const bool named = !value.name.empty();
   const auto rows = named ? kNamedRows : kCountedRows;
   out.object([&] {
-    out.member(named ? "NamedResourceSpec" : "DiscreteResourceSpec",
+    out.field(named ? "NamedResourceSpec" : "DiscreteResourceSpec",
                [&] { print_fields(value, rows, out); });
   });
 }
@@ -92,7 +92,7 @@ Status parse_preferences(const Json& json, model::Placement& placement, const Pa
 
 void print_preferences(const model::Placement& placement, Writer& out) {
   out.list(placement.spread_over, [&](const std::string& key) {
-    out.object([&] { out.object("Spread", [&] { out.member("SpreadDescriptor", key); }); });
+    out.object([&] { out.object("Spread", [&] { out.field("SpreadDescriptor", key); }); });
   });
 }
 

@@ -29,11 +29,11 @@ constexpr std::pair<std::string_view, const char*> kPageFileTypes[] = {
     {".svg", "image/svg+xml"},
 };
 
-using TextMembers = std::map<std::string, std::string>;
+using TextFields = std::map<std::string, std::string>;
 
-Result<TextMembers> text_members(const Request& request) {
+Result<TextFields> text_fields(const Request& request) {
   try {
-    return parse_json(request.body).get<TextMembers>();
+    return parse_json(request.body).get<TextFields>();
   } catch (const nlohmann::json::exception&) {
     return fail(ErrorKind::invalid, "the body must be a JSON object whose fields are strings");
   }
@@ -124,7 +124,7 @@ Answer turn_page_off(Context& context, const Request&, Exchange&) {
 Answer log_in_to_page(Context& context, const Request& request, Exchange&) {
   Logins& logins = context.page.logins();
   const model::WallTime now = context.options.now();
-  SKEP_CO_TRY_ASSIGN(TextMembers asked, text_members(request));
+  SKEP_CO_TRY_ASSIGN(TextFields asked, text_fields(request));
   SKEP_CO_TRY_ASSIGN(Pass pass, logins.take(PassKind::code, asked["Code"], now));
   SKEP_CO_TRY(context.page.check_login(pass.login));
   pass.kind = PassKind::token;
@@ -167,7 +167,7 @@ Result<const Route*> admit_ticket(const Page& page, const Pass& ticket, Request&
 
 Answer create_ticket(Context& context, const Request& request, Exchange&) {
   SKEP_CO_TRY_ASSIGN(const Login login, need_login(context, request));
-  SKEP_CO_TRY_ASSIGN(TextMembers asked, text_members(request));
+  SKEP_CO_TRY_ASSIGN(TextFields asked, text_fields(request));
   const Pass ticket{PassKind::ticket, login, asked["Method"], asked["Path"], asked["Body"]};
   Request trial;
   SKEP_CO_TRY(admit_ticket(context.page, ticket, trial));

@@ -138,7 +138,7 @@ std::set<store::IdOf<T>> changed_rows(const ClusterSnapshot* before, const Clust
 
 // Prints the rows as the field `,"NAME":{ID:row}`. Returns "" if `ids` is empty.
 template <class Id>
-std::string rows_member(const std::string& name, const ClusterSnapshot& snapshot, const std::set<Id>& ids) {
+std::string rows_field(const std::string& name, const ClusterSnapshot& snapshot, const std::set<Id>& ids) {
   std::string text;
   for (const Id id : ids) {
     const auto row = snapshot.view->get(id);
@@ -148,7 +148,7 @@ std::string rows_member(const std::string& name, const ClusterSnapshot& snapshot
   return text.empty() ? text : std::move(text) + "}";
 }
 
-std::string changed_lists_member(const ClusterSnapshot* before, const ClusterSnapshot& after) {
+std::string changed_lists_field(const ClusterSnapshot* before, const ClusterSnapshot& after) {
   nlohmann::json names;
   if (!changed_rows<model::Network>(before, after).empty()) names.push_back("networks");
   if (!changed_rows<model::Secret>(before, after).empty()) names.push_back("secrets");
@@ -209,11 +209,11 @@ std::string difference_line(const ClusterSnapshot* before, const ClusterSnapshot
       continue;
     after.view->each_task_of_service(id, [&](const auto& task) { tasks.insert(task->id); });
   }
-  std::string fields = before ? changed_lists_member(before, after) : ",\"Reset\":true";
+  std::string fields = before ? changed_lists_field(before, after) : ",\"Reset\":true";
   if (!before || before->status != after.status) fields += ",\"Status\":" + after.status;
-  fields += rows_member("Nodes", after, changed_rows<model::Node>(before, after));
-  fields += rows_member("Services", after, services);
-  fields += rows_member("Tasks", after, tasks);
+  fields += rows_field("Nodes", after, changed_rows<model::Node>(before, after));
+  fields += rows_field("Services", after, services);
+  fields += rows_field("Tasks", after, tasks);
   if (fields.empty()) return {};
   return "{\"Time\":\"" + model::time_text(after.time) + "\"" + fields + "}\n";
 }

@@ -38,7 +38,7 @@ json services(int from, int to, int backends = 2) {
 
 Status told(Run& run, const Outcome& outcome, int64_t generation) {
   SKEP_TRY(run.ok(outcome));
-  return run.that(outcome.member("generation") == generation,
+  return run.that(outcome.field("generation") == generation,
                   fmt::format("generation {}", generation), outcome);
 }
 
@@ -147,7 +147,7 @@ Status partial_failure(Run& run) {
       balancer.apply(1, 2, json::array({lb_service(7, 1), bad, lb_service(9, 1)}));
   if (applied.status == SKEP_E_INVALID) return balancer.check_in_force(1, services(0, 1));
   SKEP_TRY(run.fails(applied, {SKEP_E_INTERNAL}));
-  const json failed = applied.member("failed");
+  const json failed = applied.field("failed");
   SKEP_TRY(run.that(
       failed.is_array() && failed.size() == 1 && failed[0].value("service", "") == "service-8",
       "service-8 alone in the detail's \"failed\"", shortened(applied.reply_text), applied));
@@ -179,7 +179,7 @@ Status no_hole(Run& run) {
     ended = driver.ended(change);
     const Outcome dumped = balancer.dump();
     SKEP_TRY(run.ok(dumped));
-    const json seen = dumped.member("services");
+    const json seen = dumped.field("services");
     SKEP_TRY(run.that(seen.size() >= kCount,
                       fmt::format("at least {} services at any moment", kCount),
                       fmt::format("{} in the middle of an apply", seen.size())));

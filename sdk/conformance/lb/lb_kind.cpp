@@ -83,7 +83,7 @@ class LbKind : public Kind {
                                       const std::vector<std::string>&) const override {
     const Outcome dumped = driver.call(lb("dump"), {{"scope", object.id}});
     const std::string difference =
-        lb_difference(object.memory.at("services"), dumped.member("services"));
+        lb_difference(object.memory.at("services"), dumped.field("services"));
     if (difference.empty()) return {};
     return {"what is in force differs from what was applied: " + difference};
   }
@@ -179,7 +179,7 @@ Status Balancer::check_in_force(int64_t generation, const json& services) {
   const int64_t told = dumped.reply.value("generation", int64_t{-1});
   SKEP_TRY(run_->that(told == generation, fmt::format("generation {} in force", generation),
                       fmt::format("it is {}", told), dumped));
-  const std::string difference = lb_difference(services, dumped.member("services"));
+  const std::string difference = lb_difference(services, dumped.field("services"));
   return run_->that(difference.empty(), "what was applied is in force", difference, dumped);
 }
 

@@ -55,7 +55,7 @@ Status unknown_things(Run& run) {
   SKEP_TRY(run.ok(driver.call(lb("endpoint_detach"), {{"scope", scope}, {"endpoint", "e1"}})));
   const Outcome cut = driver.call(lb("cut"), {{"scope", scope}, {"task", "t1"}});
   SKEP_TRY(run.ok(cut));
-  SKEP_TRY(run.that(cut.member("cut") == 0, "no flow cut", cut));
+  SKEP_TRY(run.that(cut.field("cut") == 0, "no flow cut", cut));
   SKEP_TRY(run.ok(driver.call(lb("release"), {{"scope", scope}})));
   return run.fails(balancer.dump(), {SKEP_E_NOTFOUND});
 }
@@ -65,7 +65,7 @@ Status no_drift(Run& run) {
   SKEP_TRY(run.ok(balancer.apply(0, 1, two())));
   const Outcome checked = balancer.driver().call(lb("check"), {{"scope", balancer.scope()}});
   SKEP_TRY(run.ok(checked));
-  return run.that(checked.member("drift") == json::array(), "no drift after an apply", checked);
+  return run.that(checked.field("drift") == json::array(), "no drift after an apply", checked);
 }
 
 // Whether or not the kernel kept the state, the driver accepts the full state and then a delta on

@@ -112,7 +112,7 @@ class TrafficRun {
     SKEP_TRY(tell_everything());
     SKEP_TRY(check_held_flows());
     const Outcome checked = driver_.call(lb("check"), {{"scope", bed_.scope}});
-    return run_.that(checked.member("drift") == json::array(), "no drift while traffic flows",
+    return run_.that(checked.field("drift") == json::array(), "no drift while traffic flows",
                      checked);
   }
 
@@ -369,7 +369,7 @@ Status run_traffic(Run& run, const TrafficPath& path, const TrafficCase& one) {
   SKEP_TRY(wiring_possible(run));
   SKEP_TRY_ASSIGN(Testbed bed, path.build(run, capabilities.reply));
   TrafficRun traffic(run, *driver, std::move(bed));
-  SKEP_TRY(traffic.begin(capabilities.member("protocols")));
+  SKEP_TRY(traffic.begin(capabilities.field("protocols")));
   SKEP_TRY((traffic.*one.check)());
   return run.ok(traffic.end());
 }

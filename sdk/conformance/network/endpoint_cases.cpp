@@ -31,7 +31,7 @@ Status other_endpoint_arguments(Run& run, Driver& driver, const Net& net) {
   SKEP_TRY(run.fails(driver.call(network("endpoint_create"), other), {SKEP_E_EXISTS}));
   const Outcome again = driver.call(network("endpoint_create"), one.create);
   SKEP_TRY(run.ok(again));
-  SKEP_TRY(run.that(again.member("handle") == one.handle, "the first endpoint, unchanged", again));
+  SKEP_TRY(run.that(again.field("handle") == one.handle, "the first endpoint, unchanged", again));
   return take_away(run, driver, net, {one});
 }
 
@@ -105,7 +105,7 @@ Status nulls(Run& run, Driver& driver, const Net& net) {
   }
   const Outcome again = driver.call(network("create"), request);
   SKEP_TRY(run.ok(again));
-  SKEP_TRY(run.that(again.member("handle") == net.handle, "the network as it was made", again));
+  SKEP_TRY(run.that(again.field("handle") == net.handle, "the network as it was made", again));
   json wanted = endpoint_request(driver, net, "one", 2);
   const json plain = wanted;
   wanted.emplace("address", nullptr);
@@ -161,7 +161,7 @@ Status drift(Run& run) {
   SKEP_TRY_ASSIGN(const Endpoint one, attach(run, *driver, net, "one"));
   const Outcome before = driver->call(network("check"), named(net, one));
   SKEP_TRY(run.ok(before));
-  SKEP_TRY(run.that(before.member("drift").empty(), "no drift of what was just made", before));
+  SKEP_TRY(run.that(before.field("drift").empty(), "no drift of what was just made", before));
   if (interfaces_here() == not_the_drivers) {
     SKEP_TRY(take_away(run, *driver, net, {one}));
     return run.skip("the driver has no links in the node's namespace that could be set down");
@@ -169,7 +169,7 @@ Status drift(Run& run) {
   set_new_ones_down(not_the_drivers);
   const Outcome after = driver->call(network("check"), named(net, one));
   SKEP_TRY(run.ok(after));
-  SKEP_TRY(run.that(!after.member("drift").empty(), "drift when the links were set down", after));
+  SKEP_TRY(run.that(!after.field("drift").empty(), "drift when the links were set down", after));
   return take_away(run, *driver, net, {one});
 }
 

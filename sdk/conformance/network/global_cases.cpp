@@ -49,7 +49,7 @@ Status join_network(Run& run, GlobalNode& node, size_t host) {
   node.net.id = node.net.create.at("network");
   const Outcome made = node.driver.call(network("create"), node.net.create);
   SKEP_TRY(run.ok(made));
-  node.net.handle = made.member("handle");
+  node.net.handle = made.field("handle");
   SKEP_TRY_ASSIGN(node.endpoint, attach(run, node.driver, node.net, node.name, host));
   return {};
 }
@@ -163,7 +163,7 @@ Status probe_namespaces_answer(Run& run, GlobalNode& near, GlobalNode& far) {
   const auto gets = [&](const char* answers) -> Status {
     const Outcome outcome = probe(near, far);
     SKEP_TRY(run.ok(outcome));
-    return run.that(outcome.member("answers") == json::parse(answers), answers, outcome);
+    return run.that(outcome.field("answers") == json::parse(answers), answers, outcome);
   };
   run.when("the other node has no probe namespace");
   SKEP_TRY(gets("[]"));

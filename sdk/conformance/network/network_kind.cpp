@@ -132,14 +132,14 @@ class NetworkKind : public Kind {
     const Outcome listed = driver.call(network("list"), json::object());
     SKEP_TRY(run.ok(listed));
     std::vector<std::string> ids;
-    for (const json& one : listed.member("networks")) ids.push_back(one.at("network"));
+    for (const json& one : listed.field("networks")) ids.push_back(one.at("network"));
     return ids;
   }
 
   std::vector<std::string> left_over(Run&, Driver& driver) const override {
     std::vector<std::string> found = made_here();
     const Outcome listed = driver.call(network("list"), json::object());
-    for (const json& one : listed.member("endpoints")) {
+    for (const json& one : listed.field("endpoints")) {
       found.push_back("the endpoint " + one.dump());
     }
     return found;
@@ -151,7 +151,7 @@ class NetworkKind : public Kind {
     std::vector<std::string> wrong;
     const json made = object.replies.at("endpoint_create");
     const Outcome listed = driver.call(network("list"), json::object());
-    const json endpoints = listed.member("endpoints");
+    const json endpoints = listed.field("endpoints");
     const auto here = std::ranges::count_if(endpoints, [&](const json& one) {
       return one.at("endpoint") == object.memory.at("endpoint") &&
              one.at("address") == made.at("address");
@@ -167,7 +167,7 @@ class NetworkKind : public Kind {
     std::ranges::move(interface_faults(endpoint), std::back_inserter(wrong));
     const Outcome checked = driver.call(
         network("check"), {{"network", object.id}, {"endpoint", object.memory.at("endpoint")}});
-    if (!checked.ok() || !checked.member("drift").empty()) {
+    if (!checked.ok() || !checked.field("drift").empty()) {
       wrong.push_back("check says " + described(checked));
     }
     return wrong;
@@ -226,7 +226,7 @@ Result<Net> make_network(Run& run, Driver& driver, int number, int prefix) {
   if (is_global(driver)) net.create = with_tunnel(net.create, number);
   const Outcome made = driver.call(network("create"), net.create);
   SKEP_TRY(run.ok(made));
-  net.handle = made.member("handle");
+  net.handle = made.field("handle");
   return net;
 }
 
@@ -247,12 +247,12 @@ json endpoint_request(const Driver& driver, const Net& net, const std::string& n
 Result<Endpoint> make_endpoint(Run& run, Driver& driver, const Net& net, const std::string& name,
                                size_t first_host) {
   Endpoint endpoint;
-  const size_t others = driver.call(network("list"), json::object()).member("endpoints").size();
+  const size_t others = driver.call(network("list"), json::object()).field("endpoints").size();
   endpoint.create = endpoint_request(driver, net, name, first_host + others);
   endpoint.id = endpoint.create.at("endpoint");
   const Outcome made = driver.call(network("endpoint_create"), endpoint.create);
   SKEP_TRY(run.ok(made));
-  endpoint.handle = made.member("handle");
+  endpoint.handle = made.field("handle");
   endpoint.address = made.text("address").substr(0, made.text("address").find('/'));
   endpoint.mac = made.text("mac");
   endpoint.gateway = made.text("gateway");

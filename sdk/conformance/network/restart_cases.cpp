@@ -38,7 +38,7 @@ Status keeps_addresses(Run& run, Driver& driver, const Net& net) {
   SKEP_TRY(
       run.that(one.address != two.address, "another address for another endpoint", two.address));
   const Outcome again = driver.call(network("endpoint_create"), one.create);
-  SKEP_TRY(run.that(again.ok() && again.member("handle") == one.handle, "the endpoint as it was",
+  SKEP_TRY(run.that(again.ok() && again.field("handle") == one.handle, "the endpoint as it was",
                     again));
   SKEP_TRY(run.that(reaches(two, one), "the endpoints reach each other", "they do not"));
   return take_away(run, driver, net, {one, two});
@@ -51,7 +51,7 @@ Status forgotten_endpoint(Run& run, Driver& driver, const Net& net) {
   SKEP_TRY(restart(run, driver, {net}, {one}));
   const Outcome listed = driver.call(network("list"), json::object());
   SKEP_TRY(run.ok(listed));
-  const json endpoints = listed.member("endpoints");
+  const json endpoints = listed.field("endpoints");
   const bool kept = std::ranges::any_of(
       endpoints, [&](const json& each) { return each.at("endpoint") == two.id; });
   const bool there = interface_faults(two).empty();

@@ -82,7 +82,7 @@ Status controller_changes(Run& run) {
   request["cluster"] = true;
   const Outcome again = next->call(volume("create"), request);
   SKEP_TRY(
-      run.that(again.ok() && again.member("handle") == use.handle(), "the same handle", again));
+      run.that(again.ok() && again.field("handle") == use.handle(), "the same handle", again));
   return ends_intact(run, use);
 }
 
@@ -182,10 +182,10 @@ Status grows(Run& run) {
   SKEP_TRY(put_to_use(use));
   const Outcome before = use.call("expand", {{"capacity_bytes", 1}});
   SKEP_TRY(run.ok(before));
-  const json room = use.call("usage").member("available_bytes");
+  const json room = use.call("usage").field("available_bytes");
   const int64_t wanted = before.reply.value("capacity_bytes", int64_t{0}) + kMoreBytes;
   const Outcome grown = use.call("expand", {{"capacity_bytes", wanted}});
-  SKEP_TRY(run.that(grown.ok() && grown.member("capacity_bytes") >= wanted,
+  SKEP_TRY(run.that(grown.ok() && grown.field("capacity_bytes") >= wanted,
                     fmt::format("at least {} bytes", wanted), grown));
   for (const int64_t bytes : {wanted, wanted - kMoreBytes})
     SKEP_TRY(run.same(grown, use.call("expand", {{"capacity_bytes", bytes}})));
@@ -195,7 +195,7 @@ Status grows(Run& run) {
   SKEP_TRY(run.ok(use.publish("c1", {})));
   const Outcome usage = use.call("usage");
   SKEP_TRY(run.that(
-      !room.is_number() || usage.member("available_bytes") > room.get<int64_t>() + kMoreBytes / 2,
+      !room.is_number() || usage.field("available_bytes") > room.get<int64_t>() + kMoreBytes / 2,
       "much more room than " + room.dump(), usage));
   return ends_intact(run, use);
 }

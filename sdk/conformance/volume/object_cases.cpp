@@ -57,7 +57,7 @@ Status get_and_list_agree(Run& run) {
   const Outcome got = use.driver().call(volume("get"), {{"volume", use.name()}});
   SKEP_TRY(run.ok(got));
   SKEP_TRY(run.that(got.text("volume") == use.name(), "the volume's own name", got));
-  SKEP_TRY(run.that(got.member("handle") == use.handle(),
+  SKEP_TRY(run.that(got.field("handle") == use.handle(),
                     "the handle that create gave: " + use.handle().dump(), got));
   const json wanted = volume_create(run, use.name()).value("options", json::object());
   SKEP_TRY(run.that(got.reply.value("options", wanted) == wanted,
@@ -65,11 +65,11 @@ Status get_and_list_agree(Run& run) {
   if (is_single_node(use.driver())) return {};
   const Outcome listed = use.driver().call(volume("list"), json::object());
   SKEP_TRY(run.ok(listed));
-  const json volumes = listed.member("volumes");
+  const json volumes = listed.field("volumes");
   const auto found = std::ranges::find_if(
       volumes, [&](const json& one) { return one.value("volume", "") == use.name(); });
   SKEP_TRY(run.that(found != volumes.end(), "the volume in the list", listed));
-  return run.that(found->at("handle") == got.member("handle"), "the same handle as get's",
+  return run.that(found->at("handle") == got.field("handle"), "the same handle as get's",
                   found->dump(), listed);
 }
 
@@ -92,7 +92,7 @@ Status pages(Run& run) {
   for (int page = 0; page < 10 * kStay; ++page) {
     const Outcome listed = driver->call(volume("list"), request);
     SKEP_TRY(run.ok(listed));
-    const json volumes = listed.member("volumes");
+    const json volumes = listed.field("volumes");
     SKEP_TRY(run.that(volumes.size() <= kMost, fmt::format("at most {} volumes", kMost),
                       fmt::format("{}", volumes.size()), listed));
     for (const json& one : volumes) ++seen[one.at("volume").get<std::string>()];
@@ -163,7 +163,7 @@ Status secrets_are_kept(Run& run) {
   std::vector<Outcome> outcomes{driver->call(volume("create"), create),
                                 driver->call(volume("create"), refused)};
   SKEP_TRY(run.ok(outcomes[0]));
-  VolumeUse use(run, *driver, create, outcomes[0].member("handle"));
+  VolumeUse use(run, *driver, create, outcomes[0].field("handle"));
   outcomes.push_back(use.publish("c1", {}, {{"secrets", create["secrets"]}}));
   SKEP_TRY(run.ok(outcomes[2]));
   for (const std::string_view read : {"get", "list", "mounts", "usage"}) {
@@ -197,7 +197,7 @@ Status names_stay_inside(Run& run) {
     const Outcome made = driver->call(volume("create"), volume_create(run, name));
     SKEP_TRY(run.that(made.ok() || made.status == SKEP_E_INVALID, "success or INVALID", made));
     if (made.ok()) {
-      VolumeUse use(run, *driver, volume_create(run, name), made.member("handle"));
+      VolumeUse use(run, *driver, volume_create(run, name), made.field("handle"));
       SKEP_TRY(run.ok(use.publish("c1", {})));
     }
     for (const auto& place : {run.scratch(), driver->folder()}) {

@@ -151,7 +151,7 @@ Status sharing(Run& run, const std::string& word) {
   const Outcome made = driver->call(volume("create"), request);
   if (!has) return run.fails(made, {SKEP_E_UNIMPLEMENTED});
   SKEP_TRY(run.ok(made));
-  VolumeUse use(run, *driver, request, made.member("handle"));
+  VolumeUse use(run, *driver, request, made.field("handle"));
   const bool readers_only = word == "readonly";
   SKEP_TRY(run.ok(use.publish("c1", {}, {{"read_only", readers_only}})));
   SKEP_TRY(run.ok(use.publish("c1", {}, {{"read_only", readers_only}})));  // a retry

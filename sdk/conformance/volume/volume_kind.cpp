@@ -135,7 +135,7 @@ class VolumeKind : public Kind {
     const Outcome listed = driver.call(volume("list"), json::object());
     SKEP_TRY(run.ok(listed));
     std::vector<std::string> ids;
-    for (const json& one : listed.member("volumes")) {
+    for (const json& one : listed.field("volumes")) {
       const std::string id = one.at("volume").get<std::string>();
       if (id.starts_with("kit-" + run.unique())) ids.push_back(id);
     }
@@ -154,7 +154,7 @@ class VolumeKind : public Kind {
     std::vector<std::string> found;
     const std::string ours = "kit-" + run.unique();
     const Outcome mounts = driver.call(volume("mounts"), json::object());
-    for (const json& one : mounts.member("mounts")) {
+    for (const json& one : mounts.field("mounts")) {
       if (one.at("volume").get<std::string>().starts_with(ours)) {
         found.push_back("mounts reports " + one.dump());
       }
@@ -221,7 +221,7 @@ json volume_create(const Run& run, const std::string& name) {
 }
 
 json cluster_capabilities(Driver& driver) {
-  const json cluster = driver.call(base("capabilities"), json::object()).member("cluster");
+  const json cluster = driver.call(base("capabilities"), json::object()).field("cluster");
   return cluster.is_object() ? cluster : json::object();
 }
 

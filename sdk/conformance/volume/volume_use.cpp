@@ -38,7 +38,7 @@ Result<VolumeUse> VolumeUse::create_with(Run& run, const std::string& suffix, bo
   if (cluster) request["cluster"] = true;
   const Outcome made = run.driver().call(volume("create"), request);
   SKEP_TRY(run.ok(made));
-  return VolumeUse(run, run.driver(), request, made.member("handle"));
+  return VolumeUse(run, run.driver(), request, made.field("handle"));
 }
 
 Outcome VolumeUse::call(std::string_view operation, const json& more) {
@@ -136,7 +136,7 @@ Status VolumeUse::check_reported_mounted(const std::string& path, bool mounted) 
   const Outcome told = driver_->call(volume("mounts"), json::object());
   SKEP_TRY(run_->ok(told));
   int count = 0;
-  for (const json& one : told.member("mounts")) {
+  for (const json& one : told.field("mounts")) {
     if (one.value("volume", "") == name_ && one.value("path", "") == path) ++count;
   }
   return run_->that(count == (mounted ? 1 : 0),

@@ -33,7 +33,7 @@ struct Scope {
 
 class NullBalancer final : public BalancerDriver {
  public:
-  void configure(const Members& config, const Place&) override {
+  void configure(const Fields& config, const Place&) override {
     max_backends_ = config.integer_within("max_backends", 1024, 1, 65536);
   }
 

@@ -183,7 +183,7 @@ std::string mac_of(uint32_t address) {
 
 class Bridges : public NetworkDriver {
  public:
-  void configure(const Members& config, const Place& place) override {
+  void configure(const Fields& config, const Place& place) override {
     ip_.wait_for_older(place.run_dir);
     subnet_ = Ipv4Subnet::read(config.text("subnet", "172.31.0.0/24"), "config.subnet").text();
     mtu_ = config.integer_within("mtu", 1500, 576, 65535);
@@ -351,7 +351,7 @@ class Bridges : public NetworkDriver {
   // Recreates a bridge that was lost in a reboot. An endpoint rejoins when the host asks.
   void restore(const RestoreNetworkObject& request) override {
     if (!request.handle.is_object()) throw Failure(SKEP_E_NOTFOUND, "there is no " + request.id);
-    const Members handle(request.handle, "handle");
+    const Fields handle(request.handle, "handle");
     if (handle.integer("version") != 1) {
       throw Failure(SKEP_E_PRECONDITION, "the handle is of another version of this driver");
     }

@@ -45,7 +45,7 @@ struct driver {
 
 /* Checks the arguments of create. *options is {} or points into the request. */
 static skep_status check_arguments(const cJSON* request, const cJSON** options, skep_failure* why) {
-  const cJSON* sharing = skep_member(request, "sharing");
+  const cJSON* sharing = skep_field(request, "sharing");
   if (sharing != NULL && !cJSON_IsString(sharing)) {
     return skep_fail(why, SKEP_E_INVALID, "\"sharing\" must be text");
   }
@@ -53,11 +53,11 @@ static skep_status check_arguments(const cJSON* request, const cJSON** options, 
     return skep_fail(why, SKEP_E_UNIMPLEMENTED,
                      "this driver has no volumes with the sharing \"%.64s\"", sharing->valuestring);
   }
-  if (skep_member(request, "capacity_bytes") != NULL) {
+  if (skep_field(request, "capacity_bytes") != NULL) {
     return skep_fail(why, SKEP_E_INVALID,
                      "\"capacity_bytes\": this driver can't limit a volume's size");
   }
-  *options = skep_member(request, "options");
+  *options = skep_field(request, "options");
   if (*options == NULL) return SKEP_OK;
   if (!cJSON_IsObject(*options))
     return skep_fail(why, SKEP_E_INVALID, "\"options\" must be an object");
@@ -235,7 +235,7 @@ static skep_status create(struct driver* self, const cJSON* request, cJSON* repl
   } else if (errno != ENOENT) {
     status = skep_fail_errno(why, volume);
   } else {
-    const cJSON* mode = skep_member(asked, "mode");
+    const cJSON* mode = skep_field(asked, "mode");
     char* text = cJSON_PrintUnformatted(asked);
     status = text == NULL
                  ? skep_fail(why, SKEP_E_EXHAUSTED, "out of memory")
@@ -289,8 +289,8 @@ static int by_name(const struct dirent** a, const struct dirent** b) {
 /* Sorted by name. The token is the last name returned, so concurrent changes don't shift pages. */
 static skep_status list(struct driver* self, const cJSON* request, cJSON* reply,
                         skep_failure* why) {
-  const cJSON* max = skep_member(request, "max");
-  const cJSON* token = skep_member(request, "token");
+  const cJSON* max = skep_field(request, "max");
+  const cJSON* token = skep_field(request, "token");
   if (max != NULL && (!cJSON_IsNumber(max) || max->valuedouble < 1)) {
     return skep_fail(why, SKEP_E_INVALID, "\"max\" must be a number and at least 1");
   }
@@ -394,10 +394,10 @@ static skep_status configure(struct driver* self, const cJSON* request, cJSON* r
                              skep_failure* why) {
   (void)reply;
   const char* root;
-  const cJSON* config = skep_member(request, "config");
+  const cJSON* config = skep_field(request, "config");
   if (!cJSON_IsObject(config))
     return skep_fail(why, SKEP_E_INVALID, "\"config\" must be an object");
-  const skep_status status = skep_member(config, "root") != NULL
+  const skep_status status = skep_field(config, "root") != NULL
                                  ? skep_text(config, "root", &root, why)
                                  : skep_text(request, "data_dir", &root, why);
   if (status != SKEP_OK) return status;
@@ -433,7 +433,7 @@ static skep_status restore(struct driver* self, const cJSON* request, cJSON* rep
   skep_status status = skep_file_name(request, "id", &volume, why);
   if (status != SKEP_OK) return status;
   if (access(below(self, "", volume, "/data").text, F_OK) != 0) return not_found(why, volume);
-  if (skep_member(request, "holders") == NULL) return SKEP_OK;
+  if (skep_field(request, "holders") == NULL) return SKEP_OK;
   status = skep_texts(request, "holders", &holders, why);
   if (status == SKEP_OK) set_holders(self, volume, holders, NULL);
   return status;

@@ -21,7 +21,7 @@ constexpr const char* config_schema = R"({
 
 class Folders final : public VolumeDriver {
  public:
-  void configure(const Members& config, const Place& place) override {
+  void configure(const Fields& config, const Place& place) override {
     root_ = config.text("root", place.data_dir);
     if (!root_.is_absolute()) throw Failure(SKEP_E_INVALID, "\"config.root\" must be absolute");
     fs::create_directories(root_);

@@ -38,7 +38,7 @@ struct Scope {
 
 class Balancer final : public BalancerDriver {
  public:
-  void configure(const skep::sdk::Members&, const skep::sdk::Place& place) override {
+  void configure(const skep::sdk::Fields&, const skep::sdk::Place& place) override {
     notes_ = place.data_dir + "/generations";
     std::ifstream notes(notes_);
     int64_t generation = 0;

@@ -20,7 +20,7 @@ using namespace skep::sdk;
 
 class Disks : public VolumeDriver {
  public:
-  void configure(const Members&, const Place& place) override {
+  void configure(const Fields&, const Place& place) override {
     node_ = place.run_dir;
     store_ = node_.parent_path().parent_path() / "store";
     if (fs::create_directory(store_)) fs::create_symlink(".", store_ / "network");

@@ -25,7 +25,7 @@ namespace {
 
 class Networks final : public Bridges {
  public:
-  void configure(const Members& config, const Place& place) override {
+  void configure(const Fields& config, const Place& place) override {
     Bridges::configure(config, place);
     if (wrong("sweeps-before-restore-done")) Bridges::restore_done({});
   }

@@ -22,7 +22,7 @@
 #include <string>
 #include <vector>
 
-#include "skep/cpp/members.hpp"
+#include "skep/cpp/fields.hpp"
 #include "tests/unit/runner.hpp"
 #include "tests/unit/sdk/fake_host.hpp"
 #include "tests/unit/skip.hpp"

@@ -17,7 +17,7 @@ using skep::host::Interface;
 using skep::host::Operation;
 
 // A request's required fields, following references.
-std::vector<std::string> required_members(const ordered_json& file, ordered_json request) {
+std::vector<std::string> required_fields(const ordered_json& file, ordered_json request) {
   if (request.contains("$ref")) {
     const std::string target = request.at("$ref");
     request = file.at("definitions").at(target.substr(target.rfind('/') + 1));
@@ -46,7 +46,7 @@ TEST_CASE(
       CHECK(published.key() == std::string(operation.name));
       CHECK(published->contains("item") == (operation.effect == Effect::streams));
       if (!operation.key.empty()) {
-        const auto fields = required_members(file, published->at("request"));
+        const auto fields = required_fields(file, published->at("request"));
         CHECK(std::count(fields.begin(), fields.end(), operation.key) > 0);
       }
       ++published;

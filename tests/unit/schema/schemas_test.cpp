@@ -1,7 +1,7 @@
 // Tests that the schema files are complete, described, and the same in the program as on disk.
 // SPDX-License-Identifier: Apache-2.0
-#include "sdk/schema/schemas.hpp"
 #include "sdk/os/files.hpp"
+#include "sdk/schema/schemas.hpp"
 
 #include <algorithm>
 #include <catch2/catch.hpp>
@@ -25,7 +25,7 @@ const std::set<std::string> codes = {"INVALID",       "NOTFOUND",     "EXISTS", 
                                      "UNIMPLEMENTED", "CANCELLED",    "DEADLINE",  "INTERNAL"};
 
 // Every field under "properties" must have a description, directly or through a reference.
-void look_at_members(const json& schema, const json& definitions, const std::string& where,
+void look_at_fields(const json& schema, const json& definitions, const std::string& where,
                      std::vector<std::string>& undescribed) {
   if (schema.is_object() && schema.contains("properties")) {
     for (const auto& [name, member] : schema.at("properties").items()) {
@@ -39,7 +39,7 @@ void look_at_members(const json& schema, const json& definitions, const std::str
   }
   if (schema.is_structured()) {
     for (const auto& [name, below] : schema.items()) {
-      look_at_members(below, definitions, where + "/" + name, undescribed);
+      look_at_fields(below, definitions, where + "/" + name, undescribed);
     }
   }
 }
@@ -70,7 +70,7 @@ TEST_CASE("every field is described and every operation says what it does") {
     CHECK(file.at("interface") == schema.interface);
     CHECK(file.at("$schema") == "http://json-schema.org/draft-07/schema#");
     std::vector<std::string> undescribed;
-    look_at_members(file, file.at("definitions"), "", undescribed);
+    look_at_fields(file, file.at("definitions"), "", undescribed);
     CHECK(undescribed == std::vector<std::string>());
     for (const auto& [name, operation] : file.at("operations").items()) {
       INFO(name);

@@ -18,7 +18,7 @@ class Obedient final : public VolumeDriver {
   int64_t figure = 0;
   bool refuse_config = false;
 
-  void configure(const Members& config, const Place& where) override {
+  void configure(const Fields& config, const Place& where) override {
     if (refuse_config) throw Failure(SKEP_E_UNAVAILABLE, "not today");
     figure = config.integer_within("figure", 3, 1, 9);
     place = where;
@@ -41,7 +41,7 @@ class Rich final : public VolumeDriver {
   std::string publish(const PublishVolume&) override { return "/p"; }
   int64_t expand(const ExpandVolume& request) override { return request.capacity_bytes; }
   void detach(const DetachVolume&) override {}
-  void reconfigure(const Members&) override {}
+  void reconfigure(const Fields&) override {}
 };
 
 // Drops its operation while unwinding from an exception that it catches itself.

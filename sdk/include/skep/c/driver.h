@@ -110,7 +110,7 @@ static inline skep_status skep_wanted(const skep_driver* self, skep_failure* why
 /* ---- reading a request ---- */
 
 /* The member, or NULL; null counts as absent. */
-static inline const cJSON* skep_member(const cJSON* object, const char* name) {
+static inline const cJSON* skep_field(const cJSON* object, const char* name) {
   const cJSON* found = cJSON_GetObjectItemCaseSensitive(object, name);
   return cJSON_IsNull(found) ? NULL : found;
 }
@@ -119,7 +119,7 @@ static inline const cJSON* skep_member(const cJSON* object, const char* name) {
 static inline skep_status skep_text(const cJSON* object, const char* name, const char** text,
                                     skep_failure* why) {
   *text = ""; /* always set: a caller may read it before checking the status */
-  const cJSON* found = skep_member(object, name);
+  const cJSON* found = skep_field(object, name);
   if (found == NULL) return skep_fail(why, SKEP_E_INVALID, "\"%s\" is missing", name);
   if (!cJSON_IsString(found)) return skep_fail(why, SKEP_E_INVALID, "\"%s\" must be text", name);
   *text = found->valuestring;
@@ -157,7 +157,7 @@ static inline skep_status skep_file_name(const cJSON* object, const char* name, 
  * absent. */
 static inline skep_status skep_integer(const cJSON* object, const char* name, int64_t lowest,
                                        int64_t highest, int64_t* number, skep_failure* why) {
-  const cJSON* found = skep_member(object, name);
+  const cJSON* found = skep_field(object, name);
   if (found == NULL) return SKEP_OK;
   const double value = cJSON_IsNumber(found) ? found->valuedouble : (double)lowest - 1;
   if (value >= (double)lowest && value <= (double)highest && (double)(int64_t)value == value) {
@@ -171,7 +171,7 @@ static inline skep_status skep_integer(const cJSON* object, const char* name, in
 /* A required list of strings. */
 static inline skep_status skep_texts(const cJSON* object, const char* name, const cJSON** list,
                                      skep_failure* why) {
-  *list = skep_member(object, name);
+  *list = skep_field(object, name);
   if (*list == NULL) return skep_fail(why, SKEP_E_INVALID, "\"%s\" is missing", name);
   if (!cJSON_IsArray(*list)) return skep_fail(why, SKEP_E_INVALID, "\"%s\" must be a list", name);
   const cJSON* entry;

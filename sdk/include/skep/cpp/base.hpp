@@ -21,7 +21,7 @@
 #include <vector>
 
 #include "skep/cpp/driver.hpp"
-#include "skep/cpp/members.hpp"
+#include "skep/cpp/fields.hpp"
 
 namespace skep::sdk {
 
@@ -48,7 +48,7 @@ class BaseDriver : public Driver {
  public:
   // Called once, before everything else. If `config` is wrong, throw Failure(SKEP_E_INVALID) and
   // name the field. PluginOptions describes `config` and the schema that the host applies to it.
-  virtual void configure(const Members& config, const Place& place) {
+  virtual void configure(const Fields& config, const Place& place) {
     (void)config;
     (void)place;
   }
@@ -59,7 +59,7 @@ class BaseDriver : public Driver {
   virtual void restore_done(const std::vector<std::string>& ids) { (void)ids; }
   virtual void shutdown() {}
   // Optional. If the change needs a restart, fail with SKEP_E_PRECONDITION and change nothing.
-  virtual void reconfigure(const Members& config) {
+  virtual void reconfigure(const Fields& config) {
     (void)config;
     throw Failure(SKEP_E_UNIMPLEMENTED, "this driver is reconfigured by a restart");
   }
@@ -84,7 +84,7 @@ class BaseDriver : public Driver {
     throw Failure(SKEP_E_UNIMPLEMENTED, "this driver does not implement this operation");
   }
   virtual json capabilities_document() = 0;
-  virtual void restore_object(const Members& object) = 0;
+  virtual void restore_object(const Fields& object) = 0;
 
   // The wrapper if the driver class overrides the method of its kind's base class; otherwise NULL.
   template <auto Own, auto Inherited, auto Wrapper>
@@ -110,11 +110,11 @@ class BaseDriver : public Driver {
  private:
   json call_capabilities(const json&) { return capabilities_document(); }
   json call_configure(const json& request) {
-    const Members members(request);
+    const Fields members(request);
     members.with({"config", "run_dir", "data_dir"});
     const Place place = {members.text("run_dir", ""), members.text("data_dir", ""),
                          members.text("plugin_dir", ""), members.text("node", "")};
-    const Members config = members.object("config");
+    const Fields config = members.object("config");
     const std::scoped_lock lock(configuring_);
     // A retry after the first reply was lost.
     if (configured_ && request == configured_with_) return json::object();
@@ -134,12 +134,12 @@ class BaseDriver : public Driver {
   }
   json call_restore(const json& request) {
     check_in_service();
-    restore_object(Members(request));
+    restore_object(Fields(request));
     return json::object();
   }
   json call_restore_done(const json& request) {
     check_in_service();
-    const std::vector<std::string> ids = Members(request).with({"ids"}).ids("ids");
+    const std::vector<std::string> ids = Fields(request).with({"ids"}).ids("ids");
     restore_done(ids);
     return json::object();
   }
@@ -149,7 +149,7 @@ class BaseDriver : public Driver {
   }
   json call_reconfigure(const json& request) {
     check_in_service();
-    reconfigure(Members(request).with({"config"}).object("config"));
+    reconfigure(Fields(request).with({"config"}).object("config"));
     return json::object();
   }
 

@@ -55,7 +55,7 @@ class BalancerDriver : public BalancerOperations {
   virtual void restore(const std::string& scope) { (void)scope; }
 
  private:
-  void restore_object(const Members& object) override { restore(object.id("id")); }
+  void restore_object(const Fields& object) override { restore(object.id("id")); }
   LbState serve_dump(const std::string& scope) final { return in_force(scope); }
   LbStats serve_stats(const std::string& scope) final { return {stats(scope), table_stats(scope)}; }
   void serve_release(const std::string& scope) final {

@@ -99,7 +99,7 @@ class NetworkDriver : public NetworkOperations {
   virtual void restore(const RestoreNetworkObject& request) = 0;
 
  private:
-  void restore_object(const Members& object) override {
+  void restore_object(const Fields& object) override {
     restore({object.id("id"), object.any("handle")});
   }
   void serve_remove(const std::string& network) final {

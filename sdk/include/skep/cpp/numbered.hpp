@@ -11,7 +11,7 @@
 #include <utility>
 #include <vector>
 
-#include "skep/cpp/members.hpp"
+#include "skep/cpp/fields.hpp"
 
 namespace skep::sdk {
 
@@ -51,7 +51,7 @@ class Pages {
   // Parses a request, using `read` for each entry. Calls `apply` once the change is complete.
   // Returns the reply.
   template <class Read, class Act>
-  json take(const std::string& scope, const Members& members, Read read, Act apply) {
+  json take(const std::string& scope, const Fields& members, Read read, Act apply) {
     constexpr int64_t most = std::numeric_limits<int64_t>::max();
     Apply<Entry> change = {scope, members.integer_within("base_generation", 0, most),
                            members.integer_within("generation", 1, most),

@@ -134,7 +134,7 @@ class VolumeDriver : public VolumeOperations {
     }
   }
 
-  void restore_object(const Members& object) override {
+  void restore_object(const Fields& object) override {
     const RestoreVolume request = {object.id("id"), object.any("handle"), object.ids("holders")};
     restore(request);
     set_holders(request.volume, request.holders);

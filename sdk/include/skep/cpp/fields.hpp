@@ -134,7 +134,7 @@ class Value {
   }
 
  private:
-  friend class Members;
+  friend class Fields;
 
   // 32 for an IPv4 address, 128 for an IPv6 address, and 0 for any other text.
   static int address_bits(const std::string& address) {
@@ -176,13 +176,13 @@ class Value {
 };
 
 // One JSON object, borrowed. Null counts as {}.
-class Members {
+class Fields {
  public:
-  explicit Members(Value value) : object_(std::move(value)) {
+  explicit Fields(Value value) : object_(std::move(value)) {
     object_.need_type(document().is_object() || document().is_null(), "an object");
   }
   // `value` is the JSON at `path`.
-  explicit Members(const json& value, std::string path = "") : Members(Value(value, std::move(path))) {}
+  explicit Fields(const json& value, std::string path = "") : Fields(Value(value, std::move(path))) {}
 
   const json& document() const noexcept { return object_.value_; }
   // Any JSON; null when absent. Borrowed from this document.
@@ -200,7 +200,7 @@ class Members {
   }
   // Throws if one of these fields is missing. Use it for lists and objects, whose readers below
   // return {} when absent.
-  const Members& with(std::initializer_list<std::string_view> names) const {
+  const Fields& with(std::initializer_list<std::string_view> names) const {
     for (const std::string_view name : names) (void)at(name);
     return *this;
   }
@@ -234,10 +234,10 @@ class Members {
   auto list(std::string_view name, Read&& read) const {
     return has(name) ? at(name).list(read) : std::vector<decltype(read(object_))>();
   }
-  // A list of objects, each converted by read(Members).
+  // A list of objects, each converted by read(Fields).
   template <class Read>
   auto objects(std::string_view name, Read&& read) const {
-    return list(name, [&read](const Value& entry) { return read(Members(entry)); });
+    return list(name, [&read](const Value& entry) { return read(Fields(entry)); });
   }
   std::vector<std::string> texts(std::string_view name) const {
     return list(name, [](const Value& entry) { return entry.text(); });
@@ -247,9 +247,9 @@ class Members {
   }
   TextMap text_map(std::string_view name) const { return has(name) ? at(name).text_map() : TextMap(); }
   // A nested object. Borrowed from this document.
-  Members object(std::string_view name) const {
+  Fields object(std::string_view name) const {
     static const json nothing = json::object();
-    return Members(object_.below(name, has(name) ? any(name) : nothing));
+    return Fields(object_.below(name, has(name) ? any(name) : nothing));
   }
 
  private:
