@@ -428,7 +428,7 @@ class Console {
     }
     const uint64_t number =
         driver_->begin_text(*called.operation, called.request,
-                            {.deadline_ms = options_.deadline_ms, .patience_ms = kForEverMs});
+                            {.deadline_ms = options_.deadline_ms, .timeout_ms = kForEverMs});
     const bool was_cancelled = follow(number, *called.operation);
     const Outcome outcome = driver_->wait(number, 0);
     show_new_output();

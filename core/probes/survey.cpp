@@ -204,7 +204,7 @@ std::vector<Fault> Survey::faults() const {
 
 bool Survey::cut_off() const {
   const auto is_lost = [](const auto& one) { return one.second.lasting && one.second.silent(); };
-  const uint32_t rounds = answered_in_ == 0 ? kRoundsToConfirm : kRoundsOfPatience;
+  const uint32_t rounds = answered_in_ == 0 ? kRoundsToConfirm : kTimeoutRounds;
   return unanswered_rounds_ >= rounds && std::ranges::any_of(peers_, is_lost);
 }
 

@@ -39,7 +39,7 @@ inline constexpr uint32_t kRoundsToConfirm = 6;
 inline constexpr uint32_t kRoundsOfOverlap = 15;
 // A tunnel that has worked counts as cut off only after this many unanswered rounds: all other
 // nodes may have died together, and the leader then takes 13 s to mark them down.
-inline constexpr uint32_t kRoundsOfPatience = 20;
+inline constexpr uint32_t kTimeoutRounds = 20;
 
 struct Answer {
   model::NodeId node;

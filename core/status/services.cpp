@@ -21,7 +21,7 @@ using model::Task;
 using model::TaskState;
 
 // A task may take this long for one step of its start, such as a pull, before that is a problem.
-constexpr std::chrono::minutes kStepPatience{1};
+constexpr std::chrono::minutes kStepTimeout{1};
 // A slot whose tasks have failed so often within this time keeps failing, even while one runs.
 constexpr size_t kFailuresOfALoop = 2;
 constexpr std::chrono::minutes kFailureMemory{5};
@@ -152,7 +152,7 @@ Reason failure_of(const store::View& view, const Task& task) {
 // problem at once.
 bool is_brief_wait(const model::Service& service, model::WallTime since, model::WallTime now) {
   return service.wait && service.wait->reason == model::DependencyWait::Reason::not_ready &&
-         now - since < kStepPatience;
+         now - since < kStepTimeout;
 }
 
 // Why the slot's task doesn't run. Nullopt while the slot is only starting, or is done.
@@ -168,14 +168,14 @@ std::optional<Reason> reason_of(const store::View& view, const model::Service& s
     return std::nullopt;
   if (task && !task->status.error.empty()) return Reason{explain_error(view, *task)};
   // A failure from long before the task was made explains nothing.
-  if (story.failed && (!task || task->meta.created_at - changed_at(*story.failed) < kStepPatience))
+  if (story.failed && (!task || task->meta.created_at - changed_at(*story.failed) < kStepTimeout))
     return failure_of(view, *story.failed);
   if (story.has_completed && (!task || task->start_at > now)) return std::nullopt;
   if (!task) return Reason{"a task was stopped, and the restart policy allows no new one"};
   // The ended task itself may be gone, because the cluster may keep no history.
   if (task->start_at > now && !task->made_for.rollout && !task->start_after)
     return Reason{"a task has ended, and waits for its restart"};
-  if (!node || now - std::max(changed_at(*task), task->start_at) < kStepPatience)
+  if (!node || now - std::max(changed_at(*task), task->start_at) < kStepTimeout)
     return std::nullopt;
   if (task->status.state == TaskState::ready) return std::nullopt;  // it waits to be released
   if (task->status.state == TaskState::starting && task->status.health_checked)

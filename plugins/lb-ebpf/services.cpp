@@ -212,7 +212,7 @@ std::vector<sdk::LbFailedService> Services::apply(const sdk::LbApply& request, c
   }
   for (const std::string& service : gone) remove(service);
   if (step == sdk::LbApply::Step::replace) {
-    for (const frontend_key& key : stray_frontends()) maps_.frontends.erase(key);
+    for (const frontend_key& key : orphan_frontends()) maps_.frontends.erase(key);
   }
   if (scope_ == kIngressScope) {
     std::map<uint64_t, uint64_t> targets = all_targets();
@@ -329,7 +329,7 @@ std::optional<std::string> Services::damaged_map(const Entries& entries) const {
   return std::nullopt;
 }
 
-std::vector<frontend_key> Services::stray_frontends() const {
+std::vector<frontend_key> Services::orphan_frontends() const {
   std::set<std::tuple<uint32_t, uint16_t, uint16_t>> wanted;
   for (const auto& [id, entries] : services_) {
     for (const auto& [key, value] : entries.frontends)
@@ -360,7 +360,7 @@ std::vector<std::string> Services::drift() const {
   }
   if (scope_ == kIngressScope && maps_.targets.entries() != targets_)
     sentences.push_back("map skep_targets was changed");
-  for (const frontend_key& key : stray_frontends()) {
+  for (const frontend_key& key : orphan_frontends()) {
     std::array<char, INET_ADDRSTRLEN> text{};
     const std::string address = inet_ntop(AF_INET, &key.address, text.data(), text.size());
     sentences.push_back("entry " + address + ":" + std::to_string(ntohs(key.port)) +

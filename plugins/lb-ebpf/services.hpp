@@ -90,7 +90,7 @@ class Services {
   std::optional<std::string> damaged_map(const Entries& entries) const;
   // This scope's frontends that belong to no service. Orphaned pages and backends are never looked
   // up.
-  std::vector<frontend_key> stray_frontends() const;
+  std::vector<frontend_key> orphan_frontends() const;
 
   const std::string scope_;
   SharedMaps& maps_;

@@ -218,7 +218,7 @@ class BridgeDriver : public sdk::Driver {
   void plug_in(const EndpointEntry& endpoint);
   // The node's permanent neighbour (ARP) entry for the endpoint.
   net::StaticEntry neighbour_of(const EndpointEntry& endpoint);
-  void remove_stray_neighbours();  // under shape_
+  void remove_orphan_neighbours();  // under shape_
 
   std::unique_ptr<Node> node_;  // set once, by configure
   std::mutex shape_;
@@ -365,7 +365,7 @@ net::StaticEntry BridgeDriver::neighbour_of(const EndpointEntry& endpoint) {
   return {bridge ? bridge->index : 0, to_text(endpoint.address), endpoint.mac};
 }
 
-void BridgeDriver::remove_stray_neighbours() {
+void BridgeDriver::remove_orphan_neighbours() {
   std::set<int> bridges;
   for (const LinkInfo& bridge : node().netlink.own_bridges()) bridges.insert(bridge.index);
   // Read the entries before the endpoints, so that the entry of an endpoint that joins meanwhile
@@ -616,7 +616,7 @@ json BridgeDriver::restore_done(const json& request) {
     log(SKEP_LOG_INFO, "bridge " + bridge.name + " belongs to no network and is removed");
     remove_bridge(bridge);
   }
-  remove_stray_neighbours();
+  remove_orphan_neighbours();
   apply_firewall();
   return json::object();
 }

@@ -73,7 +73,7 @@ skep_add_plugin(runtime-containerd
   cgroup.cpp config.cpp container_create.cpp containers.cpp driver.cpp exec.cpp image_store.cpp
   images.cpp leases.cpp monitor.cpp oci_spec.cpp pending.cpp populate.cpp
   populate_record.cpp record.cpp registries.cpp registry_client.cpp
-  registry_hosts.cpp rpc.cpp seccomp.cpp seccomp_default.cpp strays.cpp sweep.cpp text.cpp user.cpp
+  registry_hosts.cpp rpc.cpp seccomp.cpp seccomp_default.cpp orphans.cpp sweep.cpp text.cpp user.cpp
   blobs.cpp image_archive.cpp image_documents.cpp transfers.cpp)
 skep_warnings(runtime-containerd)
 target_include_directories(runtime-containerd PRIVATE ${CMAKE_SOURCE_DIR} ${CMAKE_CURRENT_SOURCE_DIR}/..)

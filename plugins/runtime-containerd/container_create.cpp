@@ -5,7 +5,7 @@
 // Note that containerd keeps working after its client is killed. When it notices, it removes the
 // unfinished task, which takes time. So the next create with the same id may run into leftovers
 // that are still being removed, and sometimes into a shim that containerd has lost track of
-// (strays.hpp). Create waits for both.
+// (orphans.hpp). Create waits for both.
 // SPDX-License-Identifier: Apache-2.0
 #include <google/protobuf/empty.pb.h>
 #include <sys/stat.h>
@@ -22,8 +22,8 @@
 #include "runtime-containerd/bind_sources.hpp"
 #include "runtime-containerd/containers.hpp"
 #include "runtime-containerd/oci_spec.hpp"
+#include "runtime-containerd/orphans.hpp"
 #include "runtime-containerd/populate.hpp"
-#include "runtime-containerd/strays.hpp"
 #include "runtime-containerd/text.hpp"
 #include "runtime-containerd/user.hpp"
 #include "sdk/os/files.hpp"
@@ -44,7 +44,7 @@ namespace {
 constexpr const char* kSpecTypeUrl = "types.containerd.io/opencontainers/runtime-spec/1/Spec";
 constexpr int64_t kUndoMs = 10'000;  // part of create's time that is reserved for rollback
 constexpr auto kRemainsInterval = 50ms;
-constexpr auto kRemainsPatience = 15s;  // containerd's own cleanup allows 5 s per step
+constexpr auto kRemainsTimeout = 15s;  // containerd's own cleanup allows 5 s per step
 
 // The directories behind a snapshot's mounts, top layer first.
 RootLayers layers_of(const snapshots::PrepareSnapshotResponse& snapshot) {
@@ -150,7 +150,7 @@ struct Containers::Draft {
 };
 
 void Containers::await_cleanup(const std::set<std::string>& ids) {
-  end_strays(config_, ids, [this](const std::string& id) { return has_task(id); });
+  end_orphans(config_, ids, [this](const std::string& id) { return has_task(id); });
 }
 
 // Returns the reply of an earlier, completed create with the same id and request, or nullopt if
@@ -354,7 +354,7 @@ void Containers::create_task(Draft& draft) {
     return rpc_.begin<tasks::CreateTaskResponse>("Tasks/Create", request, options).status();
   };
   RpcStatus status = attempt();
-  const auto deadline = std::chrono::steady_clock::now() + kRemainsPatience;
+  const auto deadline = std::chrono::steady_clock::now() + kRemainsTimeout;
   while ((status.code == RpcCode::already_exists || mentions_leftovers(status.message)) &&
          std::chrono::steady_clock::now() < deadline) {
     // containerd is still cleaning up after an interrupted create with the same id.

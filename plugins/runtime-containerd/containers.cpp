@@ -21,7 +21,7 @@
 #include "runtime-containerd/bind_sources.hpp"
 #include "runtime-containerd/cgroup.hpp"
 #include "runtime-containerd/oci_spec.hpp"
-#include "runtime-containerd/strays.hpp"
+#include "runtime-containerd/orphans.hpp"
 #include "runtime-containerd/text.hpp"
 #include "sdk/os/files.hpp"
 
@@ -589,7 +589,7 @@ void Containers::clean_up(bool may_wait) {
   const Leases::Remains remains = leases_.remains();
   const auto interrupted = claim(remains.containers);
   if (!may_wait &&
-      has_strays(config_, *interrupted, [this](const auto& id) { return has_task(id); })) {
+      has_orphans(config_, *interrupted, [this](const auto& id) { return has_task(id); })) {
     throw Failure(SKEP_E_UNAVAILABLE, "containerd is still undoing an interrupted create");
   }
   await_cleanup(*interrupted);

@@ -93,7 +93,7 @@ std::string Ceph::rbd(Arguments arguments, int harmless, std::chrono::seconds ti
 
 std::string Ceph::blocklist(Arguments arguments) const {
   arguments.insert(arguments.begin(), {"osd", "blocklist"});
-  return run(command("ceph", arguments), kPatience).checked();
+  return run(command("ceph", arguments), kTimeout).checked();
 }
 
 std::optional<Image> Ceph::find(const std::string& image) const {

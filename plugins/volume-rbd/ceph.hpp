@@ -34,7 +34,7 @@ std::string clients_at(const std::string& address);
 class Ceph {
  public:
   // The timeout of a command whose work doesn't grow with the image.
-  static constexpr std::chrono::seconds kPatience{25};
+  static constexpr std::chrono::seconds kTimeout{25};
 
   // Takes pool, user, conf, keyring and address from the driver's configuration. Runs nothing.
   explicit Ceph(const sdk::Fields& config);
@@ -44,7 +44,7 @@ class Ceph {
   Arguments command(const std::string& program, const Arguments& arguments) const;
   // Runs `rbd` in the pool, and returns its output. The errno `harmless` counts as success.
   std::string rbd(Arguments arguments, int harmless = 0,
-                  std::chrono::seconds timeout = kPatience) const;
+                  std::chrono::seconds timeout = kTimeout) const;
   // Runs `ceph osd blocklist`.
   std::string blocklist(Arguments arguments) const;
 

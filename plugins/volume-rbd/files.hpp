@@ -41,12 +41,12 @@ inline std::string mounted_at(const std::filesystem::path& path) {
 // Unmounts `path` if needed, and removes it. The removal also ends the copies of the mount in other
 // mount namespaces, such as that of a monitoring container with the node's root.
 inline void remove_mount_point(const std::filesystem::path& path, int flags) {
-  constexpr std::chrono::seconds kBusyPatience{2};  // udev opens a device briefly after a change
+  constexpr std::chrono::seconds kBusyTimeout{2};  // udev opens a device briefly after a change
   const auto remove = [&] {
     return (umount2(path.c_str(), flags) == 0 || errno == EINVAL) && rmdir(path.c_str()) == 0;
   };
   int error = 0;
-  wait_until([&] { return (error = attempt(remove)) != EBUSY; }, kBusyPatience);
+  wait_until([&] { return (error = attempt(remove)) != EBUSY; }, kBusyTimeout);
   if (error != ENOENT) check(error, "unmounting " + path.string());
 }
 

@@ -69,7 +69,7 @@ class FuseMapping final : public Mapping {
              dup2(log, STDERR_FILENO) >= 0 &&
              fcntl(open(lock_.c_str(), O_WRONLY | O_CREAT, 0600), F_SETLK, &lock) == 0;
     });
-    wait_until([&] { return !exists() || !mounted_at(point_).empty(); }, Ceph::kPatience);
+    wait_until([&] { return !exists() || !mounted_at(point_).empty(); }, Ceph::kTimeout);
     if (attempt([&] { return access(file_.c_str(), F_OK) == 0; }) == 0) return file_;
     throw Failure(SKEP_E_UNAVAILABLE, "rbd-fuse doesn't show the image: " + read_line(log_));
   }

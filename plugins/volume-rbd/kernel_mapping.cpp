@@ -58,7 +58,7 @@ class KernelMapping final : public Mapping {
   void unmap_with(const char* options) const {
     while (exists()) {
       const Exit exit =
-          run(ceph_.command("rbd", {"device", "unmap", device(), "-o", options}), Ceph::kPatience);
+          run(ceph_.command("rbd", {"device", "unmap", device(), "-o", options}), Ceph::kTimeout);
       if (exit.status == EBUSY)
         throw Failure(SKEP_E_BUSY, device() + " is still in use on this node");
       exit.checked();

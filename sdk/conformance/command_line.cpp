@@ -39,10 +39,10 @@ Result<Asked> parse(const std::vector<std::string>& words) {
         return fail(ErrorKind::invalid, fmt::format("{} needs a value", word));
       }
       *option->second = equals == std::string::npos ? words[++i] : word.substr(equals + 1);
-    } else if (word.starts_with("--patience-ms=")) {
+    } else if (word.starts_with("--timeout-ms=")) {
       const std::string_view number = std::string_view(word).substr(equals + 1);
-      const auto [end, error] = std::from_chars(number.begin(), number.end(), options.patience_ms);
-      if (error != std::errc() || end != number.end() || options.patience_ms <= 0) {
+      const auto [end, error] = std::from_chars(number.begin(), number.end(), options.timeout_ms);
+      if (error != std::errc() || end != number.end() || options.timeout_ms <= 0) {
         return fail(ErrorKind::invalid, fmt::format("{} is not a number of milliseconds", word));
       }
     } else if (word == "--in-process") {
@@ -92,7 +92,7 @@ constexpr const char* kUsage =
     "  --junit FILE     write a JUnit report\n"
     "  --host PROGRAM   the skep-plugin-host to use\n"
     "  --scratch DIR    folder for scratch files\n"
-    "  --patience-ms=N  wait for no answer longer than this, whatever its deadline\n\n"
+    "  --timeout-ms=N   wait for no answer longer than this, whatever its deadline\n\n"
     "Exit code: 0 all passed or skipped, 1 a case failed, 2 the cases can't run.\n";
 
 }  // namespace

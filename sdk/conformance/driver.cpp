@@ -15,9 +15,9 @@
 namespace skep::conformance {
 namespace {
 
-constexpr int64_t kPatienceAfterDeadlineMs = 2'000;
-constexpr int64_t kPatienceWithoutDeadlineMs = 30'000;
-constexpr auto kReadyPatience = std::chrono::seconds(10);
+constexpr int64_t kTimeoutAfterDeadlineMs = 2'000;
+constexpr int64_t kTimeoutWithoutDeadlineMs = 30'000;
+constexpr auto kReadyTimeout = std::chrono::seconds(10);
 constexpr auto kProbePause = std::chrono::milliseconds(20);
 
 // The host's wording when a driver gives no reason.
@@ -111,7 +111,7 @@ Outcome Driver::restore_done(const std::vector<std::string>& ids) {
 }
 
 Status Driver::until_ready() {
-  const auto until = Clock::now() + kReadyPatience;
+  const auto until = Clock::now() + kReadyTimeout;
   for (;;) {
     const Outcome probed = call(base("probe"), json::object());
     const std::string state = probed.text("state");
@@ -193,9 +193,9 @@ pid_t Driver::pid() const {
   return engine_->loaded().pid;
 }
 
-std::chrono::milliseconds at_most(const Plugin& plugin, int64_t patience_ms) {
-  const bool shorter = plugin.patience_ms > 0 && plugin.patience_ms < patience_ms;
-  return std::chrono::milliseconds(shorter ? plugin.patience_ms : patience_ms);
+std::chrono::milliseconds at_most(const Plugin& plugin, int64_t timeout_ms) {
+  const bool shorter = plugin.timeout_ms > 0 && plugin.timeout_ms < timeout_ms;
+  return std::chrono::milliseconds(shorter ? plugin.timeout_ms : timeout_ms);
 }
 
 Outcome Driver::call(const host::Operation& operation, const json& request,
@@ -218,15 +218,15 @@ uint64_t Driver::begin_text(const host::Operation& operation, std::string_view r
                             const CallOptions& options) {
   SKEP_ASSERT(engine_ != nullptr, "a loaded driver");
   const int64_t deadline = options.deadline_ms.value_or(operation.deadline_ms);
-  const int64_t patience =
-      deadline < 0 ? kPatienceWithoutDeadlineMs : deadline + kPatienceAfterDeadlineMs;
-  const std::chrono::milliseconds most = at_most(plugin_, options.patience_ms.value_or(patience));
+  const int64_t timeout =
+      deadline < 0 ? kTimeoutWithoutDeadlineMs : deadline + kTimeoutAfterDeadlineMs;
+  const std::chrono::milliseconds most = at_most(plugin_, options.timeout_ms.value_or(timeout));
 
   Entry entry;
   entry.operation = &operation;
   entry.request = request;
   entry.begun = Clock::now();
-  entry.patience = entry.begun + most;
+  entry.give_up_at = entry.begun + most;
   entry.deadline_ms = deadline < 0 ? host::kNoDeadline : monotonic_ms() + deadline;
   const int64_t absolute = entry.deadline_ms;
   const uint64_t number = ledger_->open(std::move(entry));
@@ -247,10 +247,10 @@ uint64_t Driver::begin_text(const host::Operation& operation, std::string_view r
   return number;
 }
 
-Outcome Driver::wait(uint64_t number, std::optional<int64_t> patience_ms) {
+Outcome Driver::wait(uint64_t number, std::optional<int64_t> timeout_ms) {
   const Clock::time_point until =
-      patience_ms ? Clock::now() + at_most(plugin_, *patience_ms)
-                  : ledger_->with([&](Ledger& book) { return book.entries.at(number).patience; });
+      timeout_ms ? Clock::now() + at_most(plugin_, *timeout_ms)
+                  : ledger_->with([&](Ledger& book) { return book.entries.at(number).give_up_at; });
   // A killed or dropped driver has no engine, but its ledger has all the outcomes.
   if (engine_) {
     engine_->wait_until([&] { return ledger_->entries.at(number).ended; }, until);
@@ -263,13 +263,13 @@ bool Driver::ended(uint64_t number) {
   return ledger_->with([&](Ledger& book) { return book.entries.at(number).ended; });
 }
 
-std::optional<json> Driver::item(uint64_t number, int64_t patience_ms) {
+std::optional<json> Driver::item(uint64_t number, int64_t timeout_ms) {
   const auto there = [&] {
     const Entry& entry = ledger_->entries.at(number);
     return !entry.items.empty() || entry.ended;
   };
   if (engine_) {
-    engine_->wait_until(there, Clock::now() + at_most(plugin_, patience_ms));
+    engine_->wait_until(there, Clock::now() + at_most(plugin_, timeout_ms));
   }
   std::optional<std::string> text;
   const host::Operation* operation = nullptr;

@@ -46,7 +46,7 @@ struct Plugin {
   bool changes_network = false;
   Mode mode = Mode::process;
   std::string host_program;
-  int64_t patience_ms = 0;
+  int64_t timeout_ms = 0;
   json config;                   // for configure; null: derived from the schema
   json facts;                    // the profile; an object
   std::shared_ptr<Crumb> crumb;  // may be null
@@ -57,7 +57,7 @@ struct Plugin {
 Result<Plugin> plugin_of(const KitOptions& options);
 
 // The given timeout, capped by the user's limit.
-std::chrono::milliseconds at_most(const Plugin& plugin, int64_t patience_ms);
+std::chrono::milliseconds at_most(const Plugin& plugin, int64_t timeout_ms);
 
 // An object that the host requested, as the host would store it.
 struct Object {
@@ -76,7 +76,7 @@ struct LogLine {
 // The deadline passed to the driver, and how long the kit waits.
 struct CallOptions {
   std::optional<int64_t> deadline_ms;  // from now; absent: the operation's own
-  std::optional<int64_t> patience_ms;  // absent: deadline plus a margin
+  std::optional<int64_t> timeout_ms;  // absent: deadline plus a margin
 };
 
 // Settings for a new instance, other than its configuration.
@@ -137,10 +137,10 @@ class Driver {
   uint64_t begin_text(const host::Operation& operation, std::string_view request,
                       const CallOptions& = {});
   // Waits for completion. The timeout defaults to the one given to begin().
-  Outcome wait(uint64_t number, std::optional<int64_t> patience_ms = std::nullopt);
+  Outcome wait(uint64_t number, std::optional<int64_t> timeout_ms = std::nullopt);
   bool ended(uint64_t number);  // without waiting
   // The stream's next item, or nullopt on timeout or at the end of the stream.
-  std::optional<json> item(uint64_t number, int64_t patience_ms = 5'000);
+  std::optional<json> item(uint64_t number, int64_t timeout_ms = 5'000);
   void cancel(uint64_t number);
   // Receives the driver's output for a while, to catch output that must not occur.
   void listen(int64_t for_ms);

@@ -168,9 +168,9 @@ namespace {
 class InProcess : public Engine {
  public:
   InProcess(std::unique_ptr<host::Instance> instance, Ledger& ledger,
-            std::chrono::milliseconds patience)
+            std::chrono::milliseconds timeout)
       : ledger_(ledger),
-        patience_(patience),
+        timeout_(timeout),
         instance_(std::move(instance)),
         pool_(std::make_unique<host::WorkerPool>(kWorkersMax)) {
     const skep_plugin& descriptor = instance_->descriptor();
@@ -208,7 +208,7 @@ class InProcess : public Engine {
       return std::ranges::all_of(ledger_.entries, [](const auto& one) { return one.second.ended; });
     };
     const bool quiet =
-        ledger_.wait_until(all_ended, Clock::now() + patience_) && pool_->close(patience_);
+        ledger_.wait_until(all_ended, Clock::now() + timeout_) && pool_->close(timeout_);
     if (quiet) {
       instance_.reset();
       pool_.reset();
@@ -223,7 +223,7 @@ class InProcess : public Engine {
 
  private:
   Ledger& ledger_;
-  const std::chrono::milliseconds patience_;
+  const std::chrono::milliseconds timeout_;
   std::unique_ptr<host::Instance> instance_;
   std::unique_ptr<host::WorkerPool> pool_;
 };
@@ -238,9 +238,9 @@ Result<std::unique_ptr<Engine>> start_here(const Plugin& plugin, const LoadOptio
                   host::CheckedFile::open(plugin.path, std::nullopt, load_by(debug)));
   SKEP_TRY_ASSIGN(std::unique_ptr<host::Instance> instance,
                   host::Instance::load(std::move(file), plugin.identity, ledger, options.shape));
-  const auto patience =
-      plugin.patience_ms > 0 ? std::chrono::milliseconds(plugin.patience_ms) : kExitTimeout;
-  return std::make_unique<InProcess>(std::move(instance), ledger, patience);
+  const auto timeout =
+      plugin.timeout_ms > 0 ? std::chrono::milliseconds(plugin.timeout_ms) : kExitTimeout;
+  return std::make_unique<InProcess>(std::move(instance), ledger, timeout);
 }
 
 }  // namespace skep::conformance

@@ -28,7 +28,7 @@ struct Entry {
   const host::Operation* operation = nullptr;
   std::string request;
   Clock::time_point begun;
-  Clock::time_point patience;
+  Clock::time_point give_up_at;
   int64_t deadline_ms = host::kNoDeadline;  // CLOCK_MONOTONIC
   bool cancelled = false;
   bool ended = false;

@@ -38,7 +38,7 @@ struct KitOptions {
   std::string scratch;       // working directory; empty: the system's temporary directory
   std::string junit;         // where to write the JUnit file; empty: nowhere
   // The longest wait for any reply. 0 means the operation's own deadline.
-  int64_t patience_ms = 0;
+  int64_t timeout_ms = 0;
 };
 
 enum class Verdict : uint8_t { passed, failed, skipped };

@@ -54,7 +54,7 @@ Result<Plugin> plugin_of(const KitOptions& options) {
   SKEP_TRY_ASSIGN(plugin.identity, host::read_note(file));
   plugin.changes_network = std::ranges::any_of(plugin.identity.interfaces, changes_network);
   plugin.mode = options.mode;
-  plugin.patience_ms = options.patience_ms;
+  plugin.timeout_ms = options.timeout_ms;
   plugin.facts = json::object();
   SKEP_TRY_ASSIGN(plugin.host_program, host_program(options));
   if (!options.profile.empty()) {

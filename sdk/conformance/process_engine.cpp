@@ -16,8 +16,8 @@
 namespace skep::conformance {
 namespace {
 
-constexpr auto kLoadPatience = std::chrono::seconds(20);
-constexpr std::chrono::milliseconds kProcessEndPatience = std::chrono::seconds(10);
+constexpr auto kLoadTimeout = std::chrono::seconds(20);
+constexpr std::chrono::milliseconds kProcessEndTimeout = std::chrono::seconds(10);
 
 class HelperProcess : public Engine, private host::HelperEvents {
  public:
@@ -27,7 +27,7 @@ class HelperProcess : public Engine, private host::HelperEvents {
   }
 
   Status start(const Plugin& plugin, const LoadOptions& options) {
-    if (plugin.patience_ms > 0) patience_ = std::chrono::milliseconds(plugin.patience_ms);
+    if (plugin.timeout_ms > 0) timeout_ = std::chrono::milliseconds(plugin.timeout_ms);
     SKEP_TRY_ASSIGN(const host::CheckedFile file,
                     host::CheckedFile::open(plugin.path, std::nullopt, load_by(options.debug)));
     host::HelperOptions wanted;
@@ -39,7 +39,7 @@ class HelperProcess : public Engine, private host::HelperEvents {
     wanted.limits.address_space_bytes = options.address_space_bytes;
     SKEP_TRY_ASSIGN(helper_, host::Helper::spawn(file, plugin.identity, wanted, *this));
     const bool told =
-        step_until([this] { return ready_ || refusal_ || gone_; }, Clock::now() + kLoadPatience);
+        step_until([this] { return ready_ || refusal_ || gone_; }, Clock::now() + kLoadTimeout);
     if (refusal_) return fail(*refusal_);
     if (gone_) {
       return fail(ErrorKind::plugin_lost,
@@ -66,14 +66,14 @@ class HelperProcess : public Engine, private host::HelperEvents {
   bool end() override {
     if (gone_) return true;
     helper_->end();
-    if (step_until([this] { return gone_; }, Clock::now() + patience_)) return true;
+    if (step_until([this] { return gone_; }, Clock::now() + timeout_)) return true;
     kill();
     return false;
   }
   void kill() override {
     if (gone_) return;
     helper_->kill();
-    step_until([this] { return gone_; }, Clock::now() + kProcessEndPatience);
+    step_until([this] { return gone_; }, Clock::now() + kProcessEndTimeout);
   }
 
  private:
@@ -118,7 +118,7 @@ class HelperProcess : public Engine, private host::HelperEvents {
   }
 
   Ledger& ledger_;
-  std::chrono::milliseconds patience_ = kProcessEndPatience;
+  std::chrono::milliseconds timeout_ = kProcessEndTimeout;
   std::unique_ptr<host::Helper> helper_;
   std::optional<Error> refusal_;
   std::string how_;

@@ -38,7 +38,7 @@ constexpr size_t kBatchMax = size_t{1} << 20;           // bytes read from a soc
 constexpr size_t kPrintedBatchMax = 64u << 10;          // bytes read from a pipe in one batch
 constexpr size_t kFinalOutputMax = size_t{128} << 20;  // bytes read from a dead process
 constexpr uint32_t kTakenEvery = 64;                   // items per acknowledgement
-constexpr int64_t kClosedPatienceNs = 200'000'000;     // from socket EOF to process exit
+constexpr int64_t kClosedTimeoutNs = 200'000'000;     // from socket EOF to process exit
 
 tl::unexpected<Error> failed(const std::string& what) {
   return fail(ErrorKind::internal, what + ": " + std::strerror(errno));
@@ -341,7 +341,7 @@ void Helper::Parts::give_up(std::string why) {
 void Helper::Parts::await_end() {
   socket.reset();
   itimerspec when{};
-  when.it_value.tv_nsec = kClosedPatienceNs;
+  when.it_value.tv_nsec = kClosedTimeoutNs;
   timerfd_settime(alarm.get(), 0, &when, nullptr);
 }
 

@@ -134,8 +134,8 @@ def shown(lines):
     return "\n".join("    " + line for line in lines)
 
 
-def check(step, session, has_to_fail, patience_s):
-    deadline = time.monotonic() + patience_s
+def check(step, session, has_to_fail, timeout_s):
+    deadline = time.monotonic() + timeout_s
     while True:
         signal.alarm(COMMAND_S)
         code, lines = session.run(step.command)

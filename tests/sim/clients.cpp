@@ -9,7 +9,7 @@
 namespace skep::sim {
 namespace {
 
-constexpr uint64_t kPatienceUs = 1000 * kMillisecond;  // per attempt
+constexpr uint64_t kTimeoutUs = 1000 * kMillisecond;  // per attempt
 constexpr uint64_t kTriesMax = 8;
 
 }  // namespace
@@ -65,7 +65,7 @@ void Clients::ask(Client& client, std::optional<int> host) {
   if (const std::optional<uint64_t> delay = world_.network().delay()) {
     world_.after(*delay, RequestArrival{to, client.request});
   }
-  world_.after(kPatienceUs, ClientDue{client.number, client.turn});
+  world_.after(kTimeoutUs, ClientDue{client.number, client.turn});
 }
 
 // When finishing, skip hosts that are down: that would only test timeouts.

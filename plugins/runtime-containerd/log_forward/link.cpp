@@ -21,7 +21,7 @@ namespace {
 
 // The timeout for connecting and for an answer. A server that accepts no data for this long is
 // reported.
-constexpr timeval kPatience{.tv_sec = 3, .tv_usec = 0};
+constexpr timeval kTimeout{.tv_sec = 3, .tv_usec = 0};
 // After this long without a TCP acknowledgement the connection fails, and the server's name is
 // resolved again.
 constexpr int kUnacknowledgedMaxMs = 60'000;
@@ -40,8 +40,8 @@ std::runtime_error tls_failure() {
 // Returns a connected socket. On failure the descriptor is empty, and `error` has the reason.
 Descriptor connected(int type, const sockaddr* address, socklen_t size, int* error) {
   Descriptor made(socket(address->sa_family, type | SOCK_CLOEXEC, 0));
-  setsockopt(made.get(), SOL_SOCKET, SO_SNDTIMEO, &kPatience, sizeof kPatience);
-  setsockopt(made.get(), SOL_SOCKET, SO_RCVTIMEO, &kPatience, sizeof kPatience);
+  setsockopt(made.get(), SOL_SOCKET, SO_SNDTIMEO, &kTimeout, sizeof kTimeout);
+  setsockopt(made.get(), SOL_SOCKET, SO_RCVTIMEO, &kTimeout, sizeof kTimeout);
   // This option fails harmlessly on sockets other than TCP.
   setsockopt(made.get(), IPPROTO_TCP, TCP_USER_TIMEOUT, &kUnacknowledgedMaxMs, sizeof(int));
   if (connect(made.get(), address, size) == 0) return made;

@@ -18,7 +18,7 @@
 
 enum { page_bytes = 4096, pipe_max_bytes = 1 << 30 };
 /* How long the forwarder gets to send the rest. The container's removal waits that long. */
-enum { forwarder_patience_ms = 2000 };
+enum { forwarder_timeout_ms = 2000 };
 /* The pause before a restart doubles from 1 s to this. A longer run than this resets it. */
 enum { forwarder_pause_max_s = 32 };
 
@@ -139,7 +139,7 @@ void forwarder_wake(struct forwarder* forwarder, const struct sink* sink) {
 void forwarder_end(struct forwarder* forwarder) {
   if (forwarder->pid <= 0) return;
   close(forwarder->wake);
-  for (int waited_ms = 0; waited_ms < forwarder_patience_ms; waited_ms += 2) {
+  for (int waited_ms = 0; waited_ms < forwarder_timeout_ms; waited_ms += 2) {
     if (waitpid(forwarder->pid, NULL, WNOHANG) != 0) return;
     usleep(2000);
   }

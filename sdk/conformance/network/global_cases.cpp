@@ -105,13 +105,13 @@ Status only_nodes_may_send(Run& run, GlobalNode& near, GlobalNode& far) {
 // A connection to a virtual IP must be refused. The refusal also shows that ARP was answered.
 Status virtual_ips_refuse(Run& run, GlobalNode& near, GlobalNode&) {
   const std::string vip = host_address(near.net.create, 100);
-  const auto refuses = [&](std::chrono::milliseconds patience) {
-    const auto called = Servers().call(near.station(), vip, Servers::kPort, patience);
+  const auto refuses = [&](std::chrono::milliseconds timeout) {
+    const auto called = Servers().call(near.station(), vip, Servers::kPort, timeout);
     return !called && called.error().kind == ErrorKind::unavailable;
   };
   const json entry{{"service", "web"}, {"address", vip}};
   SKEP_TRY(run.ok(near.apply("vips_apply", 0, 1, json::array({entry}))));
-  SKEP_TRY(run.that(refuses(kPacketPatience), vip + " refuses a connection", "no refusal"));
+  SKEP_TRY(run.that(refuses(kPacketTimeout), vip + " refuses a connection", "no refusal"));
   SKEP_TRY(run.ok(near.apply("vips_apply", 1, 2, {}, {"web"})));
   return run.that(!refuses(kPacketSilence), "no answer from a removed virtual IP", "a refusal");
 }

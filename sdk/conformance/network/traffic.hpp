@@ -22,7 +22,7 @@ namespace skep::conformance {
 enum class Transport : uint8_t { tcp, udp };
 
 // How long to wait for an expected packet. ARP and TCP retry after a second.
-inline constexpr std::chrono::milliseconds kPacketPatience{3'000};
+inline constexpr std::chrono::milliseconds kPacketTimeout{3'000};
 // How long to wait for a packet that must not arrive. A busy machine can't make a correct driver
 // fail this.
 inline constexpr std::chrono::milliseconds kPacketSilence{200};
@@ -64,7 +64,7 @@ struct Conversation {
   Socket client_end;  // closes first, so TIME_WAIT keeps its port from being used again
 
   // Sends a byte to the server and back.
-  Status exchange(std::chrono::milliseconds timeout = kPacketPatience) const;
+  Status exchange(std::chrono::milliseconds timeout = kPacketTimeout) const;
 };
 
 // Servers of one transport that listen on the same port at several stations.
@@ -75,7 +75,7 @@ class Servers {
 
   // Opens a new flow to the server behind `address`, and completes one exchange.
   Result<Conversation> call(const Station& client, const std::string& address, uint16_t to_port,
-                            std::chrono::milliseconds timeout = kPacketPatience);
+                            std::chrono::milliseconds timeout = kPacketTimeout);
 
  private:
   Transport transport_ = Transport::tcp;

@@ -22,7 +22,7 @@ namespace {
 
 constexpr int64_t kOtherCapacityBytes = int64_t{7} << 20;
 constexpr std::chrono::milliseconds kDeletionInterval{10};
-constexpr std::chrono::seconds kDeletionPatience{5};  // a few files of the kit's own
+constexpr std::chrono::seconds kDeletionTimeout{5};  // a few files of the kit's own
 
 std::string record_of(const Run& run, const Object& object) {
   return run.scratch() + "/written-" + object.id;
@@ -163,7 +163,7 @@ class VolumeKind : public Kind {
     if (!seen) return {seen.error().message};
     for (const std::string& mount : *seen) found.push_back("mounted: " + mount);
     // A driver may delete a removed volume's files in the background, but it must finish.
-    const auto until = std::chrono::steady_clock::now() + kDeletionPatience;
+    const auto until = std::chrono::steady_clock::now() + kDeletionTimeout;
     std::vector<std::string> files = on_disk(driver.folder(), ours);
     while (!files.empty() && std::chrono::steady_clock::now() < until) {
       std::this_thread::sleep_for(kDeletionInterval);

@@ -31,7 +31,7 @@ using namespace std::chrono_literals;
 using Clock = std::chrono::steady_clock;
 
 constexpr const char* kSleeps = "exec sleep 1000";
-constexpr int kPacketPatienceMs = 10'000;
+constexpr int kPacketTimeoutMs = 10'000;
 
 const json& profile() {
   const char* const text = getenv("SKEP_RUNTIME_PROFILE");
@@ -96,7 +96,7 @@ Descriptor connect_to_output(const std::string& path) {
 std::string packets_until_end(const Descriptor& output) {
   std::string streams[2];
   std::string packet(1 + (64 << 10), '\0');
-  for (pollfd watched{output.get(), POLLIN, 0}; poll(&watched, 1, kPacketPatienceMs) > 0;) {
+  for (pollfd watched{output.get(), POLLIN, 0}; poll(&watched, 1, kPacketTimeoutMs) > 0;) {
     const ssize_t got = read(output.get(), packet.data(), packet.size());
     if (got <= 0) return streams[0] + "|" + streams[1];
     streams[packet[0] == 2 ? 1 : 0].append(packet, 1, static_cast<size_t>(got - 1));

@@ -93,7 +93,7 @@ TEST_CASE("the kit leaves its starting network unchanged in both modes") {
   REQUIRE(unshare(CLONE_NEWNET) == 0);  // this now simulates the machine's network
   const int machine = open("/proc/self/ns/net", O_RDONLY | O_CLOEXEC);
   REQUIRE(std::system("ip link add machine0 type bridge && ip link set machine0 up") == 0);
-  for (const std::string mode : {"--patience-ms=60000", "--in-process"}) {
+  for (const std::string mode : {"--timeout-ms=60000", "--in-process"}) {
     const Ran ran = run({fake("networks-nothing"), "--filter", "network.check.drift", mode});
     INFO(ran.out);
     CHECK(ran.out.find("ok    network.check.drift") != std::string::npos);
@@ -167,7 +167,7 @@ TEST_CASE("a run that can't start exits with 2 and one error message") {
   refused({fake("volumes-nothing"), "--config", "[]"}, "the configuration is not a JSON object");
   refused({fake("volumes-nothing"), "--profile", "/no/such"}, "the profile /no/such can't be read");
   refused({fake("volumes-nothing"), "--scratch", "/no/such"}, "no folder for scratch files");
-  refused({fake("volumes-nothing"), "--patience-ms=soon"}, "is not a number of milliseconds");
+  refused({fake("volumes-nothing"), "--timeout-ms=soon"}, "is not a number of milliseconds");
 }
 
 TEST_CASE("nothing is left in the scratch folder, not even after a crash") {
@@ -238,14 +238,14 @@ TEST_CASE("the user's timeout caps every wait, whatever the case requests") {
   KitOptions options;
   options.file = fake("volumes-forgets-to-complete");
   options.host_program = SKEP_TEST_PLUGIN_HOST;
-  options.patience_ms = 2'000;
+  options.timeout_ms = 2'000;
   const skep::Result<Plugin> plugin = plugin_of(options);
   REQUIRE(plugin.has_value());
   std::vector<Observation> seen;
   Driver driver(*plugin, Mode::process, folder.path() + "/driver", seen);
   REQUIRE(driver.start().has_value());
   CallOptions long_call;
-  long_call.patience_ms = 20'000;
+  long_call.timeout_ms = 20'000;
   const skep::host::Operation* const usage = skep::host::find_operation(SKEP_VOLUME_1, "usage");
   REQUIRE(usage != nullptr);
   const Outcome outcome = driver.call(*usage, {{"volume", "v"}}, long_call);

@@ -18,7 +18,7 @@ struct Row {
   std::vector<std::string> must;
   std::vector<std::string> may;
   Mode mode = Mode::in_process;  // faster, and shows crashes too
-  int64_t patience_ms = 4'000;   // short where an answer never comes
+  int64_t timeout_ms = 4'000;   // short where an answer never comes
   std::string look = {};         // overrides the group's
 };
 
@@ -321,7 +321,7 @@ inline Group traffic_group() {
 // The shipped drivers, tampered with. Each case builds a network, so only those that must fail run.
 inline Group tampered_group() {
   const auto row = [](std::string fake, std::vector<std::string> must) {
-    Row made{std::move(fake), std::move(must), {}, Mode::process, /*patience_ms=*/0};
+    Row made{std::move(fake), std::move(must), {}, Mode::process, /*timeout_ms=*/0};
     for (const std::string& name : made.must) made.look += (made.look.empty() ? "" : ",") + name;
     return made;
   };

@@ -32,13 +32,13 @@ std::string path_of(const std::string& fake) {
 }
 
 KitReport report_of(const std::string& fake, Mode mode, const std::string& look,
-                    int64_t patience_ms, std::ostream& out, const std::string& profile = {}) {
+                    int64_t timeout_ms, std::ostream& out, const std::string& profile = {}) {
   KitOptions options;
   options.file = path_of(fake);
   options.mode = mode;
   options.host_program = SKEP_TEST_PLUGIN_HOST;
   options.filter = look;
-  options.patience_ms = patience_ms;
+  options.timeout_ms = timeout_ms;
   options.profile = profile;
   const skep::Result<KitReport> report = run_kit(options, out);
   if (!report) FAIL(report.error().message);
@@ -47,7 +47,7 @@ KitReport report_of(const std::string& fake, Mode mode, const std::string& look,
 
 void check_row(const Row& row, const std::string& look, const std::string& profile = {}) {
   std::ostringstream out;
-  const KitReport report = report_of(row.fake, row.mode, look, row.patience_ms, out, profile);
+  const KitReport report = report_of(row.fake, row.mode, look, row.timeout_ms, out, profile);
   std::set<std::string> failed;
   for (const CaseResult& result : report.cases) {
     if (result.verdict == Verdict::failed) failed.insert(result.name);

@@ -92,9 +92,9 @@ class FakeControl final : public manager::Control {
   FakeCluster& cluster_;
 };
 
-class DeafExec final : public agent::ExecStreams {
+class NotListeningExec final : public agent::ExecStreams {
  public:
-  explicit DeafExec(std::string output) : output_(std::move(output)) {}
+  explicit NotListeningExec(std::string output) : output_(std::move(output)) {}
   asio::awaitable<std::optional<Chunk>> read() override {
     if (output_.empty()) co_return std::nullopt;
     co_return Chunk{false, std::exchange(output_, {})};
@@ -148,7 +148,7 @@ class FakeContainers final : public agent::Containers {
   }
   asio::awaitable<Result<std::unique_ptr<agent::ExecStreams>>> exec_start(std::string) override {
     if (world_.exec_refusal) co_return fail(*world_.exec_refusal);
-    co_return std::make_unique<DeafExec>(world_.exec_output);
+    co_return std::make_unique<NotListeningExec>(world_.exec_output);
   }
   asio::awaitable<Status> exec_resize(std::string, uint16_t, uint16_t) override {
     co_return fail(not_here());

@@ -1,7 +1,7 @@
 # The containerd driver's parts that need no containerd: unanswered calls, throwing callbacks and
 # volume population. Compiled from the driver's sources, because a driver exports only one symbol.
 pkg_check_modules(SKEP_GRPC REQUIRED IMPORTED_TARGET grpc++)
-add_executable(containerd_test rpc_test.cpp populate_test.cpp registry_hosts_test.cpp seccomp_test.cpp strays_test.cpp
+add_executable(containerd_test rpc_test.cpp populate_test.cpp registry_hosts_test.cpp seccomp_test.cpp orphans_test.cpp
   sweep_test.cpp user_test.cpp
   ${CMAKE_SOURCE_DIR}/plugins/runtime-containerd/populate.cpp
   ${CMAKE_SOURCE_DIR}/plugins/runtime-containerd/populate_record.cpp
@@ -10,7 +10,7 @@ add_executable(containerd_test rpc_test.cpp populate_test.cpp registry_hosts_tes
   ${CMAKE_SOURCE_DIR}/plugins/runtime-containerd/rpc.cpp
   ${CMAKE_SOURCE_DIR}/plugins/runtime-containerd/seccomp.cpp
   ${CMAKE_SOURCE_DIR}/plugins/runtime-containerd/seccomp_default.cpp
-  ${CMAKE_SOURCE_DIR}/plugins/runtime-containerd/strays.cpp
+  ${CMAKE_SOURCE_DIR}/plugins/runtime-containerd/orphans.cpp
   ${CMAKE_SOURCE_DIR}/plugins/runtime-containerd/sweep.cpp
   ${CMAKE_SOURCE_DIR}/plugins/runtime-containerd/text.cpp
   ${CMAKE_SOURCE_DIR}/plugins/runtime-containerd/user.cpp

@@ -167,7 +167,7 @@ TEST_CASE("a driver that closes the host's socket is lost with the next frame") 
   ReadyDriver driver("fake-crashes");
   const uint64_t stuck = driver.begin(CRASHES(misbehave), "\"close_socket\"");
   // A read in progress continues until data arrives, so one call may not be enough.
-  const auto until = steady_clock::now() + skep::test::kPatience;
+  const auto until = steady_clock::now() + skep::test::kTimeout;
   while (!driver.is_lost && steady_clock::now() < until) {
     driver.begin(CRASHES(echo), "1");
     driver.step_until([&] { return driver.is_lost; }, milliseconds(50));

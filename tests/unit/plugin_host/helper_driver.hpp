@@ -34,15 +34,15 @@ inline host::Operation slot(std::string_view interface, std::string_view name, s
   ::skep::test::slot(SKEP_TEST_CRASHES, #field, offsetof(skep_test_crashes, field))
 
 #ifdef SKEP_SANITIZED
-constexpr std::chrono::milliseconds kPatience{60'000};
+constexpr std::chrono::milliseconds kTimeout{60'000};
 #else
-constexpr std::chrono::milliseconds kPatience{10'000};
+constexpr std::chrono::milliseconds kTimeout{10'000};
 #endif
 
 // Polls until `state` is true or the timeout. A helper that dies slowly is reaped, and its
 // descriptors are closed, only later.
 inline bool settled(const std::function<bool()>& state) {
-  const auto until = std::chrono::steady_clock::now() + kPatience;
+  const auto until = std::chrono::steady_clock::now() + kTimeout;
   while (!state() && std::chrono::steady_clock::now() < until) poll(nullptr, 0, 1);
   return state();
 }
@@ -75,7 +75,7 @@ class HelperDriver : public host::HelperEvents {
 
   // Polls until `done` or the timeout. Returns whether it is done.
   bool step_until(const std::function<bool()>& done,
-                  std::chrono::milliseconds at_most = kPatience) {
+                  std::chrono::milliseconds at_most = kTimeout) {
     const auto end = std::chrono::steady_clock::now() + at_most;
     while (!done()) {
       const auto left = std::chrono::duration_cast<std::chrono::milliseconds>(
@@ -105,11 +105,11 @@ class HelperDriver : public host::HelperEvents {
     return number;
   }
   // Waits for operation `number` to complete.
-  End end_of(uint64_t number, std::chrono::milliseconds at_most = kPatience) {
+  End end_of(uint64_t number, std::chrono::milliseconds at_most = kTimeout) {
     if (!step_until([&] { return is_lost || ends.contains(number); }, at_most)) return {};
     return ends.contains(number) ? ends[number] : End{number, SKEP_E_PLUGIN_LOST, {}, how};
   }
-  End misbehave(const std::string& way, std::chrono::milliseconds at_most = kPatience) {
+  End misbehave(const std::string& way, std::chrono::milliseconds at_most = kTimeout) {
     return end_of(begin(CRASHES(misbehave), "\"" + way + "\""), at_most);
   }
   bool lives() { return end_of(begin(CRASHES(echo), "1")).reply == "1"; }

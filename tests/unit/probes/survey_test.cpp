@@ -232,7 +232,7 @@ TEST_CASE("the only survivor isn't cut off while the leader still waits for the 
   cluster.surveys[0].set_managed(false);  // until `swarm init --force-new-cluster`
   cluster.run(30);
   cluster.surveys[0].set_managed(true);
-  cluster.run(kRoundsOfPatience - 1);
+  cluster.run(kTimeoutRounds - 1);
   CHECK(!cluster.surveys[0].cut_off());
   CHECK(cluster.surveys[0].urgent());
   cluster.run(1);

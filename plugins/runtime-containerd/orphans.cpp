@@ -1,7 +1,7 @@
 // Finds orphaned shims by scanning /proc. To be safe against PID reuse, it opens a pidfd, rereads
 // the command line, and then signals through the pidfd.
 // SPDX-License-Identifier: Apache-2.0
-#include "runtime-containerd/strays.hpp"
+#include "runtime-containerd/orphans.hpp"
 
 #include <fcntl.h>
 #include <signal.h>
@@ -31,9 +31,9 @@ using namespace std::chrono_literals;
 
 namespace {
 
-constexpr auto kStrayPollInterval = 50ms;
+constexpr auto kOrphanPollInterval = 50ms;
 constexpr auto kCleaningTime = 5s;  // containerd's timeout for each cleanup step
-constexpr auto kPatience = 3 * kCleaningTime;
+constexpr auto kTimeout = 3 * kCleaningTime;
 
 struct Shim {
   pid_t pid = 0;
@@ -142,7 +142,7 @@ bool look_once(const Config& config, const std::set<std::string>& ids,
 
 }  // namespace
 
-bool has_strays(const Config& config, const std::set<std::string>& ids,
+bool has_orphans(const Config& config, const std::set<std::string>& ids,
                 const std::function<bool(const std::string& id)>& has_task) {
   return std::ranges::any_of(ids, [&](const std::string& id) {
     std::error_code ignored;
@@ -151,11 +151,11 @@ bool has_strays(const Config& config, const std::set<std::string>& ids,
   });
 }
 
-void end_strays(const Config& config, const std::set<std::string>& ids,
+void end_orphans(const Config& config, const std::set<std::string>& ids,
                 const std::function<bool(const std::string& id)>& has_task) {
-  const auto deadline = std::chrono::steady_clock::now() + kPatience;
+  const auto deadline = std::chrono::steady_clock::now() + kTimeout;
   if (ids.empty()) return;
-  Backoff backoff(2ms, kStrayPollInterval);  // usually a shim is just exiting
+  Backoff backoff(2ms, kOrphanPollInterval);  // usually a shim is just exiting
   while (true) {
     const bool given_up = std::chrono::steady_clock::now() > deadline;
     if (!look_once(config, ids, has_task, given_up) || given_up) break;
@@ -171,7 +171,7 @@ void end_strays(const Config& config, const std::set<std::string>& ids,
     const fs::path bundle = bundle_of(id, config);
     if (!fs::exists(bundle, ignored) || has_task(id)) continue;
     while (fs::exists(bundle, ignored) && std::chrono::steady_clock::now() < cleaned) {
-      std::this_thread::sleep_for(kStrayPollInterval);
+      std::this_thread::sleep_for(kOrphanPollInterval);
     }
     if (!fs::exists(bundle, ignored) || has_task(id)) continue;
     unmount_root(bundle);

@@ -1,6 +1,6 @@
 // Tests cleanup of containerd's leftovers from an interrupted task creation.
 // SPDX-License-Identifier: Apache-2.0
-#include "runtime-containerd/strays.hpp"
+#include "runtime-containerd/orphans.hpp"
 
 #include <unistd.h>
 
@@ -20,7 +20,7 @@ TEST_CASE("a bundle without a shim and without a task is removed, one with a tas
     fs::create_directories(bundles / id / "rootfs");
     std::ofstream(bundles / id / "config.json") << "{}";
   }
-  end_strays(config, {"left", "lives"}, [](const std::string& id) { return id == "lives"; });
+  end_orphans(config, {"left", "lives"}, [](const std::string& id) { return id == "lives"; });
   CHECK_FALSE(fs::exists(bundles / "left"));
   CHECK(fs::exists(bundles / "lives" / "config.json"));
   fs::remove_all(bundles);
