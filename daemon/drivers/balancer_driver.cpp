@@ -10,7 +10,7 @@ namespace {
 
 namespace asio = boost::asio;
 
-bool has_address(const BalancedService& service) {
+bool has_address(const LbService& service) {
   return std::ranges::any_of(service.ports, [](const auto& port) { return !port.address.empty(); });
 }
 
@@ -27,7 +27,7 @@ asio::awaitable<Status> BalancerDriver::endpoint_attach(BalancerEndpoint endpoin
 }
 
 asio::awaitable<Result<int64_t>> BalancerDriver::apply(std::string scope,
-                                                       NumberedChange<BalancedService> change) {
+                                                       NumberedChange<LbService> change) {
   if (std::ranges::any_of(change.upsert, has_address)) {
     SKEP_CO_TRY_ASSIGN(const bool honoured, co_await has_port_addresses());
     if (!honoured) co_return fail(ErrorKind::unimplemented, kNoPortAddresses);
@@ -37,8 +37,8 @@ asio::awaitable<Result<int64_t>> BalancerDriver::apply(std::string scope,
 }
 
 asio::awaitable<Status> BalancerDriver::close_unchecked_ports(
-    NumberedChange<BalancedService>& change) {
-  const auto is_limited = [](const BalancedService& service) { return !service.allow.empty(); };
+    NumberedChange<LbService>& change) {
+  const auto is_limited = [](const LbService& service) { return !service.allow.empty(); };
   bool can_check = true;
   if (std::ranges::any_of(change.upsert, is_limited)) {
     SKEP_CO_TRY_ASSIGN(const BalancerCapabilities has, co_await capabilities());
@@ -46,7 +46,7 @@ asio::awaitable<Status> BalancerDriver::close_unchecked_ports(
   }
   if (change.base_generation == 0) kept_closed_.clear();
   for (const std::string& id : change.remove) kept_closed_.erase(id);
-  for (BalancedService& service : change.upsert) {
+  for (LbService& service : change.upsert) {
     kept_closed_.erase(service.service);
     if (can_check || !is_limited(service)) continue;
     for (LbPort& port : service.ports) {

@@ -9,9 +9,6 @@
 
 namespace skep::drivers {
 
-using BalancedService = LbService;
-using FlowTable = LbTableStats;
-
 // The scope of the published ports. Every other scope is a network's id.
 inline constexpr const char* kIngressScope = "ingress";
 
@@ -29,7 +26,7 @@ struct BalancerEndpoint {
 };
 
 struct BalancerStats {
-  std::vector<FlowTable> tables;                    // scopes that share one report the same name
+  std::vector<LbTableStats> tables;                    // scopes that share one report the same name
   std::map<std::string, int64_t> connections = {};  // by service; absent: not counted
 };
 
@@ -43,7 +40,7 @@ class BalancerDriver : public BalancerClient {
   // Returns the generation in effect. Errors: also unimplemented, unless has_port_addresses() or no
   // port has an address. A driver that can't limit clients gets the ports of a service with `allow`
   // as closed ones, and check() names them.
-  Reply<int64_t> apply(std::string scope, NumberedChange<BalancedService> change) override;
+  Reply<int64_t> apply(std::string scope, NumberedChange<LbService> change) override;
   virtual Reply<void> cut(std::string scope, std::string task);
   // One message for each difference between the kernel and the applied state.
   Reply<std::vector<std::string>> check(std::string scope) override;
@@ -54,7 +51,7 @@ class BalancerDriver : public BalancerClient {
   Reply<void> ingress_tunnel_set(std::string scope, std::string ingress_tunnel) override;
 
  private:
-  Reply<void> close_unchecked_ports(NumberedChange<BalancedService>& change);
+  Reply<void> close_unchecked_ports(NumberedChange<LbService>& change);
 
   // By service whose `allow` the driver can't enforce: one of its ports.
   std::map<std::string, std::string> kept_closed_;

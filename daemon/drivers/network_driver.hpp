@@ -11,12 +11,6 @@
 
 namespace skep::drivers {
 
-using NetworkRequest = CreateNetwork;
-using EndpointRequest = CreateEndpoint;
-using JoinRequest = JoinEndpoint;
-using ReachRequest = Reach;
-using NetworkListing = NetworkList;
-
 // Balancers and firewall rules know a confined endpoint by this start of its MAC address
 // (skep/network.h).
 inline constexpr const char* kConfinedMacPrefix = "02:43";

@@ -11,10 +11,6 @@
 
 namespace skep::drivers {
 
-using VolumeRequest = CreateVolume;
-using KnownVolume = Volume;
-using VolumeHolding = PublishVolume;
-
 // A volume and all its holders, for a RestorePlan.
 RestorePlan::Object restored_volume(const std::string& volume, const std::string& handle,
                                     const std::vector<std::string>& holders);
@@ -26,10 +22,10 @@ class VolumeDriver : public VolumeClient {
   // "local" or "global", from the driver's capabilities.
   virtual Reply<std::string> scope();
 
-  virtual Reply<std::string> create(VolumeRequest request);  // -> handle
+  virtual Reply<std::string> create(CreateVolume request);  // -> handle
   // `force`: remove even if the data is unreachable.
   virtual Reply<void> remove(std::string volume, std::string handle, bool force);
-  virtual Reply<void> unpublish(VolumeHolding holding);
+  virtual Reply<void> unpublish(PublishVolume holding);
   virtual Reply<int64_t> usage(std::string volume);  // -> bytes; may take long
 
   // What the driver supports for cluster volumes, from its capabilities and node_info. The caller

@@ -25,7 +25,7 @@ StoredEndpoint LocalNetwork::planned(SandboxId sandbox) const {
 }
 
 asio::awaitable<Status> LocalNetwork::make() {
-  drivers::NetworkRequest request;
+  drivers::CreateNetwork request;
   request.network = id_;
   request.name = kName;
   SKEP_CO_TRY_ASSIGN(const drivers::CreatedNetwork made, co_await driver_.create(request));
@@ -47,7 +47,7 @@ asio::awaitable<Status> LocalNetwork::ensure() {
 }
 
 asio::awaitable<Result<StoredEndpoint>> LocalNetwork::attach(StoredEndpoint endpoint,
-                                                             drivers::JoinRequest join,
+                                                             drivers::JoinEndpoint join,
                                                              std::string address) {
   SKEP_CO_TRY(co_await ensure());
   StoredEndpoint asked{endpoint.network, endpoint.endpoint, "", std::move(address), endpoint.mac};
@@ -78,7 +78,7 @@ asio::awaitable<Status> LocalNetwork::repair() {
   return network_ ? make() : ensure();
 }
 
-asio::awaitable<Status> LocalNetwork::rejoin(StoredEndpoint endpoint, drivers::JoinRequest join) {
+asio::awaitable<Status> LocalNetwork::rejoin(StoredEndpoint endpoint, drivers::JoinEndpoint join) {
   join.network = endpoint.network;
   join.endpoint = endpoint.endpoint;
   SKEP_CO_TRY(co_await create_endpoint(driver_, std::move(endpoint)));
@@ -148,7 +148,7 @@ asio::awaitable<Result<StoredEndpoint>> LocalNetwork::adopt(StoredEndpoint endpo
 }
 
 asio::awaitable<void> LocalNetwork::sweep(std::function<std::set<std::string>()> wanted) {
-  const Result<drivers::NetworkListing> all = co_await driver_.list();
+  const Result<drivers::NetworkList> all = co_await driver_.list();
   if (!all) co_return;
   const std::set<std::string> kept = wanted();
   for (const drivers::ListedEndpoint& endpoint : all->endpoints) {
@@ -167,7 +167,7 @@ std::optional<Networks::Local> LocalNetwork::description() const {
 
 asio::awaitable<Result<LocalNetwork::Device>> LocalNetwork::device() {
   SKEP_CO_TRY(co_await ensure());
-  SKEP_CO_TRY_ASSIGN(const drivers::NetworkListing all, co_await driver_.list());
+  SKEP_CO_TRY_ASSIGN(const drivers::NetworkList all, co_await driver_.list());
   for (const drivers::ListedNetwork& one : all.networks) {
     const std::optional<model::Cidr> subnet = model::Cidr::parse(one.subnet);
     if (one.network != id_ || !subnet) continue;
@@ -179,7 +179,7 @@ asio::awaitable<Result<LocalNetwork::Device>> LocalNetwork::device() {
 
 asio::awaitable<Result<StoredEndpoint>> create_endpoint(drivers::NetworkDriver& driver,
                                                         StoredEndpoint endpoint) {
-  const drivers::EndpointRequest request{endpoint.network, endpoint.endpoint, endpoint.address,
+  const drivers::CreateEndpoint request{endpoint.network, endpoint.endpoint, endpoint.address,
                                          endpoint.mac};
   SKEP_CO_TRY_ASSIGN(const drivers::CreatedEndpoint made, co_await driver.endpoint_create(request));
   endpoint.handle = made.handle;

@@ -53,7 +53,7 @@ class LocalNetwork {
   // result has the driver's handle and addresses. Here and in rejoin(), a `join` without a
   // namespace adds no interface. An empty `address`, or MAC in `endpoint`, leaves the choice to the
   // driver.
-  asio::awaitable<Result<StoredEndpoint>> attach(StoredEndpoint endpoint, drivers::JoinRequest join,
+  asio::awaitable<Result<StoredEndpoint>> attach(StoredEndpoint endpoint, drivers::JoinEndpoint join,
                                                  std::string address);
   // Removes an endpoint, from this bridge or from a user-defined bridge.
   asio::awaitable<Status> detach(StoredEndpoint endpoint, std::string netns_path);
@@ -63,7 +63,7 @@ class LocalNetwork {
   // These repeat the calls that created the network and an attached endpoint. Addresses don't
   // change.
   asio::awaitable<Status> repair();
-  asio::awaitable<Status> rejoin(StoredEndpoint endpoint, drivers::JoinRequest join);
+  asio::awaitable<Status> rejoin(StoredEndpoint endpoint, drivers::JoinEndpoint join);
   // Returns true once after the driver has restored endpoints. It can't check them before a
   // rejoin().
   bool take_restored() { return std::exchange(restored_, false); }

@@ -136,7 +136,7 @@ asio::awaitable<netcheck::Traffic> NetworkAudit::traffic() {
     if (!wanted(id) || !cluster_.plane().balancer()) continue;
     const auto stats = co_await cluster_.plane().balancer()->stats(wanted(id)->scope());
     if (!stats || !wanted(id)) continue;
-    for (const drivers::FlowTable& one : stats->tables)
+    for (const drivers::LbTableStats& one : stats->tables)
       all.tables[one.name] = {one.used, one.capacity, one.evicted};
     for (const auto& [key, count] : stats->connections) {
       const auto service = model::ServiceId::parse(key);  // fails for a host-mode port

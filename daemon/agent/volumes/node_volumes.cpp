@@ -25,8 +25,8 @@ bool outcome_unknown(ErrorKind kind) {
          kind == ErrorKind::unknown_outcome || kind == ErrorKind::cancelled;
 }
 
-drivers::VolumeHolding publish_request_of(const StoredVolume& row, const std::string& container) {
-  drivers::VolumeHolding holding;
+drivers::PublishVolume publish_request_of(const StoredVolume& row, const std::string& container) {
+  drivers::PublishVolume holding;
   holding.volume = row.name;
   holding.handle = row.handle;
   holding.holder = container;
@@ -190,7 +190,7 @@ asio::awaitable<Result<StoredVolume>> NodeVolumes::ensure(VolumeSpec wish, std::
 }
 
 asio::awaitable<Status> NodeVolumes::make(std::string name, Driver& driver, Attempt attempt) {
-  drivers::VolumeRequest request;
+  drivers::CreateVolume request;
   request.volume = name;
   request.options = table_.at(name).options;
   const Result<std::string> handle = co_await driver.named.driver->create(std::move(request));
@@ -202,7 +202,7 @@ asio::awaitable<Status> NodeVolumes::make(std::string name, Driver& driver, Atte
     if (nothing_left) SKEP_CO_TRY(table_.forget(name));
     co_return fail(handle.error().within(driver.title()));
   }
-  const Result<drivers::KnownVolume> known = co_await driver.named.driver->get(name);
+  const Result<drivers::Volume> known = co_await driver.named.driver->get(name);
   StoredVolume row = table_.at(name);
   row.handle = *handle;
   row.stage = VolumeStage::made;
@@ -251,7 +251,7 @@ asio::awaitable<Status> NodeVolumes::destroy(std::string name, Driver& driver, b
   SKEP_CO_TRY(table_.keep(row));
   Status gone = co_await driver.named.driver->remove(name, row.handle, force);
   if (!gone && outcome_unknown(gone.error().kind)) {
-    const Result<drivers::KnownVolume> known = co_await driver.named.driver->get(name);
+    const Result<drivers::Volume> known = co_await driver.named.driver->get(name);
     if (!known && known.error().kind == ErrorKind::not_found) gone = Status();
   }
   if (gone || gone.error().kind == ErrorKind::not_found) {
@@ -306,7 +306,7 @@ asio::awaitable<Result<PublishedVolume>> NodeVolumes::publish(std::string contai
     SKEP_CO_TRY(table_.keep(row));
     arriving_.emplace(name, container);
   }
-  drivers::VolumeHolding holding = publish_request_of(row, container);
+  drivers::PublishVolume holding = publish_request_of(row, container);
   holding.read_only = mount.read_only;
   const Result<std::string> path = co_await owner->named.driver->publish(std::move(holding));
   const std::string where = "volume " + name + ": " + owner->title();

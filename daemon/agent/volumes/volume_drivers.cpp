@@ -186,7 +186,7 @@ asio::awaitable<Status> VolumeDrivers::adopt(Driver& driver) {
     if (!driver.cluster || !driver.cluster->single_node) {  // else it has only cluster volumes
       SKEP_CO_TRY_ASSIGN(page, co_await driver.named.driver->list(kPageVolumes, token));
     }
-    for (drivers::KnownVolume& known : page.volumes) {
+    for (drivers::Volume& known : page.volumes) {
       SKEP_CO_TRY(adopt_one(driver, std::move(known)));
     }
     token = page.next == token ? "" : page.next;
@@ -200,7 +200,7 @@ asio::awaitable<Status> VolumeDrivers::adopt(Driver& driver) {
   co_return fail(ErrorKind::internal, "the list of its volumes does not end");
 }
 
-Status VolumeDrivers::adopt_one(Driver& driver, drivers::KnownVolume known) {
+Status VolumeDrivers::adopt_one(Driver& driver, drivers::Volume known) {
   const StoredVolume* stored = table_.find(known.volume);
   if (stored && stored->driver == driver.named.name) return {};
   if (stored || !model::validate_volume_name(known.volume)) {

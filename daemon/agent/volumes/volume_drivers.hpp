@@ -98,7 +98,7 @@ class VolumeDrivers {
   asio::awaitable<Status> restore_first(Driver& driver);
   asio::awaitable<Status> restore_again(Driver& driver);
   asio::awaitable<Status> adopt(Driver& driver);
-  Status adopt_one(Driver& driver, drivers::KnownVolume known);
+  Status adopt_one(Driver& driver, drivers::Volume known);
   drivers::RestorePlan plan(Driver& driver) const;
   VolumeHolders holders_at(const Driver& driver) const;
   asio::awaitable<Status> read_cluster_support(Driver& driver);

@@ -369,7 +369,7 @@ class Tracer {
       return Outcome::fails;
     }
     const endpoints::Table& table = topics_.at(network.id);
-    const drivers::BalancedService balanced = agent::balanced_service(service, table, {}).value();
+    const drivers::LbService balanced = agent::balanced_service(service, table, {}).value();
     const std::vector<const endpoints::TaskEntry*> tasks = table.tasks_of(service.id);
     std::vector<const endpoints::TaskEntry*> backends;
     std::map<model::TaskId, std::optional<model::Port>> targets;
@@ -395,7 +395,7 @@ class Tracer {
   }
 
   // The port at which this backend gets the connection; its number is 0 if it gets none.
-  std::optional<model::Port> target_of(const drivers::BalancedService& service,
+  std::optional<model::Port> target_of(const drivers::LbService& service,
                                        const drivers::LbBackend& backend) const {
     std::vector<drivers::LbTarget> ports = backend.targets;
     for (const drivers::LbPort& port : service.ports)

@@ -411,11 +411,11 @@ TEST_CASE_METHOD(WithNetwork, "twenty concurrent joins succeed") {
   std::set<std::string> addresses;
   const auto join = [&](int i) -> asio::awaitable<void> {
     const std::string endpoint = "e" + std::to_string(i);
-    const skep::drivers::EndpointRequest wanted{"net1", endpoint, "", ""};
+    const skep::drivers::CreateEndpoint wanted{"net1", endpoint, "", ""};
     const auto made = co_await host.driver().endpoint_create(wanted);
     REQUIRE(made.has_value());
     addresses.insert(made->address);
-    const skep::drivers::JoinRequest place{"net1", endpoint,
+    const skep::drivers::JoinEndpoint place{"net1", endpoint,
                                            containers[static_cast<size_t>(i)]->path()};
     const auto start = std::chrono::steady_clock::now();
     const auto joined = co_await host.driver().join(place);

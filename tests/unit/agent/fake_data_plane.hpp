@@ -31,7 +31,7 @@ struct FakeSet {
 };
 
 struct FakeOverlay final : FakeNetwork {
-  Reply<drivers::CreatedNetwork> create(drivers::NetworkRequest request) override {
+  Reply<drivers::CreatedNetwork> create(drivers::CreateNetwork request) override {
     if (request.encryption && !encryption_error.empty()) co_return fail(ErrorKind::unavailable, encryption_error);
     inner_addresses[request.network] = request.encryption ? request.encryption->address : "";
     co_return co_await FakeNetwork::create(std::move(request));
@@ -68,7 +68,7 @@ struct FakeOverlay final : FakeNetwork {
 };
 
 struct FakeBalancer final : drivers::BalancerDriver {
-  using Service = drivers::BalancedService;
+  using Service = drivers::LbService;
 
   Reply<void> endpoint_attach(drivers::BalancerEndpoint endpoint) override {
     attached.insert(endpoint.endpoint);
@@ -113,7 +113,7 @@ struct FakeBalancer final : drivers::BalancerDriver {
   std::map<std::string, FakeSet<Service, &Service::service>> scopes;
   std::set<std::string> attached;
   std::set<std::string> cuts;
-  std::vector<drivers::FlowTable> tables;
+  std::vector<drivers::LbTableStats> tables;
   std::string refusal;  // of services; empty: accepted
   std::function<Status()> before_release;
   drivers::RestoreSource source;

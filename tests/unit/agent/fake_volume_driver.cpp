@@ -1,7 +1,7 @@
 // The fake volume driver. Each operation may fail or hang, before or after taking effect.
 // SPDX-License-Identifier: Apache-2.0
-#include "tests/unit/agent/fake_volume_driver.hpp"
 #include "core/model/words.hpp"
+#include "tests/unit/agent/fake_volume_driver.hpp"
 
 #include <algorithm>
 #include <nlohmann/json.hpp>
@@ -35,7 +35,7 @@ Reply<std::string> FakeVolumeDriver::scope() {
   co_return std::string("local");
 }
 
-Reply<std::string> FakeVolumeDriver::create(drivers::VolumeRequest request) {
+Reply<std::string> FakeVolumeDriver::create(drivers::CreateVolume request) {
   calls.push_back("create " + request.volume);
   SKEP_CO_TRY(co_await begin("create"));
   if (request.options.contains("typo")) {
@@ -62,15 +62,15 @@ Reply<void> FakeVolumeDriver::remove(std::string volume, std::string handle, boo
   co_return Status();
 }
 
-Reply<drivers::KnownVolume> FakeVolumeDriver::get(std::string volume) {
+Reply<drivers::Volume> FakeVolumeDriver::get(std::string volume) {
   SKEP_CO_TRY(co_await begin("get"));
   const auto at = volumes.find(volume);
   if (at == volumes.end()) co_return fail(ErrorKind::not_found, "no volume " + volume);
   co_return describe(volume);
 }
 
-drivers::KnownVolume FakeVolumeDriver::describe(const std::string& volume) const {
-  drivers::KnownVolume known;
+drivers::Volume FakeVolumeDriver::describe(const std::string& volume) const {
+  drivers::Volume known;
   known.volume = volume;
   known.handle = "{\"v\":\"" + volume + "\"}";
   known.options = volumes.at(volume).options;
@@ -90,7 +90,7 @@ Reply<drivers::VolumePage> FakeVolumeDriver::list(int64_t max, std::string token
   co_return page;
 }
 
-Reply<std::string> FakeVolumeDriver::publish(drivers::VolumeHolding holding) {
+Reply<std::string> FakeVolumeDriver::publish(drivers::PublishVolume holding) {
   calls.push_back("publish " + holding.volume + " by " + holding.holder + " with " +
                   model::join(holding.holders, ",") + (holding.read_only ? " read-only" : ""));
   SKEP_CO_TRY(co_await begin("publish"));
@@ -110,7 +110,7 @@ Reply<model::VolumeReport> FakeVolumeDriver::perform(const model::ClusterVolume&
   co_return done;
 }
 
-Reply<void> FakeVolumeDriver::unpublish(drivers::VolumeHolding holding) {
+Reply<void> FakeVolumeDriver::unpublish(drivers::PublishVolume holding) {
   calls.push_back("unpublish " + holding.volume + " by " + holding.holder + " with " +
                   model::join(holding.holders, ","));
   SKEP_CO_TRY(co_await begin("unpublish"));

@@ -29,12 +29,12 @@ class FakeVolumeDriver final : public drivers::VolumeDriver {
       : root_(std::move(root)), never_(loop.get_executor()) {}
 
   Reply<std::string> scope() override;
-  Reply<std::string> create(drivers::VolumeRequest request) override;
+  Reply<std::string> create(drivers::CreateVolume request) override;
   Reply<void> remove(std::string volume, std::string handle, bool force) override;
-  Reply<drivers::KnownVolume> get(std::string volume) override;
+  Reply<drivers::Volume> get(std::string volume) override;
   Reply<drivers::VolumePage> list(int64_t max, std::string token) override;
-  Reply<std::string> publish(drivers::VolumeHolding holding) override;
-  Reply<void> unpublish(drivers::VolumeHolding holding) override;
+  Reply<std::string> publish(drivers::PublishVolume holding) override;
+  Reply<void> unpublish(drivers::PublishVolume holding) override;
   Reply<int64_t> usage(std::string volume) override;
   Reply<std::optional<model::ClusterDriver>> cluster_support() override { co_return cluster; }
   Reply<model::VolumeReport> perform(const model::ClusterVolume& volume,
@@ -71,7 +71,7 @@ class FakeVolumeDriver final : public drivers::VolumeDriver {
   boost::asio::awaitable<Status> begin(std::string operation);
   boost::asio::awaitable<Status> end(std::string operation);
   void restore(const drivers::RestorePlan& plan);
-  drivers::KnownVolume describe(const std::string& volume) const;
+  drivers::Volume describe(const std::string& volume) const;
 
   std::string root_;
   drivers::RestoreSource source_;

@@ -174,7 +174,7 @@ TEST_CASE("a host-mode port passes to the next task only when the last one's pro
   CHECK(claim({in_host_mode(53).on_node()}).error().message ==
         "host-mode port 53/udp is in use by a process on the node");
   REQUIRE(claim({}));
-  const std::vector<drivers::BalancedService> services = ports.services(ip("192.0.2.1"), {});
+  const std::vector<drivers::LbService> services = ports.services(ip("192.0.2.1"), {});
   REQUIRE(services.size() == 1);
   CHECK(services[0].backends.at(0).draining);
   CHECK_FALSE(services[0].backends.at(1).draining);

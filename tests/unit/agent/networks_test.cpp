@@ -481,7 +481,7 @@ struct ProbingNode : NetworkedNode {
   ProbingNode() {
     remote.node.probed_clear = true;
     remote.node.name = "node-2";
-    overlay.reached = [this](const drivers::ReachRequest& request) {
+    overlay.reached = [this](const drivers::Reach& request) {
       std::vector<drivers::Reached> answers;
       if (request.tunnel) note = request.note;
       if (!silent && !request.nodes.empty()) answers.push_back({request.nodes.at(0), mtu});
@@ -531,7 +531,7 @@ TEST_CASE_METHOD(ProbingNode, "a node reports a small MTU, and a closed port tha
 }
 
 TEST_CASE_METHOD(ProbingNode, "a node that can't set its tunnel up is cut off, and says why") {
-  const auto working = std::exchange(overlay.reached, [](const drivers::ReachRequest&) {
+  const auto working = std::exchange(overlay.reached, [](const drivers::Reach&) {
     return Result<std::vector<drivers::Reached>>(fail(ErrorKind::unavailable, "it has no address"));
   });
   const auto becomes = [&](model::TunnelState state) {

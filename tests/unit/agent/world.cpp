@@ -260,7 +260,7 @@ void FakeRuntime::set_away(bool is_away) {
   changed.notify();
 }
 
-Reply<drivers::CreatedNetwork> FakeNetwork::create(drivers::NetworkRequest request) {
+Reply<drivers::CreatedNetwork> FakeNetwork::create(drivers::CreateNetwork request) {
   networks.insert(request.network);
   drivers::CreatedNetwork made;
   made.handle = "{}";
@@ -269,7 +269,7 @@ Reply<drivers::CreatedNetwork> FakeNetwork::create(drivers::NetworkRequest reque
   co_return made;
 }
 
-Reply<drivers::CreatedEndpoint> FakeNetwork::endpoint_create(drivers::EndpointRequest request) {
+Reply<drivers::CreatedEndpoint> FakeNetwork::endpoint_create(drivers::CreateEndpoint request) {
   endpoints[request.endpoint] = request.network;
   drivers::CreatedEndpoint made;
   made.handle = "{\"v\":1}";
@@ -285,7 +285,7 @@ Reply<void> FakeNetwork::endpoint_remove(std::string, std::string endpoint) {
   co_return Status();
 }
 
-Reply<std::string> FakeNetwork::join(drivers::JoinRequest request) {
+Reply<std::string> FakeNetwork::join(drivers::JoinEndpoint request) {
   if (busy_joins > 0) {
     --busy_joins;
     co_return fail(ErrorKind::busy, "join has to wait");
@@ -297,8 +297,8 @@ Reply<void> FakeNetwork::leave(std::string, std::string, std::string) {
   co_return Status();
 }
 
-Reply<drivers::NetworkListing> FakeNetwork::list() {
-  drivers::NetworkListing listing;
+Reply<drivers::NetworkList> FakeNetwork::list() {
+  drivers::NetworkList listing;
   for (const std::string& id : networks) {
     listing.networks.push_back({id, "172.20.0.0/16", "172.20.0.1", "skep0"});
   }

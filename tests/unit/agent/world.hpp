@@ -119,16 +119,16 @@ class FakeRuntime final : public drivers::RuntimeDriver {
 class FakeNetwork : public drivers::NetworkDriver {
  public:
   FakeNetwork() = default;
-  Reply<drivers::CreatedNetwork> create(drivers::NetworkRequest request) override;
-  Reply<drivers::CreatedEndpoint> endpoint_create(drivers::EndpointRequest request) override;
+  Reply<drivers::CreatedNetwork> create(drivers::CreateNetwork request) override;
+  Reply<drivers::CreatedEndpoint> endpoint_create(drivers::CreateEndpoint request) override;
   Reply<void> endpoint_remove(std::string network, std::string endpoint) override;
-  Reply<std::string> join(drivers::JoinRequest request) override;
+  Reply<std::string> join(drivers::JoinEndpoint request) override;
   Reply<void> leave(std::string network, std::string endpoint, std::string netns) override;
   Reply<std::vector<std::string>> check(std::string, std::string) override {
     co_return drift ? drift() : std::vector<std::string>();
   }
-  Reply<drivers::NetworkListing> list() override;
-  Reply<std::vector<drivers::Reached>> reach(drivers::ReachRequest request) override {
+  Reply<drivers::NetworkList> list() override;
+  Reply<std::vector<drivers::Reached>> reach(drivers::Reach request) override {
     if (!reached) co_return fail(ErrorKind::unimplemented, "it can't probe");
     co_return reached(request);
   }
@@ -140,7 +140,7 @@ class FakeNetwork : public drivers::NetworkDriver {
   std::set<std::string> networks;
   std::set<std::string> restored;
   std::function<Result<std::vector<std::string>>()> drift;  // unset: no drift
-  std::function<Result<std::vector<drivers::Reached>>(const drivers::ReachRequest&)> reached;
+  std::function<Result<std::vector<drivers::Reached>>(const drivers::Reach&)> reached;
   int next_address = 2;
   int busy_joins = 0;  // before a join succeeds
 };

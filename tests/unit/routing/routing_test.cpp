@@ -262,7 +262,7 @@ TEST_CASE("a port that a process holds is closed here, and still served for othe
   const endpoints::Table table;
   std::set<model::Port> in_use;
   in_use.insert(service.ports[0].on_node());
-  const drivers::BalancedService balanced = agent::balanced_service(service, table, in_use).value();
+  const drivers::LbService balanced = agent::balanced_service(service, table, in_use).value();
   CHECK(balanced.ports.empty());
   CHECK(balanced.closed_ports.at(0).target == 90);
 }

@@ -252,9 +252,9 @@ TEST_CASE("the daemon's network requests match the schemas") {
   Recording driver(nlohmann::json{{"encryption", true}});
   NetworkDriver network(driver.plugin());
   driver.ok(network.is_global());
-  const skep::drivers::NetworkRequest small{.network = "n1", .name = "bridge"};
+  const skep::drivers::CreateNetwork small{.network = "n1", .name = "bridge"};
   driver.ok(network.create(small));
-  skep::drivers::NetworkRequest full = small;
+  skep::drivers::CreateNetwork full = small;
   full.subnet = "10.1.0.0/24";
   full.gateway = "10.1.0.1";
   full.mtu = 1450;
@@ -262,14 +262,14 @@ TEST_CASE("the daemon's network requests match the schemas") {
   full.ingress = true;
   full.tunnel = {0, 4790, "192.0.2.1"};
   driver.ok(network.create(full));
-  skep::drivers::EndpointRequest endpoint;
+  skep::drivers::CreateEndpoint endpoint;
   endpoint.network = "n1";
   endpoint.endpoint = "e1";
   driver.ok(network.endpoint_create(endpoint));
   endpoint.address = "10.1.0.2/24";
   endpoint.mac = "02:42:0a:01:00:02";
   driver.ok(network.endpoint_create(endpoint));
-  skep::drivers::JoinRequest join{.network = "n1", .endpoint = "e1", .netns = "/run/skep/netns/t"};
+  skep::drivers::JoinEndpoint join{.network = "n1", .endpoint = "e1", .netns = "/run/skep/netns/t"};
   driver.ok(network.join(join));
   join.default_route = false;
   join.isolated = join.router = join.peers_only = true;
@@ -297,10 +297,10 @@ TEST_CASE("the daemon's network requests match the schemas") {
 TEST_CASE("a network driver is not asked for what it has no capability for") {
   Recording driver;
   NetworkDriver network(driver.plugin());
-  const skep::drivers::NetworkRequest two{
+  const skep::drivers::CreateNetwork two{
       .network = "n1", .name = "n", .more_subnets = {{"10.2.0.0/24", "10.2.0.1"}}};
   CHECK(driver.outcome(network.create(two)).error().message.ends_with("support several subnets"));
-  const skep::drivers::JoinRequest join{
+  const skep::drivers::JoinEndpoint join{
       .network = "n1", .endpoint = "e1", .netns = "/n", .confined = true};
   CHECK(driver.outcome(network.join(join)).error().message.ends_with("support internal networks"));
 }
@@ -326,7 +326,7 @@ TEST_CASE("the daemon's balancer requests match the schemas") {
 TEST_CASE("a balancer that can't check clients gets their ports as closed, and check says so") {
   Recording driver(nlohmann::json{{"protocols", {"tcp"}}});
   skep::drivers::BalancerDriver balancer(driver.plugin());
-  skep::drivers::BalancedService service{"s1", {}, {{"tcp", 8080, 80}}, {}};
+  skep::drivers::LbService service{"s1", {}, {{"tcp", 8080, 80}}, {}};
   service.allow.push_back("192.0.2.0/24");
   driver.ok(balancer.apply("ingress", {0, 1, {service}}));
   const nlohmann::json sent = driver.requests(SKEP_LB_1).at(0).at("upsert").at(0);

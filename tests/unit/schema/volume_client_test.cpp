@@ -36,7 +36,7 @@ TEST_CASE("the daemon's volume requests match the schemas") {
   Recording driver;
   VolumeDriver volumes(driver.plugin());
   driver.ok(volumes.scope());
-  skep::drivers::VolumeRequest request;
+  skep::drivers::CreateVolume request;
   request.volume = "data";
   driver.ok(volumes.create(request));
   request.options = {{"type", "tmpfs"}, {"o", "size=1m"}};
@@ -44,7 +44,7 @@ TEST_CASE("the daemon's volume requests match the schemas") {
   driver.ok(volumes.get("data"));
   driver.ok(volumes.list(100, ""));
   driver.ok(volumes.list(100, "next"));
-  skep::drivers::VolumeHolding holding;
+  skep::drivers::PublishVolume holding;
   holding.volume = "data";
   holding.holder = "c1";
   driver.ok(volumes.publish(holding));

@@ -116,7 +116,7 @@ asio::awaitable<Status> Balancers::endpoint_detach(std::string scope, std::strin
 // A round that began before the swap must not send services to the new balancer before it has got
 // ingress_tunnel_set() for their scope.
 asio::awaitable<Result<int64_t>> Balancers::apply(
-    std::string scope, drivers::NumberedChange<drivers::BalancedService> change) {
+    std::string scope, drivers::NumberedChange<drivers::LbService> change) {
   return call_all<int64_t>([scope, change = std::move(change)](Member& one) -> Reply<int64_t> {
     if (one.scopes.contains(scope)) co_return co_await one.driver->apply(scope, change);
     co_return fail(ErrorKind::unavailable, "balancer " + one.name + " is not set up yet");

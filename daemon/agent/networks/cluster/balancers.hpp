@@ -39,7 +39,7 @@ class Balancers final : public drivers::BalancerDriver {
   Reply<void> endpoint_attach(drivers::BalancerEndpoint endpoint) override;
   Reply<void> endpoint_detach(std::string scope, std::string endpoint) override;
   Reply<int64_t> apply(std::string scope,
-                       drivers::NumberedChange<drivers::BalancedService> change) override;
+                       drivers::NumberedChange<drivers::LbService> change) override;
   Reply<void> cut(std::string scope, std::string task) override;
   Reply<void> release(std::string scope) override;
   Reply<void> ingress_tunnel_set(std::string scope, std::string ingress_tunnel) override;

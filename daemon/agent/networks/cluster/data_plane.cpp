@@ -150,8 +150,8 @@ bool DataPlane::follow_address() {
   return changed;
 }
 
-std::optional<drivers::BalancedService> DataPlane::localized(
-    std::optional<drivers::BalancedService> service) const {
+std::optional<drivers::LbService> DataPlane::localized(
+    std::optional<drivers::LbService> service) const {
   if (!service || local_ == listed_) return service;
   const std::string local = local_.str();
   const std::string listed = listed_.str();

@@ -109,16 +109,16 @@ std::set<model::Port> HostPorts::ports() const {
 
 // A service is named after its port, so connections survive when the port passes to another
 // sandbox.
-std::vector<drivers::BalancedService> HostPorts::services(
+std::vector<drivers::LbService> HostPorts::services(
     model::Ipv4 node, const std::set<model::Port>& in_use) const {
-  std::map<model::Port, drivers::BalancedService> by_port;
+  std::map<model::Port, drivers::LbService> by_port;
   std::map<model::Port, model::Ipv4> addresses;  // an open sandbox's address wins
   for (const auto& [sandbox, owner] : sandboxes_) {
     for (const model::PortConfig& port : owner.ports) {
       if (in_use.contains(port.on_node())) continue;
       const drivers::LbPort own{std::string(protocol_name(port.protocol)), port.published,
                                 port.target};
-      drivers::BalancedService& service = by_port[port.on_node()];
+      drivers::LbService& service = by_port[port.on_node()];
       service.service = "host-" + own.protocol + "-" + std::to_string(port.published);
       if (service.ports.empty() || !owner.closed) {
         addresses[port.on_node()] = port.address;
@@ -131,7 +131,7 @@ std::vector<drivers::BalancedService> HostPorts::services(
         service.backends.back().targets = {{own.protocol, own.published, own.target}};
     }
   }
-  std::vector<drivers::BalancedService> all;
+  std::vector<drivers::LbService> all;
   for (auto& [port, service] : by_port) {
     if (addresses.at(port)) service.ports.front().address = addresses.at(port).str();
     all.push_back(std::move(service));

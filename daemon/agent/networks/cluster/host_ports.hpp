@@ -70,7 +70,7 @@ class HostPorts {
   // The ports that any sandbox keeps.
   ports::WantedPorts kept() const;
   // One service for each port that isn't `in_use` by a process. `node` is this node's address.
-  std::vector<drivers::BalancedService> services(model::Ipv4 node,
+  std::vector<drivers::LbService> services(model::Ipv4 node,
                                                  const std::set<model::Port>& in_use) const;
 
  private:

@@ -200,7 +200,7 @@ void NetworkReconciler::mark_host_ports() {
   }
   const model::Ipv4 own =
       way_ == Way::encrypted ? context_.plane.inner_address() : context_.plane.own_address();
-  std::map<std::string, drivers::BalancedService> services;
+  std::map<std::string, drivers::LbService> services;
   for (const auto& one : context_.host_ports.services(own, closed)) services[one.service] = one;
   services_.set_own(std::move(services));
 }
@@ -337,7 +337,7 @@ asio::awaitable<Status> NetworkReconciler::create() {
     co_return fail(ErrorKind::unimplemented,
                    "not implemented yet: tunnels of a node that has joined by an IPv6 address");
   }
-  drivers::NetworkRequest request = network_request(*entry_, local);
+  drivers::CreateNetwork request = network_request(*entry_, local);
   if (encrypted()) {
     SKEP_CO_TRY_ASSIGN(request.encryption, context_.plane.encryption());
   }

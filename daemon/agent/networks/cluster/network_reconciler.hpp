@@ -133,7 +133,7 @@ class NetworkReconciler {
   std::set<SandboxId> users_;
   NumberedSet<endpoints::TaskEntry, drivers::Peer> peers_;
   NumberedSet<endpoints::ServiceEntry, drivers::VirtualIp> virtual_ips_;
-  NumberedSet<endpoints::ServiceEntry, drivers::BalancedService> services_;
+  NumberedSet<endpoints::ServiceEntry, drivers::LbService> services_;
   std::set<model::Port> taken_;   // on this node, by its processes or as host-mode ports
   std::set<model::TaskId> gone_;  // backends whose flows are still to be cut
   Way way_ = Way::clear;          // of the last create, which may be behind `entry_`

@@ -64,7 +64,7 @@ std::set<model::Port> ReservedPorts::closed(model::Ipv4 address) const {
   return found;
 }
 
-void ReservedPorts::add_exceptions(drivers::BalancedService& service) const {
+void ReservedPorts::add_exceptions(drivers::LbService& service) const {
   for (drivers::LbPort& port : service.ports) {
     const model::Port own{static_cast<uint16_t>(port.published), port.protocol == "tcp"
                                                                      ? model::PortProtocol::tcp

@@ -45,7 +45,7 @@ class ReservedPorts {
   // The ports that another process has on all addresses, or on `address`.
   std::set<model::Port> closed(model::Ipv4 address = {}) const;
   // Adds to each port of the service the addresses on which another process has that port.
-  void add_exceptions(drivers::BalancedService& service) const;
+  void add_exceptions(drivers::LbService& service) const;
   const ports::Taken& yielded() const { return reserved_.yielded; }
   ports::Reservations& sockets() const { return *sockets_; }
 

@@ -16,7 +16,7 @@ namespace {
 
 constexpr const char* kServedPortsFolder = "/served-ports";
 
-bool write_served(const std::string& folder, const drivers::BalancedService& service,
+bool write_served(const std::string& folder, const drivers::LbService& service,
                   const endpoints::Table& table) {
   const std::optional<model::IdBits> id = model::parse_id_text(service.service);
   if (!id) return true;  // a host-mode port, which agent.db has
@@ -32,7 +32,7 @@ bool write_served(const std::string& folder, const drivers::BalancedService& ser
 }  // namespace
 
 void save_served_ports(const std::string& run_dir,
-                       const drivers::NumberedChange<drivers::BalancedService>& change,
+                       const drivers::NumberedChange<drivers::LbService>& change,
                        const endpoints::Table& table) {
   const std::string folder = run_dir + kServedPortsFolder;
   const std::string draft = folder + ".new";
@@ -47,7 +47,7 @@ void save_served_ports(const std::string& run_dir,
   if (full) discard();
   bool saved = !full || base::make_folder(draft, base::FolderMode::closed);
   for (const std::string& id : change.remove) std::filesystem::remove(folder + "/" + id, missing);
-  for (const drivers::BalancedService& service : change.upsert)
+  for (const drivers::LbService& service : change.upsert)
     saved = saved && write_served(full ? draft : folder, service, table);
   if (saved && (!full || std::rename(draft.c_str(), folder.c_str()) == 0)) return;
   base::log_warning("agent", "can't write the copy of the published ports in " + folder);

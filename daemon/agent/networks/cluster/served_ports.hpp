@@ -18,7 +18,7 @@ namespace skep::agent {
 // Applies to the copy a change that the balancer gets. The default arguments empty the copy. A
 // failure is logged, and leaves no copy until the next full change.
 void save_served_ports(const std::string& run_dir,
-                       const drivers::NumberedChange<drivers::BalancedService>& change = {},
+                       const drivers::NumberedChange<drivers::LbService>& change = {},
                        const endpoints::Table& table = {});
 // The entries of the services and their backends. Nullopt if there is no copy.
 std::optional<std::vector<endpoints::Entry>> load_served_ports(const std::string& run_dir);

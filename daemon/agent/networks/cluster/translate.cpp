@@ -131,7 +131,7 @@ void add_own_targets(const ServiceEntry& service, const std::vector<model::PortC
 
 }  // namespace
 
-drivers::NetworkRequest network_request(const endpoints::NetworkEntry& network, model::Ipv4 local) {
+drivers::CreateNetwork network_request(const endpoints::NetworkEntry& network, model::Ipv4 local) {
   std::vector<drivers::NetworkSubnet> more;
   for (const model::Subnet& one : model::subnets_of(network)) {
     if (one.subnet != network.subnet) more.push_back({one.subnet.str(), one.gateway.str()});
@@ -193,11 +193,11 @@ ports::WantedPorts wanted_ports(const endpoints::Table& table) {
   return wanted;
 }
 
-std::optional<drivers::BalancedService> balanced_service(const endpoints::ServiceEntry& service,
+std::optional<drivers::LbService> balanced_service(const endpoints::ServiceEntry& service,
                                                          const endpoints::Table& table,
                                                          const std::set<model::Port>& ports_in_use,
                                                          Way way, const endpoints::Subset* subset) {
-  drivers::BalancedService balanced{service.id.str()};
+  drivers::LbService balanced{service.id.str()};
   if (service.virtual_ip) balanced.vips = {service.virtual_ip.str()};
   const std::vector<model::PortConfig> ports = published_ports(service, table);
   if (balanced.vips.empty() && ports.empty()) return std::nullopt;

@@ -17,7 +17,7 @@
 namespace skep::agent {
 
 // `local` is this node's address.
-drivers::NetworkRequest network_request(const endpoints::NetworkEntry& network, model::Ipv4 local);
+drivers::CreateNetwork network_request(const endpoints::NetworkEntry& network, model::Ipv4 local);
 
 // How a network's packets travel. In an encrypted network, nodes have their inner addresses, and
 // the tasks of a node that has none are left out.
@@ -40,7 +40,7 @@ ports::WantedPorts wanted_ports(const endpoints::Table& table);
 // using. A task that isn't serving is a draining backend: it keeps its connections and gets no new
 // ones. While no task serves, those that are starting stand in. Each task gets a port's connections
 // at the target in its own spec. The backends are the tasks of `subset`, or all if that is null.
-std::optional<drivers::BalancedService> balanced_service(const endpoints::ServiceEntry& service,
+std::optional<drivers::LbService> balanced_service(const endpoints::ServiceEntry& service,
                                                          const endpoints::Table& table,
                                                          const std::set<model::Port>& ports_in_use,
                                                          Way way = Way::clear,

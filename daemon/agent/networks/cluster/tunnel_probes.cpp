@@ -83,7 +83,7 @@ void TunnelProbes::follow_directory(Lane& lane, const endpoints::Change* change)
   const std::string address_before = own_address();
   lane.wanted.reset();
   if (lane.mtu_needed != 0 && nodes > 1 && self != nullptr && address_of(*self)) {
-    lane.wanted = drivers::ReachRequest{kProbeNamespaces[lane.encrypted], "", tunnel};
+    lane.wanted = drivers::Reach{kProbeNamespaces[lane.encrypted], "", tunnel};
     lane.wanted->address = address_of(*self).str();
     if (lane.encrypted)
       lane.wanted->encryption = drivers::Encryption{lane.wanted->address, model::kEncryptionPort};
@@ -138,7 +138,7 @@ asio::awaitable<void> TunnelProbes::run(Lane& lane) {
 
 // Updates the list of lost tasks with which a probe namespace of an earlier skepd answers.
 asio::awaitable<Status> TunnelProbes::keep_note(Lane& lane) {
-  const drivers::ReachRequest request{kProbeNamespaces[lane.encrypted], lane.survey.note()};
+  const drivers::Reach request{kProbeNamespaces[lane.encrypted], lane.survey.note()};
   const auto kept = co_await context_.plane.overlay().reach(request);
   if (kept) co_return Status();
   const ErrorKind kind = kept.error().kind;
@@ -157,7 +157,7 @@ asio::awaitable<Status> TunnelProbes::run_round(Lane& lane) {
     co_return Status();
   }
   std::set<model::NodeId> probed = lane.survey.begin_round();
-  drivers::ReachRequest request = *lane.wanted;
+  drivers::Reach request = *lane.wanted;
   request.note = lane.survey.note();
   for (const model::NodeId id : probed) request.nodes.push_back(id.str());
   lane.present = true;

@@ -65,7 +65,7 @@ class TunnelProbes {
     probes::Survey survey{};
     // The next three fields are derived from the directory. Without `wanted` there is no probe
     // namespace.
-    std::optional<drivers::ReachRequest> wanted{};  // without note and nodes
+    std::optional<drivers::Reach> wanted{};  // without note and nodes
     std::set<model::NodeId> peers{};
     uint32_t mtu_needed = 0;  // by the networks that use it, in bytes; 0: none does
 

@@ -27,7 +27,7 @@ StoredEndpoint planned_on(const std::string& network, SandboxId id) {
 
 // Tasks on different overlays must not reach each other through the bridge, unless they
 // ask for that network.
-drivers::JoinRequest bridge_join(const SandboxState& sandbox) {
+drivers::JoinEndpoint bridge_join(const SandboxState& sandbox) {
   if (sandbox.standalone) {
     const bool apart = !model::is_on_bridge(*sandbox.spec);
     return {.netns = model::joins(*sandbox.spec, model::kNoNetwork) ? "" : sandbox.client.netns,
@@ -203,7 +203,7 @@ asio::awaitable<Result<Endpoints>> Sandboxes::attach(SandboxId id) {
     if (!guarded)
       co_return fail(ErrorKind::unavailable, "guarding the tunnels: " + guarded.error().message);
   }
-  const drivers::JoinRequest join = bridge_join(sandbox);
+  const drivers::JoinEndpoint join = bridge_join(sandbox);
   sandbox.endpoints.front().mac = model::chosen_mac(*sandbox.spec, model::kBridgeNetwork);
   SKEP_CO_TRY_ASSIGN(sandbox.endpoints.front(),
                      co_await bridge_.attach(sandbox.endpoints.front(), join, ""));
@@ -248,7 +248,7 @@ asio::awaitable<Status> Sandboxes::attach_networks(SandboxState& sandbox) {
     if (sandbox.standalone) SKEP_CO_TRY(co_await claim_address(sandbox, number));
     SKEP_CO_TRY(co_await cluster_.network(endpoint.overlay().value()).ready());
     SKEP_CO_TRY_ASSIGN(endpoint, co_await create_endpoint(plane.overlay(), endpoint));
-    const drivers::JoinRequest join{.network = endpoint.network,
+    const drivers::JoinEndpoint join{.network = endpoint.network,
                                     .endpoint = endpoint.endpoint,
                                     .netns = sandbox.client.netns,
                                     .interface = sandbox.interfaces[number].name,
@@ -491,7 +491,7 @@ asio::awaitable<Status> Sandboxes::join_user_bridge(SandboxState& sandbox, size_
     SKEP_CO_TRY_ASSIGN(endpoint.address, choose_bridge_address(network->second, fixed, taken));
     endpoint.mac = model::chosen_mac(*sandbox.spec, endpoint.network);
   }
-  const drivers::JoinRequest join{.network = endpoint.network,
+  const drivers::JoinEndpoint join{.network = endpoint.network,
                                   .endpoint = endpoint.endpoint,
                                   .netns = sandbox.client.netns,
                                   .interface = sandbox.interfaces[number].name,
@@ -557,7 +557,7 @@ asio::awaitable<Result<Endpoints>> Sandboxes::change_networks(SandboxId id, mode
 asio::awaitable<Status> Sandboxes::reshape(SandboxId id,
                                            std::shared_ptr<const model::TaskSpec> wanted) {
   SandboxState& sandbox = sandboxes_.at(id);
-  const drivers::JoinRequest before = bridge_join(sandbox);
+  const drivers::JoinEndpoint before = bridge_join(sandbox);
   if (uses_resolver(sandbox))
     SKEP_CO_TRY(mark_resolver(id));  // programs remember their name server
   for (size_t number = sandbox.endpoints.size() - 1; number > 0; --number) {
@@ -570,7 +570,7 @@ asio::awaitable<Status> Sandboxes::reshape(SandboxId id,
   }
   sandbox.spec = wanted;
   describe(sandbox);
-  const drivers::JoinRequest join = bridge_join(sandbox);
+  const drivers::JoinEndpoint join = bridge_join(sandbox);
   if (join != before) {
     // The container keeps its address, because its ports and connections lead there.
     StoredEndpoint& own = sandbox.endpoints.front();

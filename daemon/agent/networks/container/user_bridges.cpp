@@ -35,8 +35,8 @@ Status validate_bridge(const model::NetworkSpec& spec) {
   return {};
 }
 
-drivers::NetworkRequest bridge_request(const StoredNetwork& network) {
-  drivers::NetworkRequest request;
+drivers::CreateNetwork bridge_request(const StoredNetwork& network) {
+  drivers::CreateNetwork request;
   request.network = network.id;
   request.name = network.name;
   request.subnet = network.subnet;
@@ -143,7 +143,7 @@ asio::awaitable<Result<std::string>> UserBridges::create(model::NetworkSpec spec
   network.auxiliary = std::move(spec.auxiliary);
   network.labels = std::move(spec.labels);
   network.options = std::move(spec.options);
-  const drivers::NetworkRequest request = bridge_request(network);
+  const drivers::CreateNetwork request = bridge_request(network);
   SKEP_CO_TRY_ASSIGN(const drivers::CreatedNetwork made, co_await driver_.create(request));
   network.handle = made.handle;
   network.gateway = made.gateway;
@@ -167,13 +167,13 @@ asio::awaitable<Status> UserBridges::remove(std::string id) {
 asio::awaitable<Status> UserBridges::repair(std::string id) {
   const async::NameLocks::Guard lock = co_await locks_.hold(kBridgesLock);
   if (!networks_.contains(id)) co_return no_such_bridge(id);
-  const drivers::NetworkRequest request = bridge_request(networks_.at(id));
+  const drivers::CreateNetwork request = bridge_request(networks_.at(id));
   SKEP_CO_TRY(co_await driver_.create(request));
   co_return Status();
 }
 
 asio::awaitable<Result<StoredEndpoint>> UserBridges::attach(StoredEndpoint endpoint,
-                                                            drivers::JoinRequest join) {
+                                                            drivers::JoinEndpoint join) {
   Result<StoredEndpoint> made = co_await create_endpoint(driver_, endpoint);
   if (!made && made.error().kind == ErrorKind::not_found) {  // the driver couldn't restore it
     SKEP_CO_TRY(co_await repair(endpoint.network));

@@ -60,7 +60,7 @@ class UserBridges {
 
   // Creates the endpoint, with its address if it has one, and joins it. Errors: as repair().
   asio::awaitable<Result<StoredEndpoint>> attach(StoredEndpoint endpoint,
-                                                 drivers::JoinRequest join);
+                                                 drivers::JoinEndpoint join);
   // One message for each discrepancy in the kernel.
   asio::awaitable<Result<std::vector<std::string>>> check(std::string id) const {
     return driver_.check(std::move(id), "");
