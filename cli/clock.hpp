@@ -2,7 +2,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
-#include "core/model/time.hpp"
+#include "core/base/time.hpp"
 
 namespace skep::cli {
 

@@ -12,7 +12,7 @@
 #include "cli/grammar/grammar.hpp"
 #include "cli/output/terminal.hpp"
 #include "cli/playground/commands.hpp"
-#include "core/model/printable.hpp"
+#include "core/base/printable.hpp"
 
 int main(int argc, char** argv) {
   using namespace skep::cli;

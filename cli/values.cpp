@@ -13,9 +13,9 @@
 #include <cstdio>
 #include <ctime>
 
-#include "core/model/time_text.hpp"
-#include "core/model/units.hpp"
-#include "core/model/words.hpp"
+#include "core/base/text.hpp"
+#include "core/base/time_text.hpp"
+#include "core/base/units.hpp"
 
 namespace skep::cli {
 namespace {

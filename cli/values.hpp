@@ -1,4 +1,4 @@
-// Parses and formats human-readable durations, CPUs, ages and times. core/model/units.hpp parses
+// Parses and formats human-readable durations, CPUs, ages and times. core/base/units.hpp parses
 // sizes.
 //
 // The parsers accept what the Docker CLI accepts ("1m30s", "0.5"), and the formatters print what it
@@ -11,8 +11,8 @@
 #include <string>
 #include <string_view>
 
-#include "core/model/result.hpp"
-#include "core/model/time.hpp"
+#include "core/base/result.hpp"
+#include "core/base/time.hpp"
 
 namespace skep::cli {
 

@@ -4,8 +4,8 @@
 #include <nlohmann/json.hpp>
 
 #include "compose/translator.hpp"
-#include "core/model/base64.hpp"
-#include "core/model/host_grants.hpp"
+#include "core/base/base64.hpp"
+#include "core/rules/host_grants.hpp"
 
 namespace skep::compose {
 namespace {

@@ -10,10 +10,10 @@
 #include "compose/fields.hpp"
 #include "compose/variables.hpp"
 #include "compose/yaml.hpp"
-#include "core/model/base64.hpp"
-#include "core/model/image_reference.hpp"
+#include "core/base/base64.hpp"
 #include "core/model/label_settings.hpp"
 #include "core/model/stack.hpp"
+#include "core/rules/image_reference.hpp"
 
 namespace skep::compose {
 namespace {

@@ -4,7 +4,7 @@
 
 #include <nlohmann/json.hpp>
 
-#include "core/model/units.hpp"
+#include "core/base/units.hpp"
 
 namespace skep::compose {
 

@@ -10,7 +10,7 @@
 
 #include "compose/schema.hpp"
 #include "compose/yaml.hpp"
-#include "core/model/mounts.hpp"
+#include "core/rules/mounts.hpp"
 
 namespace skep::compose {
 namespace {

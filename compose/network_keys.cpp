@@ -5,8 +5,8 @@
 
 #include "compose/short_forms.hpp"
 #include "compose/translator.hpp"
-#include "core/model/network_attachments.hpp"
-#include "core/model/networks.hpp"
+#include "core/rules/network_attachments.hpp"
+#include "core/rules/networks.hpp"
 
 namespace skep::compose {
 namespace {

@@ -17,8 +17,8 @@
 #include "compose/load.hpp"
 #include "compose/short_forms.hpp"
 #include "compose/yaml.hpp"
-#include "core/model/units.hpp"
-#include "core/model/words.hpp"
+#include "core/base/text.hpp"
+#include "core/base/units.hpp"
 
 namespace skep::compose {
 namespace {

@@ -4,7 +4,7 @@
 
 #include <utility>
 
-#include "core/model/words.hpp"
+#include "core/base/text.hpp"
 
 namespace skep::compose {
 namespace {

@@ -10,9 +10,9 @@
 
 #include "compose/schema.hpp"
 #include "compose/translator.hpp"
-#include "core/model/base64.hpp"
-#include "core/model/local_volumes.hpp"
+#include "core/base/base64.hpp"
 #include "core/model/stack.hpp"
+#include "core/rules/local_volumes.hpp"
 
 namespace skep::compose {
 namespace {

@@ -9,12 +9,12 @@
 #include <nlohmann/json.hpp>
 
 #include "compose/translator.hpp"
+#include "core/base/printable.hpp"
+#include "core/base/text.hpp"
 #include "core/model/label_settings.hpp"
 #include "core/model/limits.hpp"
-#include "core/model/printable.hpp"
 #include "core/model/stack.hpp"
-#include "core/model/validate.hpp"
-#include "core/model/words.hpp"
+#include "core/rules/validate.hpp"
 
 namespace skep::compose {
 namespace {

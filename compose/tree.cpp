@@ -7,7 +7,7 @@
 #include <nlohmann/json.hpp>
 #include <utility>
 
-#include "core/model/printable.hpp"
+#include "core/base/printable.hpp"
 
 namespace skep::compose {
 namespace {

@@ -12,8 +12,8 @@
 #include <vector>
 
 #include "compose/json.hpp"
-#include "core/model/result.hpp"
-#include "core/model/words.hpp"
+#include "core/base/result.hpp"
+#include "core/base/text.hpp"
 
 namespace skep::compose {
 

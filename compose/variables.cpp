@@ -6,7 +6,7 @@
 
 #include <nlohmann/json.hpp>
 
-#include "core/model/mounts.hpp"
+#include "core/rules/mounts.hpp"
 
 namespace skep::compose {
 namespace {

@@ -10,7 +10,7 @@
 #include <map>
 #include <nlohmann/json.hpp>
 
-#include "core/model/words.hpp"
+#include "core/base/text.hpp"
 
 namespace skep::compose {
 namespace {

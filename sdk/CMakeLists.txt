@@ -28,7 +28,7 @@ target_include_directories(skep_sdk INTERFACE
 include(cmake/skep_add_plugin.cmake)
 
 add_subdirectory(abi)
-if(TARGET skep_model OR EXISTS ${CMAKE_SOURCE_DIR}/core/model/result.hpp)
+if(TARGET skep_model OR EXISTS ${CMAKE_SOURCE_DIR}/core/base/result.hpp)
   add_subdirectory(archive)
   add_subdirectory(os)
   add_subdirectory(host)

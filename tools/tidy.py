@@ -31,22 +31,26 @@ map memory numbers numeric optional queue random ranges ratio set source_locatio
 string_view system_error tuple type_traits typeinfo unordered_map unordered_set utility variant vector
 version""".split())
 
+LAYER_0 = "(base|templates|model|rules)/"
 # (files, forbidden includes, reason)
 LAYERS = [
-    (r"compose/", r"(daemon|cli|sdk|plugins|tests)/|core/(?!model/)|fstream", "compose does no I/O, and knows only the model"),
+    (r"compose/", rf"(daemon|cli|sdk|plugins|tests)/|core/(?!{LAYER_0})|fstream", "compose does no I/O, and knows only the model"),
     (r"core/", r"(compose|daemon|cli|sdk|plugins|tests|skep)/", "core must not depend on higher layers"),
-    (r"core/model/", r"core/(?!model/)", "core/model is the lowest layer"),
-    (r"core/(raft|store)/", r"core/(?!model/|raft/|store/)", "raft and store may depend only on model"),
+    (r"core/base/", r"core/(?!base/)", "core/base is the lowest layer"),
+    (r"core/templates/", r"core/(?!base/|templates/)", "the template engine knows no object of the model"),
+    (r"core/model/(?!codec/)", r"core/(?!base/|model/)", "the structs depend only on core/base"),
+    (r"core/(rules|model/codec)/", rf"core/(?!{LAYER_0})", "the rules and the codec depend only on layer 0"),
+    (r"core/(raft|store)/", rf"core/(?!{LAYER_0}|raft/|store/)", "raft and store may depend only on layer 0"),
     (r"core/raft/", r"core/store/", "raft carries bytes; it must not depend on the store"),
     (r"core/(?!planner/)", r"core/planner/", "core modules must not depend on the planner"),
     (r"daemon/", r"(cli|plugins|tests)/", "daemon must not depend on higher layers"),
     (r"daemon/(?!drivers/)", r"skep/(abi|runtime|network|lb|volume|cpp)", "only daemon/drivers may use the ABI"),
-    (r"daemon/dns/", r"core/(?!model/)|daemon/(?!dns/|base/)", "the resolver gets its data only from the agent"),
+    (r"daemon/dns/", rf"core/(?!{LAYER_0})|daemon/(?!dns/|base/)", "the resolver gets its data only from the agent"),
     (r"daemon/dns/(records|name_table|answer)\.", r"boost/|daemon/(?!dns/(records|name_table|answer)\.)",
      "names and answers do no I/O"),
     (r"daemon/(?!dns/|api/skep/net_trace\.cpp)", r"daemon/dns/(?!(resolver|records)\.hpp)",
      "skepd uses the resolver through resolver.hpp"),
-    (r"daemon/ports/", r"core/(?!model/)|daemon/(?!ports/|base/)", "reservations get their data only from the agent"),
+    (r"daemon/ports/", rf"core/(?!{LAYER_0})|daemon/(?!ports/|base/)", "reservations get their data only from the agent"),
     (r"daemon/agent/(?!agent\.|tasks/)", r"daemon/agent/(agent\.|tasks/|node_resources\.)",
      "the agent and its task controllers use the rest of the module, not the reverse"),
     (r"daemon/agent/lifecycle/", r"daemon/agent/assignments\.", "a container doesn't know who owns it"),
@@ -65,7 +69,7 @@ LAYERS = [
     (r"(plugins|sdk/include|sdk/examples|sdk/net)/", r"(core|daemon|cli|tests|sdk/host|sdk/conformance)/|sdk/os/fail\.",
      "drivers may depend only on the SDK"),
     (r"sdk/os/(?!fail\.)", r"(core|daemon|cli|tests|skep)/|sdk/(?!os/)|sdk/os/fail\.", "the toolbox is part of every driver"),
-    (r"sdk/(archive|host|conformance|schema)/", r"(core/(?!model/(result|expected)\.hpp)|daemon/|cli/|tests/)",
+    (r"sdk/(archive|host|conformance|schema)/", r"(core/(?!base/(result|expected)\.hpp)|daemon/|cli/|tests/)",
      "driver hosts and skep-archive may depend only on the SDK and the project's error type"),
     (r"sdk/", r"plugins/", "the SDK must not depend on a driver"),
 ]
@@ -98,9 +102,9 @@ FORBIDDEN_CODE = [
     (r"\b(ofstream|rdbuf|istreambuf_iterator)\b", TOOLBOX_USERS, None, "read and write whole files with sdk/os/files.hpp"),
     # The forwarder of logs connects to all families in one way.
     (r"\bsockaddr_un \w", TOOLBOX_USERS, r".*/log_forward/link\.cpp", "use sdk/os/sockets.hpp"),
-    # The two exceptions beside words.hpp tell a number that is too large from other text.
-    (r"\bfrom_chars\(", TOOLBOX_USERS, r"core/model/(words\.hpp|(generic_resources|templates/functions)\.cpp)",
-     "use parse_number() of core/model/words.hpp, or in a driver of sdk/os/text.hpp"),
+    # The two exceptions beside text.hpp tell a number that is too large from other text.
+    (r"\bfrom_chars\(", TOOLBOX_USERS, r"core/(base/text\.hpp|(rules/generic_resources|templates/functions)\.cpp)",
+     "use parse_number() of core/base/text.hpp, or in a driver of sdk/os/text.hpp"),
     (r"\busing namespace\b", HEADERS, None, "`using namespace` in a header"),
     (r"\bstd::w?regex\b|#include <regex>", EVERYWHERE, None, "std::regex: slow, and it overflows the stack"),
     # The SDK's names are part of the contract with authors of drivers.
@@ -270,8 +274,8 @@ def check_core_include(path, number, angled, name):
         if not re.match(r"core/(model/codec/|raft/codec/|store/.*codec)", path):
             report(path, number, f"{name}: protobuf is allowed only in codecs")
     elif name.startswith("tl/"):
-        if path != "core/model/expected.hpp":
-            report(path, number, f"{name}: use core/model/expected.hpp")
+        if path != "core/base/expected.hpp":
+            report(path, number, f"{name}: use core/base/expected.hpp")
     elif angled and name not in CORE_STD:
         report(path, number, f"<{name}> in core: only standard headers without I/O are allowed")
 

@@ -8,8 +8,8 @@
 #include <cstdlib>
 #include <nlohmann/json.hpp>
 
-#include "core/model/printable.hpp"
-#include "core/model/words.hpp"
+#include "core/base/printable.hpp"
+#include "core/base/text.hpp"
 #include "sdk/os/json.hpp"
 
 namespace skep::cli {

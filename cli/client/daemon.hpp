@@ -14,7 +14,7 @@
 
 #include "cli/client/engine_client.hpp"
 #include "cli/json.hpp"
-#include "core/model/result.hpp"
+#include "core/base/result.hpp"
 
 namespace skep::cli {
 

@@ -19,7 +19,7 @@
 #include <memory>
 #include <nlohmann/json.hpp>
 
-#include "core/model/words.hpp"
+#include "core/base/text.hpp"
 #include "sdk/os/fail.hpp"
 #include "sdk/os/json.hpp"
 

@@ -16,7 +16,7 @@
 #include <vector>
 
 #include "cli/client/hijacked_connection.hpp"
-#include "core/model/result.hpp"
+#include "core/base/result.hpp"
 
 namespace skep::cli {
 

@@ -6,8 +6,8 @@
 #include <cstdlib>
 #include <nlohmann/json.hpp>
 
-#include "core/model/base64.hpp"
-#include "core/model/image_reference.hpp"
+#include "core/base/base64.hpp"
+#include "core/rules/image_reference.hpp"
 #include "sdk/os/files.hpp"
 #include "sdk/os/process.hpp"
 

@@ -19,9 +19,9 @@
 #include <utility>
 #include "cli/client/framed_stream.hpp"
 #include "cli/clock.hpp"
+#include "core/base/printable.hpp"
+#include "core/base/text.hpp"
 #include "core/model/limits.hpp"
-#include "core/model/printable.hpp"
-#include "core/model/words.hpp"
 #include "sdk/os/json.hpp"
 
 namespace skep::cli {

@@ -11,8 +11,8 @@
 #include "cli/commands/commands.hpp"
 #include "cli/output/listing.hpp"
 #include "cli/values.hpp"
-#include "core/model/image_reference.hpp"
-#include "core/model/words.hpp"
+#include "core/base/text.hpp"
+#include "core/rules/image_reference.hpp"
 
 namespace skep::cli {
 namespace {

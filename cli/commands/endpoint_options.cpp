@@ -8,7 +8,7 @@
 #include <tuple>
 
 #include "cli/commands/spec_lists.hpp"
-#include "core/model/words.hpp"
+#include "core/base/text.hpp"
 
 namespace skep::cli {
 namespace {

@@ -7,8 +7,8 @@
 #include "cli/commands/commands.hpp"
 #include "cli/output/format.hpp"
 #include "cli/values.hpp"
-#include "core/model/time_text.hpp"
-#include "core/model/words.hpp"
+#include "core/base/text.hpp"
+#include "core/base/time_text.hpp"
 #include "sdk/os/json.hpp"
 
 namespace skep::cli {

@@ -14,9 +14,9 @@
 #include "cli/commands/spec_lists.hpp"
 #include "cli/output/listing.hpp"
 #include "cli/values.hpp"
-#include "core/model/base64.hpp"
-#include "core/model/time_text.hpp"
-#include "core/model/words.hpp"
+#include "core/base/base64.hpp"
+#include "core/base/text.hpp"
+#include "core/base/time_text.hpp"
 
 namespace skep::cli {
 namespace {

@@ -8,7 +8,7 @@
 
 #include "cli/client/daemon.hpp"
 #include "cli/commands/spec_lists.hpp"
-#include "core/model/files.hpp"
+#include "core/rules/files.hpp"
 
 namespace skep::cli {
 

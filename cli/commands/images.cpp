@@ -12,8 +12,8 @@
 #include "cli/output/listing.hpp"
 #include "cli/output/terminal.hpp"
 #include "cli/values.hpp"
-#include "core/model/image_reference.hpp"
-#include "core/model/words.hpp"
+#include "core/base/text.hpp"
+#include "core/rules/image_reference.hpp"
 #include "sdk/os/json.hpp"
 
 namespace skep::cli {

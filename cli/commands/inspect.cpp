@@ -5,7 +5,7 @@
 
 #include "cli/commands/commands.hpp"
 #include "cli/output/listing.hpp"
-#include "core/model/words.hpp"
+#include "core/base/text.hpp"
 
 namespace skep::cli {
 namespace {

@@ -11,7 +11,7 @@
 #include "cli/commands/option_table.hpp"
 #include "cli/commands/spec_lists.hpp"
 #include "cli/values.hpp"
-#include "core/model/words.hpp"
+#include "core/base/text.hpp"
 
 namespace skep::cli {
 namespace {

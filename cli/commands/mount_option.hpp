@@ -9,7 +9,7 @@
 #include <string>
 
 #include "cli/json.hpp"
-#include "core/model/result.hpp"
+#include "core/base/result.hpp"
 
 namespace skep::cli {
 

@@ -12,7 +12,7 @@
 #include "cli/output/listing.hpp"
 #include "cli/output/terminal.hpp"
 #include "cli/values.hpp"
-#include "core/model/address.hpp"
+#include "core/base/address.hpp"
 
 namespace skep::cli {
 namespace {

@@ -10,8 +10,8 @@
 #include "cli/commands/task_rows.hpp"
 #include "cli/output/listing.hpp"
 #include "cli/values.hpp"
-#include "core/model/time_text.hpp"
-#include "core/model/words.hpp"
+#include "core/base/text.hpp"
+#include "core/base/time_text.hpp"
 
 namespace skep::cli {
 namespace {

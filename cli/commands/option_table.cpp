@@ -6,7 +6,7 @@
 #include <nlohmann/json.hpp>
 
 #include "cli/commands/spec_lists.hpp"
-#include "core/model/units.hpp"
+#include "core/base/units.hpp"
 
 namespace skep::cli {
 

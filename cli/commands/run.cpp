@@ -18,7 +18,7 @@
 #include "cli/commands/option_table.hpp"
 #include "cli/commands/service_options.hpp"
 #include "cli/output/terminal.hpp"
-#include "core/model/words.hpp"
+#include "core/base/text.hpp"
 #include "sdk/os/files.hpp"
 #include "sdk/os/json.hpp"
 

@@ -22,9 +22,9 @@
 #include "cli/grammar/grammar.hpp"
 #include "cli/json.hpp"
 #include "compose/fields.hpp"
-#include "core/model/image_reference.hpp"
-#include "core/model/result.hpp"
-#include "core/model/words.hpp"
+#include "core/base/result.hpp"
+#include "core/base/text.hpp"
+#include "core/rules/image_reference.hpp"
 
 namespace skep::cli {
 namespace {

@@ -13,9 +13,9 @@
 #include <nlohmann/json.hpp>
 
 #include "cli/values.hpp"
-#include "core/model/files.hpp"
-#include "core/model/time_text.hpp"
-#include "core/model/words.hpp"
+#include "core/base/text.hpp"
+#include "core/base/time_text.hpp"
+#include "core/rules/files.hpp"
 
 namespace skep::cli {
 namespace {

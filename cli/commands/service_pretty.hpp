@@ -5,7 +5,7 @@
 #include <string>
 
 #include "cli/json.hpp"
-#include "core/model/time.hpp"
+#include "core/base/time.hpp"
 
 namespace skep::cli {
 

@@ -18,9 +18,9 @@
 #include "cli/output/converge.hpp"
 #include "cli/output/listing.hpp"
 #include "cli/values.hpp"
-#include "core/model/image_reference.hpp"
+#include "core/base/text.hpp"
 #include "core/model/rollout.hpp"
-#include "core/model/words.hpp"
+#include "core/rules/image_reference.hpp"
 #include "sdk/os/json.hpp"
 
 namespace skep::cli {

@@ -5,7 +5,7 @@
 #include <algorithm>
 #include <nlohmann/json.hpp>
 
-#include "core/model/words.hpp"
+#include "core/base/text.hpp"
 
 namespace skep::cli {
 

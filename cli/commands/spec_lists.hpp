@@ -15,7 +15,7 @@
 
 #include "cli/grammar/grammar.hpp"
 #include "cli/json.hpp"
-#include "core/model/result.hpp"
+#include "core/base/result.hpp"
 
 namespace skep::cli {
 

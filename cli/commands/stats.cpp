@@ -14,7 +14,7 @@
 #include "cli/output/listing.hpp"
 #include "cli/output/terminal.hpp"
 #include "cli/values.hpp"
-#include "core/model/printable.hpp"
+#include "core/base/printable.hpp"
 
 namespace skep::cli {
 namespace {

@@ -8,7 +8,7 @@
 
 #include "cli/commands/commands.hpp"
 #include "cli/output/listing.hpp"
-#include "core/model/printable.hpp"
+#include "core/base/printable.hpp"
 
 namespace skep::cli {
 namespace {

@@ -16,8 +16,8 @@
 
 #include "cli/clock.hpp"
 #include "cli/values.hpp"
-#include "core/model/image_reference.hpp"
-#include "core/model/time_text.hpp"
+#include "core/base/time_text.hpp"
+#include "core/rules/image_reference.hpp"
 #include "sdk/os/fail.hpp"
 #include "sdk/os/sockets.hpp"
 

@@ -14,9 +14,9 @@
 #include "cli/clock.hpp"
 #include "cli/output/listing.hpp"
 #include "cli/values.hpp"
-#include "core/model/image_reference.hpp"
-#include "core/model/printable.hpp"
-#include "core/model/time_text.hpp"
+#include "core/base/printable.hpp"
+#include "core/base/time_text.hpp"
+#include "core/rules/image_reference.hpp"
 
 namespace skep::cli {
 namespace {

@@ -19,8 +19,8 @@
 #include "cli/commands/commands.hpp"
 #include "cli/output/listing.hpp"
 #include "cli/values.hpp"
-#include "core/model/roles.hpp"
-#include "core/model/time_text.hpp"
+#include "core/base/time_text.hpp"
+#include "core/rules/roles.hpp"
 #include "sdk/os/descriptor.hpp"
 
 namespace skep::cli {

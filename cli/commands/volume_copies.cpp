@@ -22,7 +22,7 @@
 #include "cli/output/new_file.hpp"
 #include "cli/output/terminal.hpp"
 #include "cli/values.hpp"
-#include "core/model/printable.hpp"
+#include "core/base/printable.hpp"
 
 namespace skep::cli {
 namespace {

@@ -16,8 +16,8 @@
 #include "cli/output/listing.hpp"
 #include "cli/output/terminal.hpp"
 #include "cli/values.hpp"
-#include "core/model/printable.hpp"
-#include "core/model/words.hpp"
+#include "core/base/printable.hpp"
+#include "core/base/text.hpp"
 
 namespace skep::cli {
 namespace {

@@ -17,8 +17,8 @@
 #include <vector>
 
 #include "cli/values.hpp"
-#include "core/model/units.hpp"
-#include "core/model/words.hpp"
+#include "core/base/text.hpp"
+#include "core/base/units.hpp"
 
 namespace skep::cli {
 

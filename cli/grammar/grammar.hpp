@@ -17,8 +17,8 @@
 #include <string_view>
 #include <vector>
 
-#include "core/model/result.hpp"
-#include "core/model/words.hpp"
+#include "core/base/result.hpp"
+#include "core/base/text.hpp"
 
 namespace CLI {
 class App;

@@ -11,10 +11,10 @@
 #include "cli/commands/stored_images.hpp"
 #include "cli/import/steps.hpp"
 #include "cli/output/terminal.hpp"
-#include "core/model/base64.hpp"
-#include "core/model/networks.hpp"
-#include "core/model/printable.hpp"
+#include "core/base/base64.hpp"
+#include "core/base/printable.hpp"
 #include "core/model/stack.hpp"
+#include "core/rules/networks.hpp"
 #include "sdk/os/json.hpp"
 
 namespace skep::cli {

@@ -8,8 +8,8 @@
 #include <algorithm>
 #include <nlohmann/json.hpp>
 
-#include "core/model/local_volumes.hpp"
-#include "core/model/time_text.hpp"
+#include "core/base/time_text.hpp"
+#include "core/rules/local_volumes.hpp"
 #include "sdk/os/json.hpp"
 
 namespace skep::cli {

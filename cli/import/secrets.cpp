@@ -10,7 +10,7 @@
 #include "cli/clock.hpp"
 #include "cli/import/steps.hpp"
 #include "cli/output/converge.hpp"
-#include "core/model/base64.hpp"
+#include "core/base/base64.hpp"
 
 namespace skep::cli {
 namespace {

@@ -4,7 +4,7 @@
 
 #include <nlohmann/json.hpp>
 
-#include "core/model/words.hpp"
+#include "core/base/text.hpp"
 
 namespace skep::cli {
 namespace {

@@ -1,5 +1,5 @@
 // The template of --format, applied to the daemon's JSON. It is parsed once, then printed for each
-// object. The engine is core/model/templates/template.hpp.
+// object. The engine is core/templates/template.hpp.
 //
 // Go prints a missing map key as "<no value>" and rejects a missing struct field, but JSON doesn't
 // distinguish maps from structs. At the top level a missing key is nearly always a typo, so it is
@@ -11,7 +11,7 @@
 #include <string_view>
 
 #include "cli/json.hpp"
-#include "core/model/templates/template.hpp"
+#include "core/templates/template.hpp"
 
 namespace skep::cli {
 

@@ -8,8 +8,8 @@
 
 #include "cli/output/format.hpp"
 #include "cli/values.hpp"
-#include "core/model/printable.hpp"
-#include "core/model/words.hpp"
+#include "core/base/printable.hpp"
+#include "core/base/text.hpp"
 #include "sdk/os/json.hpp"
 
 namespace skep::cli {

@@ -8,7 +8,7 @@
 #include <string>
 #include <string_view>
 
-#include "core/model/result.hpp"
+#include "core/base/result.hpp"
 #include "sdk/os/descriptor.hpp"
 
 namespace skep::cli {

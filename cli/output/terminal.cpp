@@ -15,7 +15,7 @@
 #include <iostream>
 #include <utility>
 #include "cli/output/new_file.hpp"
-#include "core/model/printable.hpp"
+#include "core/base/printable.hpp"
 #include "sdk/os/fail.hpp"
 
 namespace skep::cli {

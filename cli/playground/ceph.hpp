@@ -8,7 +8,7 @@
 #pragma once
 
 #include "cli/playground/layout.hpp"
-#include "core/model/result.hpp"
+#include "core/base/result.hpp"
 
 namespace skep::cli::playground {
 

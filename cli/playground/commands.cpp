@@ -15,7 +15,7 @@
 #include "cli/playground/network.hpp"
 #include "cli/playground/node_init.hpp"
 #include "cli/playground/playground.hpp"
-#include "core/model/result.hpp"
+#include "core/base/result.hpp"
 
 namespace skep::cli {
 namespace {

@@ -10,7 +10,7 @@
 #include <cstdint>
 
 #include "cli/playground/layout.hpp"
-#include "core/model/result.hpp"
+#include "core/base/result.hpp"
 
 namespace skep::cli::playground {
 

@@ -8,7 +8,7 @@
 #include <cerrno>
 #include <nlohmann/json.hpp>
 
-#include "core/model/address.hpp"
+#include "core/base/address.hpp"
 #include "sdk/os/fail.hpp"
 #include "sdk/os/files.hpp"
 

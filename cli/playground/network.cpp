@@ -6,7 +6,7 @@
 #include <vector>
 
 #include "cli/playground/process.hpp"
-#include "core/model/address.hpp"
+#include "core/base/address.hpp"
 
 namespace skep::cli::playground {
 namespace {

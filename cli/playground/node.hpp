@@ -12,7 +12,7 @@
 
 #include "cli/playground/layout.hpp"
 #include "cli/playground/process.hpp"
-#include "core/model/result.hpp"
+#include "core/base/result.hpp"
 
 namespace skep::cli::playground {
 

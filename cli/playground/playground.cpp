@@ -24,7 +24,7 @@
 #include "cli/playground/node_init.hpp"
 #include "cli/playground/process.hpp"
 #include "cli/playground/registry.hpp"
-#include "core/model/result.hpp"
+#include "core/base/result.hpp"
 #include "sdk/os/files.hpp"
 
 namespace skep::cli::playground {

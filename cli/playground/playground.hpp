@@ -11,7 +11,7 @@
 
 #include "cli/playground/layout.hpp"
 #include "cli/playground/node.hpp"
-#include "core/model/result.hpp"
+#include "core/base/result.hpp"
 
 namespace skep::cli::playground {
 

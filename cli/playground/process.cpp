@@ -20,7 +20,7 @@
 #include <system_error>
 #include <thread>
 
-#include "core/model/words.hpp"
+#include "core/base/text.hpp"
 #include "sdk/os/fail.hpp"
 #include "sdk/os/files.hpp"
 #include "sdk/os/namespaces.hpp"

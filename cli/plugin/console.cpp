@@ -27,7 +27,7 @@
 #include "cli/json.hpp"
 #include "cli/plugin/console_line.hpp"
 #include "cli/plugin/object_book.hpp"
-#include "core/model/result.hpp"
+#include "core/base/result.hpp"
 #include "sdk/conformance/child.hpp"
 #include "sdk/conformance/driver.hpp"
 #include "sdk/conformance/namespaces.hpp"

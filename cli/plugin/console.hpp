@@ -12,7 +12,7 @@
 #include <optional>
 #include <string>
 
-#include "core/model/result.hpp"
+#include "core/base/result.hpp"
 
 namespace skep::cli {
 

@@ -14,7 +14,7 @@
 #include <variant>
 #include <vector>
 
-#include "core/model/result.hpp"
+#include "core/base/result.hpp"
 #include "sdk/host/catalog.hpp"
 
 namespace skep::cli {

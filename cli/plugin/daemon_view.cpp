@@ -7,7 +7,7 @@
 #include <nlohmann/json.hpp>
 
 #include "cli/output/listing.hpp"
-#include "core/model/words.hpp"
+#include "core/base/text.hpp"
 
 namespace skep::cli {
 namespace {

@@ -12,7 +12,7 @@
 #include <filesystem>
 #include <nlohmann/json.hpp>
 
-#include "core/model/words.hpp"
+#include "core/base/text.hpp"
 #include "sdk/os/descriptor.hpp"
 #include "skep/abi.h"
 

@@ -11,7 +11,7 @@
 #include <vector>
 
 #include "cli/json.hpp"
-#include "core/model/result.hpp"
+#include "core/base/result.hpp"
 #include "sdk/host/elf_facts.hpp"
 #include "sdk/host/note.hpp"
 

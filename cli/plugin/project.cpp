@@ -14,7 +14,7 @@
 #include <filesystem>
 #include <set>
 
-#include "core/model/words.hpp"
+#include "core/base/text.hpp"
 #include "sdk/os/fail.hpp"
 #include "sdk/os/files.hpp"
 

@@ -13,7 +13,7 @@
 #include <string_view>
 #include <vector>
 
-#include "core/model/result.hpp"
+#include "core/base/result.hpp"
 
 namespace skep::cli {
 

@@ -20,8 +20,8 @@
 #include "compose/export.hpp"
 #include "compose/translate.hpp"
 #include "compose/yaml.hpp"
+#include "core/base/time_text.hpp"
 #include "core/model/stack.hpp"
-#include "core/model/time_text.hpp"
 #include "sdk/os/json.hpp"
 #include "sdk/os/process.hpp"
 

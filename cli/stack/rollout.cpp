@@ -7,9 +7,9 @@
 
 #include <nlohmann/json.hpp>
 
-#include "core/model/printable.hpp"
+#include "core/base/printable.hpp"
+#include "core/base/text.hpp"
 #include "core/model/rollout.hpp"
-#include "core/model/words.hpp"
 
 namespace skep::cli {
 namespace {

@@ -7,7 +7,7 @@
 
 #include <algorithm>
 
-#include "core/model/networks.hpp"
+#include "core/rules/networks.hpp"
 
 namespace skep::allocator {
 namespace {

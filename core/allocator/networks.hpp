@@ -10,7 +10,7 @@
 #pragma once
 
 #include "core/allocator/number_pool.hpp"
-#include "core/model/result.hpp"
+#include "core/base/result.hpp"
 #include "core/store/draft.hpp"
 
 namespace skep::allocator {

@@ -8,9 +8,9 @@
 #include <tuple>
 
 #include "core/allocator/networks.hpp"
-#include "core/model/encryption.hpp"
-#include "core/model/networks.hpp"
-#include "core/model/words.hpp"
+#include "core/base/text.hpp"
+#include "core/rules/encryption.hpp"
+#include "core/rules/networks.hpp"
 
 namespace skep::allocator {
 namespace {

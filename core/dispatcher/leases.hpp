@@ -24,8 +24,8 @@
 #include <utility>
 #include <vector>
 
+#include "core/base/ids.hpp"
 #include "core/dispatcher/timing.hpp"
-#include "core/model/ids.hpp"
 
 namespace skep::dispatcher {
 

@@ -7,13 +7,13 @@
 #include <optional>
 #include <utility>
 
-#include "core/model/allowed_clients.hpp"
-#include "core/model/encryption.hpp"
-#include "core/model/networks.hpp"
 #include "core/model/stack.hpp"
-#include "core/model/task_templates.hpp"
-#include "core/model/templates/template.hpp"
+#include "core/rules/allowed_clients.hpp"
+#include "core/rules/encryption.hpp"
+#include "core/rules/networks.hpp"
+#include "core/rules/task_templates.hpp"
 #include "core/store/tags.hpp"
+#include "core/templates/template.hpp"
 #include "core/update/match.hpp"
 
 namespace skep::endpoints {

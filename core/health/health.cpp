@@ -8,8 +8,8 @@
 #include <algorithm>
 #include <utility>
 
-#include "core/model/printable.hpp"
-#include "core/model/validate.hpp"
+#include "core/base/printable.hpp"
+#include "core/rules/validate.hpp"
 
 namespace skep::health {
 namespace {

@@ -4,7 +4,7 @@
 
 #include <algorithm>
 
-#include "core/model/result.hpp"
+#include "core/base/result.hpp"
 
 namespace skep::identity {
 namespace {

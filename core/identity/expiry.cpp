@@ -3,7 +3,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "core/identity/expiry.hpp"
 
-#include "core/model/validate.hpp"
+#include "core/rules/validate.hpp"
 
 namespace skep::identity {
 namespace {

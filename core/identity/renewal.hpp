@@ -17,7 +17,7 @@
 #include <cstdint>
 #include <string>
 
-#include "core/model/time.hpp"
+#include "core/base/time.hpp"
 
 namespace skep::identity {
 

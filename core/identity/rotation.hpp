@@ -24,8 +24,8 @@
 
 #include <string>
 
+#include "core/base/result.hpp"
 #include "core/model/objects.hpp"
-#include "core/model/result.hpp"
 
 namespace skep::identity {
 

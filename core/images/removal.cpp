@@ -5,7 +5,7 @@
 #include <algorithm>
 #include <chrono>
 
-#include "core/model/image_reference.hpp"
+#include "core/rules/image_reference.hpp"
 
 namespace skep::images {
 namespace {

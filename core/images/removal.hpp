@@ -17,7 +17,7 @@
 #include <string_view>
 #include <vector>
 
-#include "core/model/time.hpp"
+#include "core/base/time.hpp"
 
 namespace skep::images {
 

@@ -8,7 +8,7 @@
 
 #include <vector>
 
-#include "core/model/address.hpp"
+#include "core/base/address.hpp"
 
 namespace skep::model {
 

@@ -11,7 +11,7 @@
 #include <string>
 #include <vector>
 
-#include "core/model/ids.hpp"
+#include "core/base/ids.hpp"
 
 namespace skep::model {
 

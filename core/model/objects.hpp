@@ -22,15 +22,15 @@
 #include <variant>
 #include <vector>
 
-#include "core/model/address.hpp"
+#include "core/base/address.hpp"
+#include "core/base/ids.hpp"
+#include "core/base/time.hpp"
 #include "core/model/feature_level.hpp"
-#include "core/model/ids.hpp"
 #include "core/model/label_settings.hpp"
 #include "core/model/mount_spec.hpp"
 #include "core/model/principal.hpp"
 #include "core/model/rollout.hpp"
 #include "core/model/spec_parts.hpp"
-#include "core/model/time.hpp"
 
 namespace skep::model {
 
@@ -768,7 +768,7 @@ struct Network {
 struct FileSpec {
   std::string name;
   Labels labels;
-  std::string data;        // at least 1 byte; core/model/files.hpp has the limits
+  std::string data;        // at least 1 byte; core/rules/files.hpp has the limits
   std::string templating;  // "" or "golang": the driver that expands the data for a task
   bool operator==(const FileSpec&) const = default;
 };

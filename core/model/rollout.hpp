@@ -15,8 +15,8 @@
 #include <string>
 #include <string_view>
 
+#include "core/base/time.hpp"
 #include "core/model/label_settings.hpp"
-#include "core/model/time.hpp"
 
 namespace skep::model {
 

@@ -9,7 +9,7 @@
 #include <string>
 #include <vector>
 
-#include "core/model/time.hpp"
+#include "core/base/time.hpp"
 
 namespace skep::model {
 

@@ -6,9 +6,9 @@
 #include <algorithm>
 #include <unordered_map>
 
-#include "core/model/local_volumes.hpp"
-#include "core/model/modes.hpp"
 #include "core/orchestrator/restart.hpp"
+#include "core/rules/local_volumes.hpp"
+#include "core/rules/modes.hpp"
 #include "core/store/volumes.hpp"
 
 namespace skep::orchestrator {

@@ -5,7 +5,7 @@
 //     Excess slots are removed from the fullest nodes first, so the rest stay spread out.
 //   - Replicated job: the numbers from 0 up to the total, a few at a time. A finished slot makes
 //     room for the next one, whether it has completed or failed.
-//   - Global service and global job: one for each node that fits (core/model/modes.hpp).
+//   - Global service and global job: one for each node that fits (core/rules/modes.hpp).
 //
 // No progress is stored: the task rows say what each slot has done. So a job's completed tasks are
 // never deleted as history.

@@ -7,9 +7,9 @@
 
 #include <string>
 
-#include "core/model/modes.hpp"
 #include "core/orchestrator/modes.hpp"
 #include "core/orchestrator/restart.hpp"
+#include "core/rules/modes.hpp"
 
 namespace skep::orchestrator {
 namespace {

@@ -8,8 +8,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
-#include "core/model/ids.hpp"
-#include "core/model/result.hpp"
+#include "core/base/ids.hpp"
+#include "core/base/result.hpp"
 #include "core/orchestrator/modes.hpp"
 #include "core/orchestrator/slot_scan.hpp"
 #include "core/store/draft.hpp"

@@ -4,9 +4,9 @@
 
 #include <algorithm>
 
-#include "core/model/modes.hpp"
 #include "core/model/spec_parts.hpp"
 #include "core/orchestrator/versions.hpp"
+#include "core/rules/modes.hpp"
 #include "core/store/volumes.hpp"
 
 namespace skep::orchestrator {

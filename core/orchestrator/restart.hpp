@@ -17,7 +17,7 @@
 #include <optional>
 #include <vector>
 
-#include "core/model/ids.hpp"
+#include "core/base/ids.hpp"
 #include "core/store/draft.hpp"
 
 namespace skep::orchestrator {

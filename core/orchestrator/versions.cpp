@@ -4,7 +4,7 @@
 
 #include <algorithm>
 
-#include "core/model/networks.hpp"
+#include "core/rules/networks.hpp"
 #include "core/store/files.hpp"
 
 namespace skep::orchestrator {

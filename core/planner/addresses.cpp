@@ -22,8 +22,8 @@
 
 #include "core/allocator/networks.hpp"
 #include "core/allocator/number_pool.hpp"
-#include "core/model/networks.hpp"
 #include "core/planner/module.hpp"
+#include "core/rules/networks.hpp"
 
 namespace skep::planner {
 namespace {

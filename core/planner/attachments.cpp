@@ -17,10 +17,10 @@
 #include <set>
 #include <utility>
 
-#include "core/model/local_volumes.hpp"
-#include "core/model/volume_steps.hpp"
 #include "core/orchestrator/restart.hpp"
 #include "core/planner/module.hpp"
+#include "core/rules/local_volumes.hpp"
+#include "core/rules/volume_steps.hpp"
 #include "core/scheduler/volume_fit.hpp"
 #include "core/store/volumes.hpp"
 

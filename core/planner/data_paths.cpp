@@ -9,9 +9,9 @@
 #include <utility>
 #include <vector>
 
-#include "core/model/networks.hpp"
 #include "core/planner/feature_level.hpp"
 #include "core/planner/module.hpp"
+#include "core/rules/networks.hpp"
 
 namespace skep::planner {
 namespace {

@@ -12,9 +12,9 @@
 #include <string>
 #include <utility>
 
-#include "core/model/modes.hpp"
-#include "core/model/words.hpp"
+#include "core/base/text.hpp"
 #include "core/planner/module.hpp"
+#include "core/rules/modes.hpp"
 #include "core/update/conditions.hpp"
 
 namespace skep::planner {

@@ -21,12 +21,12 @@
 #include <utility>
 #include <vector>
 
-#include "core/model/constraint.hpp"
 #include "core/orchestrator/reconcile.hpp"
 #include "core/orchestrator/restart.hpp"
 #include "core/orchestrator/versions.hpp"
 #include "core/planner/deadlines.hpp"
 #include "core/planner/module.hpp"
+#include "core/rules/constraint.hpp"
 #include "core/scheduler/scheduler.hpp"
 #include "core/scheduler/sharing.hpp"
 #include "core/scheduler/volume_nodes.hpp"

@@ -5,7 +5,7 @@
 #include <algorithm>
 #include <map>
 
-#include "core/model/words.hpp"
+#include "core/base/text.hpp"
 #include "core/planner/module.hpp"
 
 namespace skep::planner {

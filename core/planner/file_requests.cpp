@@ -9,7 +9,7 @@
 
 #include "core/allocator/capacity.hpp"
 #include "core/model/codec/codec.hpp"
-#include "core/model/modes.hpp"
+#include "core/rules/modes.hpp"
 #include "core/store/transaction_codec.hpp"
 
 namespace skep::planner {

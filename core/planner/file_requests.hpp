@@ -7,9 +7,9 @@
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
-#include "core/model/ids.hpp"
-#include "core/model/result.hpp"
-#include "core/model/validate.hpp"
+#include "core/base/ids.hpp"
+#include "core/base/result.hpp"
+#include "core/rules/validate.hpp"
 #include "core/store/draft.hpp"
 
 namespace skep::planner {

@@ -8,7 +8,7 @@
 #include <map>
 #include <set>
 
-#include "core/model/image_reference.hpp"
+#include "core/rules/image_reference.hpp"
 
 namespace skep::planner {
 namespace {

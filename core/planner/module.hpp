@@ -14,7 +14,7 @@
 #include <optional>
 #include <string_view>
 
-#include "core/model/ids.hpp"
+#include "core/base/ids.hpp"
 #include "core/planner/batch.hpp"
 #include "core/store/draft.hpp"
 

@@ -7,12 +7,12 @@
 #include <algorithm>
 
 #include "core/allocator/networks.hpp"
-#include "core/model/encryption.hpp"
-#include "core/model/networks.hpp"
-#include "core/model/validate.hpp"
-#include "core/model/words.hpp"
+#include "core/base/text.hpp"
 #include "core/planner/feature_level.hpp"
 #include "core/planner/requests.hpp"
+#include "core/rules/encryption.hpp"
+#include "core/rules/networks.hpp"
+#include "core/rules/validate.hpp"
 #include "core/store/transaction_codec.hpp"
 
 namespace skep::planner {

@@ -7,8 +7,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
-#include "core/model/ids.hpp"
-#include "core/model/result.hpp"
+#include "core/base/ids.hpp"
+#include "core/base/result.hpp"
 #include "core/store/draft.hpp"
 
 namespace skep::planner {
@@ -35,7 +35,7 @@ Status remove_network(store::Draft& draft, model::NetworkId id);
 // Replaces the node's list of standalone containers on overlays. A container that is already listed
 // keeps its id, and its address unless it asks for another. A container on a network that is gone
 // or not attachable is left out, so that it can't block the others. Errors: not_found; precondition
-// (the node is down); invalid and too_large (the limits in model/networks.hpp).
+// (the node is down); invalid and too_large (the limits in rules/networks.hpp).
 Status set_overlay_endpoints(store::Draft& draft, model::NodeId id, std::vector<model::OverlayEndpoint> overlay_endpoints,
                   model::IdSource& ids);
 

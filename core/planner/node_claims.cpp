@@ -5,8 +5,8 @@
 
 #include <algorithm>
 
-#include "core/model/validate.hpp"
-#include "core/model/words.hpp"
+#include "core/base/text.hpp"
+#include "core/rules/validate.hpp"
 #include "core/store/tags.hpp"
 
 namespace skep::planner {

@@ -11,9 +11,9 @@
 #include <string>
 
 #include "core/allocator/number_pool.hpp"
-#include "core/model/encryption.hpp"
-#include "core/model/words.hpp"
+#include "core/base/text.hpp"
 #include "core/planner/module.hpp"
+#include "core/rules/encryption.hpp"
 
 namespace skep::planner {
 namespace {

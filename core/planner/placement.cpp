@@ -12,12 +12,12 @@
 #include <set>
 #include <utility>
 
-#include "core/model/constraint.hpp"
-#include "core/model/local_volumes.hpp"
-#include "core/model/modes.hpp"
-#include "core/model/networks.hpp"
 #include "core/orchestrator/versions.hpp"
 #include "core/planner/module.hpp"
+#include "core/rules/constraint.hpp"
+#include "core/rules/local_volumes.hpp"
+#include "core/rules/modes.hpp"
+#include "core/rules/networks.hpp"
 #include "core/scheduler/scheduler.hpp"
 #include "core/store/volumes.hpp"
 #include "core/update/match.hpp"

@@ -8,7 +8,7 @@
 #include <set>
 #include <string>
 
-#include "core/model/words.hpp"
+#include "core/base/text.hpp"
 
 namespace skep::planner {
 namespace {

@@ -16,8 +16,8 @@
 #include <optional>
 #include <vector>
 
-#include "core/model/ids.hpp"
-#include "core/model/result.hpp"
+#include "core/base/ids.hpp"
+#include "core/base/result.hpp"
 #include "core/planner/module.hpp"
 
 namespace skep::planner {

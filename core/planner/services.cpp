@@ -11,9 +11,9 @@
 #include <set>
 #include <utility>
 
-#include "core/model/modes.hpp"
 #include "core/orchestrator/reconcile.hpp"
 #include "core/planner/module.hpp"
+#include "core/rules/modes.hpp"
 
 namespace skep::planner {
 namespace {

@@ -6,11 +6,11 @@
 #include <cctype>
 #include <set>
 
-#include "core/model/files.hpp"
+#include "core/base/text.hpp"
 #include "core/model/limits.hpp"
-#include "core/model/networks.hpp"
-#include "core/model/words.hpp"
 #include "core/planner/stack_requests.hpp"
+#include "core/rules/files.hpp"
+#include "core/rules/networks.hpp"
 #include "core/store/transaction_codec.hpp"
 
 namespace skep::planner {

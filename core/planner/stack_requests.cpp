@@ -9,11 +9,11 @@
 #include <set>
 
 #include "core/allocator/capacity.hpp"
-#include "core/model/networks.hpp"
-#include "core/model/task_templates.hpp"
 #include "core/planner/file_requests.hpp"
 #include "core/planner/network_requests.hpp"
 #include "core/planner/requests.hpp"
+#include "core/rules/networks.hpp"
+#include "core/rules/task_templates.hpp"
 #include "core/store/transaction_codec.hpp"
 
 namespace skep::planner {

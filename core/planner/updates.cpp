@@ -11,10 +11,10 @@
 #include <utility>
 #include <vector>
 
-#include "core/model/constraint.hpp"
-#include "core/model/modes.hpp"
 #include "core/planner/module.hpp"
 #include "core/planner/stack_requests.hpp"
+#include "core/rules/constraint.hpp"
+#include "core/rules/modes.hpp"
 #include "core/update/rolling.hpp"
 
 namespace skep::planner {

@@ -6,7 +6,7 @@
 
 #include <algorithm>
 
-#include "core/model/roles.hpp"
+#include "core/rules/roles.hpp"
 
 namespace skep::planner {
 

@@ -8,8 +8,8 @@
 
 #include <string>
 
+#include "core/base/result.hpp"
 #include "core/model/objects.hpp"
-#include "core/model/result.hpp"
 #include "core/store/draft.hpp"
 
 namespace skep::planner {

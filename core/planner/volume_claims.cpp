@@ -16,9 +16,9 @@
 #include <utility>
 #include <vector>
 
-#include "core/model/local_volumes.hpp"
-#include "core/model/mounts.hpp"
 #include "core/planner/module.hpp"
+#include "core/rules/local_volumes.hpp"
+#include "core/rules/mounts.hpp"
 #include "core/store/volumes.hpp"
 
 namespace skep::planner {

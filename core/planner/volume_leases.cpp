@@ -5,13 +5,13 @@
 
 #include <utility>
 
-#include "core/model/local_volumes.hpp"
-#include "core/model/mounts.hpp"
-#include "core/model/printable.hpp"
-#include "core/model/volume_steps.hpp"
+#include "core/base/printable.hpp"
 #include "core/orchestrator/restart.hpp"
 #include "core/planner/module.hpp"
 #include "core/planner/volume_requests.hpp"
+#include "core/rules/local_volumes.hpp"
+#include "core/rules/mounts.hpp"
+#include "core/rules/volume_steps.hpp"
 #include "core/scheduler/filters.hpp"
 #include "core/scheduler/sharing.hpp"
 #include "core/store/volumes.hpp"

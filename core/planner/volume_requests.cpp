@@ -6,12 +6,12 @@
 #include <fmt/core.h>
 
 #include "core/allocator/capacity.hpp"
-#include "core/model/local_volumes.hpp"
-#include "core/model/mounts.hpp"
-#include "core/model/templates/template.hpp"
-#include "core/model/volume_steps.hpp"
+#include "core/rules/local_volumes.hpp"
+#include "core/rules/mounts.hpp"
+#include "core/rules/volume_steps.hpp"
 #include "core/store/transaction_codec.hpp"
 #include "core/store/volumes.hpp"
+#include "core/templates/template.hpp"
 
 namespace skep::planner {
 namespace {

@@ -1,14 +1,14 @@
 // What clients and nodes ask of cluster volumes, and the request that claims a local one.
 //
 // A request only records what is wanted. The storage follows later, step by step, and the row shows
-// how far it is (core/model/volume_steps.hpp). On an error the draft is unchanged.
+// how far it is (core/rules/volume_steps.hpp). On an error the draft is unchanged.
 //
 // The rules: docs/cluster-volumes.md
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
-#include "core/model/ids.hpp"
-#include "core/model/result.hpp"
+#include "core/base/ids.hpp"
+#include "core/base/result.hpp"
 #include "core/store/draft.hpp"
 
 namespace skep::planner {

@@ -24,7 +24,7 @@
 #include <utility>
 #include <vector>
 
-#include "core/model/ids.hpp"
+#include "core/base/ids.hpp"
 
 namespace skep::probes {
 

@@ -14,8 +14,8 @@
 #include <variant>
 #include <vector>
 
-#include "core/model/ids.hpp"
-#include "core/model/result.hpp"
+#include "core/base/ids.hpp"
+#include "core/base/result.hpp"
 #include "core/raft/configuration.hpp"
 
 namespace skep::raft {

@@ -8,13 +8,13 @@
 #include <utility>
 
 #include "core/allocator/networks.hpp"
+#include "core/base/text.hpp"
 #include "core/model/codec/required_level.hpp"
-#include "core/model/encryption.hpp"
-#include "core/model/host_grants.hpp"
-#include "core/model/mounts.hpp"
-#include "core/model/networks.hpp"
-#include "core/model/volume_steps.hpp"
-#include "core/model/words.hpp"
+#include "core/rules/encryption.hpp"
+#include "core/rules/host_grants.hpp"
+#include "core/rules/mounts.hpp"
+#include "core/rules/networks.hpp"
+#include "core/rules/volume_steps.hpp"
 
 namespace skep::scheduler {
 namespace {

@@ -13,7 +13,7 @@
 #include <string>
 #include <vector>
 
-#include "core/model/constraint.hpp"
+#include "core/rules/constraint.hpp"
 #include "core/scheduler/node_load.hpp"
 #include "core/scheduler/volume_fit.hpp"
 

@@ -16,7 +16,7 @@
 #include <unordered_map>
 #include <vector>
 
-#include "core/model/generic_resources.hpp"
+#include "core/rules/generic_resources.hpp"
 #include "core/store/view.hpp"
 
 namespace skep::scheduler {

@@ -10,9 +10,9 @@
 #include <optional>
 #include <utility>
 
-#include "core/model/local_volumes.hpp"
-#include "core/model/networks.hpp"
-#include "core/model/printable.hpp"
+#include "core/base/printable.hpp"
+#include "core/rules/local_volumes.hpp"
+#include "core/rules/networks.hpp"
 #include "core/scheduler/filters.hpp"
 #include "core/scheduler/sharing.hpp"
 #include "core/scheduler/tunnels.hpp"

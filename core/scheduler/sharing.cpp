@@ -5,7 +5,7 @@
 
 #include <algorithm>
 
-#include "core/model/local_volumes.hpp"
+#include "core/rules/local_volumes.hpp"
 #include "core/store/volumes.hpp"
 
 namespace skep::scheduler {

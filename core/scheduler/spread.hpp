@@ -15,7 +15,7 @@
 #include <string>
 #include <vector>
 
-#include "core/model/result.hpp"
+#include "core/base/result.hpp"
 #include "core/scheduler/filters.hpp"
 
 namespace skep::scheduler {

@@ -6,8 +6,8 @@
 #include <vector>
 
 #include "core/allocator/networks.hpp"
-#include "core/model/encryption.hpp"
-#include "core/model/networks.hpp"
+#include "core/rules/encryption.hpp"
+#include "core/rules/networks.hpp"
 
 namespace skep::scheduler {
 namespace {

@@ -6,9 +6,9 @@
 
 #include <tuple>
 
-#include "core/model/constraint.hpp"
-#include "core/model/volume_steps.hpp"
-#include "core/model/words.hpp"
+#include "core/base/text.hpp"
+#include "core/rules/constraint.hpp"
+#include "core/rules/volume_steps.hpp"
 #include "core/scheduler/volume_nodes.hpp"
 #include "core/store/volumes.hpp"
 

@@ -12,7 +12,7 @@
 #include <map>
 #include <set>
 
-#include "core/model/result.hpp"
+#include "core/base/result.hpp"
 #include "core/store/draft.hpp"
 
 namespace skep::scheduler {

@@ -5,8 +5,8 @@
 
 #include <set>
 
-#include "core/model/validate.hpp"
-#include "core/model/words.hpp"
+#include "core/base/text.hpp"
+#include "core/rules/validate.hpp"
 #include "core/store/tags.hpp"
 #include "core/store/volumes.hpp"
 

@@ -11,7 +11,7 @@
 #include <optional>
 #include <string>
 
-#include "core/model/local_volumes.hpp"
+#include "core/rules/local_volumes.hpp"
 #include "core/scheduler/filters.hpp"
 
 namespace skep::scheduler {

@@ -5,12 +5,12 @@
 
 #include <fmt/core.h>
 
-#include "core/model/modes.hpp"
-#include "core/model/networks.hpp"
-#include "core/model/words.hpp"
+#include "core/base/text.hpp"
 #include "core/orchestrator/modes.hpp"
 #include "core/orchestrator/restart.hpp"
 #include "core/orchestrator/versions.hpp"
+#include "core/rules/modes.hpp"
+#include "core/rules/networks.hpp"
 #include "core/store/volumes.hpp"
 #include "core/update/match.hpp"
 

@@ -6,9 +6,9 @@
 
 #include <tuple>
 
+#include "core/base/time_text.hpp"
 #include "core/identity/expiry.hpp"
 #include "core/model/limits.hpp"
-#include "core/model/time_text.hpp"
 #include "core/status/services.hpp"
 
 namespace skep::status {

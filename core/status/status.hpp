@@ -11,7 +11,7 @@
 #include <array>
 #include <map>
 
-#include "core/model/modes.hpp"
+#include "core/rules/modes.hpp"
 #include "core/store/view.hpp"
 
 namespace skep::status {

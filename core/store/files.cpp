@@ -3,7 +3,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "core/store/files.hpp"
 
-#include "core/model/words.hpp"
+#include "core/base/text.hpp"
 
 namespace skep::store {
 

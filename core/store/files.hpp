@@ -2,7 +2,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
-#include "core/model/files.hpp"
+#include "core/rules/files.hpp"
 #include "core/store/view.hpp"
 
 namespace skep::store {

@@ -5,10 +5,10 @@
 #include <algorithm>
 #include <tuple>
 
+#include "core/base/result.hpp"
 #include "core/model/codec/codec.hpp"
 #include "core/model/codec/spec_weight.hpp"
-#include "core/model/local_volumes.hpp"
-#include "core/model/result.hpp"
+#include "core/rules/local_volumes.hpp"
 #include "core/store/clock_step.hpp"
 
 namespace skep::store {

@@ -3,9 +3,9 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "core/store/tags.hpp"
 
-#include "core/model/constraint.hpp"
-#include "core/model/networks.hpp"
-#include "core/model/words.hpp"
+#include "core/base/text.hpp"
+#include "core/rules/constraint.hpp"
+#include "core/rules/networks.hpp"
 #include "core/store/view.hpp"
 
 namespace skep::store {

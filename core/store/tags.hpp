@@ -10,7 +10,7 @@
 #include <string_view>
 #include <vector>
 
-#include "core/model/ids.hpp"
+#include "core/base/ids.hpp"
 #include "core/store/object_types.hpp"
 
 namespace skep::store {

@@ -13,8 +13,8 @@
 #include <variant>
 #include <vector>
 
+#include "core/base/result.hpp"
 #include "core/model/objects.hpp"
-#include "core/model/result.hpp"
 #include "core/store/object_types.hpp"
 
 namespace skep::store {

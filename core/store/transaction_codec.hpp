@@ -10,7 +10,7 @@
 #include <string>
 #include <string_view>
 
-#include "core/model/result.hpp"
+#include "core/base/result.hpp"
 #include "core/store/transaction.hpp"
 
 namespace skep::store {

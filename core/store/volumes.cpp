@@ -3,9 +3,9 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "core/store/volumes.hpp"
 
-#include "core/model/local_volumes.hpp"
-#include "core/model/mounts.hpp"
-#include "core/model/volume_steps.hpp"
+#include "core/rules/local_volumes.hpp"
+#include "core/rules/mounts.hpp"
+#include "core/rules/volume_steps.hpp"
 
 namespace skep::store {
 

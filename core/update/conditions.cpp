@@ -7,10 +7,10 @@
 #include <map>
 #include <utility>
 
-#include "core/model/modes.hpp"
-#include "core/model/words.hpp"
+#include "core/base/text.hpp"
 #include "core/orchestrator/modes.hpp"
 #include "core/orchestrator/restart.hpp"
+#include "core/rules/modes.hpp"
 #include "core/scheduler/volume_fit.hpp"
 #include "core/store/volumes.hpp"
 #include "core/update/match.hpp"

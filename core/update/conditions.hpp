@@ -13,7 +13,7 @@
 #include <optional>
 #include <string>
 
-#include "core/model/result.hpp"
+#include "core/base/result.hpp"
 #include "core/orchestrator/slot_scan.hpp"
 
 namespace skep::update {

@@ -5,8 +5,8 @@
 
 #include <algorithm>
 
-#include "core/model/constraint.hpp"
-#include "core/model/local_volumes.hpp"
+#include "core/rules/constraint.hpp"
+#include "core/rules/local_volumes.hpp"
 #include "core/scheduler/tunnels.hpp"
 
 namespace skep::update {

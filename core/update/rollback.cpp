@@ -6,7 +6,7 @@
 
 #include "core/allocator/capacity.hpp"
 #include "core/allocator/ports.hpp"
-#include "core/model/networks.hpp"
+#include "core/rules/networks.hpp"
 #include "core/store/files.hpp"
 
 namespace skep::update {

@@ -9,7 +9,7 @@
 
 #include <string>
 
-#include "core/model/result.hpp"
+#include "core/base/result.hpp"
 #include "core/store/draft.hpp"
 
 namespace skep::update {

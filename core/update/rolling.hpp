@@ -26,7 +26,7 @@
 #include <set>
 #include <vector>
 
-#include "core/model/ids.hpp"
+#include "core/base/ids.hpp"
 #include "core/orchestrator/slot_scan.hpp"
 #include "core/store/draft.hpp"
 #include "core/update/slot_update.hpp"

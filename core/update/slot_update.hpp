@@ -12,7 +12,7 @@
 #include <optional>
 #include <vector>
 
-#include "core/model/ids.hpp"
+#include "core/base/ids.hpp"
 #include "core/store/draft.hpp"
 #include "core/update/match.hpp"
 

@@ -13,8 +13,8 @@
 #include <system_error>
 #include <utility>
 
-#include "core/model/networks.hpp"
-#include "core/model/words.hpp"
+#include "core/base/text.hpp"
+#include "core/rules/networks.hpp"
 #include "daemon/agent/containers/container_files.hpp"
 #include "daemon/agent/copies/node_copies.hpp"
 #include "daemon/agent/errors.hpp"

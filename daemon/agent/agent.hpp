@@ -25,8 +25,8 @@
 #include <string>
 #include <vector>
 
+#include "core/base/result.hpp"
 #include "core/model/objects.hpp"
-#include "core/model/result.hpp"
 #include "daemon/agent/assignments.hpp"
 #include "daemon/agent/networks/network_drivers.hpp"
 #include "daemon/agent/node_resources.hpp"

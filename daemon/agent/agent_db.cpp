@@ -14,7 +14,7 @@
 #include "core/model/codec/codec.hpp"
 #include "core/model/codec/service.pb.h"
 #include "core/model/codec/task.pb.h"
-#include "core/model/networks.hpp"
+#include "core/rules/networks.hpp"
 #include "daemon/agent/errors.hpp"
 #include "daemon/agent/identity_text.hpp"
 #include "daemon/base/folders.hpp"

@@ -22,9 +22,9 @@
 #include <string>
 #include <vector>
 
+#include "core/base/result.hpp"
 #include "core/health/health.hpp"
 #include "core/model/objects.hpp"
-#include "core/model/result.hpp"
 #include "daemon/agent/assignments.hpp"
 #include "daemon/agent/standalone/standalone_spec.hpp"
 #include "daemon/base/async/blocking_work.hpp"

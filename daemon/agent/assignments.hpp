@@ -20,9 +20,9 @@
 #include <string>
 #include <vector>
 
+#include "core/base/ids.hpp"
 #include "core/endpoints/entries.hpp"
 #include "core/model/cluster_volume.hpp"
-#include "core/model/ids.hpp"
 #include "core/model/objects.hpp"
 
 namespace skep::agent {

@@ -8,7 +8,7 @@
 #include <fmt/core.h>
 #include <array>
 
-#include "core/model/words.hpp"
+#include "core/base/text.hpp"
 
 namespace skep::agent {
 namespace {

@@ -9,8 +9,8 @@
 #include <string>
 #include <string_view>
 
-#include "core/model/ids.hpp"
-#include "core/model/result.hpp"
+#include "core/base/ids.hpp"
+#include "core/base/result.hpp"
 
 namespace skep::agent {
 

@@ -13,12 +13,12 @@
 #include <string>
 #include <vector>
 
+#include "core/base/result.hpp"
+#include "core/base/time.hpp"
 #include "core/images/removal.hpp"
 #include "core/model/bridge_pools.hpp"
 #include "core/model/cluster_volume.hpp"
 #include "core/model/objects.hpp"
-#include "core/model/result.hpp"
-#include "core/model/time.hpp"
 #include "daemon/agent/images/images.hpp"
 
 namespace skep::agent {

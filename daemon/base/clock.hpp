@@ -4,7 +4,7 @@
 
 #include <chrono>
 
-#include "core/model/time.hpp"
+#include "core/base/time.hpp"
 
 namespace skep::base {
 

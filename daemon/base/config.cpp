@@ -12,10 +12,10 @@
 #include <sstream>
 #include <vector>
 
-#include "core/model/generic_resources.hpp"
-#include "core/model/host_grants.hpp"
-#include "core/model/networks.hpp"
-#include "core/model/words.hpp"
+#include "core/base/text.hpp"
+#include "core/rules/generic_resources.hpp"
+#include "core/rules/host_grants.hpp"
+#include "core/rules/networks.hpp"
 #include "sdk/host/limits.hpp"
 #include "sdk/os/files.hpp"
 

@@ -12,9 +12,9 @@
 #include <string_view>
 #include <vector>
 
+#include "core/base/result.hpp"
 #include "core/images/removal.hpp"
 #include "core/model/bridge_pools.hpp"
-#include "core/model/result.hpp"
 
 namespace skep::base {
 

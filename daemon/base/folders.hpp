@@ -8,7 +8,7 @@
 
 #include <filesystem>
 
-#include "core/model/result.hpp"
+#include "core/base/result.hpp"
 
 namespace skep::base {
 

@@ -4,7 +4,7 @@
 
 #include <spdlog/spdlog.h>
 
-#include "core/model/printable.hpp"
+#include "core/base/printable.hpp"
 
 namespace skep::base {
 namespace {

@@ -5,7 +5,7 @@
 
 #include <sys/random.h>
 
-#include "core/model/result.hpp"
+#include "core/base/result.hpp"
 
 namespace skep::base {
 

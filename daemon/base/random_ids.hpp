@@ -2,7 +2,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
-#include "core/model/ids.hpp"
+#include "core/base/ids.hpp"
 
 namespace skep::base {
 

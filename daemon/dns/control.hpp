@@ -11,7 +11,7 @@
 #include <string_view>
 #include <variant>
 
-#include "core/model/result.hpp"
+#include "core/base/result.hpp"
 #include "daemon/dns/records.hpp"
 
 namespace skep::dns {

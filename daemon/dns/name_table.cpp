@@ -5,7 +5,7 @@
 #include <algorithm>
 #include <tuple>
 
-#include "core/model/words.hpp"
+#include "core/base/text.hpp"
 
 namespace skep::dns {
 namespace {

@@ -9,7 +9,7 @@
 #include <string>
 #include <vector>
 
-#include "core/model/address.hpp"
+#include "core/base/address.hpp"
 
 namespace skep::dns {
 

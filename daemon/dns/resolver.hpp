@@ -13,7 +13,7 @@
 #include <memory>
 #include <string>
 
-#include "core/model/result.hpp"
+#include "core/base/result.hpp"
 #include "daemon/dns/records.hpp"
 
 namespace skep::dns {

@@ -16,7 +16,7 @@
 #include <functional>
 #include <string>
 
-#include "core/model/result.hpp"
+#include "core/base/result.hpp"
 #include "sdk/os/descriptor.hpp"
 
 namespace skep::dns {

@@ -9,7 +9,7 @@
 #include <utility>
 #include <vector>
 
-#include "core/model/result.hpp"
+#include "core/base/result.hpp"
 
 namespace skep::drivers {
 

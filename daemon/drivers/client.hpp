@@ -23,7 +23,7 @@
 #include <string_view>
 #include <vector>
 
-#include "core/model/result.hpp"
+#include "core/base/result.hpp"
 #include "daemon/drivers/restore_plan.hpp"
 
 namespace skep::drivers {

@@ -16,7 +16,7 @@
 #include <cstring>
 #include <variant>
 
-#include "core/model/ids.hpp"
+#include "core/base/ids.hpp"
 #include "daemon/base/async/sleep.hpp"
 #include "daemon/base/random_ids.hpp"
 

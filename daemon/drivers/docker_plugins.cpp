@@ -5,7 +5,7 @@
 #include <filesystem>
 #include <nlohmann/json.hpp>
 
-#include "core/model/mounts.hpp"
+#include "core/rules/mounts.hpp"
 #include "sdk/os/json.hpp"
 
 namespace skep::drivers {

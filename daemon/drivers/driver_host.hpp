@@ -15,7 +15,7 @@
 #include <optional>
 #include <string>
 
-#include "core/model/result.hpp"
+#include "core/base/result.hpp"
 #include "daemon/base/clock.hpp"
 #include "daemon/drivers/pending_call.hpp"
 #include "daemon/drivers/plugin_config.hpp"

@@ -25,7 +25,7 @@
 #include <unordered_map>
 #include <vector>
 
-#include "core/model/result.hpp"
+#include "core/base/result.hpp"
 #include "daemon/base/async/signal.hpp"
 #include "daemon/base/clock.hpp"
 #include "daemon/drivers/driver_host.hpp"

@@ -24,7 +24,7 @@
 #include <utility>
 #include <vector>
 
-#include "core/model/result.hpp"
+#include "core/base/result.hpp"
 #include "daemon/drivers/balancer_choice.hpp"
 #include "daemon/drivers/balancer_driver.hpp"
 #include "daemon/drivers/driver_host.hpp"

@@ -11,7 +11,7 @@
 #include <memory>
 #include <string>
 
-#include "core/model/result.hpp"
+#include "core/base/result.hpp"
 #include "daemon/drivers/driver_host.hpp"
 #include "daemon/drivers/plugin_config.hpp"
 #include "daemon/drivers/restore_plan.hpp"

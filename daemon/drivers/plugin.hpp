@@ -23,7 +23,7 @@
 #include <string>
 #include <string_view>
 
-#include "core/model/result.hpp"
+#include "core/base/result.hpp"
 #include "daemon/base/clock.hpp"
 #include "daemon/drivers/driver_host.hpp"
 #include "daemon/drivers/pending_call.hpp"

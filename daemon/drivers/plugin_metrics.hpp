@@ -13,7 +13,7 @@
 #include <string>
 #include <string_view>
 
-#include "core/model/result.hpp"
+#include "core/base/result.hpp"
 #include "sdk/host/catalog.hpp"
 
 namespace skep::drivers {

@@ -8,8 +8,8 @@
 #pragma once
 
 #include "clients/runtime.hpp"
-#include "core/model/log_drivers.hpp"
 #include "core/model/objects.hpp"
+#include "core/rules/log_drivers.hpp"
 
 namespace skep::drivers {
 

@@ -9,7 +9,7 @@
 #include <memory>
 #include <string>
 
-#include "core/model/result.hpp"
+#include "core/base/result.hpp"
 
 namespace skep::manager {
 

@@ -5,11 +5,11 @@
 
 #include <fmt/core.h>
 
-#include "core/model/files.hpp"
-#include "core/model/local_volumes.hpp"
-#include "core/model/modes.hpp"
-#include "core/model/words.hpp"
+#include "core/base/text.hpp"
 #include "core/planner/feature_level.hpp"
+#include "core/rules/files.hpp"
+#include "core/rules/local_volumes.hpp"
+#include "core/rules/modes.hpp"
 #include "core/scheduler/volume_nodes.hpp"
 
 namespace skep::manager {

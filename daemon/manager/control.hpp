@@ -20,9 +20,9 @@
 #include <string_view>
 #include <vector>
 
+#include "core/base/result.hpp"
 #include "core/identity/renewal.hpp"
 #include "core/model/objects.hpp"
-#include "core/model/result.hpp"
 #include "core/store/store.hpp"
 #include "daemon/base/durations.hpp"
 #include "daemon/manager/writes/writes.hpp"

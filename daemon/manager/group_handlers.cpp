@@ -4,9 +4,9 @@
 
 #include <fmt/core.h>
 
+#include "core/base/text.hpp"
 #include "core/model/codec/codec.hpp"
 #include "core/model/codec/common.hpp"
-#include "core/model/words.hpp"
 #include "core/raft/codec/message_codec.hpp"
 #include "daemon/manager/consensus/raft_senders.hpp"
 #include "daemon/transport/node_rpc.pb.h"

@@ -9,8 +9,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
+#include "core/base/result.hpp"
 #include "core/model/objects.hpp"
-#include "core/model/result.hpp"
 #include "core/planner/requests.hpp"
 #include "daemon/manager/control.hpp"
 #include "daemon/transport/pki.hpp"

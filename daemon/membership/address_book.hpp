@@ -12,7 +12,7 @@
 #include <utility>
 #include <vector>
 
-#include "core/model/result.hpp"
+#include "core/base/result.hpp"
 #include "daemon/agent/session/session.hpp"
 
 namespace skep::membership {

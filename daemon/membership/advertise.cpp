@@ -15,7 +15,7 @@
 #include <utility>
 #include <vector>
 
-#include "core/model/networks.hpp"
+#include "core/rules/networks.hpp"
 #include "daemon/agent/networks/kernel_tables.hpp"
 #include "daemon/transport/address.hpp"
 #include "sdk/os/descriptor.hpp"

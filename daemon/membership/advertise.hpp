@@ -8,7 +8,7 @@
 #include <functional>
 #include <string>
 
-#include "core/model/result.hpp"
+#include "core/base/result.hpp"
 #include "daemon/membership/address_book.hpp"
 
 namespace skep::membership {

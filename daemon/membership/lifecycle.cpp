@@ -9,8 +9,8 @@
 #include <utility>
 
 #include "core/identity/token.hpp"
-#include "core/model/validate.hpp"
 #include "core/planner/requests.hpp"
+#include "core/rules/validate.hpp"
 #include "daemon/base/async/sleep.hpp"
 #include "daemon/base/clock.hpp"
 #include "daemon/base/log.hpp"

@@ -19,8 +19,8 @@
 #include <optional>
 #include <string>
 
+#include "core/base/result.hpp"
 #include "core/model/objects.hpp"
-#include "core/model/result.hpp"
 
 namespace skep::membership {
 

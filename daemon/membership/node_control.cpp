@@ -5,8 +5,8 @@
 
 #include <utility>
 
+#include "core/base/text.hpp"
 #include "core/identity/rotation.hpp"
-#include "core/model/words.hpp"
 #include "daemon/base/clock.hpp"
 #include "daemon/manager/trust.hpp"
 

@@ -5,9 +5,9 @@
 #include <string>
 #include <utility>
 
-#include "core/model/networks.hpp"
-#include "core/model/words.hpp"
+#include "core/base/text.hpp"
 #include "core/raft/forced_group.hpp"
+#include "core/rules/networks.hpp"
 #include "daemon/agent/session/session.hpp"
 #include "daemon/base/async/sleep.hpp"
 #include "daemon/base/clock.hpp"

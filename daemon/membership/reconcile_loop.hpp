@@ -11,7 +11,7 @@
 #include <string>
 #include <utility>
 
-#include "core/model/result.hpp"
+#include "core/base/result.hpp"
 #include "daemon/base/async/signal.hpp"
 
 namespace skep::membership {

@@ -7,7 +7,7 @@
 #include <memory>
 #include <utility>
 
-#include "core/model/time_text.hpp"
+#include "core/base/time_text.hpp"
 #include "core/raft/forced_group.hpp"
 #include "daemon/base/async/sleep.hpp"
 #include "daemon/base/clock.hpp"

@@ -13,11 +13,11 @@
 #include <nlohmann/json.hpp>
 #include <utility>
 
-#include "core/model/generic_resources.hpp"
-#include "core/model/host_grants.hpp"
-#include "core/model/log_drivers.hpp"
-#include "core/model/mounts.hpp"
-#include "core/model/words.hpp"
+#include "core/base/text.hpp"
+#include "core/rules/generic_resources.hpp"
+#include "core/rules/host_grants.hpp"
+#include "core/rules/log_drivers.hpp"
+#include "core/rules/mounts.hpp"
 #include "daemon/agent/agent.hpp"
 #include "daemon/agent/networks/kernel_tables.hpp"
 #include "daemon/base/async/sleep.hpp"

@@ -16,7 +16,7 @@
 #include <cerrno>
 #include <cstring>
 
-#include "core/model/allowed_clients.hpp"
+#include "core/rules/allowed_clients.hpp"
 #include "daemon/base/clock.hpp"
 
 namespace skep::ports {

@@ -10,8 +10,8 @@
 #include <set>
 #include <vector>
 
+#include "core/base/result.hpp"
 #include "core/model/objects.hpp"
-#include "core/model/result.hpp"
 #include "sdk/os/descriptor.hpp"
 
 namespace skep::ports {

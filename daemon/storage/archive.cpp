@@ -9,7 +9,7 @@
 #include <algorithm>
 #include <map>
 
-#include "core/model/words.hpp"
+#include "core/base/text.hpp"
 
 namespace skep::storage {
 namespace {

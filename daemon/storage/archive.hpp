@@ -22,8 +22,8 @@
 #include <string>
 #include <string_view>
 
-#include "core/model/result.hpp"
-#include "core/model/time.hpp"
+#include "core/base/result.hpp"
+#include "core/base/time.hpp"
 #include "core/raft/types.hpp"
 #include "daemon/storage/seal.hpp"
 

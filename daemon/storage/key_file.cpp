@@ -10,7 +10,7 @@
 
 #include <array>
 
-#include "core/model/base64.hpp"
+#include "core/base/base64.hpp"
 
 namespace skep::storage {
 namespace {

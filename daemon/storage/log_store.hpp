@@ -17,7 +17,7 @@
 #include <string>
 #include <string_view>
 
-#include "core/model/result.hpp"
+#include "core/base/result.hpp"
 #include "core/raft/types.hpp"
 #include "daemon/storage/disk_room.hpp"
 #include "daemon/storage/key_file.hpp"

@@ -18,7 +18,7 @@
 #include <string>
 #include <string_view>
 
-#include "core/model/result.hpp"
+#include "core/base/result.hpp"
 
 struct evp_cipher_ctx_st;
 

@@ -8,7 +8,7 @@
 #include <string>
 #include <string_view>
 
-#include "core/model/result.hpp"
+#include "core/base/result.hpp"
 
 struct sqlite3;
 struct sqlite3_stmt;

@@ -3,7 +3,7 @@
 // if it is the only one or follows a bracket.
 #include "daemon/transport/address.hpp"
 
-#include "core/model/words.hpp"
+#include "core/base/text.hpp"
 
 namespace skep::transport {
 namespace {

@@ -10,7 +10,7 @@
 
 #include <string_view>
 
-#include "core/model/result.hpp"
+#include "core/base/result.hpp"
 
 namespace skep::transport {
 

@@ -14,8 +14,8 @@
 #include <string>
 #include <string_view>
 
+#include "core/base/result.hpp"
 #include "core/identity/access.hpp"
-#include "core/model/result.hpp"
 #include "daemon/transport/pki.hpp"
 
 namespace skep::transport {

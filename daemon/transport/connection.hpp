@@ -25,7 +25,7 @@
 #include <optional>
 #include <string>
 
-#include "core/model/result.hpp"
+#include "core/base/result.hpp"
 #include "daemon/transport/frame_reader.hpp"
 #include "daemon/transport/tls_socket.hpp"
 

@@ -4,7 +4,7 @@
 
 #include <fmt/core.h>
 
-#include "core/model/printable.hpp"
+#include "core/base/printable.hpp"
 #include "daemon/transport/bounded_message.hpp"
 
 namespace skep::transport {

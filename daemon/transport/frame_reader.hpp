@@ -12,7 +12,7 @@
 #include <string>
 #include <string_view>
 
-#include "core/model/result.hpp"
+#include "core/base/result.hpp"
 #include "daemon/transport/frame.pb.h"
 
 namespace skep::transport {

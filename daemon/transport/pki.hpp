@@ -24,12 +24,12 @@
 #include <string_view>
 #include <vector>
 
+#include "core/base/ids.hpp"
+#include "core/base/result.hpp"
+#include "core/base/time.hpp"
 #include "core/identity/renewal.hpp"
 #include "core/identity/token.hpp"
-#include "core/model/ids.hpp"
 #include "core/model/objects.hpp"
-#include "core/model/result.hpp"
-#include "core/model/time.hpp"
 
 struct x509_st;  // OpenSSL's X509
 

@@ -21,7 +21,7 @@
 #include <string>
 #include <vector>
 
-#include "core/model/result.hpp"
+#include "core/base/result.hpp"
 #include "daemon/transport/pki.hpp"
 
 namespace skep::transport {

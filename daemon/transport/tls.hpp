@@ -15,7 +15,7 @@
 #include <optional>
 #include <string>
 
-#include "core/model/result.hpp"
+#include "core/base/result.hpp"
 #include "daemon/transport/pki.hpp"
 
 namespace skep::transport {

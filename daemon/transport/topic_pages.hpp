@@ -8,8 +8,8 @@
 #include <cstdint>
 #include <string>
 
+#include "core/base/result.hpp"
 #include "core/endpoints/entries.hpp"
-#include "core/model/result.hpp"
 
 namespace skep::transport {
 

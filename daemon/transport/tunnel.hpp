@@ -22,8 +22,8 @@
 #include <string_view>
 #include <utility>
 
+#include "core/base/result.hpp"
 #include "core/model/principal.hpp"
-#include "core/model/result.hpp"
 #include "daemon/base/async/signal.hpp"
 
 namespace skep::rpc {

@@ -16,7 +16,7 @@
 
 #include <cstdint>
 
-#include "core/model/result.hpp"
+#include "core/base/result.hpp"
 
 namespace skep::archiver {
 

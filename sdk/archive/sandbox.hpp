@@ -20,7 +20,7 @@
 #include <optional>
 #include <string>
 
-#include "core/model/result.hpp"
+#include "core/base/result.hpp"
 #include "sdk/os/descriptor.hpp"
 
 namespace skep::archiver {

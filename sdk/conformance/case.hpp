@@ -24,7 +24,7 @@
 #include <string_view>
 #include <vector>
 
-#include "core/model/result.hpp"
+#include "core/base/result.hpp"
 #include "sdk/conformance/driver.hpp"
 #include "sdk/conformance/namespaces.hpp"
 

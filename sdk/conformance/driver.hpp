@@ -17,7 +17,7 @@
 #include <string_view>
 #include <vector>
 
-#include "core/model/result.hpp"
+#include "core/base/result.hpp"
 #include "sdk/conformance/kit.hpp"
 #include "sdk/conformance/outcome.hpp"
 #include "sdk/host/helper.hpp"

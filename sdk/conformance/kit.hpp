@@ -20,7 +20,7 @@
 #include <string>
 #include <vector>
 
-#include "core/model/result.hpp"
+#include "core/base/result.hpp"
 
 namespace skep::conformance {
 

@@ -5,7 +5,7 @@
 #include <array>
 #include <cstddef>
 
-#include "core/model/result.hpp"
+#include "core/base/result.hpp"
 
 namespace skep::host {
 namespace {

@@ -21,7 +21,7 @@
 #include <string_view>
 #include <vector>
 
-#include "core/model/result.hpp"
+#include "core/base/result.hpp"
 #include "sdk/host/catalog.hpp"
 #include "sdk/host/instance.hpp"
 #include "sdk/host/limits.hpp"

@@ -15,7 +15,7 @@
 #include <string>
 #include <string_view>
 
-#include "core/model/result.hpp"
+#include "core/base/result.hpp"
 #include "sdk/host/catalog.hpp"
 #include "sdk/host/note.hpp"
 #include "skep/abi.h"

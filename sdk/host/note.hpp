@@ -17,7 +17,7 @@
 #include <string_view>
 #include <vector>
 
-#include "core/model/result.hpp"
+#include "core/base/result.hpp"
 #include "sdk/os/descriptor.hpp"
 
 namespace skep::host {

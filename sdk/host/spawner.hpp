@@ -14,7 +14,7 @@
 
 #include <string>
 
-#include "core/model/result.hpp"
+#include "core/base/result.hpp"
 
 namespace skep::host {
 

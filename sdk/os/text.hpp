@@ -1,5 +1,5 @@
 // Parses numbers and joins lists, for the drivers and their hosts. They can't include the core,
-// whose model/words.hpp has the same two functions. Pure; any thread.
+// whose base/text.hpp has the same two functions. Pure; any thread.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

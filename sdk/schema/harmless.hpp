@@ -10,7 +10,7 @@
 #include <cstddef>
 #include <nlohmann/json_fwd.hpp>
 
-#include "core/model/result.hpp"
+#include "core/base/result.hpp"
 
 namespace skep::schema {
 

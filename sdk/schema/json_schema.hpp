@@ -9,7 +9,7 @@
 #include <nlohmann/json_fwd.hpp>
 #include <string_view>
 
-#include "core/model/result.hpp"
+#include "core/base/result.hpp"
 
 namespace skep::schema {
 

@@ -40,8 +40,8 @@ skep_fuzzer(dns dns_fuzz.cpp
   LINK skep_model PkgConfig::SKEP_LDNS)
 # The {{...}} in specs, secrets and configs.
 skep_fuzzer(template template_fuzz.cpp
-  FILES core/model/templates/functions.cpp core/model/templates/syntax.cpp core/model/templates/template.cpp
-    core/model/templates/value.cpp
+  FILES core/templates/functions.cpp core/templates/syntax.cpp core/templates/template.cpp
+    core/templates/value.cpp
   LINK skep_model)
 # Compose files. Give it some to start from: ./dev fuzz compose out/corpus/compose tests/integration/compose_project
 file(GLOB compose_files RELATIVE ${CMAKE_SOURCE_DIR} ${CMAKE_SOURCE_DIR}/compose/*.cpp)

@@ -4,7 +4,7 @@
 // of an empty seed already reach the code behind the parser. Both `./dev fuzz dns` and the short
 // run of `./dev test --all` have the leak checker of AddressSanitizer.
 // SPDX-License-Identifier: Apache-2.0
-#include "core/model/result.hpp"
+#include "core/base/result.hpp"
 #include "daemon/dns/answer.hpp"
 #include "tests/unit/dns/messages.hpp"
 

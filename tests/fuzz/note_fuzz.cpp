@@ -11,7 +11,7 @@
 #include <cstdint>
 #include <string_view>
 
-#include "core/model/result.hpp"
+#include "core/base/result.hpp"
 #include "sdk/host/elf_facts.hpp"
 #include "sdk/host/note.hpp"
 #include "skep/abi.h"

@@ -1,6 +1,6 @@
 // Parses and runs any text as a template, with all functions. It must end, and within its budget.
 // SPDX-License-Identifier: Apache-2.0
-#include "core/model/templates/template.hpp"
+#include "core/templates/template.hpp"
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* bytes, size_t size) {
   using skep::templates::Budget, skep::templates::Object, skep::templates::Value;

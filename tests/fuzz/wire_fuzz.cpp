@@ -8,7 +8,7 @@
 #include <cstring>
 #include <string_view>
 
-#include "core/model/result.hpp"
+#include "core/base/result.hpp"
 #include "sdk/host/utf8.hpp"
 #include "sdk/host/wire.hpp"
 

@@ -34,11 +34,11 @@
 #include <set>
 #include <sstream>
 
-#include "core/model/local_volumes.hpp"
-#include "core/model/modes.hpp"
-#include "core/model/units.hpp"
-#include "core/model/words.hpp"
+#include "core/base/text.hpp"
+#include "core/base/units.hpp"
 #include "core/planner/rollout_requests.hpp"
+#include "core/rules/local_volumes.hpp"
+#include "core/rules/modes.hpp"
 #include "tests/script/status_command.hpp"
 #include "tests/script/transcript.hpp"
 #include "tests/script/volume_commands.hpp"

@@ -4,9 +4,9 @@
 
 #include <set>
 
-#include "core/model/volume_steps.hpp"
 #include "core/planner/volume_leases.hpp"
 #include "core/planner/volume_requests.hpp"
+#include "core/rules/volume_steps.hpp"
 #include "core/store/volumes.hpp"
 
 namespace skep::script {

@@ -8,7 +8,7 @@
 #include <cstdint>
 #include <random>
 
-#include "core/model/result.hpp"
+#include "core/base/result.hpp"
 
 namespace skep::sim {
 

@@ -16,7 +16,7 @@
 #include <string>
 #include <string_view>
 
-#include "core/model/result.hpp"
+#include "core/base/result.hpp"
 #include "tests/sim/bytes.hpp"
 
 namespace skep::sim {

@@ -4,7 +4,7 @@
 
 #include <catch2/catch.hpp>
 
-#include "core/model/result.hpp"
+#include "core/base/result.hpp"
 
 namespace skep {
 

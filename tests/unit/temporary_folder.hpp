@@ -7,7 +7,7 @@
 #include <filesystem>
 #include <string>
 
-#include "core/model/result.hpp"
+#include "core/base/result.hpp"
 
 namespace skep::testing {
 

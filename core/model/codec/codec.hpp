@@ -15,11 +15,11 @@
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
+#include "core/base/result.hpp"
 #include "core/model/cluster_volume.hpp"
-#include "core/model/files.hpp"
 #include "core/model/objects.hpp"
-#include "core/model/result.hpp"
 #include "core/model/stack.hpp"
+#include "core/rules/files.hpp"
 
 // The types that other modules convert, as X(name of both struct and message, name in errors).
 #define SKEP_ENCODED_TYPES(X)       \

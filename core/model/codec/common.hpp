@@ -11,10 +11,10 @@
 #include <utility>
 #include <vector>
 
+#include "core/base/result.hpp"
 #include "core/model/codec/codec.hpp"
 #include "core/model/codec/common.pb.h"
 #include "core/model/objects.hpp"
-#include "core/model/result.hpp"
 
 namespace skep::codec {
 

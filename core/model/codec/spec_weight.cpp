@@ -6,7 +6,7 @@
 #include "core/model/codec/codec.hpp"
 #include "core/model/codec/service.pb.h"
 #include "core/model/spec_parts.hpp"
-#include "core/model/task_templates.hpp"
+#include "core/rules/task_templates.hpp"
 
 namespace skep::codec {
 

@@ -13,7 +13,7 @@
 #include "core/model/codec/required_level.hpp"
 #include "core/model/codec/stack.pb.h"
 #include "core/model/codec/volume.pb.h"
-#include "core/model/validate.hpp"
+#include "core/rules/validate.hpp"
 
 namespace skep::codec {
 

@@ -8,9 +8,9 @@
 #include <utility>
 #include <vector>
 
-#include "core/model/local_volumes.hpp"
-#include "core/model/mounts.hpp"
-#include "core/model/time_text.hpp"
+#include "core/base/time_text.hpp"
+#include "core/rules/local_volumes.hpp"
+#include "core/rules/mounts.hpp"
 #include "daemon/agent/containers/container_files.hpp"
 
 namespace skep::agent {

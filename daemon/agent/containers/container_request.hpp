@@ -8,7 +8,7 @@
 #include <string>
 #include <vector>
 
-#include "core/model/docker_paths.hpp"
+#include "core/rules/docker_paths.hpp"
 #include "daemon/agent/containers/containers.hpp"
 #include "daemon/agent/identity_text.hpp"
 #include "daemon/agent/images/image_config.hpp"

@@ -15,7 +15,7 @@
 #include <string_view>
 #include <vector>
 
-#include "core/model/result.hpp"
+#include "core/base/result.hpp"
 #include "daemon/agent/containers/containers.hpp"
 #include "daemon/agent/node_events.hpp"
 #include "daemon/base/async/signal.hpp"

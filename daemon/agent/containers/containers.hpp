@@ -18,9 +18,9 @@
 #include <string_view>
 #include <vector>
 
+#include "core/base/result.hpp"
 #include "core/health/health.hpp"
 #include "core/model/objects.hpp"
-#include "core/model/result.hpp"
 #include "daemon/agent/standalone/standalone_spec.hpp"
 
 namespace skep::agent {

@@ -20,7 +20,7 @@
 #include <memory>
 #include <string>
 
-#include "core/model/result.hpp"
+#include "core/base/result.hpp"
 #include "daemon/agent/containers/containers.hpp"
 #include "daemon/base/async/signal.hpp"
 #include "daemon/drivers/runtime_driver.hpp"

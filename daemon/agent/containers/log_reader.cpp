@@ -26,8 +26,8 @@
 #include <utility>
 #include <vector>
 
-#include "core/model/time_text.hpp"
-#include "core/model/words.hpp"
+#include "core/base/text.hpp"
+#include "core/base/time_text.hpp"
 #include "daemon/agent/containers/container_files.hpp"
 #include "daemon/base/async/sleep.hpp"
 #include "daemon/base/clock.hpp"

@@ -32,7 +32,7 @@
 #include <memory>
 #include <string>
 
-#include "core/model/result.hpp"
+#include "core/base/result.hpp"
 #include "daemon/agent/containers/containers.hpp"
 #include "daemon/base/async/signal.hpp"
 

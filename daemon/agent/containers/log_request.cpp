@@ -9,7 +9,7 @@
 #include <algorithm>
 
 #include <set>
-#include "core/model/printable.hpp"
+#include "core/base/printable.hpp"
 #include "sdk/os/descriptor.hpp"
 
 namespace skep::agent {

@@ -7,7 +7,7 @@
 
 #include <string>
 
-#include "core/model/log_drivers.hpp"
+#include "core/rules/log_drivers.hpp"
 #include "daemon/drivers/runtime_driver.hpp"
 
 namespace skep::agent {

@@ -8,8 +8,8 @@
 #include <fstream>
 #include <nlohmann/json.hpp>
 
-#include "core/model/mounts.hpp"
-#include "core/model/words.hpp"
+#include "core/base/text.hpp"
+#include "core/rules/mounts.hpp"
 #include "daemon/agent/errors.hpp"
 #include "daemon/agent/identity_text.hpp"
 #include "daemon/agent/standalone/standalone_container.hpp"

@@ -6,8 +6,8 @@
 #include <nlohmann/json.hpp>
 #include <set>
 
-#include "core/model/mounts.hpp"
-#include "core/model/validate.hpp"
+#include "core/rules/mounts.hpp"
+#include "core/rules/validate.hpp"
 #include "sdk/os/json.hpp"
 
 namespace skep::agent {

@@ -10,8 +10,8 @@
 #include <string>
 #include <vector>
 
+#include "core/base/result.hpp"
 #include "core/model/objects.hpp"
-#include "core/model/result.hpp"
 
 namespace skep::agent {
 

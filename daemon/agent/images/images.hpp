@@ -15,9 +15,9 @@
 #include <string_view>
 #include <vector>
 
-#include "core/model/image_reference.hpp"
-#include "core/model/result.hpp"
-#include "core/model/time.hpp"
+#include "core/base/result.hpp"
+#include "core/base/time.hpp"
+#include "core/rules/image_reference.hpp"
 #include "daemon/drivers/content_driver.hpp"
 
 namespace skep::agent {

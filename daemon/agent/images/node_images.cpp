@@ -7,8 +7,8 @@
 #include <boost/asio/this_coro.hpp>
 #include <utility>
 
-#include "core/model/image_reference.hpp"
-#include "core/model/time_text.hpp"
+#include "core/base/time_text.hpp"
+#include "core/rules/image_reference.hpp"
 #include "daemon/base/async/signal.hpp"
 #include "daemon/base/async/sleep.hpp"
 #include "daemon/base/log.hpp"

@@ -1,7 +1,7 @@
 // Implements Images with the runtime driver.
 //
 // The driver gets full image names, and callers get the familiar ones
-// (core/model/image_reference.hpp). The number of images is cached, so that `docker info` never
+// (core/rules/image_reference.hpp). The number of images is cached, so that `docker info` never
 // waits for the driver. Every image event refreshes it, including the event of a pull that a task
 // started.
 // SPDX-License-Identifier: Apache-2.0

@@ -9,8 +9,8 @@
 #include <nlohmann/json.hpp>
 #include <variant>
 
-#include "core/model/base64.hpp"
-#include "core/model/image_reference.hpp"
+#include "core/base/base64.hpp"
+#include "core/rules/image_reference.hpp"
 #include "daemon/base/async/sleep.hpp"
 #include "daemon/base/clock.hpp"
 #include "sdk/os/json.hpp"

@@ -9,8 +9,8 @@
 #include <tuple>
 #include <utility>
 
-#include "core/model/time_text.hpp"
-#include "core/model/words.hpp"
+#include "core/base/text.hpp"
+#include "core/base/time_text.hpp"
 #include "daemon/agent/containers/log_reader.hpp"
 #include "daemon/agent/errors.hpp"
 #include "daemon/agent/lifecycle/steps.hpp"

@@ -14,7 +14,7 @@
 #include <set>
 #include <sstream>
 
-#include "core/model/mounts.hpp"
+#include "core/rules/mounts.hpp"
 #include "daemon/agent/errors.hpp"
 #include "daemon/agent/lifecycle/container_controller.hpp"
 #include "daemon/base/async/sleep.hpp"

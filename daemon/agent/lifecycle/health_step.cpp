@@ -19,9 +19,9 @@
 #include <cstring>
 #include <set>
 
+#include "core/base/units.hpp"
 #include "core/health/health.hpp"
-#include "core/model/files.hpp"
-#include "core/model/units.hpp"
+#include "core/rules/files.hpp"
 #include "daemon/agent/errors.hpp"
 #include "daemon/agent/identity_text.hpp"
 #include "daemon/agent/lifecycle/steps.hpp"

@@ -10,9 +10,9 @@
 #include <memory>
 #include <set>
 
-#include "core/model/docker_paths.hpp"
-#include "core/model/mounts.hpp"
-#include "core/model/words.hpp"
+#include "core/base/text.hpp"
+#include "core/rules/docker_paths.hpp"
+#include "core/rules/mounts.hpp"
 #include "daemon/agent/lifecycle/steps.hpp"
 #include "daemon/base/log.hpp"
 

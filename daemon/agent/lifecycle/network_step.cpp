@@ -6,7 +6,7 @@
 // A container that uses another's network has no namespace and no endpoints. It gets copies of the
 // other's /etc/hosts and resolv.conf, and its process keeps the namespace alive.
 // SPDX-License-Identifier: Apache-2.0
-#include "core/model/networks.hpp"
+#include "core/rules/networks.hpp"
 #include "daemon/agent/containers/container_files.hpp"
 #include "daemon/agent/errors.hpp"
 #include "daemon/agent/lifecycle/container_controller.hpp"

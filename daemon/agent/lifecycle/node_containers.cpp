@@ -10,7 +10,7 @@
 #include <system_error>
 #include <utility>
 
-#include "core/model/words.hpp"
+#include "core/base/text.hpp"
 #include "daemon/agent/containers/container_files.hpp"
 #include "daemon/agent/containers/container_request.hpp"
 #include "daemon/agent/containers/exec_streams.hpp"

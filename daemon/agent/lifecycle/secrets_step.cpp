@@ -14,7 +14,7 @@
 #include <functional>
 #include <system_error>
 
-#include "core/model/files.hpp"
+#include "core/rules/files.hpp"
 #include "daemon/agent/containers/container_files.hpp"
 #include "daemon/agent/lifecycle/steps.hpp"
 #include "daemon/base/async/sleep.hpp"

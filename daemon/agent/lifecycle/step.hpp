@@ -18,7 +18,7 @@
 #include <variant>
 #include <vector>
 
-#include "core/model/result.hpp"
+#include "core/base/result.hpp"
 #include "daemon/agent/containers/container_request.hpp"
 #include "daemon/agent/node_context.hpp"
 

@@ -7,8 +7,8 @@
 #include <set>
 #include <vector>
 
+#include "core/base/result.hpp"
 #include "core/model/objects.hpp"
-#include "core/model/result.hpp"
 
 namespace skep::agent {
 

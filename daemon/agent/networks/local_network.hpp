@@ -17,7 +17,7 @@
 #include <utility>
 #include <vector>
 
-#include "core/model/result.hpp"
+#include "core/base/result.hpp"
 #include "daemon/agent/agent_db.hpp"
 #include "daemon/agent/identity_text.hpp"
 #include "daemon/agent/networks/networks.hpp"

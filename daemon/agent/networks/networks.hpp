@@ -9,8 +9,8 @@
 #include <string>
 #include <vector>
 
+#include "core/base/result.hpp"
 #include "core/model/objects.hpp"
-#include "core/model/result.hpp"
 
 namespace skep::agent {
 

@@ -9,7 +9,7 @@
 
 #include "core/model/codec/codec.hpp"
 #include "core/model/codec/common.hpp"
-#include "core/model/files.hpp"
+#include "core/rules/files.hpp"
 #include "daemon/transport/node_rpc.pb.h"
 #include "daemon/transport/topic_pages.hpp"
 

@@ -12,7 +12,7 @@
 #include <string>
 #include <utility>
 
-#include "core/model/result.hpp"
+#include "core/base/result.hpp"
 #include "daemon/agent/assignments.hpp"
 
 namespace skep::rpc {

@@ -36,8 +36,8 @@
 #include <string>
 #include <vector>
 
+#include "core/base/result.hpp"
 #include "core/model/objects.hpp"
-#include "core/model/result.hpp"
 #include "core/raft/forced_group.hpp"
 #include "daemon/agent/assignments.hpp"
 #include "daemon/base/clock.hpp"

@@ -9,7 +9,7 @@
 #include <map>
 #include <vector>
 
-#include "core/model/result.hpp"
+#include "core/base/result.hpp"
 #include "daemon/agent/assignments.hpp"
 
 namespace skep::agent {

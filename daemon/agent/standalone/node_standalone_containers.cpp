@@ -8,11 +8,11 @@
 #include <cctype>
 #include <utility>
 
-#include "core/model/image_reference.hpp"
-#include "core/model/mounts.hpp"
-#include "core/model/network_attachments.hpp"
-#include "core/model/networks.hpp"
-#include "core/model/words.hpp"
+#include "core/base/text.hpp"
+#include "core/rules/image_reference.hpp"
+#include "core/rules/mounts.hpp"
+#include "core/rules/network_attachments.hpp"
+#include "core/rules/networks.hpp"
 #include "daemon/agent/identity_text.hpp"
 
 namespace skep::agent {

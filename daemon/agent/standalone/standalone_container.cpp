@@ -6,7 +6,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "core/model/validate.hpp"
+#include "core/rules/validate.hpp"
 #include "daemon/agent/containers/container_files.hpp"
 #include "daemon/agent/containers/resolv_conf.hpp"
 #include "daemon/agent/errors.hpp"

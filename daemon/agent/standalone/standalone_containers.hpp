@@ -6,7 +6,7 @@
 #include <boost/asio/awaitable.hpp>
 #include <string>
 
-#include "core/model/result.hpp"
+#include "core/base/result.hpp"
 #include "daemon/agent/standalone/standalone_spec.hpp"
 
 namespace skep::agent {

@@ -5,16 +5,16 @@
 
 #include <algorithm>
 
-#include "core/model/files.hpp"
-#include "core/model/generic_resources.hpp"
-#include "core/model/host_grants.hpp"
-#include "core/model/local_volumes.hpp"
-#include "core/model/networks.hpp"
 #include "core/model/stack.hpp"
-#include "core/model/task_templates.hpp"
-#include "core/model/templates/functions.hpp"
-#include "core/model/templates/template.hpp"
-#include "core/model/validate.hpp"
+#include "core/rules/files.hpp"
+#include "core/rules/generic_resources.hpp"
+#include "core/rules/host_grants.hpp"
+#include "core/rules/local_volumes.hpp"
+#include "core/rules/networks.hpp"
+#include "core/rules/task_templates.hpp"
+#include "core/rules/validate.hpp"
+#include "core/templates/functions.hpp"
+#include "core/templates/template.hpp"
 #include "daemon/agent/identity_text.hpp"
 
 namespace skep::agent {

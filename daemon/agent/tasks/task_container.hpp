@@ -7,7 +7,7 @@
 
 #include <vector>
 
-#include "core/model/templates/value.hpp"
+#include "core/templates/value.hpp"
 #include "daemon/agent/assignments.hpp"
 #include "daemon/agent/containers/container_request.hpp"
 #include "daemon/agent/networks/container/sandbox.hpp"

@@ -8,8 +8,8 @@
 #include <boost/asio/experimental/awaitable_operators.hpp>
 #include <utility>
 
-#include "core/model/local_volumes.hpp"
-#include "core/model/validate.hpp"
+#include "core/rules/local_volumes.hpp"
+#include "core/rules/validate.hpp"
 #include "daemon/agent/containers/log_request.hpp"
 #include "daemon/agent/errors.hpp"
 #include "daemon/agent/tasks/task_container.hpp"

@@ -28,8 +28,8 @@
 #include <functional>
 #include <string>
 
+#include "core/base/result.hpp"
 #include "core/model/objects.hpp"
-#include "core/model/result.hpp"
 #include "daemon/agent/agent_db.hpp"
 #include "daemon/agent/assignments.hpp"
 #include "daemon/agent/lifecycle/container_controller.hpp"

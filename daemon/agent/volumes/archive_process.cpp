@@ -16,7 +16,7 @@
 #include <boost/asio/use_awaitable.hpp>
 #include <boost/asio/write.hpp>
 
-#include "core/model/printable.hpp"
+#include "core/base/printable.hpp"
 #include "daemon/base/async/within.hpp"
 #include "sdk/os/fail.hpp"
 #include "sdk/os/pidfd.hpp"

@@ -5,8 +5,8 @@
 #include <algorithm>
 #include <utility>
 
-#include "core/model/mounts.hpp"
-#include "core/model/words.hpp"
+#include "core/base/text.hpp"
+#include "core/rules/mounts.hpp"
 #include "daemon/agent/errors.hpp"
 #include "daemon/agent/identity_text.hpp"
 #include "daemon/agent/volumes/archive_process.hpp"

@@ -9,8 +9,8 @@
 #include <iterator>
 #include <utility>
 
-#include "core/model/mounts.hpp"
-#include "core/model/words.hpp"
+#include "core/base/text.hpp"
+#include "core/rules/mounts.hpp"
 #include "daemon/agent/errors.hpp"
 #include "daemon/base/async/sleep.hpp"
 #include "daemon/base/clock.hpp"

@@ -1,4 +1,4 @@
-// Carries out the steps that cluster volumes need from this node (core/model/volume_steps.hpp).
+// Carries out the steps that cluster volumes need from this node (core/rules/volume_steps.hpp).
 //
 // Each volume has its own queue: one step at a time, and a pause after each failure that doubles up
 // to half a minute. So storage that hangs delays no other volume, and gets no flood of calls.
@@ -11,7 +11,7 @@
 
 #include <functional>
 
-#include "core/model/volume_steps.hpp"
+#include "core/rules/volume_steps.hpp"
 #include "daemon/agent/assignments.hpp"
 #include "daemon/base/async/coroutine_group.hpp"
 #include "daemon/base/async/signal.hpp"

@@ -18,8 +18,8 @@
 #include <string_view>
 #include <vector>
 
+#include "core/base/result.hpp"
 #include "core/model/objects.hpp"
-#include "core/model/result.hpp"
 
 namespace skep::agent {
 

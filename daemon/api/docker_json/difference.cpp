@@ -6,7 +6,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include <algorithm>
 
-#include "core/model/image_reference.hpp"
+#include "core/rules/image_reference.hpp"
 #include "daemon/api/docker_json/tables.hpp"
 
 namespace skep::docker_json {

@@ -16,10 +16,10 @@
 #include <string_view>
 #include <vector>
 
+#include "core/base/result.hpp"
 #include "core/model/cluster_volume.hpp"
-#include "core/model/modes.hpp"
 #include "core/model/objects.hpp"
-#include "core/model/result.hpp"
+#include "core/rules/modes.hpp"
 
 namespace skep::docker_json {
 

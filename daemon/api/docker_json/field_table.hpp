@@ -28,10 +28,10 @@
 #include <utility>
 #include <vector>
 
-#include "core/model/ids.hpp"
-#include "core/model/result.hpp"
-#include "core/model/time.hpp"
-#include "core/model/time_text.hpp"
+#include "core/base/ids.hpp"
+#include "core/base/result.hpp"
+#include "core/base/time.hpp"
+#include "core/base/time_text.hpp"
 #include "daemon/api/docker_json/same_word.hpp"
 #include "sdk/os/json.hpp"
 

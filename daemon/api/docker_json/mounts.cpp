@@ -7,7 +7,7 @@
 #include <algorithm>
 #include <array>
 
-#include "core/model/mounts.hpp"
+#include "core/rules/mounts.hpp"
 #include "daemon/api/docker_json/tables.hpp"
 
 namespace skep::docker_json {

@@ -7,9 +7,9 @@
 #include <array>
 #include <cctype>
 
-#include "core/model/network_attachments.hpp"
-#include "core/model/networks.hpp"
-#include "core/model/words.hpp"
+#include "core/base/text.hpp"
+#include "core/rules/network_attachments.hpp"
+#include "core/rules/networks.hpp"
 #include "daemon/api/docker_json/tables.hpp"
 
 namespace skep::docker_json {

@@ -5,7 +5,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/docker_json/tables.hpp"
 
-#include "core/model/modes.hpp"
+#include "core/rules/modes.hpp"
 
 namespace skep::docker_json {
 

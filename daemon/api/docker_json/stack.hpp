@@ -9,7 +9,7 @@
 #include <string_view>
 #include <vector>
 
-#include "core/model/result.hpp"
+#include "core/base/result.hpp"
 #include "core/model/stack.hpp"
 
 namespace skep::docker_json {

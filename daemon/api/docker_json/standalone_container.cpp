@@ -5,12 +5,12 @@
 
 #include <algorithm>
 
-#include "core/model/allowed_clients.hpp"
-#include "core/model/host_grants.hpp"
-#include "core/model/network_attachments.hpp"
-#include "core/model/networks.hpp"
-#include "core/model/units.hpp"
-#include "core/model/words.hpp"
+#include "core/base/text.hpp"
+#include "core/base/units.hpp"
+#include "core/rules/allowed_clients.hpp"
+#include "core/rules/host_grants.hpp"
+#include "core/rules/network_attachments.hpp"
+#include "core/rules/networks.hpp"
 #include "daemon/api/docker_json/tables.hpp"
 
 namespace skep::docker_json {

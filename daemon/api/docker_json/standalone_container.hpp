@@ -9,7 +9,7 @@
 
 #include <string_view>
 
-#include "core/model/result.hpp"
+#include "core/base/result.hpp"
 #include "daemon/agent/standalone/standalone_spec.hpp"
 
 namespace skep::docker_json {

@@ -5,8 +5,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
-#include "core/model/base64.hpp"
-#include "core/model/files.hpp"
+#include "core/base/base64.hpp"
+#include "core/rules/files.hpp"
 #include "daemon/api/docker_json/docker_json.hpp"
 #include "daemon/api/docker_json/field_table.hpp"
 

@@ -7,7 +7,7 @@
 
 #include <nlohmann/json.hpp>
 
-#include "core/model/base64.hpp"
+#include "core/base/base64.hpp"
 #include "daemon/api/handler/json_text.hpp"
 #include "daemon/api/handler/process_streams.hpp"
 

@@ -7,7 +7,7 @@
 #include <cstdlib>
 #include <nlohmann/json.hpp>
 
-#include "core/model/roles.hpp"
+#include "core/rules/roles.hpp"
 #include "daemon/api/handler/context.hpp"
 #include "daemon/api/handler/filters.hpp"
 #include "daemon/api/handler/json_text.hpp"

@@ -6,7 +6,7 @@
 #include <algorithm>
 #include <nlohmann/json.hpp>
 
-#include "core/model/time_text.hpp"
+#include "core/base/time_text.hpp"
 #include "daemon/api/handler/context.hpp"
 #include "daemon/api/handler/filters.hpp"
 #include "daemon/api/handler/json_text.hpp"

@@ -3,8 +3,8 @@
 #include <charconv>
 #include <nlohmann/json.hpp>
 
-#include "core/model/files.hpp"
-#include "core/model/time_text.hpp"
+#include "core/base/time_text.hpp"
+#include "core/rules/files.hpp"
 #include "daemon/api/handler/context.hpp"
 #include "daemon/api/handler/filters.hpp"
 #include "daemon/api/handler/json_text.hpp"

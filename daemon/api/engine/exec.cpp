@@ -7,7 +7,7 @@
 #include <nlohmann/json.hpp>
 #include <utility>
 
-#include "core/model/roles.hpp"
+#include "core/rules/roles.hpp"
 #include "daemon/api/docker_json/docker_json.hpp"
 #include "daemon/api/handler/context.hpp"
 #include "daemon/api/handler/json_text.hpp"

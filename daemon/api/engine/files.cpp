@@ -3,7 +3,7 @@
 // Every response is printed by file_json(). It never includes a secret's data, and hides a config's
 // data from the role `read`.
 // SPDX-License-Identifier: Apache-2.0
-#include "core/model/validate.hpp"
+#include "core/rules/validate.hpp"
 #include "daemon/api/docker_json/docker_json.hpp"
 #include "daemon/api/handler/context.hpp"
 #include "daemon/api/handler/filters.hpp"

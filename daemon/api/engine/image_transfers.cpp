@@ -8,7 +8,7 @@
 
 #include <nlohmann/json.hpp>
 
-#include "core/model/image_reference.hpp"
+#include "core/rules/image_reference.hpp"
 #include "daemon/api/docker_json/docker_json.hpp"
 #include "daemon/api/handler/context.hpp"
 #include "daemon/api/handler/json_text.hpp"

@@ -9,9 +9,9 @@
 #include <algorithm>
 #include <nlohmann/json.hpp>
 
-#include "core/model/base64.hpp"
-#include "core/model/image_reference.hpp"
-#include "core/model/time_text.hpp"
+#include "core/base/base64.hpp"
+#include "core/base/time_text.hpp"
+#include "core/rules/image_reference.hpp"
 #include "daemon/api/docker_json/docker_json.hpp"
 #include "daemon/api/handler/context.hpp"
 #include "daemon/api/handler/filters.hpp"

@@ -11,9 +11,9 @@
 #include <algorithm>
 #include <set>
 
-#include "core/model/network_attachments.hpp"
-#include "core/model/networks.hpp"
-#include "core/model/roles.hpp"
+#include "core/rules/network_attachments.hpp"
+#include "core/rules/networks.hpp"
+#include "core/rules/roles.hpp"
 #include "daemon/agent/networks/kernel_tables.hpp"
 #include "daemon/agent/standalone/standalone_container.hpp"
 #include "daemon/api/docker_json/docker_json.hpp"

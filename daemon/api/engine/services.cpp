@@ -6,11 +6,11 @@
 #include <nlohmann/json.hpp>
 #include <utility>
 
-#include "core/model/host_grants.hpp"
-#include "core/model/modes.hpp"
-#include "core/model/networks.hpp"
-#include "core/model/roles.hpp"
-#include "core/model/validate.hpp"
+#include "core/rules/host_grants.hpp"
+#include "core/rules/modes.hpp"
+#include "core/rules/networks.hpp"
+#include "core/rules/roles.hpp"
+#include "core/rules/validate.hpp"
 #include "core/status/services.hpp"
 #include "daemon/api/docker_json/docker_json.hpp"
 #include "daemon/api/handler/context.hpp"

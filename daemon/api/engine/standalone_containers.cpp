@@ -9,11 +9,11 @@
 
 #include <map>
 #include <set>
-#include "core/model/mounts.hpp"
-#include "core/model/networks.hpp"
-#include "core/model/roles.hpp"
-#include "core/model/service_warnings.hpp"
-#include "core/model/validate.hpp"
+#include "core/rules/mounts.hpp"
+#include "core/rules/networks.hpp"
+#include "core/rules/roles.hpp"
+#include "core/rules/service_warnings.hpp"
+#include "core/rules/validate.hpp"
 #include "daemon/agent/containers/log_request.hpp"
 #include "daemon/agent/standalone/standalone_container.hpp"
 #include "daemon/api/docker_json/same_word.hpp"

@@ -7,8 +7,8 @@
 #include <nlohmann/json.hpp>
 #include <utility>
 
-#include "core/model/roles.hpp"
-#include "core/model/time_text.hpp"
+#include "core/base/time_text.hpp"
+#include "core/rules/roles.hpp"
 #include "daemon/api/handler/context.hpp"
 #include "daemon/api/handler/host_facts.hpp"
 #include "daemon/api/handler/json_text.hpp"

@@ -1,6 +1,6 @@
 // Cluster endpoints: init, join, leave, inspect, rotate tokens and the unlock key, unlock.
 // SPDX-License-Identifier: Apache-2.0
-#include "core/model/validate.hpp"
+#include "core/rules/validate.hpp"
 #include "daemon/api/docker_json/docker_json.hpp"
 #include "daemon/api/handler/context.hpp"
 #include "daemon/api/handler/lookup.hpp"

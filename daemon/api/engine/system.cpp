@@ -4,9 +4,9 @@
 // SPDX-License-Identifier: Apache-2.0
 #include <nlohmann/json.hpp>
 
+#include "core/base/time_text.hpp"
 #include "core/dispatcher/timing.hpp"
-#include "core/model/log_drivers.hpp"
-#include "core/model/time_text.hpp"
+#include "core/rules/log_drivers.hpp"
 #include "daemon/api/docker_json/docker_json.hpp"
 #include "daemon/api/handler/context.hpp"
 #include "daemon/api/handler/host_facts.hpp"

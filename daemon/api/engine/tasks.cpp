@@ -14,8 +14,8 @@
 
 #include <fmt/format.h>
 #include <algorithm>
-#include "core/model/modes.hpp"
 #include "core/orchestrator/restart.hpp"
+#include "core/rules/modes.hpp"
 #include "core/status/services.hpp"
 #include "core/store/volumes.hpp"
 #include "daemon/api/docker_json/docker_json.hpp"

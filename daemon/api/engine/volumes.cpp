@@ -7,8 +7,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include <algorithm>
 
-#include "core/model/mounts.hpp"
-#include "core/model/roles.hpp"
+#include "core/rules/mounts.hpp"
+#include "core/rules/roles.hpp"
 #include "core/store/volumes.hpp"
 #include "daemon/agent/volumes/volumes.hpp"
 #include "daemon/api/docker_json/docker_json.hpp"

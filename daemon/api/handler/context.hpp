@@ -136,7 +136,7 @@ extern const Routes kAbsentRoutes;
 Result<const store::View*> need_store(const Context& context);
 
 // Turns the networks that a client named for a new standalone container into the list of its spec
-// (core/model/network_attachments.hpp). Errors: not_found; denied (an overlay that isn't attachable);
+// (core/rules/network_attachments.hpp). Errors: not_found; denied (an overlay that isn't attachable);
 // invalid.
 asio::awaitable<Status> resolve_standalone_networks(Context& context,
                                                std::vector<model::NetworkAttachment>& networks);

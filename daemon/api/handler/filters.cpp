@@ -9,9 +9,9 @@
 #include <nlohmann/json.hpp>
 #include <optional>
 
-#include "core/model/time_text.hpp"
-#include "core/model/units.hpp"
-#include "core/model/words.hpp"
+#include "core/base/text.hpp"
+#include "core/base/time_text.hpp"
+#include "core/base/units.hpp"
 #include "sdk/os/json.hpp"
 
 namespace skep::api {

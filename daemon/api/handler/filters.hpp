@@ -17,9 +17,9 @@
 #include <string_view>
 #include <vector>
 
+#include "core/base/result.hpp"
+#include "core/base/time.hpp"
 #include "core/model/objects.hpp"
-#include "core/model/result.hpp"
-#include "core/model/time.hpp"
 #include "daemon/api/http/http.hpp"
 
 namespace skep::api {

@@ -4,8 +4,8 @@
 
 #include <algorithm>
 
-#include "core/model/image_reference.hpp"
 #include "core/planner/image_requests.hpp"
+#include "core/rules/image_reference.hpp"
 #include "daemon/api/docker_json/docker_json.hpp"
 
 namespace skep::api {

@@ -9,9 +9,9 @@
 #include <set>
 #include <vector>
 
-#include "core/model/files.hpp"
-#include "core/model/roles.hpp"
-#include "core/model/words.hpp"
+#include "core/base/text.hpp"
+#include "core/rules/files.hpp"
+#include "core/rules/roles.hpp"
 #include "core/store/store.hpp"
 
 namespace skep::api {

@@ -7,7 +7,7 @@
 
 #include <string_view>
 
-#include "core/model/validate.hpp"
+#include "core/rules/validate.hpp"
 #include "core/store/view.hpp"
 #include "daemon/api/docker_json/docker_json.hpp"
 #include "daemon/api/handler/context.hpp"

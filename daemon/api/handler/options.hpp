@@ -7,8 +7,8 @@
 #include <string>
 #include <vector>
 
+#include "core/base/time.hpp"
 #include "core/model/bridge_pools.hpp"
-#include "core/model/time.hpp"
 
 namespace skep::api {
 

@@ -7,8 +7,8 @@
 #include <boost/asio/experimental/awaitable_operators.hpp>
 #include <boost/asio/this_coro.hpp>
 
-#include "core/model/networks.hpp"
-#include "core/model/roles.hpp"
+#include "core/rules/networks.hpp"
+#include "core/rules/roles.hpp"
 #include "daemon/api/http/http.hpp"
 #include "daemon/base/async/signal.hpp"
 

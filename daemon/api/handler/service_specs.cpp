@@ -6,15 +6,15 @@
 #include <algorithm>
 #include <utility>
 
-#include "core/model/docker_paths.hpp"
-#include "core/model/host_grants.hpp"
-#include "core/model/image_reference.hpp"
-#include "core/model/local_volumes.hpp"
-#include "core/model/log_drivers.hpp"
-#include "core/model/roles.hpp"
-#include "core/model/service_warnings.hpp"
+#include "core/base/text.hpp"
 #include "core/model/stack.hpp"
-#include "core/model/words.hpp"
+#include "core/rules/docker_paths.hpp"
+#include "core/rules/host_grants.hpp"
+#include "core/rules/image_reference.hpp"
+#include "core/rules/local_volumes.hpp"
+#include "core/rules/log_drivers.hpp"
+#include "core/rules/roles.hpp"
+#include "core/rules/service_warnings.hpp"
 #include "core/update/match.hpp"
 #include "daemon/agent/containers/log_request.hpp"
 #include "daemon/agent/images/task_images.hpp"

@@ -7,9 +7,9 @@
 #include <string>
 #include <vector>
 
+#include "core/base/result.hpp"
 #include "core/model/objects.hpp"
 #include "core/model/principal.hpp"
-#include "core/model/result.hpp"
 #include "core/store/view.hpp"
 
 namespace skep::api {

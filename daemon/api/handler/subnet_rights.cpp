@@ -6,9 +6,9 @@
 #include <algorithm>
 #include <set>
 
-#include "core/model/networks.hpp"
-#include "core/model/roles.hpp"
-#include "core/model/words.hpp"
+#include "core/base/text.hpp"
+#include "core/rules/networks.hpp"
+#include "core/rules/roles.hpp"
 
 namespace skep::api {
 

@@ -12,8 +12,8 @@
 #include <string>
 #include <vector>
 
+#include "core/base/result.hpp"
 #include "core/model/principal.hpp"
-#include "core/model/result.hpp"
 #include "core/store/view.hpp"
 
 namespace skep::api {

@@ -5,7 +5,7 @@
 #include <algorithm>
 #include <array>
 
-#include "core/model/words.hpp"
+#include "core/base/text.hpp"
 #include "daemon/api/docker_json/same_word.hpp"
 
 namespace skep::api {

@@ -13,8 +13,8 @@
 #include <string_view>
 #include <vector>
 
+#include "core/base/result.hpp"
 #include "core/model/principal.hpp"
-#include "core/model/result.hpp"
 
 namespace skep::api {
 

@@ -6,8 +6,8 @@
 
 #include <cctype>
 
-#include "core/model/time_text.hpp"
-#include "core/model/words.hpp"
+#include "core/base/text.hpp"
+#include "core/base/time_text.hpp"
 #include "daemon/api/handler/filters.hpp"
 #include "daemon/api/http/http.hpp"
 

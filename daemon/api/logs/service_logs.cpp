@@ -18,8 +18,8 @@
 #include <map>
 #include <utility>
 
-#include "core/model/printable.hpp"
-#include "core/model/words.hpp"
+#include "core/base/printable.hpp"
+#include "core/base/text.hpp"
 #include "daemon/api/handler/context.hpp"
 #include "daemon/api/handler/lookup.hpp"
 #include "daemon/api/logs/log_format.hpp"

@@ -11,9 +11,9 @@
 #include <string>
 #include <string_view>
 
-#include "core/model/ids.hpp"
-#include "core/model/result.hpp"
-#include "core/model/time.hpp"
+#include "core/base/ids.hpp"
+#include "core/base/result.hpp"
+#include "core/base/time.hpp"
 
 namespace skep::api {
 

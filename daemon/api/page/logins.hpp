@@ -13,9 +13,9 @@
 #include <string>
 #include <string_view>
 
+#include "core/base/result.hpp"
+#include "core/base/time.hpp"
 #include "core/model/principal.hpp"
-#include "core/model/result.hpp"
-#include "core/model/time.hpp"
 
 namespace skep::api {
 

@@ -7,7 +7,7 @@
 
 #include <nlohmann/json.hpp>
 
-#include "core/model/roles.hpp"
+#include "core/rules/roles.hpp"
 #include "daemon/api/handler/json_text.hpp"
 #include "daemon/api/http/stream_exchange.hpp"
 #include "daemon/api/http/websocket.hpp"

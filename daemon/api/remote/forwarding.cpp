@@ -7,8 +7,8 @@
 #include <nlohmann/json.hpp>
 #include <tuple>
 
-#include "core/model/image_reference.hpp"
-#include "core/model/words.hpp"
+#include "core/base/text.hpp"
+#include "core/rules/image_reference.hpp"
 #include "daemon/agent/identity_text.hpp"
 #include "daemon/api/docker_json/same_word.hpp"
 #include "daemon/api/handler/lookup.hpp"

@@ -19,8 +19,8 @@
 #include <limits>
 #include <nlohmann/json.hpp>
 
+#include "core/base/printable.hpp"
 #include "core/model/limits.hpp"
-#include "core/model/printable.hpp"
 #include "daemon/api/http/http.hpp"
 #include "daemon/base/async/coroutine_group.hpp"
 #include "sdk/os/json.hpp"

@@ -8,7 +8,7 @@
 #include <exception>
 #include <nlohmann/json.hpp>
 
-#include "core/model/words.hpp"
+#include "core/base/text.hpp"
 #include "daemon/api/docker_json/docker_json.hpp"
 #include "daemon/api/remote/forwarding.hpp"
 #include "daemon/base/async/sleep.hpp"

@@ -13,8 +13,8 @@
 #include <boost/asio/io_context.hpp>
 #include <memory>
 
+#include "core/base/result.hpp"
 #include "core/model/principal.hpp"
-#include "core/model/result.hpp"
 #include "daemon/agent/node_resources.hpp"
 #include "daemon/api/handler/options.hpp"
 #include "daemon/manager/control.hpp"

@@ -11,7 +11,7 @@
 #include <functional>
 #include <string>
 
-#include "core/model/result.hpp"
+#include "core/base/result.hpp"
 
 namespace skep::api {
 

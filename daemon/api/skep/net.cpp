@@ -12,7 +12,7 @@
 #include <nlohmann/json.hpp>
 #include <string>
 
-#include "core/model/printable.hpp"
+#include "core/base/printable.hpp"
 #include "daemon/api/handler/context.hpp"
 #include "daemon/api/handler/json_text.hpp"
 #include "daemon/api/remote/node_client.hpp"

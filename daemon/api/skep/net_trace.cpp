@@ -7,11 +7,11 @@
 
 #include <algorithm>
 
-#include "core/model/allowed_clients.hpp"
-#include "core/model/encryption.hpp"
-#include "core/model/network_attachments.hpp"
-#include "core/model/networks.hpp"
-#include "core/model/words.hpp"
+#include "core/base/text.hpp"
+#include "core/rules/allowed_clients.hpp"
+#include "core/rules/encryption.hpp"
+#include "core/rules/network_attachments.hpp"
+#include "core/rules/networks.hpp"
 #include "daemon/agent/networks/cluster/translate.hpp"
 #include "daemon/api/handler/lookup.hpp"
 #include "daemon/dns/name_table.hpp"

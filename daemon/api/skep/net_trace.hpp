@@ -11,7 +11,7 @@
 #include <string_view>
 #include <vector>
 
-#include "core/model/result.hpp"
+#include "core/base/result.hpp"
 #include "core/store/view.hpp"
 #include "daemon/netcheck/report.hpp"
 

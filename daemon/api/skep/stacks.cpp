@@ -7,13 +7,13 @@
 #include <string>
 #include <vector>
 
-#include "core/model/files.hpp"
-#include "core/model/image_reference.hpp"
-#include "core/model/local_volumes.hpp"
-#include "core/model/roles.hpp"
+#include "core/base/time_text.hpp"
 #include "core/model/stack.hpp"
-#include "core/model/time_text.hpp"
 #include "core/planner/stack_requests.hpp"
+#include "core/rules/files.hpp"
+#include "core/rules/image_reference.hpp"
+#include "core/rules/local_volumes.hpp"
+#include "core/rules/roles.hpp"
 #include "core/store/view.hpp"
 #include "core/update/match.hpp"
 #include "daemon/api/docker_json/docker_json.hpp"

@@ -12,8 +12,8 @@
 #include <algorithm>
 #include <nlohmann/json.hpp>
 
-#include "core/model/image_reference.hpp"
-#include "core/model/time_text.hpp"
+#include "core/base/time_text.hpp"
+#include "core/rules/image_reference.hpp"
 #include "daemon/api/handler/context.hpp"
 #include "daemon/api/handler/json_text.hpp"
 

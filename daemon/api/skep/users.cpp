@@ -9,8 +9,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include <nlohmann/json.hpp>
 
-#include "core/model/roles.hpp"
-#include "core/model/time_text.hpp"
+#include "core/base/time_text.hpp"
+#include "core/rules/roles.hpp"
 #include "daemon/api/handler/context.hpp"
 #include "daemon/api/server/tls_listener.hpp"
 #include "daemon/transport/pki.hpp"

@@ -13,7 +13,7 @@
 #include <boost/asio/awaitable.hpp>
 #include <string>
 
-#include "core/model/result.hpp"
+#include "core/base/result.hpp"
 #include "sdk/os/descriptor.hpp"
 
 namespace skep::api {

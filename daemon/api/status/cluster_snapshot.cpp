@@ -5,8 +5,8 @@
 
 #include <nlohmann/json.hpp>
 
-#include "core/model/modes.hpp"
-#include "core/model/time_text.hpp"
+#include "core/base/time_text.hpp"
+#include "core/rules/modes.hpp"
 #include "core/store/store.hpp"
 #include "core/update/match.hpp"
 #include "daemon/api/handler/json_text.hpp"

@@ -12,7 +12,7 @@
 #include <string_view>
 #include <system_error>
 
-#include "core/model/words.hpp"
+#include "core/base/text.hpp"
 #include "sdk/os/files.hpp"
 
 namespace skep::api {

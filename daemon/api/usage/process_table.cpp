@@ -9,7 +9,7 @@
 #include <sstream>
 #include <utility>
 
-#include "core/model/words.hpp"
+#include "core/base/text.hpp"
 #include "sdk/host/spawner.hpp"
 #include "sdk/os/fail.hpp"
 #include "sdk/os/process.hpp"

@@ -10,7 +10,7 @@
 #include <string>
 #include <vector>
 
-#include "core/model/result.hpp"
+#include "core/base/result.hpp"
 
 namespace skep::api {
 

@@ -9,9 +9,9 @@
 #include <cstdlib>
 #include <nlohmann/json.hpp>
 
-#include "core/model/mounts.hpp"
-#include "core/model/network_attachments.hpp"
-#include "core/model/time_text.hpp"
+#include "core/base/time_text.hpp"
+#include "core/rules/mounts.hpp"
+#include "core/rules/network_attachments.hpp"
 #include "daemon/api/docker_json/standalone_container.hpp"
 #include "daemon/api/handler/json_text.hpp"
 #include "sdk/os/json.hpp"

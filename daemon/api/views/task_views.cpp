@@ -7,11 +7,11 @@
 #include <algorithm>
 #include <vector>
 
-#include "core/model/local_volumes.hpp"
-#include "core/model/modes.hpp"
-#include "core/model/networks.hpp"
-#include "core/model/roles.hpp"
-#include "core/model/words.hpp"
+#include "core/base/text.hpp"
+#include "core/rules/local_volumes.hpp"
+#include "core/rules/modes.hpp"
+#include "core/rules/networks.hpp"
+#include "core/rules/roles.hpp"
 #include "core/scheduler/tunnels.hpp"
 #include "core/store/volumes.hpp"
 #include "daemon/agent/identity_text.hpp"

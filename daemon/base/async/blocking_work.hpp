@@ -13,7 +13,7 @@
 #include <cstddef>
 #include <functional>
 
-#include "core/model/result.hpp"
+#include "core/base/result.hpp"
 
 namespace skep::async {
 

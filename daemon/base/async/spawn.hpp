@@ -12,7 +12,7 @@
 #include <memory>
 #include <utility>
 
-#include "core/model/result.hpp"
+#include "core/base/result.hpp"
 
 namespace skep::async {
 

@@ -10,8 +10,8 @@
 
 #include <string>
 
+#include "core/base/result.hpp"
 #include "core/model/objects.hpp"
-#include "core/model/result.hpp"
 #include "core/store/state.hpp"
 #include "daemon/storage/archive.hpp"
 #include "daemon/storage/log_store.hpp"

@@ -15,15 +15,15 @@
 #include <boost/asio/use_awaitable.hpp>
 #include <memory>
 
+#include "core/base/printable.hpp"
 #include "core/identity/expiry.hpp"
 #include "core/images/removal.hpp"
 #include "core/model/codec/codec.hpp"
 #include "core/model/codec/common.hpp"
-#include "core/model/networks.hpp"
-#include "core/model/printable.hpp"
 #include "core/planner/network_requests.hpp"
 #include "core/planner/requests.hpp"
 #include "core/planner/volume_requests.hpp"
+#include "core/rules/networks.hpp"
 #include "daemon/base/async/in_steps.hpp"
 #include "daemon/base/log.hpp"
 #include "daemon/manager/cluster_events.hpp"

@@ -12,8 +12,8 @@
 #include <chrono>
 #include <map>
 
-#include "core/model/ids.hpp"
-#include "core/model/result.hpp"
+#include "core/base/ids.hpp"
+#include "core/base/result.hpp"
 #include "daemon/transport/rate_limit.hpp"
 
 namespace skep::manager {

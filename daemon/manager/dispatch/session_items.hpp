@@ -12,7 +12,7 @@
 #include <utility>
 #include <vector>
 
-#include "core/model/ids.hpp"
+#include "core/base/ids.hpp"
 #include "daemon/base/async/signal.hpp"
 #include "daemon/manager/consensus/roster.hpp"
 

@@ -11,7 +11,7 @@
 #include <boost/asio/use_awaitable.hpp>
 #include <utility>
 
-#include "core/model/time_text.hpp"
+#include "core/base/time_text.hpp"
 #include "core/store/split.hpp"
 #include "core/store/state_codec.hpp"
 #include "core/store/transaction_codec.hpp"

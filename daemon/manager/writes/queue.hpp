@@ -35,7 +35,7 @@
 #include <optional>
 #include <vector>
 
-#include "core/model/ids.hpp"
+#include "core/base/ids.hpp"
 #include "core/planner/planner.hpp"
 #include "core/store/split.hpp"
 #include "core/store/store.hpp"

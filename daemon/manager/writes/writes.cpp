@@ -6,8 +6,6 @@
 
 #include <algorithm>
 
-#include "core/model/modes.hpp"
-#include "core/model/service_warnings.hpp"
 #include "core/planner/feature_level.hpp"
 #include "core/planner/file_requests.hpp"
 #include "core/planner/network_requests.hpp"
@@ -16,6 +14,8 @@
 #include "core/planner/stack_requests.hpp"
 #include "core/planner/volume_leases.hpp"
 #include "core/planner/volume_requests.hpp"
+#include "core/rules/modes.hpp"
+#include "core/rules/service_warnings.hpp"
 #include "daemon/base/log.hpp"
 
 namespace skep::manager {

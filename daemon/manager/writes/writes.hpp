@@ -12,14 +12,14 @@
 #include <string>
 #include <variant>
 
-#include "core/model/files.hpp"
-#include "core/model/ids.hpp"
+#include "core/base/ids.hpp"
+#include "core/base/result.hpp"
 #include "core/model/objects.hpp"
-#include "core/model/result.hpp"
 #include "core/planner/image_requests.hpp"
 #include "core/planner/requests.hpp"
 #include "core/planner/user_requests.hpp"
 #include "core/raft/types.hpp"
+#include "core/rules/files.hpp"
 #include "core/store/draft.hpp"
 
 namespace skep::rpc {

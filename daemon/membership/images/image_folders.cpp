@@ -9,7 +9,7 @@
 #include <array>
 #include <filesystem>
 
-#include "core/model/words.hpp"
+#include "core/base/text.hpp"
 
 namespace skep::membership {
 namespace {

@@ -9,7 +9,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
-#include "core/model/image_reference.hpp"
+#include "core/rules/image_reference.hpp"
 #include "daemon/base/async/name_locks.hpp"
 #include "daemon/membership/images/image_download.hpp"
 #include "daemon/membership/node_session.hpp"

@@ -9,7 +9,7 @@
 #include <thread>
 #include <vector>
 
-#include "core/model/result.hpp"
+#include "core/base/result.hpp"
 
 namespace skep::conformance {
 

@@ -7,7 +7,7 @@
 #include <iostream>
 
 #include "core/model/codec/common.hpp"
-#include "core/model/log_drivers.hpp"
+#include "core/rules/log_drivers.hpp"
 #include "daemon/transport/node_rpc.pb.h"
 
 namespace skep::bench {

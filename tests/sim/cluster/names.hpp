@@ -4,7 +4,7 @@
 
 #include <string>
 
-#include "core/model/ids.hpp"
+#include "core/base/ids.hpp"
 
 namespace skep::sim::cluster {
 

@@ -4,9 +4,9 @@
 
 #include <algorithm>
 
-#include "core/model/local_volumes.hpp"
-#include "core/model/units.hpp"
-#include "core/model/validate.hpp"
+#include "core/base/units.hpp"
+#include "core/rules/local_volumes.hpp"
+#include "core/rules/validate.hpp"
 #include "tests/sim/cluster/tasks.hpp"
 
 namespace skep::sim::cluster {

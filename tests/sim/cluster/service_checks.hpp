@@ -20,7 +20,7 @@
 #include <optional>
 #include <set>
 
-#include "core/model/result.hpp"
+#include "core/base/result.hpp"
 #include "tests/sim/cluster/slots.hpp"
 
 namespace skep::sim::cluster {

@@ -6,7 +6,7 @@
 #include <set>
 #include <vector>
 
-#include "core/model/modes.hpp"
+#include "core/rules/modes.hpp"
 #include "core/store/view.hpp"
 
 namespace skep::sim::cluster {

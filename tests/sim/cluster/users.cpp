@@ -3,7 +3,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "tests/sim/cluster/users.hpp"
 
-#include "core/model/validate.hpp"
+#include "core/rules/validate.hpp"
 #include "daemon/base/async/spawn.hpp"
 #include "tests/sim/cluster/names.hpp"
 

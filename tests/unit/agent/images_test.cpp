@@ -2,7 +2,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include <catch2/catch.hpp>
 
-#include "core/model/base64.hpp"
+#include "core/base/base64.hpp"
 #include "daemon/agent/containers/container_request.hpp"
 #include "daemon/agent/images/image_config.hpp"
 #include "tests/unit/agent/world.hpp"

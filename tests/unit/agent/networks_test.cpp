@@ -10,7 +10,7 @@
 #include <filesystem>
 #include <thread>
 
-#include "core/model/network_attachments.hpp"
+#include "core/rules/network_attachments.hpp"
 #include "daemon/agent/agent_db.hpp"
 #include "daemon/agent/standalone/standalone_container.hpp"
 #include "tests/unit/agent/networked_node.hpp"

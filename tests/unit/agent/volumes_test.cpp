@@ -4,7 +4,7 @@
 #include <catch2/catch.hpp>
 #include <filesystem>
 
-#include "core/model/mounts.hpp"
+#include "core/rules/mounts.hpp"
 #include "tests/unit/agent/volumes_world.hpp"
 
 namespace skep::agent::test {

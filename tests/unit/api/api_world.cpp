@@ -12,7 +12,7 @@
 #include <nlohmann/json.hpp>
 #include <optional>
 
-#include "core/model/words.hpp"
+#include "core/base/text.hpp"
 #include "daemon/api/page/page.hpp"
 #include "daemon/api/server/connection.hpp"
 #include "tests/unit/store/rows.hpp"

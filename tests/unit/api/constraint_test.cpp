@@ -1,6 +1,6 @@
 // Tests the grammar of constraints and what they match.
 // SPDX-License-Identifier: Apache-2.0
-#include "core/model/constraint.hpp"
+#include "core/rules/constraint.hpp"
 
 #include <catch2/catch.hpp>
 

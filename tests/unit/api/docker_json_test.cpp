@@ -7,7 +7,7 @@
 #include <nlohmann/json.hpp>
 #include <string>
 
-#include "core/model/base64.hpp"
+#include "core/base/base64.hpp"
 #include "daemon/api/docker_json/tables.hpp"
 
 namespace skep::docker_json {

@@ -1,6 +1,6 @@
 // Tests which of skep's paths replace Docker's socket and data folder in a bind mount.
 // SPDX-License-Identifier: Apache-2.0
-#include "core/model/docker_paths.hpp"
+#include "core/rules/docker_paths.hpp"
 
 #include <catch2/catch.hpp>
 

@@ -2,7 +2,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include <catch2/catch.hpp>
 
-#include "core/model/base64.hpp"
+#include "core/base/base64.hpp"
 #include "core/store/draft.hpp"
 #include "tests/unit/api/api_world.hpp"
 

@@ -1,6 +1,6 @@
 // Tests the options of log drivers, and how the cluster's default gets into a service.
 // SPDX-License-Identifier: Apache-2.0
-#include "core/model/log_drivers.hpp"
+#include "core/rules/log_drivers.hpp"
 
 #include <catch2/catch.hpp>
 

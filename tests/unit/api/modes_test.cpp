@@ -4,7 +4,7 @@
 #include <catch2/catch.hpp>
 #include <nlohmann/json.hpp>
 
-#include "core/model/modes.hpp"
+#include "core/rules/modes.hpp"
 #include "daemon/api/docker_json/docker_json.hpp"
 #include "tests/unit/api/api_world.hpp"
 #include "tests/unit/store/rows.hpp"

@@ -1,11 +1,11 @@
 // Tests task mounts: validation, Docker JSON round trips and unimplemented features.
 // SPDX-License-Identifier: Apache-2.0
-#include "core/model/mounts.hpp"
+#include "core/rules/mounts.hpp"
 
 #include <catch2/catch.hpp>
 #include <nlohmann/json.hpp>
 
-#include "core/model/validate.hpp"
+#include "core/rules/validate.hpp"
 #include "daemon/api/docker_json/docker_json.hpp"
 #include "daemon/api/docker_json/tables.hpp"
 

@@ -5,10 +5,10 @@
 
 #include <catch2/catch.hpp>
 
-#include "core/model/host_grants.hpp"
-#include "core/model/network_attachments.hpp"
-#include "core/model/roles.hpp"
-#include "core/model/validate.hpp"
+#include "core/rules/host_grants.hpp"
+#include "core/rules/network_attachments.hpp"
+#include "core/rules/roles.hpp"
+#include "core/rules/validate.hpp"
 #include "tests/unit/api/api_world.hpp"
 
 namespace skep::api::test {

@@ -1,10 +1,10 @@
 // Tests each validation rule for specs, and that its error names the field.
 // SPDX-License-Identifier: Apache-2.0
-#include "core/model/validate.hpp"
+#include "core/rules/validate.hpp"
 
 #include <catch2/catch.hpp>
 
-#include "core/model/service_warnings.hpp"
+#include "core/rules/service_warnings.hpp"
 
 namespace skep::model {
 namespace {

@@ -5,7 +5,7 @@
 #include <catch2/catch.hpp>
 #include <set>
 
-#include "core/model/result.hpp"
+#include "core/base/result.hpp"
 
 using namespace skep;
 

@@ -1,6 +1,6 @@
 // Tests the forms in which an image can be named.
 // SPDX-License-Identifier: Apache-2.0
-#include "core/model/image_reference.hpp"
+#include "core/rules/image_reference.hpp"
 
 #include <catch2/catch.hpp>
 

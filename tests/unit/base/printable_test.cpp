@@ -1,6 +1,6 @@
 // Tests which parts of untrusted text are escaped in the log.
 // SPDX-License-Identifier: Apache-2.0
-#include "core/model/printable.hpp"
+#include "core/base/printable.hpp"
 
 #include <unistd.h>
 

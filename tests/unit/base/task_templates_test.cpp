@@ -1,10 +1,10 @@
 // Tests which fields of a container are expanded, with what, and which templates a manager refuses.
 // SPDX-License-Identifier: Apache-2.0
-#include "core/model/task_templates.hpp"
+#include "core/rules/task_templates.hpp"
 
 #include <catch2/catch.hpp>
 
-#include "core/model/validate.hpp"
+#include "core/rules/validate.hpp"
 
 namespace skep::model {
 namespace {

@@ -1,6 +1,6 @@
 // Tests the engine of Go's templates: what it prints, what it refuses, and its limits.
 // SPDX-License-Identifier: Apache-2.0
-#include "core/model/templates/template.hpp"
+#include "core/templates/template.hpp"
 
 #include <catch2/catch.hpp>
 

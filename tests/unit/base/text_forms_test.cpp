@@ -2,8 +2,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include <catch2/catch.hpp>
 
-#include "core/model/base64.hpp"
-#include "core/model/time_text.hpp"
+#include "core/base/base64.hpp"
+#include "core/base/time_text.hpp"
 
 namespace skep::model {
 

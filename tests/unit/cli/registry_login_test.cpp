@@ -6,7 +6,7 @@
 #include <fstream>
 #include <nlohmann/json.hpp>
 
-#include "core/model/base64.hpp"
+#include "core/base/base64.hpp"
 #include "tests/unit/temporary_folder.hpp"
 
 using namespace skep::cli;

@@ -7,7 +7,7 @@
 #include <nlohmann/json.hpp>
 
 #include "cli/values.hpp"
-#include "core/model/time_text.hpp"
+#include "core/base/time_text.hpp"
 
 using namespace skep::cli;
 

@@ -4,7 +4,7 @@
 
 #include <catch2/catch.hpp>
 
-#include "core/model/units.hpp"
+#include "core/base/units.hpp"
 
 using namespace skep::cli;
 

@@ -5,7 +5,7 @@
 #include <catch2/catch.hpp>
 #include <fstream>
 
-#include "core/model/image_reference.hpp"
+#include "core/rules/image_reference.hpp"
 #include "runtime-containerd/text.hpp"
 #include "tests/unit/temporary_folder.hpp"
 

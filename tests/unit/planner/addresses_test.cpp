@@ -6,7 +6,7 @@
 #include <catch2/catch.hpp>
 #include <random>
 
-#include "core/model/networks.hpp"
+#include "core/rules/networks.hpp"
 #include "tests/unit/planner/world.hpp"
 
 namespace skep::test {

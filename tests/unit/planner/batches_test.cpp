@@ -7,8 +7,8 @@
 #include <catch2/catch.hpp>
 #include <sstream>
 
-#include "core/model/modes.hpp"
 #include "core/planner/rollout_requests.hpp"
+#include "core/rules/modes.hpp"
 #include "core/store/volumes.hpp"
 #include "tests/sim/random.hpp"
 #include "tests/unit/planner/world.hpp"

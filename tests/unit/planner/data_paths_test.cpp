@@ -2,7 +2,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include <catch2/catch.hpp>
 
-#include "core/model/networks.hpp"
+#include "core/rules/networks.hpp"
 #include "tests/unit/planner/world.hpp"
 
 using namespace skep;

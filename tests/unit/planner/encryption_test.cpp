@@ -1,6 +1,6 @@
 // Nodes' keys and inner addresses, and where the tasks of encrypted networks may run.
 // SPDX-License-Identifier: Apache-2.0
-#include "core/model/encryption.hpp"
+#include "core/rules/encryption.hpp"
 
 #include <catch2/catch.hpp>
 

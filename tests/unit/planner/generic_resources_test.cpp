@@ -1,7 +1,7 @@
 // Generic resources: how nodes declare them, and that the planner gives no unit to two running
 // tasks.
 // SPDX-License-Identifier: Apache-2.0
-#include "core/model/generic_resources.hpp"
+#include "core/rules/generic_resources.hpp"
 
 #include <algorithm>
 #include <catch2/catch.hpp>

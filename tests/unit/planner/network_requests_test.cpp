@@ -2,10 +2,10 @@
 // SPDX-License-Identifier: Apache-2.0
 #include <catch2/catch.hpp>
 
-#include "core/model/network_attachments.hpp"
-#include "core/model/networks.hpp"
-#include "core/model/validate.hpp"
 #include "core/planner/rollout_requests.hpp"
+#include "core/rules/network_attachments.hpp"
+#include "core/rules/networks.hpp"
+#include "core/rules/validate.hpp"
 #include "tests/unit/planner/world.hpp"
 
 namespace skep::test {

@@ -2,8 +2,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include <catch2/catch.hpp>
 
-#include "core/model/roles.hpp"
-#include "core/model/validate.hpp"
+#include "core/rules/roles.hpp"
+#include "core/rules/validate.hpp"
 #include "core/scheduler/volume_nodes.hpp"
 #include "tests/unit/planner/world.hpp"
 

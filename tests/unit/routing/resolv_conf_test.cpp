@@ -4,7 +4,7 @@
 
 #include <catch2/catch.hpp>
 
-#include "core/model/validate.hpp"
+#include "core/rules/validate.hpp"
 
 namespace skep::agent {
 namespace {

@@ -6,7 +6,7 @@
 #include <catch2/catch.hpp>
 
 #include "core/endpoints/index.hpp"
-#include "core/model/allowed_clients.hpp"
+#include "core/rules/allowed_clients.hpp"
 #include "daemon/agent/networks/cluster/translate.hpp"
 #include "daemon/dns/name_table.hpp"
 #include "daemon/transport/endpoints.pb.h"

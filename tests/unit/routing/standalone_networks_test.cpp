@@ -4,8 +4,8 @@
 #include <catch2/catch.hpp>
 
 #include "core/endpoints/index.hpp"
-#include "core/model/network_attachments.hpp"
-#include "core/model/networks.hpp"
+#include "core/rules/network_attachments.hpp"
+#include "core/rules/networks.hpp"
 #include "daemon/agent/networks/cluster/host_ports.hpp"
 #include "daemon/agent/networks/container/user_bridges.hpp"
 #include "tests/unit/planner/world.hpp"

@@ -6,8 +6,8 @@
 #include <algorithm>
 #include <filesystem>
 
-#include "core/model/base64.hpp"
-#include "core/model/networks.hpp"
+#include "core/base/base64.hpp"
+#include "core/rules/networks.hpp"
 #include "daemon/agent/networks/cluster/served_ports.hpp"
 #include "daemon/agent/networks/cluster/translate.hpp"
 #include "daemon/base/clock.hpp"

@@ -5,9 +5,9 @@
 
 #include <algorithm>
 
-#include "core/model/encryption.hpp"
-#include "core/model/networks.hpp"
-#include "core/model/words.hpp"
+#include "core/base/text.hpp"
+#include "core/rules/encryption.hpp"
+#include "core/rules/networks.hpp"
 #include "daemon/agent/errors.hpp"
 
 namespace skep::agent {

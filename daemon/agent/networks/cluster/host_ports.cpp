@@ -6,8 +6,8 @@
 
 #include <utility>
 
-#include "core/model/allowed_clients.hpp"
-#include "core/model/networks.hpp"
+#include "core/rules/allowed_clients.hpp"
+#include "core/rules/networks.hpp"
 
 namespace skep::agent {
 

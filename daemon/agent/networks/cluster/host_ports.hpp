@@ -17,8 +17,8 @@
 #include <set>
 #include <vector>
 
+#include "core/base/result.hpp"
 #include "core/model/objects.hpp"
-#include "core/model/result.hpp"
 #include "daemon/agent/identity_text.hpp"
 #include "daemon/drivers/balancer_driver.hpp"
 #include "daemon/ports/reservations.hpp"

@@ -8,7 +8,7 @@
 #include <boost/asio/post.hpp>
 #include <boost/asio/use_awaitable.hpp>
 
-#include "core/model/allowed_clients.hpp"
+#include "core/rules/allowed_clients.hpp"
 #include "daemon/agent/errors.hpp"
 #include "daemon/agent/networks/cluster/served_ports.hpp"
 #include "daemon/base/log.hpp"

@@ -6,7 +6,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "core/model/network_attachments.hpp"
+#include "core/rules/network_attachments.hpp"
 #include "daemon/base/log.hpp"
 
 namespace skep::agent {

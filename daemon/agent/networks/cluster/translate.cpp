@@ -5,8 +5,8 @@
 #include <algorithm>
 #include <map>
 
-#include "core/model/allowed_clients.hpp"
-#include "core/model/networks.hpp"
+#include "core/rules/allowed_clients.hpp"
+#include "core/rules/networks.hpp"
 #include "daemon/agent/identity_text.hpp"
 
 namespace skep::agent {

@@ -8,9 +8,9 @@
 #include <limits>
 #include <utility>
 
-#include "core/model/encryption.hpp"
-#include "core/model/networks.hpp"
-#include "core/model/words.hpp"
+#include "core/base/text.hpp"
+#include "core/rules/encryption.hpp"
+#include "core/rules/networks.hpp"
 #include "daemon/base/clock.hpp"
 #include "daemon/base/log.hpp"
 

@@ -17,8 +17,8 @@
 #include <string_view>
 #include <vector>
 
+#include "core/base/result.hpp"
 #include "core/model/objects.hpp"
-#include "core/model/result.hpp"
 #include "daemon/base/async/blocking_work.hpp"
 
 namespace skep::agent {

@@ -5,7 +5,7 @@
 
 #include <algorithm>
 
-#include "core/model/networks.hpp"
+#include "core/rules/networks.hpp"
 #include "daemon/agent/errors.hpp"
 #include "daemon/base/clock.hpp"
 

@@ -13,8 +13,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
-#include "core/model/network_attachments.hpp"
-#include "core/model/networks.hpp"
+#include "core/rules/network_attachments.hpp"
+#include "core/rules/networks.hpp"
 #include "daemon/agent/agent_db.hpp"
 #include "daemon/agent/identity_text.hpp"
 #include "daemon/dns/resolver.hpp"

@@ -4,8 +4,8 @@
 
 #include <algorithm>
 
-#include "core/model/allowed_clients.hpp"
-#include "core/model/encryption.hpp"
+#include "core/rules/allowed_clients.hpp"
+#include "core/rules/encryption.hpp"
 #include "daemon/agent/networks/kernel_tables.hpp"
 
 namespace skep::agent {

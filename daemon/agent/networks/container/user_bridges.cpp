@@ -6,9 +6,9 @@
 #include <utility>
 
 #include "core/allocator/networks.hpp"
-#include "core/model/networks.hpp"
-#include "core/model/validate.hpp"
-#include "core/model/words.hpp"
+#include "core/base/text.hpp"
+#include "core/rules/networks.hpp"
+#include "core/rules/validate.hpp"
 #include "daemon/agent/identity_text.hpp"
 #include "daemon/agent/networks/local_network.hpp"
 #include "daemon/drivers/balancer_driver.hpp"

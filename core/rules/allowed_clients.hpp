@@ -1,0 +1,44 @@
+// The label that limits who may reach the published ports of a service or a standalone container.
+//
+//   skep.publish.allow=192.0.2.0/24,198.51.100.7,2001:db8::/32
+//
+// Without the label every client may connect, and the list is empty. With it only the listed
+// clients may, so a list of IPv4 ranges admits no IPv6 client. Pure; any thread.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "core/base/result.hpp"
+#include "core/model/objects.hpp"
+
+namespace skep::model {
+
+inline constexpr std::string_view kAllowLabel = "skep.publish.allow";
+
+// The label's ranges as "ADDRESS/PREFIX", sorted. Errors: invalid.
+Result<std::vector<std::string>> allowed_clients(const Labels& labels);
+
+// Checks the label, and that `task` isn't on the host network, where no balancer could enforce it.
+Status validate_allowed_clients(const Labels& labels, const TaskSpec& task);
+
+// Like allowed_clients(), for labels that were validated. If they are invalid all the same, no
+// client is allowed.
+std::vector<std::string> stored_allowed_clients(const Labels& labels);
+
+// Whether a list from these functions admits the client.
+bool is_allowed(const std::vector<std::string>& allowed, Ipv4 client);
+
+// The relay of IPv6 clients connects to the IPv4 port from here, 127.0.0.6.
+inline constexpr Ipv4 kRelaySource{0x7f000006};
+
+// The list for a balancer, which knows only IPv4. It is empty only if `allowed` is. It includes the
+// relay's address if any IPv6 client is allowed.
+std::vector<std::string> allowed_ipv4(const std::vector<std::string>& allowed);
+// The list for the IPv6 relay; an empty list admits no client. It has ::1 if 127.0.0.1 is allowed,
+// because `localhost` means both addresses.
+std::vector<std::string> allowed_ipv6(const std::vector<std::string>& allowed);
+
+}  // namespace skep::model

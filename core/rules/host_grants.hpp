@@ -1,0 +1,48 @@
+// Devices, `privileged` and the host's PID namespace for services, which Docker's API doesn't
+// offer.
+//
+//   label                                          the node's `services_may_use` must name
+//   skep.device=/dev/fuse,/dev/sda:/dev/xvda:r     devices
+//   skep.privileged=true                           privileged
+//   skep.pid=host                                  host-pid
+//   skep.router=true                               nothing
+//
+// A node reports its grants among its plugins, so that the scheduler can pick one that has them. It
+// also checks each task itself. Standalone containers need no grant. Pure; any thread.
+//
+// The rules: docs/run.md#services
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <array>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "core/base/result.hpp"
+#include "core/model/objects.hpp"
+
+namespace skep::model {
+
+inline constexpr std::string_view kDeviceLabel = "skep.device";
+inline constexpr std::string_view kPrivilegedLabel = "skep.privileged";
+inline constexpr std::string_view kPidLabel = "skep.pid";
+inline constexpr std::string_view kRouterLabel = "skep.router";  // also of a standalone container
+
+inline constexpr std::array<std::string_view, 3> kHostGrants = {"devices", "privileged",
+                                                                "host-pid"};
+inline constexpr const char* kGrantPluginType = "Grant";  // of an EnginePlugin
+
+// Sets the container's devices, `privileged`, `host_pid` and `router` from a service's labels.
+// Errors: invalid.
+Status apply_host_labels(const Labels& service_labels, ContainerSpec& container);
+// Sets `router` alone. Errors: invalid.
+Status apply_router_label(const Labels& labels, ContainerSpec& container);
+
+// The entries of kHostGrants that a task with this container needs.
+std::vector<std::string> grants_needed(const ContainerSpec& container);
+
+// Errors: invalid, starting with `field`.
+Status validate_devices(std::string_view field, const std::vector<Device>& devices);
+
+}  // namespace skep::model

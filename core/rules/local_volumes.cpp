@@ -1,0 +1,170 @@
+// Finds and names the local volumes of a slot. A templated name belongs to the slot if it expands
+// to the same text for two made-up tasks on two made-up nodes.
+// SPDX-License-Identifier: Apache-2.0
+#include "core/rules/local_volumes.hpp"
+
+#include <fmt/core.h>
+
+#include <algorithm>
+#include <cctype>
+#include <cstdio>
+
+#include "core/model/stack.hpp"
+#include "core/rules/modes.hpp"
+#include "core/rules/mounts.hpp"
+#include "core/rules/task_templates.hpp"
+#include "core/templates/template.hpp"
+
+namespace skep::model {
+namespace {
+
+// Paths that exist on every machine, and hold no service's data.
+constexpr std::string_view kSystemPaths[] = {
+    "/dev/",         "/proc/",           "/sys/",           "/run/",         "/var/run/",
+    "/lib/modules/", "/var/lib/docker/", "/etc/localtime/", "/etc/timezone/"};
+
+uint64_t fnv1a(std::string_view text) {
+  uint64_t hash = 0xcbf29ce484222325;
+  for (const char c : text) hash = (hash ^ static_cast<unsigned char>(c)) * 0x100000001b3;
+  return hash;
+}
+
+// Expands a volume's name; empty if it differs between the slot's tasks. Uses expand_hostname() for
+// its small budget, because this runs on the leader.
+std::string slot_volume_name(const std::string& source, const Task& task, const Labels& labels) {
+  if (!templates::is_template(source)) return source;
+  const auto expanded = [&](uint64_t bits) {
+    Task other = task;
+    other.id.bits = other.node.bits = {bits, bits};
+    const NodeDescription node{.hostname = other.node.str()};
+    return expand_hostname(source, template_context(other, labels, node)).value_or("");
+  };
+  const std::string name = expanded(1);
+  return name == expanded(UINT64_MAX) ? name : "";
+}
+
+}  // namespace
+
+VolumePolicy volume_policy(const ServiceSpec& spec) {
+  const bool is_single = spec.mode == Mode(Replicated{1});
+  return spec.settings.volume_policy.value_or(is_single ? VolumePolicy::pin : VolumePolicy::move);
+}
+
+bool shares_volumes(const ServiceSpec& spec) {
+  return label_value(spec.labels, kVolumesLabel) == "share";
+}
+
+std::vector<std::string> shareable_volumes(const ServiceSpec& spec) {
+  std::vector<std::string> names;
+  for (const Mount& mount : spec.task.container.mounts) {
+    if (may_be_local(mount) && !templates::is_template(mount.source)) names.push_back(mount.source);
+  }
+  return names;
+}
+
+bool is_local(const VolumeDriverConfig& driver) {
+  return volume_driver_name(driver.name) == kLocalVolumeDriver &&
+         !driver.options.contains("device");
+}
+
+bool may_be_local(const Mount& mount) {
+  return mount.type == MountType::volume && !mount.source.empty() &&
+         (!mount.volume || !mount.volume->driver || is_local(*mount.volume->driver));
+}
+
+bool is_data_path(const std::string& path) {
+  const std::string folder = path + "/";
+  return !path.ends_with(".sock") &&
+         std::ranges::none_of(kSystemPaths,
+                              [&](std::string_view system) { return folder.starts_with(system); });
+}
+
+std::vector<std::string> data_binds(const TaskSpec& task, const Labels& service_labels) {
+  std::vector<std::string> paths;
+  for (const Mount& mount : task.container.mounts) {
+    if (mount.type != MountType::bind || mount.read_only) continue;
+    if (label_value(service_labels, kWrittenForLabel) != "machine") break;
+    if (is_data_path(mount.source)) paths.push_back(mount.source);
+  }
+  return paths;
+}
+
+std::string mount_text(const std::string& text, const Task& task, const ServiceSpec& spec,
+                       const Node* node) {
+  if (!node || !templates::is_template(text)) return slot_volume_name(text, task, spec.labels);
+  Task placed = task;
+  placed.node = node->id;
+  return expand_hostname(text, template_context(placed, spec.labels, node->description))
+      .value_or("");
+}
+
+std::vector<std::string> slot_volumes(const Task& task, const ServiceSpec& spec) {
+  std::vector<std::string> names;
+  for (const Mount& mount : spec.task.container.mounts) {
+    if (task.slot.node || !may_be_local(mount)) continue;
+    std::string name = slot_volume_name(mount.source, task, spec.labels);
+    if (!name.empty() && std::ranges::count(task.volumes, name, &TaskVolume::name) == 0)
+      names.push_back(std::move(name));
+  }
+  if (task.slot.node) return names;
+  std::ranges::copy(task.status.anonymous_volumes, std::back_inserter(names));
+  for (const std::string& source : data_binds(spec.task, spec.labels)) {
+    const std::string path = slot_volume_name(source, task, spec.labels);
+    if (names_a_bind(path)) names.push_back(path.substr(0, kVolumeNameLengthMax));
+  }
+  return names;
+}
+
+bool keeps_anonymous_volumes(const Labels& service_labels) {
+  static const std::string kLabel(kAnonymousVolumesLabel);
+  const auto label = service_labels.find(kLabel);
+  return label != service_labels.end() && label->second == "keep";
+}
+
+// Uses only the slot's number: a global service's slot is its node's id, which changes when the
+// machine joins again.
+std::string anonymous_volume_prefix(const Task& task) {
+  return fmt::format("{}.{}.anon", task.service_name, task.slot.number);
+}
+
+std::string anonymous_volume_name(const std::string& prefix, const std::string& target) {
+  constexpr size_t kPathBytesMax = 28;  // leaves room for the longest prefix and the hash
+  const std::string path = clean_path(target);
+  std::string shown = path.substr(0, kPathBytesMax);
+  std::ranges::replace_if(
+      shown, [](unsigned char c) { return !std::isalnum(c); }, '-');
+  char hash[10];
+  std::snprintf(hash, sizeof hash, "-%08x", static_cast<uint32_t>(fnv1a(path)));
+  return prefix + shown + hash;
+}
+
+std::vector<std::string> anonymous_volumes_among(const Task& task, const ServiceSpec& spec,
+                                                 std::vector<std::string> names) {
+  if (!keeps_anonymous_volumes(spec.labels)) return {};
+  const std::string prefix = anonymous_volume_prefix(task);
+  // The dots keep out the volumes of a service whose own name begins with this prefix.
+  std::erase_if(names, [&](const std::string& name) {
+    return !name.starts_with(prefix + "-") || name.find('.', prefix.size()) != name.npos;
+  });
+  for (const Mount& mount : spec.task.container.mounts) {
+    const bool is_anonymous = mount.type == MountType::volume && mount.source.empty();
+    if (!is_anonymous && !names.empty())
+      std::erase(names, anonymous_volume_name(prefix, mount.target));
+  }
+  return names;
+}
+
+VolumeClaimId claim_id(const Task& task, std::string_view volume) {
+  return {{fnv1a(task.service_name + "." + task.slot.str()), fnv1a(volume)}};
+}
+
+std::string move_warning(const VolumeClaim& claim) {
+  if (!claim.moved_task)
+    return "volume " + claim.volume + " was copied from " + claim.former_hostname;
+  const std::string volume = "volume " + claim.volume;
+  if (claim.former_hostname == claim.hostname)
+    return volume + " was last used before the node joined again";
+  return volume + " is new or outdated: this replica's data is on " + claim.former_hostname;
+}
+
+}  // namespace skep::model

@@ -1,0 +1,73 @@
+// Docker's log drivers: which there are, what their options mean, and the template of a tag.
+//
+// One parser serves the managers, which validate with it, and the nodes, which act on its result.
+// An option that skep would not honour is an error. Pure; any thread.
+//
+// The rules: docs/logs.md
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <array>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "core/base/result.hpp"
+#include "core/model/objects.hpp"
+
+namespace skep::model {
+
+inline constexpr const char* kDefaultLogDriver = "json-file";
+inline constexpr std::array kLogDrivers = {"fluentd", "journald", "json-file",
+                                           "local",   "none",     "syslog"};
+
+// Where lines are sent. The members are those of "log.forward" in sdk/schema/runtime.json.
+struct LogServer {
+  std::string protocol{}, transport{}, host{};
+  int64_t port = 0;
+  int64_t retry_ms = 1000, retries_max = 0, reconnect_ms = 0;
+  int64_t facility = 0;
+  std::string format{};
+  bool sub_second = false, acknowledged = false, skip_verify = false;
+  std::string ca_file{}, certificate_file{}, key_file{};
+  std::string tag{}, container_name{}, image{};  // the node fills these in
+  bool operator==(const LogServer&) const = default;
+};
+
+// Chooses labels, or variables of the environment, to go with each line.
+struct LogAttributes {
+  std::vector<std::string> names;
+  std::string pattern;  // RE2's syntax, which isn't checked here; empty: none
+};
+
+struct LogSettings {
+  bool discard = false;
+  int64_t max_bytes = 0;  // of one file; 0: the node's default
+  int64_t max_files = 0;  // 0: the node's default
+  bool compress = false;
+  bool non_blocking = false;
+  int64_t buffer_bytes = 0;  // room for lines that wait for the disk or the server
+  std::string tag;           // a template; empty: none
+  LogAttributes labels, env;
+  std::optional<LogServer> server;
+};
+
+// Errors: invalid, starting with "Name" or "Options". The tag is tried on a made-up container.
+Result<LogSettings> log_settings(const LogDriver& driver);
+
+// Whether the setting names a driver or has an option.
+bool is_chosen(const std::optional<LogDriver>& driver);
+// The task's own driver, or else the cluster's default, or else json-file. It has a name.
+LogDriver log_driver_of(const TaskSpec& task);
+
+// What a tag can name.
+struct LogTagFacts {
+  std::string id, name, image, image_id, hostname;  // the node's host name
+  Labels labels;
+  std::vector<std::string> env;
+};
+
+// Errors: invalid, from the template.
+Result<std::string> expand_log_tag(const std::string& tag, const LogTagFacts& facts);
+
+}  // namespace skep::model

@@ -1,0 +1,43 @@
+// Validates a task's mounts from the spec alone, and handles volume and driver names.
+//
+// The error messages match Docker's. Docker reports some of them only when a node creates the
+// container; we reject everything that the spec reveals before storing it. Only the node can check
+// whether a bind source exists. Pure; any thread.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "core/base/result.hpp"
+#include "core/model/objects.hpp"
+
+namespace skep::model {
+
+inline constexpr size_t kMountsMax = 256;
+inline constexpr size_t kVolumeNameLengthMax = 128;  // the driver contract's limit for object ids
+
+// Docker's name for the volume driver that every node has, and the plugin that implements it.
+inline constexpr std::string_view kLocalVolumeDriver = "local";
+inline constexpr std::string_view kLocalVolumePlugin = "volume-local";
+
+// Converts a user-supplied volume driver name to Docker's: "" and "volume-local" become "local".
+// Other names are unchanged.
+std::string volume_driver_name(std::string_view name);
+
+// Two to 128 letters, digits, '_', '.' and '-', the first a letter or digit.
+Status validate_volume_name(std::string_view name);
+
+Status validate_mounts(const std::vector<Mount>& mounts);
+
+// Normalises "/a//b/", "/a/./b" and "/a/c/../b" to "/a/b". Requires: an absolute path.
+std::string clean_path(std::string_view path);
+
+// The drivers other than local that a node needs for these mounts, sorted and unique.
+std::vector<std::string> foreign_volume_drivers(const std::vector<Mount>& mounts);
+
+// "bind", "volume", "tmpfs".
+std::string_view mount_type_name(MountType type);
+
+}  // namespace skep::model

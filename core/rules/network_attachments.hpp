@@ -1,0 +1,73 @@
+// What a task's network attachments mean for its interfaces: names, kernel settings, confinement.
+//
+// Docker gives two options of an attachment a meaning on an overlay, and so does skep:
+//
+//   com.docker.network.endpoint.ifname    the interface's name
+//   com.docker.network.endpoint.sysctls   "net.ipv4.conf.IFNAME.log_martians=1,..."
+//
+// All other options are only stored, as in Docker. An unknown option with the same prefix is
+// refused as a typing mistake.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include "core/base/result.hpp"
+#include "core/model/objects.hpp"
+
+namespace skep::model {
+
+inline constexpr const char* kInterfaceNameOption = "com.docker.network.endpoint.ifname";
+inline constexpr const char* kInterfaceSysctlsOption = "com.docker.network.endpoint.sysctls";
+
+// A task's interface on one network.
+struct TaskInterface {
+  std::string name;
+  // Values by their path below /proc/sys/net.
+  std::map<std::string, std::string> sysctls = {};
+  bool operator==(const TaskInterface&) const = default;
+};
+
+// Errors: invalid; unimplemented for a sysctl that turns IPv6 on.
+Status validate_attachment_options(const std::vector<NetworkAttachment>& networks);
+
+// The interface on the node's bridge, then one for each overlay of the valid `networks`. An
+// interface without a chosen name gets the first of eth0, eth1, ... that is free.
+std::vector<TaskInterface> task_interfaces(const std::vector<NetworkAttachment>& networks);
+
+// Whether a task is on internal networks only. It may then answer through the node's bridge, but
+// open no connection there.
+bool is_confined(const TaskSpec& task);
+
+// --- standalone containers. An empty list of networks means the node's bridge alone, and "none"
+// means no network. Each other entry stores its interface's name as an option, so that the names
+// stay the same when another network is removed.
+
+// The name of a container's interface on the node's bridge, if the bridge isn't in its list of
+// networks or eth0 is taken.
+inline constexpr const char* kGatewayInterface = "gw0";
+
+// The option that holds `--link`: "NAME:ALIAS,NAME:ALIAS". Only this container knows these aliases.
+inline constexpr const char* kLinksOption = "skep.links";
+// The container's links on this network, each as "NAME:ALIAS".
+std::vector<std::string> links_of(const NetworkAttachment& network);
+
+// The option that holds `--mac-address`, in lower case.
+inline constexpr const char* kMacOption = "skep.mac";
+// The MAC that the user chose for the network `target`; empty if none was chosen.
+std::string chosen_mac(const TaskSpec& container, const std::string& target);
+
+// Adds a network, or replaces the settings for it. Errors: invalid; unimplemented for links on the
+// node's bridge. Then `networks` is unchanged.
+Status add_standalone_network(std::vector<NetworkAttachment>& networks, NetworkAttachment added);
+// Removes the network `target` from the list. Returns whether the container was on that network.
+bool remove_standalone_network(std::vector<NetworkAttachment>& networks, const std::string& target);
+bool is_on_bridge(const TaskSpec& container);
+// The ids of the overlays and user-defined bridges of a container or a task.
+std::vector<std::string> user_networks_of(const TaskSpec& container);
+// The container's interface on the overlay or user-defined bridge `target`. For any other `target`,
+// its interface on the node's bridge.
+TaskInterface standalone_interface(const TaskSpec& container, const std::string& target);
+
+// "80/tcp", "53/udp" or "80". Errors: invalid; unimplemented for SCTP.
+Result<Port> parse_port_text(std::string_view text);
+
+}  // namespace skep::model

@@ -1,0 +1,111 @@
+// Validation rules for subnets, ports and attachments that don't depend on cluster state.
+//
+// validate.hpp applies them to whole specs. As there, errors are `invalid` and start with the field
+// name. core/allocator decides whether a subnet or a port is free.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include "core/base/result.hpp"
+#include "core/model/objects.hpp"
+
+namespace skep::model {
+
+inline constexpr uint16_t kManagerPortDefault = 2377;
+inline constexpr size_t kPortsMax = 4096;       // per service: its row and spec fit one log entry
+inline constexpr size_t kHostPortsMax = 256;    // per service: each is in every task's status
+inline constexpr size_t kNetworkAttachmentsMax = 256;  // per service: each is an interface in every task
+inline constexpr size_t kAliasesMax = 256;      // per attachment: each is sent to the nodes
+inline constexpr std::string_view kMtuOption = "com.docker.network.driver.mtu";
+// Docker shows an overlay's VXLAN id in this option, and a user may choose it there.
+inline constexpr std::string_view kVxlanIdOption = "com.docker.network.driver.overlay.vxlanid_list";
+inline constexpr size_t kSubnetsMax = 32;  // per network: each is a route in every task
+
+// The limits for standalone containers on overlays. With them a node's row fits one log entry.
+inline constexpr size_t kOverlayEndpointsMax = 256;           // per node
+inline constexpr size_t kOverlayEndpointNameBytesMax = 1024;  // all names of one container on one network
+
+// The numbers that a node chooses for host-mode ports. They are below those of the allocator, and
+// below the kernel's ephemeral ports, which not every balancer can publish.
+inline constexpr uint16_t kHostPortChosenMin = 29000;
+inline constexpr uint16_t kHostPortChosenMax = 29999;
+
+// The networks of a node that a service can name. They have no rows, and these names are their ids.
+inline constexpr const char* kHostNetwork = "host";
+inline constexpr const char* kBridgeNetwork = "bridge";
+// A standalone container can also have only its loopback interface.
+inline constexpr const char* kNoNetwork = "none";
+
+// The address from which the node has connected, and the address that a manager advertises. None if
+// there is no such IPv4 address.
+Ipv4 seen_address(const Node& node);
+Ipv4 advertised_address(const Node& node);
+// Where other nodes send the node's tunnel packets (decision 0065). None if it has no IPv4 address.
+Ipv4 tunnel_address(const Node& node);
+// Whether another machine can have this address: it isn't loopback, multicast or reserved.
+bool is_remote_unicast(Ipv4 address);
+
+// Parses an address pool and checks that it can hold subnets with prefix length `subnet_size`.
+Result<Cidr> parse_pool(const std::string& text, uint32_t subnet_size);
+
+// The network's subnets in the order of their use, each with its gateway.
+std::vector<Subnet> subnets_of(const Network& network);
+// The VXLAN id that the options ask for; 0 if none. Errors: invalid.
+Result<uint32_t> asked_vxlan_id(const NetworkSpec& spec);
+
+// The overlay's option that `key` seems to be a misspelling of, if any.
+std::optional<std::string> intended_option(std::string_view key);
+
+// Checks each subnet with its IP range, gateway and auxiliary addresses, that no two overlap, and
+// the MTU.
+Status validate_addressing(const NetworkSpec& spec);
+// Checks the number of networks, their aliases and their options.
+Status validate_network_attachments(const std::vector<NetworkAttachment>& networks);
+// Checks each port on its own, against the other ports and against the mode.
+Status validate_endpoint(const EndpointSpec& endpoint);
+
+// Checks that a service on the host network asks for nothing that needs a namespace of its own.
+Status validate_host_network(const ServiceSpec& spec);
+
+// Checks the names under which a standalone container is found on one network.
+Status validate_overlay_endpoint_names(const std::vector<std::string>& names);
+
+// Whether the node has a load balancer. A published port reaches only the tasks on nodes that do.
+bool has_balancer(const Node& node);
+
+// Whether `name` is kHostNetwork or kBridgeNetwork.
+bool is_node_network(std::string_view name);
+// Errors: denied for "none", Docker's third predefined network, which a service can't have.
+Status refuse_local_network(std::string_view name);
+// Whether the spec names this network of the node.
+bool joins(const TaskSpec& spec, std::string_view node_network);
+// The cluster's networks in a stored spec, in order.
+std::vector<NetworkId> overlays_of(const TaskSpec& spec);
+
+// The ports of the spec that all nodes publish, in order.
+std::vector<PortConfig> ingress_ports_of(const ServiceSpec& spec);
+// The value of TaskSpec::host_ports. They are sorted and have no names, because a change replaces
+// tasks. On the host network nothing is translated, so each is published as its target.
+std::vector<PortConfig> host_ports_of(const ServiceSpec& spec);
+
+// The network that an attachment in a stored spec refers to; none for a network of the node.
+NetworkId network_of(const NetworkAttachment& attachment);
+// Whether the task has exactly one address for each overlay of `spec`.
+bool has_addresses_for(const Task& task, const TaskSpec& spec);
+// Null if none of `addresses` is on that network.
+const NetworkAddress* address_on(const std::vector<NetworkAddress>& addresses, NetworkId network);
+
+// Ties a service's host-mode ports to one address of their node, which Docker's API can't express.
+//
+//   skep.publish.address=127.0.0.1:5432/tcp,10.0.0.5:53/udp
+//
+// The number is the published one; 0 stands for the ports whose number the node chooses. An entry
+// that matches no host-mode port is an error, so a changed port never opens on all addresses. Pure;
+// any thread.
+//
+// The rules: docs/networks.md#ports-on-one-address
+inline constexpr std::string_view kAddressLabel = "skep.publish.address";
+
+// The ports of host_ports_of(), with their addresses. Errors: invalid.
+Result<std::vector<PortConfig>> addressed_host_ports(const ServiceSpec& spec);
+
+}  // namespace skep::model

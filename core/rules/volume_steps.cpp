@@ -1,0 +1,232 @@
+// Derives a cluster volume's due steps from its row, and applies their results. kTransitions lists
+// the states of a volume attachment that need a step.
+// SPDX-License-Identifier: Apache-2.0
+#include "core/rules/volume_steps.hpp"
+
+#include <utility>
+
+#include "core/base/printable.hpp"
+
+namespace skep::model {
+namespace {
+
+constexpr size_t kStepErrorBytesMax = 1024;
+constexpr size_t kStepReplyBytesMax = 16 * 1024;  // a reply is stored in the row
+
+struct Transition {
+  AttachmentState from;
+  VolumeAction action;
+  AttachmentState to;
+};
+
+constexpr Transition kTransitions[] = {
+    {AttachmentState::attaching, VolumeAction::attach, AttachmentState::staging},
+    {AttachmentState::staging, VolumeAction::stage, AttachmentState::attached},
+    {AttachmentState::releasing, VolumeAction::unstage, AttachmentState::detaching},
+    {AttachmentState::detaching, VolumeAction::detach, AttachmentState::waiting},
+    {AttachmentState::fencing, VolumeAction::fence, AttachmentState::breaking},
+    {AttachmentState::breaking, VolumeAction::force_detach, AttachmentState::fenced},
+    {AttachmentState::fenced, VolumeAction::discard, AttachmentState::dropped},
+    {AttachmentState::unfencing, VolumeAction::unfence, AttachmentState::waiting},
+};
+
+void note_failure(VolumeFailure& failure, const VolumeReport& report) {
+  failure.error = printable(report.text.substr(0, kStepErrorBytesMax));
+  ++failure.failures;
+  // A step that only cleans up, or keeps a task waiting, is never given up.
+  const VolumeAction action = report.step.action;
+  failure.given_up = report.outcome == StepOutcome::invalid &&
+                     (action == VolumeAction::create || action == VolumeAction::expand ||
+                      action == VolumeAction::snapshot);
+}
+
+void report_to_attachment(ClusterVolume& volume, const VolumeReport& report, WallTime now) {
+  const VolumeStep& step = report.step;
+  VolumeAttachment& attachment = *attachment_of(volume, step.node);
+  // A late call or an earlier membership has left a fence. The only safe way to lift it is to go
+  // through a whole fencing cycle.
+  if (report.outcome == StepOutcome::refused && step.action == VolumeAction::stage &&
+      attachment.driver.fence != VolumeFence::none) {
+    ++attachment.refusals;
+    return enter(volume, attachment, AttachmentState::fencing, now);
+  }
+  if (report.outcome != StepOutcome::done) return note_failure(attachment.failure, report);
+  std::erase_if(attachment.users, [&](const VolumeUser& user) {
+    return user.id == step.user ||
+           (step.action == VolumeAction::discard && user.state != UserState::waiting);
+  });
+  // The next node may have a mount without a disk. That node drops the mount as after a fence, and
+  // mounts again.
+  if (step.action == VolumeAction::discard && report.staged_late) {
+    for (VolumeAttachment& next : volume.attachments) {
+      if (next.driver.single_node && next.driver.fence == VolumeFence::volume &&
+          (next.state == AttachmentState::staging || next.state == AttachmentState::attached))
+        enter(volume, next, AttachmentState::fencing, now);
+    }
+  }
+  if (step.action == VolumeAction::attach) attachment.context = report.text;
+  if (step.action == VolumeAction::stage) {
+    attachment.capacity_bytes = step.capacity_bytes;
+    attachment.refusals = 0;
+  }
+  const auto* transition = std::ranges::find(kTransitions, step.action, &Transition::action);
+  if (transition != std::end(kTransitions)) enter(volume, attachment, transition->to, now);
+}
+
+void report_to_snapshot(ClusterVolume& volume, const VolumeReport& report) {
+  const auto one = std::ranges::find(volume.snapshots, report.step.snapshot, &VolumeSnapshot::name);
+  if (report.outcome != StepOutcome::done) {
+    note_failure(one->failure, report);
+  } else if (one->state == StorageState::removing) {
+    volume.snapshots.erase(one);
+  } else {
+    *one = {one->name, one->created_at, StorageState::ready};
+  }
+}
+
+}  // namespace
+
+std::vector<DueStep> due_steps(const ClusterVolume& volume) {
+  std::vector<DueStep> all;
+  const auto add = [&](VolumeStep step, const VolumeFailure& failure) {
+    if (failure.given_up) return;
+    DueStep& due = all.emplace_back(DueStep{step, step.node, failure.failures});
+    if (due.is_for_controller()) due.worker = volume.controller;
+  };
+  for (const VolumeAttachment& one : volume.attachments) {
+    if (volume.state == StorageState::creating) break;  // these steps need the volume's handle
+    const bool attached = one.state == AttachmentState::attached;
+    for (const VolumeUser& user : one.users) {
+      if (attached && user.state == UserState::leaving)
+        add({volume.id, VolumeAction::confirm_unmount, one.node, one.epoch, 0, user.id}, {});
+    }
+    const bool has_grown = attached && one.capacity_bytes < volume.capacity_bytes;
+    const auto* next = std::ranges::find(
+        kTransitions, has_grown ? AttachmentState::staging : one.state, &Transition::from);
+    if (next == std::end(kTransitions)) continue;
+    const int64_t bytes = next->action == VolumeAction::stage ? volume.capacity_bytes : 0;
+    add({volume.id, next->action, one.node, one.epoch, bytes}, one.failure);
+  }
+  const int64_t required = volume.spec.required_bytes;
+  if (volume.state == StorageState::creating) {
+    const int64_t bytes = required != 0 ? required : volume.spec.limit_bytes;
+    add({volume.id, VolumeAction::create, {}, 0, bytes}, volume.failure);
+  } else if (volume.state == StorageState::removing) {
+    if (std::ranges::none_of(volume.attachments, &VolumeAttachment::has_access))
+      add({volume.id, VolumeAction::remove}, volume.failure);
+  } else if (volume.capacity_bytes < required) {
+    add({volume.id, VolumeAction::expand, {}, 0, required}, volume.failure);
+  }
+  for (const VolumeSnapshot& one : volume.snapshots) {
+    if (one.state == StorageState::ready) continue;
+    const bool is_new = one.state == StorageState::creating;
+    add({.volume = volume.id,
+         .action = is_new ? VolumeAction::snapshot : VolumeAction::remove_snapshot,
+         .epoch = static_cast<uint64_t>(one.created_at.unix_ns),
+         .snapshot = one.name},
+        one.failure);
+  }
+  std::ranges::stable_sort(all, {}, &DueStep::failures);
+  return all;
+}
+
+std::optional<ClusterVolume> after_report(ClusterVolume volume, NodeId worker,
+                                          const VolumeReport& report, WallTime now) {
+  std::vector<DueStep> all = due_steps(volume);
+  // A node also stages before each mount. That is where it meets a fence that took effect late.
+  const VolumeAttachment* own = attachment_of(volume, worker);
+  if (report.outcome == StepOutcome::refused && own && own->state == AttachmentState::attached &&
+      own->driver.fence != VolumeFence::none)
+    all.push_back(
+        {{volume.id, VolumeAction::stage, worker, own->epoch, own->capacity_bytes}, worker});
+  const auto due = std::ranges::find(all, report.step, &DueStep::step);
+  if (due == all.end() || due->worker != worker) return volume;
+  if (report.outcome == StepOutcome::done && report.text.size() > kStepReplyBytesMax) {
+    const VolumeReport refusal{report.step, StepOutcome::invalid,
+                               "the driver's reply is over 16 KiB"};
+    return after_report(std::move(volume), worker, refusal, now);
+  }
+  const bool failed = report.outcome != StepOutcome::done;
+  if (failed && due->is_for_controller()) volume.controller = {};  // let another node try
+  if (report.step.node) {
+    report_to_attachment(volume, report, now);
+  } else if (!report.step.snapshot.empty()) {
+    report_to_snapshot(volume, report);
+  } else if (failed) {
+    note_failure(volume.failure, report);
+  } else if (report.step.action == VolumeAction::remove) {
+    return std::nullopt;
+  } else {
+    const bool is_new = std::exchange(volume.state, StorageState::ready) == StorageState::creating;
+    if (is_new) volume.handle = report.text;
+    // A volume that the storage had already may be too small. It is expanded next.
+    volume.capacity_bytes = is_new && report.capacity_bytes > 0
+                                ? report.capacity_bytes
+                                : std::max(report.capacity_bytes, report.step.capacity_bytes);
+    volume.failure = {};
+  }
+  return volume;
+}
+
+void enter(ClusterVolume& volume, VolumeAttachment& attachment, AttachmentState state,
+           WallTime now) {
+  volume.epoch = std::max(volume.epoch + 1, static_cast<uint64_t>(now.unix_ns / 1000));
+  attachment.epoch = volume.epoch;
+  attachment.state = state;
+  attachment.failure = {};
+  // Slows down the cycle of a fence that the node can't lift.
+  if (state == AttachmentState::staging && attachment.refusals > 1)
+    attachment.failure = {"the storage refuses this node", attachment.refusals};
+}
+
+void add_user(ClusterVolume& volume, const Node& node, VolumeUser user) {
+  if (!attachment_of(volume, node.id))
+    volume.attachments.push_back({node.id, node.description.hostname});
+  std::vector<VolumeUser>& users = attachment_of(volume, node.id)->users;
+  const auto known = std::ranges::find(users, user.id, &VolumeUser::id);
+  if (known == users.end()) {
+    users.push_back(user);
+  } else {
+    known->use = std::max(known->use, user.use);  // a task may mount a volume twice
+  }
+}
+
+Status check_grant(const ClusterVolume& volume, NodeId node, TaskId user) {
+  const VolumeAttachment* own = attachment_of(volume, node);
+  if (!own) return fail(ErrorKind::busy, "");
+  const auto found = std::ranges::find(own->users, user, &VolumeUser::id);
+  if (own->state == AttachmentState::attached && found != own->users.end() &&
+      found->state == UserState::granted) {
+    return {};
+  }
+  std::string why = own->wait_reason.empty() ? own->failure.error : own->wait_reason;
+  if (why.empty() && own->is_revoked()) why = own->hostname + " is fenced";
+  return fail(ErrorKind::busy,
+              why.empty() ? "" : "waiting for volume " + volume.spec.name + ": " + why);
+}
+
+bool uses_conflict(VolumeSharing sharing, VolumeUse one, VolumeUse other) {
+  if (std::max(one, other) >= VolumeUse::observes) return std::max(one, other) == VolumeUse::owns;
+  return sharing == VolumeSharing::none ||
+         (sharing == VolumeSharing::onewriter && std::min(one, other) == VolumeUse::writes);
+}
+
+const ClusterDriver* cluster_driver_of(const Node& node, std::string_view name) {
+  for (const ClusterDriver& driver : node.description.cluster_drivers) {
+    if (driver.name == name || driver.id == name) return &driver;
+  }
+  return nullptr;
+}
+
+bool can_use_driver(const Node& node, std::string_view name) {
+  const ClusterDriver* driver = cluster_driver_of(node, name);
+  return driver &&
+         std::ranges::count(node.description.plugins, EnginePlugin{"Volume", driver->name}) > 0;
+}
+
+std::string release_advice(const ClusterVolume& volume, const VolumeAttachment& holder) {
+  return "once you are sure that " + holder.hostname + " is off: skep volume release --force " +
+         volume.spec.name;
+}
+
+}  // namespace skep::model

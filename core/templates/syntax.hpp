@@ -1,0 +1,46 @@
+// A parsed template, for use inside this folder only.
+//
+// Pipelines and parentheses leave no trace: `.Name | printf "%s"` is the call `printf "%s" .Name`.
+// Variables are resolved to positions in one list; `$` is at 0.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "core/templates/functions.hpp"
+
+namespace skep::templates {
+
+// Something that yields a value.
+struct Term {
+  // `all` and `any` are Go's `and` and `or`, which stop at the argument that decides.
+  enum class Kind : uint8_t { constant, dot, variable, call, all, any };
+  Kind kind = Kind::constant;
+  Value constant;
+  size_t variable = 0;
+  std::string name;  // of the function
+  Function function;
+  std::vector<Term> arguments;
+  std::vector<std::string> fields;  // looked up one after the other in what the term yields
+};
+
+// Text, an action, or a block from its opening action to its {{end}}.
+struct Piece {
+  enum class Kind : uint8_t { text, action, conditional, with, loop, leave_loop, next_iteration };
+  Kind kind = Kind::text;
+  size_t line = 1;
+  std::string text;
+  Term term;
+  std::vector<size_t> variables;  // what the action sets; then it prints nothing
+  std::vector<Piece> body;
+  std::vector<Piece> otherwise;  // after {{else}}
+};
+
+Result<std::vector<Piece>> parse_pieces(std::string_view text, const Functions& functions);
+
+// "template: line 3: WHY".
+Error error_at(size_t line, const Error& why);
+
+}  // namespace skep::templates

@@ -1,0 +1,58 @@
+// Go's text templates: the one engine behind `--format` and the `{{...}}` in specs.
+//
+// It has fields, variables, pipelines, parentheses, `if`, `with`, `range`, `else`, `break`,
+// `continue`, comments, trim markers (`{{- ` and ` -}}`) and Go's built-in functions. Named
+// templates (`define`, `template`, `block`) are refused. Each use adds its own functions.
+//
+// Templates come from users and run on the event loop, so parsing and running are bounded. An error
+// is `invalid` and one sentence. It gives the line and may name a field, a variable or a function.
+// It never quotes a value or the text between actions, which may be secret. Pure; any thread.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <functional>
+#include <memory>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "core/base/result.hpp"
+#include "core/templates/functions.hpp"
+#include "core/templates/value.hpp"
+
+namespace skep::templates {
+
+// What running may still cost. Each run subtracts what it used, so several can share one budget.
+struct Budget {
+  // One step for each piece of text, operand, call and iteration of a loop, and one for every 64
+  // bytes of the values that they yield.
+  size_t steps = 100'000;
+  size_t output_bytes = 2 * 1024 * 1024;  // twice the largest config
+};
+
+struct Piece;
+
+class Template {
+ public:
+  // Fails on bad syntax, and on a function that is neither built in nor among `functions`. Copies
+  // the functions that the text uses.
+  static Result<Template> parse(std::string_view text, const Functions& functions = {});
+
+  // Fails on an unknown field, on a function's error, and when the budget is used up.
+  Result<std::string> print(const Value& data, Budget& budget) const;
+
+  // The text outside of all blocks, with each printed field replaced by `name("Spec.Name")`.
+  std::string outline(const std::function<std::string(const std::string&)>& name) const;
+
+ private:
+  std::shared_ptr<const std::vector<Piece>> pieces_;
+};
+
+// Whether the text has an action. If not, it expands to itself.
+bool is_template(std::string_view text);
+
+// Parses and prints in one call.
+Result<std::string> expand(std::string_view text, const Value& data, const Functions& functions,
+                           Budget& budget);
+
+}  // namespace skep::templates
