@@ -17,6 +17,18 @@ skep_library(skep_model
     rules/task_templates.cpp rules/validate.cpp rules/volume_steps.cpp
   LINK skep_feature_level)
 
-foreach(module model/codec raft store allocator orchestrator scheduler dispatcher identity update endpoints probes health images status planner)
+foreach(module model/codec raft store allocator orchestrator scheduler dispatcher identity update endpoints probes health images status)
   add_subdirectory(${module})
 endforeach()
+
+skep_library(skep_planner
+  SOURCES
+    requests/feature_level.cpp requests/file_requests.cpp requests/image_requests.cpp requests/network_requests.cpp
+    requests/node_claims.cpp requests/recovery.cpp requests/requests.cpp requests/rollout_requests.cpp
+    requests/stack_plans.cpp requests/stack_requests.cpp requests/user_requests.cpp requests/volume_requests.cpp
+    planner/addresses.cpp planner/attachments.cpp planner/data_paths.cpp planner/deadlines.cpp planner/dependencies.cpp
+    planner/evictions.cpp planner/feature_level.cpp planner/node_keys.cpp planner/placement.cpp planner/planner.cpp
+    planner/restarts.cpp planner/root_rotation.cpp planner/services.cpp planner/updates.cpp planner/volume_claims.cpp
+    planner/volume_leases.cpp
+  LINK skep_update skep_identity skep_orchestrator skep_scheduler skep_dispatcher skep_store_codec
+       skep_allocator skep_store skep_model)

@@ -43,6 +43,7 @@ LAYERS = [
     (r"core/(raft|store)/", rf"core/(?!{LAYER_0}|raft/|store/)", "raft and store may depend only on layer 0"),
     (r"core/raft/", r"core/store/", "raft carries bytes; it must not depend on the store"),
     (r"core/(?!planner/)", r"core/planner/", "core modules must not depend on the planner"),
+    (r"core/(?!planner/|requests/)", r"core/requests/", "of the core, only the planner may depend on the requests"),
     (r"daemon/", r"(cli|plugins|tests)/", "daemon must not depend on higher layers"),
     (r"daemon/(?!drivers/)", r"skep/(abi|runtime|network|lb|volume|cpp)", "only daemon/drivers may use the ABI"),
     (r"daemon/dns/", rf"core/(?!{LAYER_0})|daemon/(?!dns/|base/)", "the resolver gets its data only from the agent"),

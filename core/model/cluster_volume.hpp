@@ -163,7 +163,7 @@ auto* attachment_of(auto& volume, NodeId node) {
   return found == volume.attachments.end() ? nullptr : &*found;
 }
 
-// What a client asks of a cluster volume (core/planner/volume_requests.hpp).
+// What a client asks of a cluster volume (core/requests/volume_requests.hpp).
 struct VolumeChange {
   enum class Kind : uint32_t { create, update, remove, release, snapshot, remove_snapshot };
   Kind kind = Kind::create;

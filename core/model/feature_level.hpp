@@ -4,8 +4,8 @@
 // binary can't proceed past an unknown kind of row. Worse, it silently drops an unknown FIELD of a
 // known row, decides without it, and writes the row back without it once it leads. So every
 // addition to the rows (an object type, a field, an enumerator) belongs to a level here, and is
-// written only if planner::needs_level() allows it. The cluster's level rises automatically once
-// every manager runs a binary that supports it (core/planner/feature_level.hpp).
+// written only if requests::needs_level() allows it. The cluster's level rises automatically once
+// every manager runs a binary that supports it (core/requests/feature_level.hpp).
 //
 // A field needs no level if losing it is harmless. An example is NodeDescription::feature_level,
 // which every session reports again. See docs/decisions/0015-feature-levels.md for the reasons.

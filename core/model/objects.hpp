@@ -134,7 +134,7 @@ struct RootRotation {
   bool operator==(const RootRotation&) const = default;
 };
 
-// Someone who may use the API over TCP (core/planner/user_requests.hpp).
+// Someone who may use the API over TCP (core/requests/user_requests.hpp).
 struct User {
   std::string name;
   Role role = Role::read;
@@ -143,7 +143,7 @@ struct User {
   bool operator==(const User&) const = default;
 };
 
-// An image that the managers store for the nodes (core/planner/image_requests.hpp).
+// An image that the managers store for the nodes (core/requests/image_requests.hpp).
 struct StoredImage {
   std::string name;            // in full, with a tag
   std::string digest;          // of its manifest: "sha256:..."
@@ -176,7 +176,7 @@ struct Cluster {
   // The secret key with which managers encrypt their disks. Empty if and only if autolock is off.
   std::string unlock_key;
   // The level that all managers can read; nothing newer is written. Set by
-  // planner::bootstrap_cluster().
+  // requests::bootstrap_cluster().
   FeatureLevel feature_level = FeatureLevel::base;
   std::vector<User> users{};  // oldest first
   // Signs the users' and the TCP listeners' certificates. Empty if and only if there are no users.

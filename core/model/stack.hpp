@@ -48,7 +48,7 @@ struct StackRevision {
   bool operator==(const StackRevision&) const = default;
 };
 
-// A deploy or a rollback (core/planner/stack_requests.hpp).
+// A deploy or a rollback (core/requests/stack_requests.hpp).
 struct StackChange {
   std::string stack;
   uint64_t base = 0;  // the fingerprint of the stack that it was planned for

@@ -9,8 +9,8 @@
 #include <utility>
 #include <vector>
 
-#include "core/planner/feature_level.hpp"
 #include "core/planner/module.hpp"
+#include "core/requests/feature_level.hpp"
 #include "core/rules/networks.hpp"
 
 namespace skep::planner {
@@ -108,7 +108,7 @@ Status data_path_is_free(const store::View& view, model::Ipv4 claimed) {
   });
   if (!holder) return {};
   return fail(ErrorKind::conflict, "the data path address " + claimed.str() + " belongs to " +
-                                       described(*holder) +
+                                       requests::described(*holder) +
                                        ": choose another one, or remove that node");
 }
 

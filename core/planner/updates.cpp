@@ -12,7 +12,7 @@
 #include <vector>
 
 #include "core/planner/module.hpp"
-#include "core/planner/stack_requests.hpp"
+#include "core/requests/stack_requests.hpp"
 #include "core/rules/constraint.hpp"
 #include "core/rules/modes.hpp"
 #include "core/update/rolling.hpp"
@@ -91,7 +91,7 @@ class Updates final : public Module {
   void decide(store::Draft& draft, model::WallTime now, Batch& batch) override {
     // No command could remove the revisions of a stack without services.
     for (const std::string& stack : std::exchange(left_stacks_, {}))
-      forget_empty_stack(draft, stack);
+      requests::forget_empty_stack(draft, stack);
     for (; !by_time_.empty() && by_time_.begin()->first <= now; by_time_.erase(by_time_.begin()))
       due_.insert(by_time_.begin()->second);
     // Half of the backlog's allowance is kept for the updates, however many tasks end.

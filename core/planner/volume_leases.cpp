@@ -8,7 +8,7 @@
 #include "core/base/printable.hpp"
 #include "core/orchestrator/restart.hpp"
 #include "core/planner/module.hpp"
-#include "core/planner/volume_requests.hpp"
+#include "core/requests/volume_requests.hpp"
 #include "core/rules/local_volumes.hpp"
 #include "core/rules/mounts.hpp"
 #include "core/rules/volume_steps.hpp"

@@ -32,7 +32,7 @@ std::string stack_tag(std::string_view stack);
 // Services that publish this number, in either mode.
 std::string port_tag(model::Port port);
 
-// The next tags let the leader check the names that a node claims (core/planner/node_claims.hpp).
+// The next tags let the leader check the names that a node claims (core/requests/node_claims.hpp).
 // Case doesn't matter in any of them.
 
 // What is appended to the host name of a new node if another node has that name: "-" and the start

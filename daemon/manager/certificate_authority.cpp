@@ -11,8 +11,8 @@
 #include "core/identity/token.hpp"
 #include "core/model/codec/common.hpp"
 #include "core/planner/data_paths.hpp"
-#include "core/planner/feature_level.hpp"
-#include "core/planner/requests.hpp"
+#include "core/requests/feature_level.hpp"
+#include "core/requests/requests.hpp"
 #include "daemon/base/clock.hpp"
 #include "daemon/base/log.hpp"
 #include "daemon/transport/node_rpc.pb.h"
@@ -96,7 +96,7 @@ asio::awaitable<Result<std::string>> CertificateAuthority::issue_certificate(
   }
   if (*role == model::NodeRole::manager) {
     const model::FeatureLevel reads{request.feature_level()};
-    SKEP_CO_TRY(planner::can_manage(queue_.store(), reads, "this node"));
+    SKEP_CO_TRY(requests::can_manage(queue_.store(), reads, "this node"));
   } else if (const model::Ipv4 claimed{request.data_path()};
              claimed && claimed.str() != caller.remote_address) {
     // The planner would refuse the address too, but only once the node has a row.
@@ -213,7 +213,7 @@ asio::awaitable<Result<std::string>> CertificateAuthority::renew_here(transport:
   Queue::Request note = [this, caller, in_session, fresh](store::Draft& draft) -> Status {
     SKEP_TRY_ASSIGN(model::Node row, row_to_renew(draft, caller, in_session));
     draft.put(std::move(row));
-    return planner::node_renewed(draft, fresh.node, fresh.expires_at, fresh.key_digest);
+    return requests::node_renewed(draft, fresh.node, fresh.expires_at, fresh.key_digest);
   };
   SKEP_CO_TRY(co_await queue_.submit(std::move(note)));
   if (alive.expired()) co_return manager_stopping();

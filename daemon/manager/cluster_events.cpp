@@ -6,7 +6,7 @@
 #include <fmt/core.h>
 
 #include "core/base/text.hpp"
-#include "core/planner/feature_level.hpp"
+#include "core/requests/feature_level.hpp"
 #include "core/rules/files.hpp"
 #include "core/rules/local_volumes.hpp"
 #include "core/rules/modes.hpp"
@@ -142,7 +142,7 @@ std::optional<LogLine> line_of(const store::Replaced<model::Node>& change,
   using model::NodeState;
   const auto& [before, after] = change;
   const model::Node& node = change.row();
-  const std::string name = planner::described(node) + " (" + node.id.str() + ")";
+  const std::string name = requests::described(node) + " (" + node.id.str() + ")";
   if (!after) return LogLine{LogLevel::info, name + " was removed"};
   const NodeState was = before ? before->status.state : NodeState::unknown;
   if (node.status.state == NodeState::ready && was != NodeState::ready) {
@@ -215,7 +215,7 @@ std::optional<LogLine> line_of(const store::Replaced<model::Task>& change,
     return std::nullopt;
   }
   const store::Row<model::Node> node = view.node(after->node);
-  const std::string where = node ? " on " + planner::described(*node) : "";
+  const std::string where = node ? " on " + requests::described(*node) : "";
   return LogLine{LogLevel::warning, "task " + model::task_name(*after) + where + " " + what};
 }
 

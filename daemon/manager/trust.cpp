@@ -42,11 +42,11 @@ Result<transport::NodeCredentials> authority_credentials(const model::Cluster& c
                                       made.key_pem);
 }
 
-Result<planner::TrustChange> prepare_trust_change(const model::Cluster& cluster,
+Result<requests::TrustChange> prepare_trust_change(const model::Cluster& cluster,
                                                   const model::ClusterSpec& spec,
                                                   const TokenRotation& rotate,
                                                   model::WallTime now) {
-  planner::TrustChange change;
+  requests::TrustChange change;
   SKEP_TRY_ASSIGN(const identity::Digest digest,
                   transport::certificate_digest(cluster.ca_certificate_pem));
   if (rotate.worker) {

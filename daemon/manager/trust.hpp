@@ -2,7 +2,7 @@
 // secrets.
 //
 // The core modules use no randomness, so keys, certificates and tokens are generated here from the
-// current cluster row and passed to planner::update_cluster. That verifies that nothing has changed
+// current cluster row and passed to requests::update_cluster. That verifies that nothing has changed
 // since, so a follower can prepare a change for the leader to apply.
 //
 // Callable from any thread. Takes a few milliseconds.
@@ -11,7 +11,7 @@
 
 #include "core/base/result.hpp"
 #include "core/model/objects.hpp"
-#include "core/planner/requests.hpp"
+#include "core/requests/requests.hpp"
 #include "daemon/manager/control.hpp"
 #include "daemon/transport/pki.hpp"
 
@@ -24,7 +24,7 @@ Result<transport::NodeCredentials> authority_credentials(const model::Cluster& c
 
 // Changing spec.force_rotate or supplying a root requests a new root. Errors (invalid): the
 // supplied root is invalid or has no key.
-Result<planner::TrustChange> prepare_trust_change(const model::Cluster& cluster,
+Result<requests::TrustChange> prepare_trust_change(const model::Cluster& cluster,
                                                   const model::ClusterSpec& spec,
                                                   const TokenRotation& rotate, model::WallTime now);
 

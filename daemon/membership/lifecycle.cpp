@@ -9,7 +9,7 @@
 #include <utility>
 
 #include "core/identity/token.hpp"
-#include "core/planner/requests.hpp"
+#include "core/requests/requests.hpp"
 #include "core/rules/validate.hpp"
 #include "daemon/base/async/sleep.hpp"
 #include "daemon/base/clock.hpp"
@@ -242,7 +242,7 @@ asio::awaitable<Result<model::NodeId>> Lifecycle::create_cluster(manager::InitRe
   addresses_.set(std::move(addresses));
   const auto founding = [cluster = made.cluster, node = made.node,
                          ingress = made.ingress](store::Draft& draft) {
-    if (!draft.cluster()) planner::bootstrap_cluster(draft, cluster, node, ingress);
+    if (!draft.cluster()) requests::bootstrap_cluster(draft, cluster, node, ingress);
     return Status{};
   };
   SKEP_CO_TRY(manager_.start(made.credentials, founding));

@@ -36,7 +36,7 @@
 
 #include "core/base/text.hpp"
 #include "core/base/units.hpp"
-#include "core/planner/rollout_requests.hpp"
+#include "core/requests/rollout_requests.hpp"
 #include "core/rules/local_volumes.hpp"
 #include "core/rules/modes.hpp"
 #include "tests/script/status_command.hpp"
@@ -223,7 +223,7 @@ class UpdateScript {
     if (verb == "lose") return world_->lose(number(words) - 1), "";
     if (verb == "regain") return world_->regain(number(words) - 1), "";
     if (verb == "leave")
-      return world_->ask(planner::node_left, world_->node(number(words) - 1)), "";
+      return world_->ask(requests::node_left, world_->node(number(words) - 1)), "";
     if (verb == "files") return binds_files_only(slot_of(words));
     if (verb == "anonymous") return report_anonymous_volume(words);
     if (verb == "join") return world_->join(), "";
@@ -240,14 +240,14 @@ class UpdateScript {
   std::string change_node(const std::string& verb, std::istream& words) {
     const model::NodeId id = world_->node(number(words) - 1);
     const Status done = world_->ask([&](store::Draft& draft) {
-      if (verb == "remove") return planner::remove_node(draft, id, /*force=*/true, world_->now());
+      if (verb == "remove") return requests::remove_node(draft, id, /*force=*/true, world_->now());
       model::NodeSpec spec = draft.node(id)->spec;
       if (verb == "zone") words >> spec.labels["zone"];
       if (verb == "name") words >> spec.labels["skep.hostname"];
       if (verb == "drain") spec.availability = model::NodeAvailability::drain;
       if (verb == "pause") spec.availability = model::NodeAvailability::pause;
       if (verb == "activate") spec.availability = model::NodeAvailability::active;
-      return planner::update_node(draft, id, draft.node(id)->meta.version, spec);
+      return requests::update_node(draft, id, draft.node(id)->meta.version, spec);
     });
     return done ? "" : done.error().message;
   }
@@ -264,12 +264,12 @@ class UpdateScript {
     }
     const Status done = world_->ask([&](store::Draft& draft) -> Status {
       if (service_.none()) {
-        SKEP_TRY_ASSIGN(service_, planner::create_service(draft, spec, world_->ids()));
+        SKEP_TRY_ASSIGN(service_, requests::create_service(draft, spec, world_->ids()));
         return {};
       }
       const uint64_t version = draft.service(service_)->meta.version;
-      if (canary != 0) return planner::begin_canary(draft, service_, version, spec, canary);
-      return planner::update_service(draft, service_, version, spec);
+      if (canary != 0) return requests::begin_canary(draft, service_, version, spec, canary);
+      return requests::update_service(draft, service_, version, spec);
     });
     return done ? "" : done.error().message;
   }
@@ -288,7 +288,7 @@ class UpdateScript {
       for (const auto& task : world_->tasks(service_)) {
         model::TaskStatus status = task->status;
         status.binds_files_only = task->slot == slot;
-        planner::report_status(draft, task->node, {{task->id, status}}, world_->now());
+        requests::report_status(draft, task->node, {{task->id, status}}, world_->now());
       }
       return "";
     });
@@ -305,7 +305,7 @@ class UpdateScript {
           volume = model::anonymous_volume_name(model::anonymous_volume_prefix(*task), volume);
         model::TaskStatus status = task->status;
         status.anonymous_volumes = {volume};
-        planner::report_status(draft, task->node, {{task->id, status}}, world_->now());
+        requests::report_status(draft, task->node, {{task->id, status}}, world_->now());
       }
       return "";
     });
@@ -313,10 +313,10 @@ class UpdateScript {
 
   std::string steer(const std::string& verb) {
     using test::message_of;
-    if (verb == "promote") return message_of(world_->ask(planner::promote_canary, service_));
+    if (verb == "promote") return message_of(world_->ask(requests::promote_canary, service_));
     if (verb == "delete") return message_of(world_->remove(service_));
     if (verb == "rollback") return message_of(world_->roll_back(service_));
-    return message_of(world_->ask(planner::rebalance_service, service_, world_->now()));
+    return message_of(world_->ask(requests::rebalance_service, service_, world_->now()));
   }
 
   enum class Which : uint8_t { newest_wanted, oldest };

@@ -5,7 +5,7 @@
 #include <set>
 
 #include "core/planner/volume_leases.hpp"
-#include "core/planner/volume_requests.hpp"
+#include "core/requests/volume_requests.hpp"
 #include "core/rules/volume_steps.hpp"
 #include "core/store/volumes.hpp"
 
@@ -97,7 +97,7 @@ Status VolumeScript::change(store::Draft& draft, std::istream& words) {
     if (key == "sharing") read_enum(spec.sharing, value, model::kVolumeSharings);
     if (key == "availability") read_enum(spec.availability, value, {"active", "pause", "drain"});
   }
-  SKEP_TRY(planner::change_volume(draft, asked, world_.ids(), world_.now()));
+  SKEP_TRY(requests::change_volume(draft, asked, world_.ids(), world_.now()));
   return {};
 }
 
@@ -106,7 +106,7 @@ Status VolumeScript::refuse_mount(store::Draft& draft, std::istream& words) {
   const model::VolumeAttachment& own = *attachment_of(*volume, node(words));
   const model::VolumeStep step{volume->id, model::VolumeAction::stage, own.node, own.epoch,
                                own.capacity_bytes};
-  planner::report_volume(draft, own.node, {step, model::StepOutcome::refused}, world_.now());
+  requests::report_volume(draft, own.node, {step, model::StepOutcome::refused}, world_.now());
   return {};
 }
 
@@ -158,7 +158,7 @@ std::string VolumeScript::steps(std::istream& words) {
     text += "\n";
     model::VolumeReport report{step};
     if (action == odd && has_failed.insert(step.volume).second) report = {step, outcome, "no luck"};
-    world_.ask(planner::report_volume, next->worker, report, world_.now());
+    world_.ask(requests::report_volume, next->worker, report, world_.now());
   }
 }
 

@@ -171,14 +171,14 @@ class Run {
       const auto row = draft.service(service_);
       if (!calm_ && random_.per_mille(200) && row->previous_spec_version != 0) {
         say("rollback");
-        return planner::rollback_service(draft, service_, row->meta.version);
+        return requests::rollback_service(draft, service_, row->meta.version);
       }
       model::ServiceSpec next = *draft.spec_of(*row);
       if (calm_ || random_.per_mille(700)) next.task.container.image = image();
       if (!calm_ && random_.per_mille(300)) next.mode = model::Replicated{random_.between(1, 8)};
       if (!calm_ && random_.per_mille(200)) draw_config(*next.update);
       say("update to " + next.task.container.image + ", " + std::to_string(replicas_of(next)));
-      return planner::update_service(draft, service_, row->meta.version, next);
+      return requests::update_service(draft, service_, row->meta.version, next);
     });
     SKEP_ASSERT(done.has_value(), "the simulated user asks for what is allowed");
   }
@@ -377,7 +377,7 @@ class Run {
       model::ServiceSpec next = *draft.spec_of(*row);
       next.task.container.image = last;
       next.task.placement.reset();  // by now there may be more replicas than fit
-      return planner::update_service(draft, service_, row->meta.version, next);
+      return requests::update_service(draft, service_, row->meta.version, next);
     });
     SKEP_ASSERT(asked.has_value(), "the last update is allowed");
     say("the trouble ends; update to " + last);

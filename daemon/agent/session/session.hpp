@@ -138,7 +138,7 @@ class AgentSession {
   asio::awaitable<Result<std::string>> call(transport::Method method, std::string payload,
                                             std::chrono::milliseconds deadline);
   // Replaces this node's standalone containers on overlays, and returns them as the leader has
-  // stored them. Errors: those of call(), and of planner::set_overlay_endpoints().
+  // stored them. Errors: those of call(), and of requests::set_overlay_endpoints().
   asio::awaitable<Result<std::vector<model::OverlayEndpoint>>> set_overlay_endpoints(
       std::vector<model::OverlayEndpoint> overlay_endpoints);
   // Returns once the leader has committed the report, or found it outdated. Errors: those of

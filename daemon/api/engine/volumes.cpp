@@ -149,7 +149,7 @@ std::string cluster_volume_json(const store::View& view, ClusterVolume volume, R
 }
 
 // This function and the next return the route's response. Errors: those of
-// planner::change_volume(); invalid if the driver refuses; unavailable if the change isn't complete
+// requests::change_volume(); invalid if the driver refuses; unavailable if the change isn't complete
 // and is still being retried.
 Answer create_cluster_volume(Context& context, model::ClusterVolumeSpec spec) {
   SKEP_CO_TRY(need_store(context));

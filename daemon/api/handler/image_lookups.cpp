@@ -4,7 +4,7 @@
 
 #include <algorithm>
 
-#include "core/planner/image_requests.hpp"
+#include "core/requests/image_requests.hpp"
 #include "core/rules/image_reference.hpp"
 #include "daemon/api/docker_json/docker_json.hpp"
 
@@ -57,7 +57,7 @@ Result<std::optional<agent::RegistryAuth>> parse_registry_auth(const std::string
 std::optional<agent::RemoteImage> resolve_stored_image(const store::View* store,
                                                      const std::string& reference) {
   const store::Row<model::Cluster> cluster = store ? store->cluster() : nullptr;
-  const auto* held = cluster ? planner::find_stored_image(cluster->images, reference) : nullptr;
+  const auto* held = cluster ? requests::find_stored_image(cluster->images, reference) : nullptr;
   if (!held) return std::nullopt;
   agent::RemoteImage found{held->digest, held->media_type, held->manifest_size, {}};
   found.platforms.push_back({"linux", held->architecture, ""});

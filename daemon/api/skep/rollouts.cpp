@@ -1,4 +1,4 @@
-// skep's own endpoints that steer a rolling update (core/planner/rollout_requests.hpp), below
+// skep's own endpoints that steer a rolling update (core/requests/rollout_requests.hpp), below
 // /skep/v1.
 //
 //   POST /services/ID/promote?version=    lets an update go on after its canaries

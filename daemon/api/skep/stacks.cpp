@@ -9,7 +9,7 @@
 
 #include "core/base/time_text.hpp"
 #include "core/model/stack.hpp"
-#include "core/planner/stack_requests.hpp"
+#include "core/requests/stack_requests.hpp"
 #include "core/rules/files.hpp"
 #include "core/rules/image_reference.hpp"
 #include "core/rules/local_volumes.hpp"
@@ -164,9 +164,9 @@ Result<StackPreview> preview_change(const store::View& store, const model::Princ
   change.user = principal.name;
   store::Draft draft(store);
   base::RandomIds ids;
-  SKEP_TRY(planner::change_stack(draft, change, ids));
-  planner::Stack before = planner::read_stack(store, change.stack);
-  const planner::Stack after = planner::read_stack(draft, change.stack);
+  SKEP_TRY(requests::change_stack(draft, change, ids));
+  requests::Stack before = requests::read_stack(store, change.stack);
+  const requests::Stack after = requests::read_stack(draft, change.stack);
 
   nlohmann::json json;
   nlohmann::json& changes = json["Changes"];
@@ -196,14 +196,14 @@ Result<StackPreview> preview_change(const store::View& store, const model::Princ
 }
 
 // Previews a deploy whose images have been looked up. `warnings` come from those lookups. Errors:
-// denied (a changed service needs an administrator), and those of core/planner/stack_requests.hpp.
+// denied (a changed service needs an administrator), and those of core/requests/stack_requests.hpp.
 Result<StackPreview> preview_deploy(const store::View& store, const model::Principal& principal,
                                     docker_json::StackDeploy deploy,
                                     std::vector<std::string> warnings) {
   model::StackChange& change = deploy.change;
-  SKEP_TRY_ASSIGN(const std::vector<std::string> more, planner::plan_deploy(store, change));
+  SKEP_TRY_ASSIGN(const std::vector<std::string> more, requests::plan_deploy(store, change));
   warnings.insert(warnings.end(), more.begin(), more.end());
-  auto others = planner::read_stack(store, change.stack).services;
+  auto others = requests::read_stack(store, change.stack).services;
   for (model::ServiceSpec& spec : change.services) {
     const auto present = others.extract(spec.name);
     const auto before = present ? store.spec_of(*present.mapped()) : nullptr;
@@ -339,7 +339,7 @@ Answer deploy_stack(Context& context, const Request& request, Exchange&) {
   const auto parse = [&]() -> Status {
     SKEP_TRY_ASSIGN(deploy, docker_json::parse_stack_deploy(request.body));
     deploy.change.stack = request.parameter("name");
-    return planner::check_stack_bounds(deploy.change);
+    return requests::check_stack_bounds(deploy.change);
   };
   SKEP_CO_TRY(co_await read.run(parse));
   SKEP_CO_TRY_ASSIGN(std::vector<std::string> warnings, co_await pin_images(context, deploy));
@@ -368,8 +368,8 @@ Answer roll_back_stack(Context& context, const Request& request, Exchange&) {
     const std::string name(request.parameter("name"));
     SKEP_TRY_ASSIGN(const uint64_t from, queried_revision(request, "from"));
     SKEP_TRY_ASSIGN(const uint64_t to, queried_revision(request, "to"));
-    SKEP_TRY_ASSIGN(model::StackChange change, planner::plan_rollback(store, name, to));
-    if (from != 0 && from != planner::read_stack(store, name).newest())
+    SKEP_TRY_ASSIGN(model::StackChange change, requests::plan_rollback(store, name, to));
+    if (from != 0 && from != requests::read_stack(store, name).newest())
       return fail(ErrorKind::conflict, "stack " + name + " was deployed again in the meantime");
     return preview_change(store, request.principal, std::move(change), {});
   };
@@ -388,7 +388,7 @@ std::string revision_json(const store::Row<model::StackRevision>& revision) {
 
 Result<List> select_revisions(const store::View& store, const Request& request) {
   const std::string& name = request.parameter("name");
-  planner::Stack stack = planner::read_stack(store, name);
+  requests::Stack stack = requests::read_stack(store, name);
   if (stack.services.empty()) return fail(ErrorKind::not_found, "stack " + name + " not found");
   return list_of(std::move(stack.revisions), &revision_json);
 }

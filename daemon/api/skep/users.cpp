@@ -33,7 +33,7 @@ Answer list_users(Context& context, const Request&, Exchange&) {
 
 // Issues a new user's key and certificate. Fills in `added`, and returns the response's body.
 Result<std::string> issue_user(const Context& context, const Request& request,
-                               planner::NewUser& added) {
+                               requests::NewUser& added) {
   SKEP_TRY_ASSIGN(const store::View* store, need_store(context));
   const std::string& name = request.parameter("name");
   SKEP_TRY(model::validate_user_name(name));

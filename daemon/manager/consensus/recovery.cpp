@@ -5,8 +5,8 @@
 #include <algorithm>
 
 #include "core/identity/rotation.hpp"
-#include "core/planner/recovery.hpp"
 #include "core/raft/forced_group.hpp"
+#include "core/requests/recovery.hpp"
 #include "core/store/split.hpp"
 #include "core/store/state_codec.hpp"
 #include "core/store/store.hpp"
@@ -85,7 +85,7 @@ Result<raft::Generation> force_group_of_one(storage::LogStore& log, const Surviv
   self.id = survivor.node;
   self.manager = model::ManagerStatus{loaded->identity.member.value, survivor.address,
                                       model::Reachability::reachable};
-  SKEP_TRY(planner::recover_as_sole_manager(draft, std::move(self)));
+  SKEP_TRY(requests::recover_as_sole_manager(draft, std::move(self)));
   std::vector<std::string> after;
   for (store::Part& part : store::split(draft, now, raft::kEntryBytesMax)) {
     after.push_back(std::move(part.bytes));
@@ -139,7 +139,7 @@ Result<RestoredGroup> restore_group(storage::LogStore& log, const storage::Archi
       model::ManagerStatus{member.value, survivor.address, model::Reachability::reachable};
   if (!row) self.certificate_expires_at = made.credentials.identity.expires_at;
   store::Draft draft(rows);
-  SKEP_TRY(planner::recover_as_sole_manager(draft, std::move(self)));
+  SKEP_TRY(requests::recover_as_sole_manager(draft, std::move(self)));
   const raft::Index index = manifest.index.next();
   rows.apply(index.value, draft.transaction(std::max(now, rows.last_time())));
 

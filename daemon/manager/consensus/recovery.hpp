@@ -1,7 +1,7 @@
 // Recreates the manager group on disk, from a surviving member or from a snapshot.
 //
 // The change is atomic. A single log store transaction writes the generation, the one-voter
-// configuration (core/raft/forced_group.hpp) and the resulting rows (core/planner/recovery.hpp).
+// configuration (core/raft/forced_group.hpp) and the resulting rows (core/requests/recovery.hpp).
 // The log must not be in use meanwhile: its member, if any, has been stopped.
 //
 // Blocks on the disk, for as long as loading the log takes.

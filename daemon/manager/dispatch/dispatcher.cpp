@@ -20,9 +20,9 @@
 #include "core/images/removal.hpp"
 #include "core/model/codec/codec.hpp"
 #include "core/model/codec/common.hpp"
-#include "core/planner/network_requests.hpp"
-#include "core/planner/requests.hpp"
-#include "core/planner/volume_requests.hpp"
+#include "core/requests/network_requests.hpp"
+#include "core/requests/requests.hpp"
+#include "core/requests/volume_requests.hpp"
 #include "core/rules/networks.hpp"
 #include "daemon/base/async/in_steps.hpp"
 #include "daemon/base/log.hpp"
@@ -177,13 +177,13 @@ Result<model::NodeDescription> read_description(proto::NodeDescription sent) {
 }
 
 // Skips malformed updates, so that they don't block the node's other tasks. Logs only the first.
-Result<std::vector<planner::StatusReport>> read_reports(const rpc::StatusRequest& request,
+Result<std::vector<requests::StatusReport>> read_reports(const rpc::StatusRequest& request,
                                                         model::NodeId node,
                                                         transport::LimitedLog& log) {
   if (request.updates_size() > kStatusUpdatesMax) {
     return fail(ErrorKind::too_large, "too many status updates in one call");
   }
-  std::vector<planner::StatusReport> reports;
+  std::vector<requests::StatusReport> reports;
   bool logged = false;
   std::set<model::TaskId> seen;  // each update copies its row
   for (const rpc::TaskStatusUpdate& update : request.updates()) {
@@ -241,8 +241,8 @@ asio::awaitable<Status> Dispatcher::admit(std::shared_ptr<Session> session,
     const store::Row<model::Node> row = draft.node(node);
     if (row && row->trust.key_digest != shown.key_digest &&
         !identity::is_replaced(*row, shown.key_digest, shown.expires_at))
-      SKEP_TRY(planner::node_renewed(draft, node, shown.expires_at, shown.key_digest));
-    return planner::node_ready(draft, node, description, address, trust);
+      SKEP_TRY(requests::node_renewed(draft, node, shown.expires_at, shown.key_digest));
+    return requests::node_ready(draft, node, description, address, trust);
   };
   const Alive alive = alive_;
   Status known = co_await detector_.submit_for(node, std::move(report_in));
@@ -311,7 +311,7 @@ asio::awaitable<Result<std::string>> Dispatcher::heartbeat(transport::Caller cal
     SKEP_CO_TRY(limits_.admit(node, NodeLimits::Call::row_update));
     SKEP_CO_TRY_ASSIGN(const model::NodeTrust trust, codec::decode(request.trust()));
     Queue::Request note = [=](store::Draft& draft) {
-      return planner::node_trusts(draft, node, trust);
+      return requests::node_trusts(draft, node, trust);
     };
     const Alive alive = alive_;
     SKEP_CO_TRY(co_await queue_.submit(std::move(note)));
@@ -350,7 +350,7 @@ asio::awaitable<Result<std::string>> Dispatcher::overlay_endpoints(transport::Ca
     if (wanted.size() > model::kOverlayEndpointsMax) break;  // enough to be refused
   }
   Queue::Request replace = [this, node, wanted](store::Draft& draft) {
-    return planner::set_overlay_endpoints(draft, node, wanted, ids_);
+    return requests::set_overlay_endpoints(draft, node, wanted, ids_);
   };
   const Alive alive = alive_;
   SKEP_CO_TRY(co_await queue_.submit(std::move(replace)));
@@ -374,7 +374,7 @@ asio::awaitable<Result<std::string>> Dispatcher::status(transport::Caller caller
     SKEP_CO_TRY_ASSIGN(description, read_description(request.description()));
   }
   SKEP_CO_TRY(session_of(caller, request.session()));
-  SKEP_CO_TRY_ASSIGN(std::vector<planner::StatusReport> reports,
+  SKEP_CO_TRY_ASSIGN(std::vector<requests::StatusReport> reports,
                      read_reports(request, node, warnings_));
   std::optional<model::VolumeReport> volume;
   if (request.has_volume()) {
@@ -383,9 +383,9 @@ asio::awaitable<Result<std::string>> Dispatcher::status(transport::Caller caller
   const size_t reads = reports.size();
   Queue::Request report = [this, node, description, volume,
                            reports = std::move(reports)](store::Draft& draft) {
-    planner::report_status(draft, node, reports, queue_.now());
-    if (volume) planner::report_volume(draft, node, *volume, queue_.now());
-    return description ? planner::node_describes(draft, node, *description) : Status();
+    requests::report_status(draft, node, reports, queue_.now());
+    if (volume) requests::report_volume(draft, node, *volume, queue_.now());
+    return description ? requests::node_describes(draft, node, *description) : Status();
   };
   // A description must keep its order with that of the node's next session.
   const Queue::Lane lane = description ? Queue::Lane::nodes : Queue::Lane::reports;
@@ -405,7 +405,7 @@ asio::awaitable<Result<std::string>> Dispatcher::away(transport::Caller caller,
   detector_.renew(node, keep);
   // Commit this for the next leader, since the stopping daemon may be this one.
   Queue::Request note = [this, node, keep](store::Draft& draft) {
-    planner::node_away(draft, node, queue_.now() + keep);
+    requests::node_away(draft, node, queue_.now() + keep);
     return Status{};
   };
   SKEP_CO_TRY(co_await queue_.submit(std::move(note)));
@@ -416,7 +416,7 @@ asio::awaitable<Result<std::string>> Dispatcher::leave(transport::Caller caller,
   const model::NodeId node = caller.identity->node;
   SKEP_CO_TRY(limits_.admit(node, NodeLimits::Call::row_update));
   Queue::Request down = [node](store::Draft& draft) {
-    planner::node_left(draft, node);
+    requests::node_left(draft, node);
     return Status{};
   };
   const Alive alive = alive_;

@@ -5,7 +5,7 @@
 
 #include <algorithm>
 
-#include "core/planner/requests.hpp"
+#include "core/requests/requests.hpp"
 #include "daemon/base/clock.hpp"
 #include "daemon/base/log.hpp"
 
@@ -122,7 +122,7 @@ void FailureDetector::expire_leases() {
     queue_.post([&queue = queue_, node, waits](store::Draft& draft) {
       const auto away_until =
           waits ? queue.now() + dispatcher::kWideOutageGrace : model::WallTime();
-      planner::node_silent(draft, node, queue.now(), away_until);
+      requests::node_silent(draft, node, queue.now(), away_until);
       return Status{};
     });
     // Keep checking the node until its down state is committed.

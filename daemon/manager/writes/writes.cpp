@@ -6,14 +6,14 @@
 
 #include <algorithm>
 
-#include "core/planner/feature_level.hpp"
-#include "core/planner/file_requests.hpp"
-#include "core/planner/network_requests.hpp"
-#include "core/planner/requests.hpp"
-#include "core/planner/rollout_requests.hpp"
-#include "core/planner/stack_requests.hpp"
 #include "core/planner/volume_leases.hpp"
-#include "core/planner/volume_requests.hpp"
+#include "core/requests/feature_level.hpp"
+#include "core/requests/file_requests.hpp"
+#include "core/requests/network_requests.hpp"
+#include "core/requests/requests.hpp"
+#include "core/requests/rollout_requests.hpp"
+#include "core/requests/stack_requests.hpp"
+#include "core/requests/volume_requests.hpp"
 #include "core/rules/modes.hpp"
 #include "core/rules/service_warnings.hpp"
 #include "daemon/base/log.hpp"
@@ -93,7 +93,7 @@ struct Performer {
   }
 
   Result<std::string> operator()(const UpdateCluster& write) {
-    return nothing(planner::update_cluster(draft, write.version, write.spec, write.trust));
+    return nothing(requests::update_cluster(draft, write.version, write.spec, write.trust));
   }
   Result<std::string> operator()(const UpdateNode& write) {
     const store::Row<model::Node> node = draft.node(write.node);
@@ -105,15 +105,15 @@ struct Performer {
     // A node that hasn't described itself yet is checked when it asks to join the group.
     if (promoted && !node->description.hostname.empty()) {
       SKEP_TRY(
-          planner::can_manage(draft, node->description.feature_level, planner::described(*node)));
+          requests::can_manage(draft, node->description.feature_level, requests::described(*node)));
     }
-    return nothing(planner::update_node(draft, write.node, write.version, write.spec));
+    return nothing(requests::update_node(draft, write.node, write.version, write.spec));
   }
   Result<std::string> operator()(const RemoveNode& write) {
-    return nothing(planner::remove_node(draft, write.node, write.force, now));
+    return nothing(requests::remove_node(draft, write.node, write.force, now));
   }
   Result<std::string> operator()(const CreateService& write) {
-    SKEP_TRY_ASSIGN(const model::ServiceId made, planner::create_service(draft, write.spec, ids));
+    SKEP_TRY_ASSIGN(const model::ServiceId made, requests::create_service(draft, write.spec, ids));
     // The API's answer has these warnings too, but `docker stack deploy` discards those of a
     // create.
     for (const std::string& warning : model::service_warnings(write.spec)) {
@@ -122,67 +122,67 @@ struct Performer {
     return made.str();
   }
   Result<std::string> operator()(const model::StackChange& write) {
-    return nothing(planner::change_stack(draft, write, ids));
+    return nothing(requests::change_stack(draft, write, ids));
   }
   Result<std::string> operator()(const ClaimVolume& write) {
-    return nothing(planner::claim_volume(draft, write.claim));
+    return nothing(requests::claim_volume(draft, write.claim));
   }
   Result<std::string> operator()(const PromoteCanary& write) {
-    return nothing(planner::promote_canary(draft, write.service));
+    return nothing(requests::promote_canary(draft, write.service));
   }
   Result<std::string> operator()(const RebalanceService& write) {
-    SKEP_TRY_ASSIGN(const size_t moves, planner::rebalance_service(draft, write.service, now));
+    SKEP_TRY_ASSIGN(const size_t moves, requests::rebalance_service(draft, write.service, now));
     return std::to_string(moves);
   }
   Result<std::string> operator()(const UpdateService& write) {
     if (write.canary != 0) {
       return nothing(
-          planner::begin_canary(draft, write.service, write.version, write.spec, write.canary));
+          requests::begin_canary(draft, write.service, write.version, write.spec, write.canary));
     }
-    return nothing(planner::update_service(draft, write.service, write.version, write.spec));
+    return nothing(requests::update_service(draft, write.service, write.version, write.spec));
   }
   Result<std::string> operator()(const RollbackService& write) {
-    return nothing(planner::rollback_service(draft, write.service, write.version));
+    return nothing(requests::rollback_service(draft, write.service, write.version));
   }
   Result<std::string> operator()(const RemoveService& write) {
-    return nothing(planner::remove_service(draft, write.service));
+    return nothing(requests::remove_service(draft, write.service));
   }
   Result<std::string> operator()(const CreateNetwork& write) {
-    const auto role = write.ingress ? planner::NetworkRole::ingress : planner::NetworkRole::overlay;
-    return planner::create_network(draft, write.spec, ids, role).map(&model::NetworkId::str);
+    const auto role = write.ingress ? requests::NetworkRole::ingress : requests::NetworkRole::overlay;
+    return requests::create_network(draft, write.spec, ids, role).map(&model::NetworkId::str);
   }
   Result<std::string> operator()(const RemoveNetwork& write) {
-    return nothing(planner::remove_network(draft, write.network));
+    return nothing(requests::remove_network(draft, write.network));
   }
   template <class File>
   Result<std::string> operator()(const CreateFile<File>& write) {
-    SKEP_TRY_ASSIGN(const auto made, planner::create_file<File>(draft, write.spec, ids));
+    SKEP_TRY_ASSIGN(const auto made, requests::create_file<File>(draft, write.spec, ids));
     return made.str();
   }
   template <class File>
   Result<std::string> operator()(const UpdateFile<File>& write) {
-    return nothing(planner::update_file<File>(draft, write.id, write.version, write.spec));
+    return nothing(requests::update_file<File>(draft, write.id, write.version, write.spec));
   }
   template <class File>
   Result<std::string> operator()(const RemoveFile<File>& write) {
-    return nothing(planner::remove_file<File>(draft, write.id));
+    return nothing(requests::remove_file<File>(draft, write.id));
   }
   Result<std::string> operator()(const AddUser& write) {
-    return nothing(planner::add_user(draft, write.added));
+    return nothing(requests::add_user(draft, write.added));
   }
   Result<std::string> operator()(const RemoveUser& write) {
-    return nothing(planner::remove_user(draft, write.name));
+    return nothing(requests::remove_user(draft, write.name));
   }
   Result<std::string> operator()(const AddImage& write) {
-    return nothing(planner::add_stored_image(draft, write.image));
+    return nothing(requests::add_stored_image(draft, write.image));
   }
   Result<std::string> operator()(const RemoveImage& write) {
-    const planner::ImageUse spared =
-        write.force ? planner::ImageUse::present : planner::ImageUse::present_or_rollback;
-    return nothing(planner::remove_stored_image(draft, write.reference, spared));
+    const requests::ImageUse spared =
+        write.force ? requests::ImageUse::present : requests::ImageUse::present_or_rollback;
+    return nothing(requests::remove_stored_image(draft, write.reference, spared));
   }
   Result<std::string> operator()(const model::VolumeChange& write) {
-    return planner::change_volume(draft, write, ids, now).map(&model::VolumeId::str);
+    return requests::change_volume(draft, write, ids, now).map(&model::VolumeId::str);
   }
   Result<std::string> operator()(const LeaseVolumes& write) {
     return planner::lease_volumes(draft, write.lease, ids, now).map(&model::VolumeLeaseId::str);
@@ -191,7 +191,7 @@ struct Performer {
     return nothing(planner::end_volume_lease(draft, write.id, write.moved_to));
   }
   Result<std::string> operator()(const AdmitNode& write) {
-    planner::admit_node(draft, write.node, write.role, write.availability,
+    requests::admit_node(draft, write.node, write.role, write.availability,
                         write.certificate_expires_at, write.issuer, write.key_digest);
     return std::string();
   }
@@ -200,7 +200,7 @@ struct Performer {
     if (const store::Row<model::Node> node = draft.node(write.node)) {
       SKEP_TRY(may_lose(*node, facts));
     }
-    return nothing(planner::demote_node(draft, write.node));
+    return nothing(requests::demote_node(draft, write.node));
   }
 };
 
@@ -213,7 +213,7 @@ Result<std::string> Performer::operator()(const JoinGroup& write) {
     return fail(ErrorKind::denied,
                 "node " + write.node.str() + " has not been given the manager role");
   }
-  SKEP_TRY(planner::can_manage(draft, write.feature_level, planner::described(*node)));
+  SKEP_TRY(requests::can_manage(draft, write.feature_level, requests::described(*node)));
   const raft::RaftId known = member_of(*node);
   model::Node updated = *node;
   if (known && known == write.member) {
@@ -256,10 +256,10 @@ Result<std::string> perform(const Write& write, store::Draft& draft, const Group
 
 Status readable_by_all(const Write& write, const store::View& view) {
   if (const auto* create = std::get_if<CreateService>(&write)) {
-    return planner::spec_is_readable(view, create->spec);
+    return requests::spec_is_readable(view, create->spec);
   }
   if (const auto* update = std::get_if<UpdateService>(&write)) {
-    return planner::spec_is_readable(view, update->spec);
+    return requests::spec_is_readable(view, update->spec);
   }
   return {};
 }

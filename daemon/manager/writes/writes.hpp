@@ -15,10 +15,10 @@
 #include "core/base/ids.hpp"
 #include "core/base/result.hpp"
 #include "core/model/objects.hpp"
-#include "core/planner/image_requests.hpp"
-#include "core/planner/requests.hpp"
-#include "core/planner/user_requests.hpp"
 #include "core/raft/types.hpp"
+#include "core/requests/image_requests.hpp"
+#include "core/requests/requests.hpp"
+#include "core/requests/user_requests.hpp"
 #include "core/rules/files.hpp"
 #include "core/store/draft.hpp"
 
@@ -32,7 +32,7 @@ struct UpdateCluster {
   model::ClusterId cluster;
   uint64_t version = 0;
   model::ClusterSpec spec;
-  planner::TrustChange trust;
+  requests::TrustChange trust;
 };
 struct UpdateNode {
   model::NodeId node;
@@ -89,7 +89,7 @@ struct RemoveFile {
   store::IdOf<File> id;
 };
 struct AddUser {
-  planner::NewUser added;
+  requests::NewUser added;
 };
 struct RemoveUser {
   std::string name;

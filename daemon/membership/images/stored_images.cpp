@@ -7,7 +7,7 @@
 #include <utility>
 
 #include "core/model/codec/codec.hpp"
-#include "core/planner/image_requests.hpp"
+#include "core/requests/image_requests.hpp"
 #include "daemon/base/log.hpp"
 #include "daemon/manager/calls.hpp"
 #include "daemon/manager/consensus/roster.hpp"
@@ -71,7 +71,7 @@ void StoredImages::add_routes(transport::RpcServer& server) {
 bool StoredImages::may_read(const transport::Caller& caller, const std::string& digest) const {
   const store::Store* rows = manager_.store();
   return require_manager_row(rows, caller) ||
-         (rows != nullptr && planner::has_task_with_image(*rows, caller.identity->node, digest));
+         (rows != nullptr && requests::has_task_with_image(*rows, caller.identity->node, digest));
 }
 
 // A worker doesn't learn of images that it may not read.
@@ -79,7 +79,7 @@ StoredImages::Handled StoredImages::find_image(transport::Caller caller, std::st
   SKEP_CO_TRY_ASSIGN(const auto request, manager::parse_request<rpc::FindImageRequest>(payload));
   if (!manager_.store()) co_return manager::manager_stopping();
   const store::Row<model::Cluster> cluster = manager_.store()->cluster();
-  const model::StoredImage* image = planner::find_stored_image(cluster->images, request.reference());
+  const model::StoredImage* image = requests::find_stored_image(cluster->images, request.reference());
   rpc::FindImageReply reply;
   if (image && may_read(caller, image->digest)) codec::encode(*image, reply.mutable_image());
   co_return reply.SerializeAsString();
@@ -300,7 +300,7 @@ bool StoredImages::is_unwanted(const std::string& digest) const {
   if (const auto found = reserved_.find(digest); found != reserved_.end()) {
     if (base::mono_time() < found->second.until) return false;
   }
-  return rows == nullptr || !planner::find_stored_image(rows->cluster()->images, "@" + digest);
+  return rows == nullptr || !requests::find_stored_image(rows->cluster()->images, "@" + digest);
 }
 
 asio::awaitable<Status> StoredImages::remove_unlisted() {

@@ -1,4 +1,4 @@
-// A manager's copies of the images in the cluster's list (core/planner/image_requests.hpp).
+// A manager's copies of the images in the cluster's list (core/requests/image_requests.hpp).
 //
 // A push copies an image from this node's runtime into its folder, and asks the other managers to
 // fetch it. Only when a majority has it is it listed. From then on run() makes each manager's

@@ -18,9 +18,9 @@
 #include <ctime>
 #include <random>
 
-#include "core/planner/network_requests.hpp"
 #include "core/planner/planner.hpp"
-#include "core/planner/requests.hpp"
+#include "core/requests/network_requests.hpp"
+#include "core/requests/requests.hpp"
 #include "core/store/split.hpp"
 #include "core/store/store.hpp"
 
@@ -57,22 +57,22 @@ class Cluster {
   explicit Cluster(const Shape& shape) : shape_(shape) {
     planner_.reset(store_);
     ask([&](store::Draft& draft) {
-      planner::bootstrap_cluster(draft, {.id = {ids_.next()}}, {.id = {ids_.next()}},
+      requests::bootstrap_cluster(draft, {.id = {ids_.next()}}, {.id = {ids_.next()}},
                                  {ids_.next()});
       while (nodes_.size() < shape.nodes) {
         const model::NodeId node = nodes_.emplace_back(model::NodeId{ids_.next()});
-        planner::admit_node(draft, node, model::NodeRole::worker, model::NodeAvailability::active,
+        requests::admit_node(draft, node, model::NodeRole::worker, model::NodeAvailability::active,
                             now_ + 24h);
         model::NodeDescription description;
         description.hostname = "node-" + node.str();
         description.resources = {64'000'000'000, int64_t{256} << 30, 0};
         description.engine_labels["zone"] = std::to_string(nodes_.size() % 3);
         description.plugins = {{"Network", "overlay"}};
-        SKEP_ASSERT(planner::node_ready(draft, node, description, "192.168.0.1"), "it is known");
+        SKEP_ASSERT(requests::node_ready(draft, node, description, "192.168.0.1"), "it is known");
       }
       const model::NetworkSpec network{.name = "net", .subnet = *model::Cidr::parse("11.0.0.0/8")};
       if (shape.kind == "overlay")
-        SKEP_ASSERT(planner::create_network(draft, network, ids_), "it is new");
+        SKEP_ASSERT(requests::create_network(draft, network, ids_), "it is new");
     });
   }
 
@@ -88,11 +88,11 @@ class Cluster {
     if (shape_.kind == "blocked") {
       model::ServiceSpec spec = spec_of("blocked", shape_.tasks);
       spec.task.placement.emplace().constraints = {"node.labels.gpu==yes"};
-      ask([&](store::Draft& draft) { planner::create_service(draft, spec, ids_).value(); });
+      ask([&](store::Draft& draft) { requests::create_service(draft, spec, ids_).value(); });
     }
     measure("one task fails, until the next one runs", kSamples, [&](size_t) { fail_a_task(); });
     measure("one node dies, until its tasks are placed", kSamples, [&](size_t i) {
-      ask([&](store::Draft& draft) { planner::node_silent(draft, nodes_.at(i), now_); });
+      ask([&](store::Draft& draft) { requests::node_silent(draft, nodes_.at(i), now_); });
     });
     nodes_obey();
     measure("an update begins", 1,
@@ -111,7 +111,7 @@ class Cluster {
     measure("all are removed, and report their end", 1, [&](size_t) {
       for (const model::ServiceId id : services_) {
         ask([&](store::Draft& draft) {
-          SKEP_ASSERT(planner::remove_service(draft, id), "it exists");
+          SKEP_ASSERT(requests::remove_service(draft, id), "it exists");
         });
         nodes_obey();
       }
@@ -173,7 +173,7 @@ class Cluster {
                                    .timestamp = now_,
                                    .message = "started",
                                    .container = {{std::string(64, 'c'), 4711}}};
-    planner::report_status(draft, task.node, {{task.id, status}}, now_);
+    requests::report_status(draft, task.node, {{task.id, status}}, now_);
     started_ += state == TaskState::running;
   }
 
@@ -207,7 +207,7 @@ class Cluster {
         for (size_t i = 0; i < kServicesPerBatch && services_.size() < shape_.services; ++i) {
           const auto spec =
               spec_of("web" + std::to_string(services_.size()), shape_.tasks / shape_.services);
-          services_.push_back(planner::create_service(draft, spec, ids_).value());
+          services_.push_back(requests::create_service(draft, spec, ids_).value());
         }
       });
     }
@@ -219,7 +219,7 @@ class Cluster {
       const store::Row<model::Service> service = draft.service(services_.front());
       model::ServiceSpec spec = *draft.spec_of(*service);
       edit(spec);
-      SKEP_ASSERT(planner::update_service(draft, service->id, service->meta.version, spec),
+      SKEP_ASSERT(requests::update_service(draft, service->id, service->meta.version, spec),
                   "it is valid");
     });
   }

@@ -17,7 +17,7 @@
 #include <cstdlib>
 #include <filesystem>
 
-#include "core/planner/requests.hpp"
+#include "core/requests/requests.hpp"
 #include "daemon/base/random_ids.hpp"
 #include "daemon/manager/writes/queue.hpp"
 #include "daemon/storage/sqlite_log_store.hpp"
@@ -78,7 +78,7 @@ asio::awaitable<void> client(Run& run, size_t number) {
       model::ServiceSpec spec;
       spec.name = "s" + std::to_string(number) + "-" + std::to_string(i);
       spec.task.container.image = "httpd:2.4.34";
-      SKEP_TRY(planner::create_service(draft, std::move(spec), run.ids));
+      SKEP_TRY(requests::create_service(draft, std::move(spec), run.ids));
       return {};
     };
     const Status done = co_await run.queue->submit(std::move(create));
@@ -96,10 +96,10 @@ Status found(store::Draft& draft, model::IdSource& ids) {
   cluster.id = kIdentity.cluster;
   model::Node node;
   node.id = kIdentity.node;
-  planner::bootstrap_cluster(draft, cluster, node, model::NetworkId{ids.next()});
+  requests::bootstrap_cluster(draft, cluster, node, model::NetworkId{ids.next()});
   model::NodeDescription description;
   description.hostname = "node1";
-  return planner::node_ready(draft, node.id, description, "127.0.0.1");
+  return requests::node_ready(draft, node.id, description, "127.0.0.1");
 }
 
 Status measure_queue(const std::filesystem::path& folder, size_t clients,

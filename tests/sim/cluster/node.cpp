@@ -3,8 +3,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "tests/sim/cluster/node.hpp"
 
-#include "core/planner/network_requests.hpp"
-#include "core/planner/requests.hpp"
+#include "core/requests/network_requests.hpp"
+#include "core/requests/requests.hpp"
 #include "daemon/agent/session/session.hpp"
 #include "daemon/base/async/sleep.hpp"
 #include "daemon/base/async/spawn.hpp"
@@ -59,12 +59,12 @@ Status Node::found_cluster(store::Draft& draft) const {
       node.manager = {host + 1, address_of(host)};
     }
     if (host == 0) {
-      planner::bootstrap_cluster(draft, row, node, model::NetworkId{ids.next()});
+      requests::bootstrap_cluster(draft, row, node, model::NetworkId{ids.next()});
     } else {
       draft.put(node);
     }
   }
-  SKEP_TRY(planner::create_network(draft, {kNetworkName}, ids));
+  SKEP_TRY(requests::create_network(draft, {kNetworkName}, ids));
   return {};
 }
 

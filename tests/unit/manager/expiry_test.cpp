@@ -16,8 +16,8 @@ struct ExpiredNode : ManagerFixture {
     if (!row(2)) put_node(2, Role::worker);
     REQUIRE(run(manager->queue().submit([&](store::Draft& draft) -> Status {
       SKEP_TRY(
-          planner::node_renewed(draft, id(2), made.identity.expires_at, made.identity.key_digest));
-      return planner::node_trusts(draft, id(2), {.key_digest = made.identity.key_digest});
+          requests::node_renewed(draft, id(2), made.identity.expires_at, made.identity.key_digest));
+      return requests::node_trusts(draft, id(2), {.key_digest = made.identity.key_digest});
     })));
     return made;
   }
@@ -80,7 +80,7 @@ TEST_CASE_METHOD(ExpiredNode, "a replaced certificate is worthless before it exp
   const Client held = connect(old);
   stored(1);
   REQUIRE(run(manager->queue().submit([&](store::Draft& draft) {
-    return planner::node_trusts(draft, id(2), {.key_digest = old.identity.key_digest});
+    return requests::node_trusts(draft, id(2), {.key_digest = old.identity.key_digest});
   })));
   CHECK_THAT(renew(old), Catch::Contains("not the last one"));
   CHECK(failed_with(ErrorKind::denied, call(connect(old), Method::leave, rpc::LeaveRequest())));

@@ -15,7 +15,7 @@ TEST_CASE("the first lease covers the search for the leader, however short the h
     model::Cluster cluster = *draft.cluster();
     cluster.spec.heartbeat_period = std::chrono::milliseconds(50);
     draft.put(std::move(cluster));
-    return planner::node_ready(draft, Managers::node_id(1), {}, "192.0.2.1", {});
+    return requests::node_ready(draft, Managers::node_id(1), {}, "192.0.2.1", {});
   }));
   bool expired = false;
   const auto alive = std::make_shared<int>();

@@ -7,7 +7,7 @@
 #include <boost/asio/ip/tcp.hpp>
 
 #include "core/identity/token.hpp"
-#include "core/planner/requests.hpp"
+#include "core/requests/requests.hpp"
 #include "daemon/manager/manager.hpp"
 #include "daemon/transport/node_rpc.pb.h"
 #include "tests/unit/temporary_folder.hpp"
@@ -50,7 +50,7 @@ class ManagerFixture : public transport::World {
   store::Row<model::Node> row(uint64_t number) { return manager->queue().store().node(id(number)); }
   void put_node(uint64_t number, Role role) {
     REQUIRE(run(manager->queue().submit([=](store::Draft& draft) {
-      planner::admit_node(draft, id(number), role, model::NodeAvailability::active, {});
+      requests::admit_node(draft, id(number), role, model::NodeAvailability::active, {});
       return Status{};
     })));
   }
@@ -109,7 +109,7 @@ class ManagerFixture : public transport::World {
     first.role = first.spec.role = Role::manager;
     first.manager =
         model::ManagerStatus{1, options_.advertise_address, model::Reachability::reachable};
-    planner::bootstrap_cluster(draft, founded, first, model::NetworkId{{2, 1}});
+    requests::bootstrap_cluster(draft, founded, first, model::NetworkId{{2, 1}});
     return {};
   }
 

@@ -15,7 +15,7 @@
 #include <set>
 #include <source_location>
 
-#include "core/planner/requests.hpp"
+#include "core/requests/requests.hpp"
 #include "daemon/base/random_ids.hpp"
 #include "daemon/manager/consensus/members.hpp"
 #include "tests/unit/manager/memory_log.hpp"
@@ -46,7 +46,7 @@ class Managers {
       first.id = node_id(1);
       first.role = first.spec.role = model::NodeRole::manager;
       first.manager = model::ManagerStatus{1, "first", model::Reachability::reachable};
-      planner::bootstrap_cluster(draft, cluster, first, model::NetworkId{ids.next()});
+      requests::bootstrap_cluster(draft, cluster, first, model::NetworkId{ids.next()});
       return Status{};
     });
     REQUIRE(founded);
@@ -145,7 +145,7 @@ class Managers {
       model::ServiceSpec spec;
       spec.name = name;
       spec.task.container.image = "httpd:2.4.34";
-      SKEP_TRY(planner::create_service(draft, spec, ids));
+      SKEP_TRY(requests::create_service(draft, spec, ids));
       return {};
     };
   }

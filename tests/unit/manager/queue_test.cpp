@@ -7,7 +7,7 @@
 #include <boost/asio/executor_work_guard.hpp>
 #include <catch2/catch.hpp>
 
-#include "core/planner/requests.hpp"
+#include "core/requests/requests.hpp"
 #include "core/store/state_codec.hpp"
 #include "core/store/transaction_codec.hpp"
 #include "daemon/base/random_ids.hpp"
@@ -148,7 +148,7 @@ class Bench {
               spec.name = name;
               spec.task.container.image = "httpd:2.4.34";
               SKEP_TRY_ASSIGN(const model::ServiceId made,
-                              planner::create_service(draft, spec, ids));
+                              requests::create_service(draft, spec, ids));
               return made.str();
             }};
   }
@@ -160,10 +160,10 @@ class Bench {
       model::Node node;
       node.id = disk.content.identity.node;
       node.role = node.spec.role = model::NodeRole::manager;
-      planner::bootstrap_cluster(draft, cluster, node, model::NetworkId{ids.next()});
+      requests::bootstrap_cluster(draft, cluster, node, model::NetworkId{ids.next()});
       model::NodeDescription description;
       description.hostname = "node1";
-      return planner::node_ready(draft, node.id, description, "127.0.0.1");
+      return requests::node_ready(draft, node.id, description, "127.0.0.1");
     }})[0];
     REQUIRE(founded);
   }
@@ -174,7 +174,7 @@ class Bench {
       spec.name = name;
       spec.mode = model::Replicated{replicas};
       spec.task.container.image = "httpd:2.4.34";
-      SKEP_TRY(planner::create_service(draft, spec, ids));
+      SKEP_TRY(requests::create_service(draft, spec, ids));
       return {};
     };
   }
@@ -278,14 +278,14 @@ TEST_CASE_METHOD(Bench, "nodes that arrive together get their global tasks in se
     spec.mode = model::Global{};
     for (int i = 0; i < 100; ++i) {
       spec.name = "global" + std::to_string(i);
-      SKEP_TRY(planner::create_service(draft, spec, ids));
+      SKEP_TRY(requests::create_service(draft, spec, ids));
     }
     return {};
   }})[0]);
   const manager::Queue::Request arrive = [&](store::Draft& draft) {
     const model::NodeId id{ids.next()};
-    planner::admit_node(draft, id, model::NodeRole::worker, model::NodeAvailability::active, {});
-    return planner::node_ready(draft, id, {}, "10.77.0.2");
+    requests::admit_node(draft, id, model::NodeRole::worker, model::NodeAvailability::active, {});
+    return requests::node_ready(draft, id, {}, "10.77.0.2");
   };
   std::set<uint64_t> entries;
   ask(std::vector(30, arrive));

@@ -4,9 +4,9 @@
 
 #include <catch2/catch.hpp>
 
-#include "core/planner/requests.hpp"
 #include "core/raft/forced_group.hpp"
 #include "core/raft/raft.hpp"
+#include "core/requests/requests.hpp"
 #include "core/store/state_codec.hpp"
 #include "core/store/store.hpp"
 #include "core/store/transaction_codec.hpp"
@@ -39,7 +39,7 @@ raft::Entry founding(uint64_t index) {
   self.id = kIdentity.node;
   self.role = self.spec.role = model::NodeRole::manager;
   self.manager = model::ManagerStatus{1, "10.0.0.1:2377", model::Reachability::reachable};
-  planner::bootstrap_cluster(draft, cluster, self, model::NetworkId{{5, 5}});
+  requests::bootstrap_cluster(draft, cluster, self, model::NetworkId{{5, 5}});
   self.id = kOther;
   self.manager->raft_id = 2;
   draft.put(self);

@@ -24,7 +24,7 @@ model::Cluster cluster() {
   return made;
 }
 
-Result<planner::TrustChange> prepared(const model::Cluster& row, uint64_t force_rotate,
+Result<requests::TrustChange> prepared(const model::Cluster& row, uint64_t force_rotate,
                                       const TokenRotation& rotate = {}) {
   model::ClusterSpec spec = row.spec;
   spec.force_rotate = force_rotate;

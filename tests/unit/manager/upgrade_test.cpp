@@ -1,7 +1,7 @@
 // Tests mixed-version groups. The feature level rises when the last manager is upgraded. A manager
 // that was downgraded too far stops with an error and leaves its log intact.
 // SPDX-License-Identifier: Apache-2.0
-#include "core/planner/feature_level.hpp"
+#include "core/requests/feature_level.hpp"
 #include "core/store/state_codec.hpp"
 #include "core/store/transaction_codec.hpp"
 #include "tests/unit/manager/managers.hpp"
@@ -24,7 +24,7 @@ Queue::Request runs(uint64_t number, FeatureLevel level) {
     model::NodeDescription description;
     description.hostname = "host-" + std::to_string(number);
     description.feature_level = level;
-    return planner::node_ready(draft, Managers::node_id(number), description, "10.0.0.1");
+    return requests::node_ready(draft, Managers::node_id(number), description, "10.0.0.1");
   };
 }
 
@@ -81,7 +81,7 @@ TEST_CASE("new features may be written once the last manager is upgraded") {
     REQUIRE(managers.submit(1, runs(number, model::kNewestFeatureLevel)));
     CHECK(level(1) == FeatureLevel::base);
     CHECK_FALSE(
-        planner::needs_level(managers.queue(1).store(), model::kNewestFeatureLevel, "this"));
+        requests::needs_level(managers.queue(1).store(), model::kNewestFeatureLevel, "this"));
     REQUIRE(managers.put_service(1, "web-" + std::to_string(number)));
   }
   REQUIRE(managers.submit(1, runs(2, model::kNewestFeatureLevel)));

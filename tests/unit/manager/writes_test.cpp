@@ -80,8 +80,8 @@ std::string wire(const Write& write) {
   return request.SerializeAsString();
 }
 
-planner::TrustChange sample_trust() {
-  planner::TrustChange trust;
+requests::TrustChange sample_trust() {
+  requests::TrustChange trust;
   trust.worker_token = "worker";
   trust.rotation = model::RootRotation{"root", "key", "cross", {"subject", "public"}, "w", "m"};
   trust.cross_signed_by = "old root";
@@ -97,7 +97,7 @@ TEST_CASE("every write round-trips through the wire format") {
   service.mode = model::Replicated{7};
   model::ClusterSpec cluster;
   cluster.task_history_limit = 3;
-  const planner::TrustChange trust = sample_trust();
+  const requests::TrustChange trust = sample_trust();
   cluster.auto_lock_managers = true;
   model::NodeSpec node;
   node.role = NodeRole::manager;

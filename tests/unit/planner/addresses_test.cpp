@@ -187,7 +187,7 @@ TEST_CASE("a task waits on a full network until a node has released an address")
     world.report(*holder, TaskState::shutdown);
   }
   SECTION("by being removed") {
-    REQUIRE(world.ask(planner::remove_node, holder->node, true, world.now()));
+    REQUIRE(world.ask(requests::remove_node, holder->node, true, world.now()));
   }
   SECTION("of a removed service, whose task stays until then") {
     REQUIRE(world.remove(holder->service));

@@ -7,7 +7,7 @@
 #include <catch2/catch.hpp>
 #include <sstream>
 
-#include "core/planner/rollout_requests.hpp"
+#include "core/requests/rollout_requests.hpp"
 #include "core/rules/modes.hpp"
 #include "core/store/volumes.hpp"
 #include "tests/sim/random.hpp"
@@ -86,14 +86,14 @@ class RandomEvents {
     if (row) spec = *draft.spec_of(*row);
     draw_spec(spec);
     const auto no_value = [](auto) {};
-    if (!row) return planner::create_service(draft, spec, world_.ids()).map(no_value);
+    if (!row) return requests::create_service(draft, spec, world_.ids()).map(no_value);
     const uint64_t kind = random_.below(9);
-    if (kind == 0) return planner::remove_service(draft, row->id);
-    if (kind == 1) return planner::rollback_service(draft, row->id, row->meta.version);
-    if (kind == 2) return planner::begin_canary(draft, row->id, row->meta.version, spec, 2);
-    if (kind == 3) return planner::promote_canary(draft, row->id);
-    if (kind == 4) return planner::rebalance_service(draft, row->id, world_.now()).map(no_value);
-    return planner::update_service(draft, row->id, row->meta.version, spec);
+    if (kind == 0) return requests::remove_service(draft, row->id);
+    if (kind == 1) return requests::rollback_service(draft, row->id, row->meta.version);
+    if (kind == 2) return requests::begin_canary(draft, row->id, row->meta.version, spec, 2);
+    if (kind == 3) return requests::promote_canary(draft, row->id);
+    if (kind == 4) return requests::rebalance_service(draft, row->id, world_.now()).map(no_value);
+    return requests::update_service(draft, row->id, row->meta.version, spec);
   }
 
   void change_node(size_t index) {
@@ -103,7 +103,7 @@ class RandomEvents {
     const uint64_t kind = random_.below(10);
     if (kind < 3) return world_.lose(index);
     if (kind == 3 && index > 0) {
-      REQUIRE(world_.ask(planner::remove_node, node->id, /*force=*/true, world_.now()));
+      REQUIRE(world_.ask(requests::remove_node, node->id, /*force=*/true, world_.now()));
       return world_.join();
     }
     world_.edit(node->id, [&](model::Node& row) {
@@ -123,7 +123,7 @@ class RandomEvents {
         state = TaskState::complete;
       if (random_.per_mille(20)) state = TaskState::failed;
       if (state > task->status.state)
-        planner::report_status(draft, task->node, {{task->id, {state}}}, world_.now());
+        requests::report_status(draft, task->node, {{task->id, {state}}}, world_.now());
     });
   }
 

@@ -16,7 +16,7 @@ struct Claimants {
     model::NodeDescription description;
     description.data_path = model::Ipv4::parse(claim).value_or(model::Ipv4());
     const Status ready = world.ask([&](store::Draft& draft) {
-      return planner::node_ready(draft, world.node(node), description, from);
+      return requests::node_ready(draft, world.node(node), description, from);
     });
     REQUIRE(ready);
   }
@@ -62,7 +62,7 @@ TEST_CASE_METHOD(Claimants, "a refused claim is granted when its holder moves or
   if (GENERATE(false, true)) {
     connect(1, "192.0.2.5");
   } else {
-    world.ask(planner::node_left, world.node(1));
+    world.ask(requests::node_left, world.node(1));
   }
   CHECK(tunnel_of(2) == "192.0.2.1");
   CHECK(tunnel_of(1) != "192.0.2.1");

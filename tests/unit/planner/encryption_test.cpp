@@ -21,7 +21,7 @@ struct KeyedCluster {
     spec.encrypt_networks = encrypt;
     spec.network_key_generation = generation;
     return world.ask([&](store::Draft& draft) {
-      return planner::update_cluster(draft, draft.cluster()->meta.version, spec);
+      return requests::update_cluster(draft, draft.cluster()->meta.version, spec);
     });
   }
 

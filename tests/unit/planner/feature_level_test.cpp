@@ -1,7 +1,7 @@
 // The feature level rises when the last manager is upgraded. Requests that need a higher level name
 // the managers that block it.
 // SPDX-License-Identifier: Apache-2.0
-#include "core/planner/feature_level.hpp"
+#include "core/requests/feature_level.hpp"
 
 #include <catch2/catch.hpp>
 
@@ -36,7 +36,7 @@ void runs(World& world, size_t node, FeatureLevel level) {
     model::NodeDescription description;
     description.hostname = "host-" + std::to_string(node);
     description.feature_level = level;
-    return planner::node_ready(draft, world.node(node), description, "10.0.0.1");
+    return requests::node_ready(draft, world.node(node), description, "10.0.0.1");
   });
 }
 
@@ -53,7 +53,7 @@ FeatureLevel level(const World& world) {
 TEST_CASE("a new cluster begins with the newest level") {
   World world(1);
   CHECK(level(world) == model::kNewestFeatureLevel);
-  CHECK(planner::needs_level(world.store(), model::kNewestFeatureLevel, "this"));
+  CHECK(requests::needs_level(world.store(), model::kNewestFeatureLevel, "this"));
 }
 
 TEST_CASE("the level rises in the entry that records the last manager's upgrade") {
@@ -64,7 +64,7 @@ TEST_CASE("the level rises in the entry that records the last manager's upgrade"
   runs(world, 0, kNew);
   runs(world, 1, kNew);
   CHECK(level(world) == kOld);
-  const Status refused = planner::needs_level(world.store(), kNew, "this");
+  const Status refused = requests::needs_level(world.store(), kNew, "this");
   REQUIRE_FALSE(refused);
   CHECK(refused.error().kind == ErrorKind::precondition);
   CHECK(refused.error().message.starts_with(
@@ -74,7 +74,7 @@ TEST_CASE("the level rises in the entry that records the last manager's upgrade"
   runs(world, 2, kNew);  // node 3 is a worker and doesn't count
   CHECK(world.entries() == before + 1);
   CHECK(level(world) == kNew);
-  CHECK(planner::needs_level(world.store(), kNew, "this"));
+  CHECK(requests::needs_level(world.store(), kNew, "this"));
 }
 
 TEST_CASE("a refusal names every manager that is too old") {
@@ -83,7 +83,7 @@ TEST_CASE("a refusal names every manager that is too old") {
   set_role(world, 1, model::NodeRole::manager);
   runs(world, 0, kOld);
   runs(world, 1, kOld);
-  CHECK(planner::needs_level(world.store(), kNew, "this").error().message ==
+  CHECK(requests::needs_level(world.store(), kNew, "this").error().message ==
         "this needs all managers to run skep 1.1 or newer; node host-0, node host-1 don't yet");
 }
 
@@ -102,8 +102,8 @@ TEST_CASE("the level never falls, and a node below it can't become a manager") {
   World world(2);
   runs(world, 0, kOld);
   CHECK(level(world) == model::kNewestFeatureLevel);
-  CHECK(planner::can_manage(world.store(), model::kNewestFeatureLevel, "node b"));
-  CHECK(planner::can_manage(world.store(), kOld, "node b").error().message ==
+  CHECK(requests::can_manage(world.store(), model::kNewestFeatureLevel, "node b"));
+  CHECK(requests::can_manage(world.store(), kOld, "node b").error().message ==
         "node b can't be a manager of this cluster: its skep is too old to read what the managers "
         "write; upgrade it to 1.1 or newer first");
 }

@@ -1,6 +1,6 @@
 // Tests creating, relabelling and removing configs and secrets, and their use by services.
 // SPDX-License-Identifier: Apache-2.0
-#include "core/planner/file_requests.hpp"
+#include "core/requests/file_requests.hpp"
 
 #include <catch2/catch.hpp>
 
@@ -18,12 +18,12 @@ model::FileSpec spec(const std::string& name, size_t bytes = 3) {
 }
 
 Result<model::ConfigId> create(World& world, const model::FileSpec& wanted) {
-  return world.ask(planner::create_file<model::Config>, wanted, world.ids());
+  return world.ask(requests::create_file<model::Config>, wanted, world.ids());
 }
 
 Status update(World& world, model::ConfigId id, const model::FileSpec& wanted) {
   return world.ask([&](store::Draft& draft) {
-    return planner::update_file<model::Config>(draft, id, draft.config(id)->meta.version, wanted);
+    return requests::update_file<model::Config>(draft, id, draft.config(id)->meta.version, wanted);
   });
 }
 
@@ -36,7 +36,7 @@ TEST_CASE("a config is created, found by name, and removed") {
   CHECK(world.store().config(*id)->spec == spec("site.conf"));
   CHECK(world.store().config(*id)->meta.version == world.entries());
   CHECK(world.store().by_name<model::Config>("SITE.CONF")->id == *id);
-  const auto remove = [&] { return world.ask(planner::remove_file<model::Config>, *id); };
+  const auto remove = [&] { return world.ask(requests::remove_file<model::Config>, *id); };
   REQUIRE(remove());
   CHECK(world.store().by_name<model::Config>("site.conf") == nullptr);
   CHECK(remove().error().kind == ErrorKind::not_found);
@@ -50,8 +50,8 @@ TEST_CASE("a duplicate config name is refused, even within one batch") {
   CHECK(again.error() == Error{ErrorKind::conflict,
                                "name conflicts with an existing object: config A already exists"});
   world.ask([&](store::Draft& draft) {
-    CHECK(planner::create_file<model::Config>(draft, spec("b"), world.ids()));
-    CHECK_FALSE(planner::create_file<model::Config>(draft, spec("b"), world.ids()));
+    CHECK(requests::create_file<model::Config>(draft, spec("b"), world.ids()));
+    CHECK_FALSE(requests::create_file<model::Config>(draft, spec("b"), world.ids()));
   });
 }
 
@@ -82,7 +82,7 @@ TEST_CASE("only a config's labels can change, and resending its data is no chang
   CHECK(update(world, id, spec("a", 4)).error().kind == ErrorKind::invalid);
   CHECK(update(world, id, spec("b")).error().kind == ErrorKind::invalid);
   const Status late = world.ask([&](store::Draft& draft) {
-    return planner::update_file<model::Config>(draft, id, before, spec("a"));
+    return requests::update_file<model::Config>(draft, id, before, spec("a"));
   });
   CHECK(late.error().message == "update out of sequence");
 }
@@ -109,7 +109,7 @@ struct SecretWorld : World {
   }
   model::FileReference reference(const std::string& name) {
     const auto id = ask([&](store::Draft& draft) {
-      return planner::create_file<model::Secret>(draft, {name, {}, "password", ""}, ids());
+      return requests::create_file<model::Secret>(draft, {name, {}, "password", ""}, ids());
     });
     return {id.value().str(), name, "password"};
   }
@@ -119,7 +119,7 @@ struct SecretWorld : World {
   }
   Status remove(const std::string& name) {
     return ask([&](store::Draft& draft) {
-      return planner::remove_file<model::Secret>(draft, draft.by_name<model::Secret>(name)->id);
+      return requests::remove_file<model::Secret>(draft, draft.by_name<model::Secret>(name)->id);
     });
   }
   void replace_tasks() {
@@ -140,7 +140,7 @@ TEST_CASE_METHOD(SecretWorld, "a secret can't be removed while a task may still 
   CHECK_FALSE(remove("old"));  // the second slot still has the secret
   replace_tasks();
   CHECK(remove("old"));
-  REQUIRE(ask(planner::remove_service, db));
+  REQUIRE(ask(requests::remove_service, db));
   CHECK(remove("new"));  // although its tasks haven't stopped, as `stack rm` needs it
 }
 
@@ -166,7 +166,7 @@ TEST_CASE_METHOD(SecretWorld,
 TEST_CASE_METHOD(SecretWorld, "a service that waits starts no old version without its secret") {
   const bool is_global = GENERATE(false, true);
   if (is_global) {
-    REQUIRE(ask(planner::remove_service, db));
+    REQUIRE(ask(requests::remove_service, db));
     wanted.mode = model::Global();
     db = start(wanted);
     join();
@@ -240,11 +240,11 @@ TEST_CASE_METHOD(SecretWorld,
   const auto old = store().by_name<model::Secret>("old");
   ask([&](store::Draft& draft) {
     const auto update = [&](const model::FileSpec& sent) {
-      return planner::update_file<model::Secret>(draft, old->id, old->meta.version, sent);
+      return requests::update_file<model::Secret>(draft, old->id, old->meta.version, sent);
     };
     CHECK(update({"old", {}, "other", ""}).error().message == "only updates to Labels are allowed");
     CHECK(update({"old", {{"a", "b"}}, "", ""}));
-    CHECK_FALSE(planner::create_file<model::Secret>(
+    CHECK_FALSE(requests::create_file<model::Secret>(
         draft, {"big", {}, std::string(512'001, 'x'), ""}, ids()));
   });
   CHECK(store().get(old->id)->spec == model::FileSpec{"old", {{"a", "b"}}, "password", ""});
@@ -267,5 +267,5 @@ TEST_CASE("a config stays while a paused node's task has it, also after further 
     world.pass(std::chrono::minutes(1));
   }
   REQUIRE_FALSE(world.store().service(service)->rollout);
-  CHECK_FALSE(world.ask(planner::remove_file<model::Config>, config));
+  CHECK_FALSE(world.ask(requests::remove_file<model::Config>, config));
 }

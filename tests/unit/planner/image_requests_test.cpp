@@ -1,6 +1,6 @@
 // Which builds stay in the list of stored images, and who may read them.
 // SPDX-License-Identifier: Apache-2.0
-#include "core/planner/image_requests.hpp"
+#include "core/requests/image_requests.hpp"
 
 #include <catch2/catch.hpp>
 
@@ -22,11 +22,11 @@ struct ImageDraft {
   std::string push(const std::string& name, char build) {
     const model::StoredImage image{.name = "docker.io/library/" + name,
                                  .digest = digest_of_build(build)};
-    return test::message_of(planner::add_stored_image(draft, image));
+    return test::message_of(requests::add_stored_image(draft, image));
   }
   std::string remove(const std::string& reference,
-                     planner::ImageUse spared = planner::ImageUse::present_or_rollback) {
-    return test::message_of(planner::remove_stored_image(draft, reference, spared));
+                     requests::ImageUse spared = requests::ImageUse::present_or_rollback) {
+    return test::message_of(requests::remove_stored_image(draft, reference, spared));
   }
 
   // Gives the service `web` its next spec.
@@ -56,7 +56,7 @@ struct ImageDraft {
     return letters;
   }
   char build_of(const std::string& reference) const {
-    const model::StoredImage* image = planner::find_stored_image(draft.cluster()->images, reference);
+    const model::StoredImage* image = requests::find_stored_image(draft.cluster()->images, reference);
     return image ? image->digest.back() : '-';
   }
 
@@ -93,11 +93,11 @@ TEST_CASE_METHOD(ImageDraft, "a stored image can't be removed while a service ne
   CHECK(remove("app") == "the managers store no image app");
   CHECK(remove("app:1") == "image app:1 is used by service web");
   CHECK(remove("twin@" + digest_of_build('a')) == "");
-  CHECK(remove("app:1", planner::ImageUse::present) == "image app:1 is used by service web");
+  CHECK(remove("app:1", requests::ImageUse::present) == "image app:1 is used by service web");
   deploy("httpd");
   CHECK(remove("app:1").starts_with("a rollback of service web needs image app:1"));
   CHECK(builds() == "a");
-  CHECK(remove("app:1", planner::ImageUse::present) == "");
+  CHECK(remove("app:1", requests::ImageUse::present) == "");
   CHECK(builds() == "");
 }
 
@@ -109,14 +109,14 @@ TEST_CASE_METHOD(ImageDraft, "a task keeps its stored image, and only its node m
   deploy("app:1");
   run_task_on(node);
   deploy("httpd");
-  CHECK(planner::has_task_with_image(draft, node, digest_of_build('a')));
-  CHECK_FALSE(planner::has_task_with_image(draft, node, digest_of_build('b')));
-  CHECK_FALSE(planner::has_task_with_image(draft, other, digest_of_build('a')));
-  CHECK(remove("app:1", planner::ImageUse::present) == "image app:1 is used by service web");
+  CHECK(requests::has_task_with_image(draft, node, digest_of_build('a')));
+  CHECK_FALSE(requests::has_task_with_image(draft, node, digest_of_build('b')));
+  CHECK_FALSE(requests::has_task_with_image(draft, other, digest_of_build('a')));
+  CHECK(remove("app:1", requests::ImageUse::present) == "image app:1 is used by service web");
 }
 
 TEST_CASE_METHOD(ImageDraft, "the number of stored images is limited") {
-  for (size_t i = 0; i < planner::kStoredImagesMax; ++i) {
+  for (size_t i = 0; i < requests::kStoredImagesMax; ++i) {
     REQUIRE(push("app:" + std::to_string(i), 'a') == "");
   }
   CHECK(push("app:more", 'a').starts_with("the managers can store 256 images at most"));

@@ -14,9 +14,9 @@ Status update_lock(World& world, bool lock, std::optional<std::string> key) {
     const store::Row<model::Cluster> row = world.store().cluster();
     model::ClusterSpec spec = row->spec;
     spec.auto_lock_managers = lock;
-    planner::TrustChange change;
+    requests::TrustChange change;
     change.unlock_key = std::move(key);
-    return planner::update_cluster(draft, row->meta.version, spec, change);
+    return requests::update_cluster(draft, row->meta.version, spec, change);
   });
 }
 

@@ -2,7 +2,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include <catch2/catch.hpp>
 
-#include "core/planner/rollout_requests.hpp"
+#include "core/requests/rollout_requests.hpp"
 #include "core/rules/network_attachments.hpp"
 #include "core/rules/networks.hpp"
 #include "core/rules/validate.hpp"
@@ -64,7 +64,7 @@ TEST_CASE("ingress avoids the first node's routes, unless they cover every subne
   const auto ingress_beside = [](std::vector<model::Cidr> routes) {
     const store::Store empty;
     store::Draft draft(empty);
-    planner::bootstrap_cluster(
+    requests::bootstrap_cluster(
         draft, {.id = {{1, 1}}},
         {.id = {{1, 2}}, .description = {.routes = routes}, .role = model::NodeRole::manager},
         {{1, 3}});
@@ -174,7 +174,7 @@ TEST_CASE("ingress is removed while no port is published, and no port is publish
   World world(2);
   const auto add_ingress = [&](const model::NetworkSpec& spec) {
     return outcome(world.ask([&](store::Draft& draft) {
-      return planner::create_network(draft, spec, world.ids(), planner::NetworkRole::ingress);
+      return requests::create_network(draft, spec, world.ids(), requests::NetworkRole::ingress);
     }));
   };
   const model::NetworkId first = world.store().network_by_name("ingress")->id;
@@ -393,12 +393,12 @@ TEST_CASE("a network stays while a canary's other slots may get the version that
   const model::ServiceId web = world.add_service(world.attached("web", 1, {"back"})).value();
   world.agents_obey();
   REQUIRE(world.ask([&](store::Draft& draft) {
-    return planner::begin_canary(draft, web, draft.service(web)->meta.version,
+    return requests::begin_canary(draft, web, draft.service(web)->meta.version,
                                  world.attached("web", 1, {}), 1);
   }));
   for (int step = 0; step < 4; ++step) world.agents_obey();
   CHECK(outcome(world.remove(back)) == "409 network back is in use by service web");
-  REQUIRE(world.ask(planner::promote_canary, web));
+  REQUIRE(world.ask(requests::promote_canary, web));
   CHECK(world.remove(back));
 }
 

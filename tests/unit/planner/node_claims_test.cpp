@@ -16,22 +16,22 @@ struct LyingWorld : World {
     const model::NodeId id{ids().next()};
     pass(std::chrono::seconds(1));
     REQUIRE(ask([&](store::Draft& draft) {
-      planner::admit_node(draft, id, model::NodeRole::worker, model::NodeAvailability::active,
+      requests::admit_node(draft, id, model::NodeRole::worker, model::NodeAvailability::active,
                           now());
       return Status();
     }));
     REQUIRE(ask([&](store::Draft& draft) {
-      return planner::node_ready(draft, id, {.hostname = hostname}, address);
+      return requests::node_ready(draft, id, {.hostname = hostname}, address);
     }));
     return id;
   }
   model::NodeDescription claim(model::NodeId id, const model::NodeDescription& description) {
-    REQUIRE(ask(planner::node_describes, id, description));
+    REQUIRE(ask(requests::node_describes, id, description));
     return store().node(id)->description;
   }
   Status label(model::NodeId id, const std::string& hostname) {
     return ask([&](store::Draft& draft) {
-      return planner::update_node(draft, id, draft.node(id)->meta.version,
+      return requests::update_node(draft, id, draft.node(id)->meta.version,
                                   {.labels = {{"skep.hostname", hostname}}});
     });
   }
@@ -74,7 +74,7 @@ TEST_CASE_METHOD(LyingWorld, "a removed node's name goes to the machine that rep
   pass(std::chrono::seconds(1));
   lose(1);
   CHECK(name_of(joined) != "node2");
-  REQUIRE(ask(planner::remove_node, node(1), /*force=*/false, now()));
+  REQUIRE(ask(requests::remove_node, node(1), /*force=*/false, now()));
   CHECK((name_of(joined) == "node2") == (joins_later || same_address || !constrained));
   CHECK(store().node(joined)->status.message.find(node(1).str()) == std::string::npos);
 }
@@ -95,7 +95,7 @@ TEST_CASE_METHOD(LyingWorld, "a task that waits for a replaced node says how to 
 }
 
 TEST_CASE_METHOD(LyingWorld, "a machine that has left gets its name back only at its old address") {
-  ask(planner::node_left, node(1));
+  ask(requests::node_left, node(1));
   CHECK(name_of(join_as("node2")) != "node2");
   CHECK(name_of(join_as("node2", "10.77.0.1")) == "node2");
 }
@@ -144,7 +144,7 @@ TEST_CASE_METHOD(LyingWorld, "a worker's containers leave half of an overlay to 
   std::vector<model::OverlayEndpoint> overlay_endpoints;
   for (int number = 0; number < 256; ++number)
     overlay_endpoints.push_back({std::to_string(number), open, {"c"}});
-  REQUIRE(ask(planner::set_overlay_endpoints, node(1), overlay_endpoints, ids()));
+  REQUIRE(ask(requests::set_overlay_endpoints, node(1), overlay_endpoints, ids()));
   const auto has_address = [](const model::OverlayEndpoint& endpoint) {
     return static_cast<bool>(endpoint.address);
   };

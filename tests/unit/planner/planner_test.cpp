@@ -94,8 +94,8 @@ TEST_CASE("a duplicate name in any letter case is refused, and nothing is create
 TEST_CASE("two creates of one name in one batch give one service") {
   World world(1);
   world.ask([&](store::Draft& d) {
-    CHECK(planner::create_service(d, World::spec("web", 1), world.ids()));
-    CHECK_FALSE(planner::create_service(d, World::spec("Web", 1), world.ids()));
+    CHECK(requests::create_service(d, World::spec("web", 1), world.ids()));
+    CHECK_FALSE(requests::create_service(d, World::spec("Web", 1), world.ids()));
   });
 }
 
@@ -103,7 +103,7 @@ TEST_CASE("an update with an old version is out of sequence") {
   World world(1);
   const model::ServiceId web = world.create("web", 1);
   const Status late = world.ask([&](store::Draft& d) {
-    return planner::update_service(d, web, d.service(web)->meta.version - 1, World::spec("web", 2));
+    return requests::update_service(d, web, d.service(web)->meta.version - 1, World::spec("web", 2));
   });
   REQUIRE_FALSE(late);
   CHECK(late.error().message == "update out of sequence");
@@ -115,8 +115,8 @@ TEST_CASE("the second of two updates in one batch is out of sequence") {
   const model::ServiceId web = world.create("web", 1);
   world.ask([&](store::Draft& d) {
     const uint64_t version = d.service(web)->meta.version;
-    CHECK(planner::update_service(d, web, version, World::spec("web", 2)));
-    CHECK_FALSE(planner::update_service(d, web, version, World::spec("web", 3)));
+    CHECK(requests::update_service(d, web, version, World::spec("web", 2)));
+    CHECK_FALSE(requests::update_service(d, web, version, World::spec("web", 3)));
   });
   CHECK(world.tasks(web).size() == 2);
 }
@@ -124,11 +124,11 @@ TEST_CASE("the second of two updates in one batch is out of sequence") {
 TEST_CASE("a gracefully stopped node is expected back until it returns") {
   World world(1);
   world.ask([&](store::Draft& d) {
-    planner::node_away(d, world.node(0), world.now() + std::chrono::seconds(30));
+    requests::node_away(d, world.node(0), world.now() + std::chrono::seconds(30));
     CHECK(d.node(world.node(0))->status.away_until == world.now() + std::chrono::seconds(30));
   });
   world.ask([&](store::Draft& d) {
-    CHECK(planner::node_ready(d, world.node(0), {}, "10.77.0.1"));
+    CHECK(requests::node_ready(d, world.node(0), {}, "10.77.0.1"));
     CHECK_FALSE(d.node(world.node(0))->status.away_until);
   });
 }
@@ -142,12 +142,12 @@ TEST_CASE("a spec change puts an update out of sequence, but a status change doe
   }
   world.ask([&](store::Draft& d) {
     REQUIRE(d.service(web)->meta.version > read_at);
-    CHECK_FALSE(planner::update_service(d, web, read_at - 1, World::spec("web", 2)));
-    CHECK(planner::update_service(d, web, read_at, World::spec("web", 2)));
-    CHECK_FALSE(planner::update_service(d, web, read_at, World::spec("web", 3)));
+    CHECK_FALSE(requests::update_service(d, web, read_at - 1, World::spec("web", 2)));
+    CHECK(requests::update_service(d, web, read_at, World::spec("web", 2)));
+    CHECK_FALSE(requests::update_service(d, web, read_at, World::spec("web", 3)));
   });
   CHECK_FALSE(world.ask([&](store::Draft& d) {
-    return planner::update_service(d, web, read_at, World::spec("web", 3));
+    return requests::update_service(d, web, read_at, World::spec("web", 3));
   }));
 }
 
@@ -230,7 +230,7 @@ TEST_CASE("a node that can't start tasks keeps its own and gets no new ones unti
       model::NodeDescription description = draft.node(world.node(0))->description;
       description.takes_no_tasks = !node_error.empty();
       description.error = std::move(node_error);
-      return planner::node_ready(draft, world.node(0), description, "10.77.0.1");
+      return requests::node_ready(draft, world.node(0), description, "10.77.0.1");
     });
   };
   REQUIRE(say("driver r is unhealthy"));
@@ -299,7 +299,7 @@ TEST_CASE("a successor moved before it starts still waits for the running task")
 TEST_CASE("a spec too large for an entry is refused before anything is created") {
   World world(1);
   model::ServiceSpec spec = World::spec("web", 1);
-  spec.task.container.env.push_back("BIG=" + std::string(planner::kRowBytesMax, 'x'));
+  spec.task.container.env.push_back("BIG=" + std::string(requests::kRowBytesMax, 'x'));
   const auto made = world.add_service(spec);
   REQUIRE_FALSE(made);
   CHECK(made.error().kind == ErrorKind::too_large);
@@ -317,19 +317,19 @@ TEST_CASE("a node may report only agent states, with messages of bounded length"
   CHECK(wanted_in_slot(world, web, 1)->status.state == TaskState::assigned);
   // The limit falls into the middle of a two-byte character.
   std::string error = "x";
-  while (error.size() <= planner::kReportTextMax) error += "\xc3\xa9";
+  while (error.size() <= requests::kReportTextMax) error += "\xc3\xa9";
   report(TaskState::preparing, error);
-  CHECK(wanted_in_slot(world, web, 1)->status.error.size() == planner::kReportTextMax - 1);
+  CHECK(wanted_in_slot(world, web, 1)->status.error.size() == requests::kReportTextMax - 1);
 }
 
 TEST_CASE("a node's reports are bounded together, so that one decision can still remove it") {
   World world(1);
   const model::ServiceId web = world.create("web", 1000);
   model::TaskStatus status{.state = TaskState::preparing};
-  status.message = status.error = std::string(planner::kReportTextMax, 'x');
-  std::vector<planner::StatusReport> reports;
+  status.message = status.error = std::string(requests::kReportTextMax, 'x');
+  std::vector<requests::StatusReport> reports;
   for (const auto& task : world.tasks(web)) reports.push_back({task->id, status});
-  world.ask(planner::report_status, world.node(0), reports, world.now());
+  world.ask(requests::report_status, world.node(0), reports, world.now());
   size_t bytes = 0;
   for (const auto& task : world.tasks(web)) {
     REQUIRE(task->status.state == TaskState::preparing);
@@ -566,7 +566,7 @@ TEST_CASE(
   World world(3);
   const model::ServiceId web = world.start("web", 3);
   const auto remove = [&](bool force) {
-    return world.ask(planner::remove_node, world.node(1), force, world.now());
+    return world.ask(requests::remove_node, world.node(1), force, world.now());
   };
   REQUIRE_FALSE(remove(false));
   REQUIRE(remove(true));

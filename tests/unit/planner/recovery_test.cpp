@@ -1,6 +1,6 @@
 // Tests the rows after forcing a new group with one manager.
 // SPDX-License-Identifier: Apache-2.0
-#include "core/planner/recovery.hpp"
+#include "core/requests/recovery.hpp"
 
 #include <catch2/catch.hpp>
 
@@ -23,7 +23,7 @@ Status begin_anew(World& world, size_t index, uint64_t raft_id) {
   return world.ask([&](store::Draft& draft) -> Status {
     model::Node self = *draft.node(world.node(index));
     self.manager = model::ManagerStatus{raft_id, "10.0.0.9:2377", model::Reachability::unknown};
-    return planner::recover_as_sole_manager(draft, std::move(self));
+    return requests::recover_as_sole_manager(draft, std::move(self));
   });
 }
 
@@ -72,7 +72,7 @@ TEST_CASE("a new group can't be forced without a cluster") {
   model::Node self;
   self.id = model::NodeId{{1, 1}};
   self.manager = model::ManagerStatus{1, "", model::Reachability::unknown};
-  const Status done = planner::recover_as_sole_manager(draft, self);
+  const Status done = requests::recover_as_sole_manager(draft, self);
   REQUIRE_FALSE(done);
   CHECK(done.error().kind == ErrorKind::precondition);
   CHECK(draft.empty());

@@ -21,11 +21,11 @@ struct RotatingWorld : World {
   }
   void rotate(const model::RootRotation& rotation) {
     const auto row = store().cluster();
-    const planner::TrustChange change{.rotation = rotation, .cross_signed_by = "A."};
-    REQUIRE(ask(planner::update_cluster, row->meta.version, row->spec, change));
+    const requests::TrustChange change{.rotation = rotation, .cross_signed_by = "A."};
+    REQUIRE(ask(requests::update_cluster, row->meta.version, row->spec, change));
   }
   void trusts(size_t index, const model::Issuer& issuer) {
-    REQUIRE(ask(planner::node_trusts, node(index), model::NodeTrust{"A.B.", issuer}));
+    REQUIRE(ask(requests::node_trusts, node(index), model::NodeTrust{"A.B.", issuer}));
   }
   bool rotating() const { return store().cluster()->root_rotation.has_value(); }
 };
@@ -50,8 +50,8 @@ TEST_CASE("a trust change prepared before the root changed is a conflict") {
   const store::Row<model::Cluster> seen = world.store().cluster();
   world.trusts(0, kNewIssuer);
   REQUIRE_FALSE(world.rotating());
-  const planner::TrustChange change{.worker_token = "for root A"};
-  const Status late = world.ask(planner::update_cluster, seen->meta.version, seen->spec, change);
+  const requests::TrustChange change{.worker_token = "for root A"};
+  const Status late = world.ask(requests::update_cluster, seen->meta.version, seen->spec, change);
   REQUIRE_FALSE(late);
   CHECK(late.error().message == "update out of sequence");
 }
@@ -59,9 +59,9 @@ TEST_CASE("a trust change prepared before the root changed is a conflict") {
 TEST_CASE("a down node blocks the rotation until it returns or is removed") {
   RotatingWorld world(2);
   world.trusts(0, kNewIssuer);
-  world.ask(planner::node_left, world.node(1));
+  world.ask(requests::node_left, world.node(1));
   CHECK(world.rotating());
-  REQUIRE(world.ask(planner::remove_node, world.node(1), false, model::WallTime{1}));
+  REQUIRE(world.ask(requests::remove_node, world.node(1), false, model::WallTime{1}));
   CHECK_FALSE(world.rotating());
 }
 
@@ -80,7 +80,7 @@ TEST_CASE("a second rotation recounts the nodes") {
 TEST_CASE("a joiner signed by the new root doesn't block the rotation") {
   RotatingWorld world(1);
   world.ask([&](store::Draft& draft) {
-    planner::admit_node(draft, {{9, 9}}, model::NodeRole::worker, model::NodeAvailability::active,
+    requests::admit_node(draft, {{9, 9}}, model::NodeRole::worker, model::NodeAvailability::active,
                         {1}, kNewIssuer);
   });
   world.trusts(0, kNewIssuer);
@@ -90,9 +90,9 @@ TEST_CASE("a joiner signed by the new root doesn't block the rotation") {
 TEST_CASE("a node stays blocked until its last certificate expires") {
   World world(2);
   const model::WallTime late{5'000'000'000'000'000'000};
-  world.ask([&](store::Draft& draft) { return planner::node_renewed(draft, world.node(1), late); });
-  world.ask([&](store::Draft& draft) { return planner::node_renewed(draft, world.node(1), {7}); });
-  REQUIRE(world.ask(planner::remove_node, world.node(1), true, model::WallTime{1}));
+  world.ask([&](store::Draft& draft) { return requests::node_renewed(draft, world.node(1), late); });
+  world.ask([&](store::Draft& draft) { return requests::node_renewed(draft, world.node(1), {7}); });
+  REQUIRE(world.ask(requests::remove_node, world.node(1), true, model::WallTime{1}));
   const auto blocked = world.store().get(model::RemovedNodeId{world.node(1).bits});
   REQUIRE(blocked);
   CHECK(blocked->until == late);
@@ -101,7 +101,7 @@ TEST_CASE("a node stays blocked until its last certificate expires") {
 TEST_CASE("an oversized trust report is refused") {
   World world(1);
   const Status refused = world.ask([&](store::Draft& draft) {
-    return planner::node_trusts(draft, world.node(0), {std::string(100'000, 'x'), kNewIssuer});
+    return requests::node_trusts(draft, world.node(0), {std::string(100'000, 'x'), kNewIssuer});
   });
   REQUIRE_FALSE(refused);
   CHECK(refused.error().kind == ErrorKind::too_large);

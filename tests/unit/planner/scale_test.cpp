@@ -178,7 +178,7 @@ TEST_CASE("a job isn't complete for its dependants while it has slots yet to be 
     world.ask([&](store::Draft& draft) {
       for (const auto& task : world.tasks(job)) {
         if (task->node)
-          planner::report_status(draft, task->node, {{task->id, {TaskState::complete}}},
+          requests::report_status(draft, task->node, {{task->id, {TaskState::complete}}},
                                  world.now());
       }
     });
@@ -256,7 +256,7 @@ TEST_CASE("in a wide outage tasks wait for their nodes, also at a new leader") {
   const model::ServiceId urgent = world.start(spec);
   world.ask([&](store::Draft& draft) {
     for (size_t i = 1; i < 4; ++i)
-      planner::node_silent(draft, world.node(i), world.now(), world.now() + 5min);
+      requests::node_silent(draft, world.node(i), world.now(), world.now() + 5min);
   });
   world.forget_and_replan();
   world.pass(4min);
@@ -278,8 +278,8 @@ TEST_CASE("in a wide outage an update doesn't move a replica away from its volum
   const model::ServiceId db = world.start(spec);
   ++spec.task.force_update;
   REQUIRE(world.ask([&](store::Draft& draft) {
-    planner::node_silent(draft, world.node(1), world.now(), world.now() + 5min);
-    return planner::update_service(draft, db, draft.service(db)->meta.version, spec);
+    requests::node_silent(draft, world.node(1), world.now(), world.now() + 5min);
+    return requests::update_service(draft, db, draft.service(db)->meta.version, spec);
   }));
   const auto unplaced = [&] {
     return std::ranges::count_if(world.tasks(db), [](const auto& task) { return !task->node; });
@@ -304,10 +304,10 @@ TEST_CASE("a removed node gets a row of its own, which expires") {
   const auto has_row = [&](size_t node) {
     return draft.get(model::RemovedNodeId{world.node(node).bits}) != nullptr;
   };
-  REQUIRE(planner::remove_node(draft, world.node(3), true, world.now()));
-  REQUIRE(planner::remove_node(draft, world.node(2), true, world.now()));
+  REQUIRE(requests::remove_node(draft, world.node(3), true, world.now()));
+  REQUIRE(requests::remove_node(draft, world.node(2), true, world.now()));
   CHECK(has_row(3));
-  REQUIRE(planner::remove_node(draft, world.node(1), true, world.now() + 48h));
+  REQUIRE(requests::remove_node(draft, world.node(1), true, world.now() + 48h));
   CHECK_FALSE(has_row(3));
   CHECK(has_row(1));
 }

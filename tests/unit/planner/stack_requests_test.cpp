@@ -1,10 +1,10 @@
 // Tests deploys and rollbacks of whole stacks.
 // SPDX-License-Identifier: Apache-2.0
-#include "core/planner/stack_requests.hpp"
+#include "core/requests/stack_requests.hpp"
 
 #include <catch2/catch.hpp>
 
-#include "core/planner/rollout_requests.hpp"
+#include "core/requests/rollout_requests.hpp"
 #include "core/store/split.hpp"
 #include "core/store/transaction_codec.hpp"
 #include "tests/unit/planner/world.hpp"
@@ -30,13 +30,13 @@ struct StackWorld : test::World {
 
   model::StackChange planned() const {
     model::StackChange change = file;
-    REQUIRE(planner::plan_deploy(store(), change));
+    REQUIRE(requests::plan_deploy(store(), change));
     return change;
   }
   // Returns the error, or "". The change then runs its course.
   std::string apply(const Result<model::StackChange>& change) {
     if (!change) return change.error().message;
-    const Status done = ask(planner::change_stack, *change, ids());
+    const Status done = ask(requests::change_stack, *change, ids());
     for (int step = 0; step < 6; ++step) {
       agents_obey();
       pass(std::chrono::seconds(3));
@@ -45,14 +45,14 @@ struct StackWorld : test::World {
   }
   std::string deploy() { return apply(planned()); }
   std::string roll_back(uint64_t to = 0) {
-    return apply(planner::plan_rollback(store(), "app", to));
+    return apply(requests::plan_rollback(store(), "app", to));
   }
 
   model::Service service(const std::string& name) const { return *stack().services.at(name); }
   model::ServiceSpec stored(const std::string& name) const {
     return *store().spec_of(service(name));
   }
-  planner::Stack stack() const { return planner::read_stack(store(), "app"); }
+  requests::Stack stack() const { return requests::read_stack(store(), "app"); }
   std::string history() const {
     std::string text;
     for (const auto& revision : stack().revisions) {
@@ -125,7 +125,7 @@ TEST_CASE_METHOD(StackWorld, "two services of a stack swap their ports") {
 
 TEST_CASE_METHOD(StackWorld,
                  "an edited secret rolls its service, and lives as long as its revision") {
-  for (size_t edit = 0; edit < planner::kStackRevisionsMax + 3; ++edit) {
+  for (size_t edit = 0; edit < requests::kStackRevisionsMax + 3; ++edit) {
     file.secrets[0].data = std::to_string(edit);
     REQUIRE(deploy() == "");
   }
@@ -187,7 +187,7 @@ TEST_CASE_METHOD(StackWorld,
 TEST_CASE_METHOD(StackWorld, "a network that should become internal is refused, not left open") {
   REQUIRE(deploy() == "");
   file.networks[0].internal = true;
-  CHECK(planner::plan_deploy(store(), file).error().kind == ErrorKind::conflict);
+  CHECK(requests::plan_deploy(store(), file).error().kind == ErrorKind::conflict);
 }
 
 TEST_CASE_METHOD(StackWorld,
@@ -208,7 +208,7 @@ TEST_CASE_METHOD(StackWorld, "a stack isn't changed while it has a canary") {
   next.task.container.image = "db:2";
   const model::Service row = service("app_db");
   REQUIRE(ask([&](store::Draft& draft) {
-    return planner::begin_canary(draft, row.id, row.meta.version, next, 1);
+    return requests::begin_canary(draft, row.id, row.meta.version, next, 1);
   }));
   CHECK_THAT(deploy(), Catch::Contains("app_db has a canary"));
 }
@@ -217,7 +217,7 @@ TEST_CASE_METHOD(StackWorld, "the history goes with the last service") {
   REQUIRE(deploy() == "");
   for (const auto& entry : stack().services) {
     CHECK(history() != "");
-    REQUIRE(ask(planner::remove_service, entry.second->id));
+    REQUIRE(ask(requests::remove_service, entry.second->id));
   }
   CHECK(history() == "");
 }
@@ -232,7 +232,7 @@ TEST_CASE_METHOD(StackWorld,
   planner::Planner leader(ids());
   leader.reset(store());
   store::Draft draft(store());
-  REQUIRE(planner::change_stack(draft, planned(), ids()));
+  REQUIRE(requests::change_stack(draft, planned(), ids()));
   draft.answer({ids().next()}, std::string());
   REQUIRE(leader.run(draft, now()));
   const std::vector<store::Part> parts = store::split(draft, now(), 1);
@@ -240,10 +240,10 @@ TEST_CASE_METHOD(StackWorld,
 
   store::Store follower = store();
   uint64_t index = entries();
-  const uint64_t after = planner::read_stack(draft, "app").fingerprint;
+  const uint64_t after = requests::read_stack(draft, "app").fingerprint;
   for (const store::Part& part : parts) {
     follower.apply(++index, store::decode_transaction(part.bytes).value());
-    const uint64_t seen = planner::read_stack(follower, "app").fingerprint;
+    const uint64_t seen = requests::read_stack(follower, "app").fingerprint;
     if (seen == stack().fingerprint) continue;
     REQUIRE(seen == after);
     CHECK(follower.by_name<model::Secret>("app_key-v2"));
@@ -253,5 +253,5 @@ TEST_CASE_METHOD(StackWorld,
     REQUIRE(leader.run(rest, now()));
     CHECK(!rest.task(tasks(removed).at(0)->id)->wanted());
   }
-  CHECK(planner::read_stack(follower, "app").fingerprint == after);
+  CHECK(requests::read_stack(follower, "app").fingerprint == after);
 }

@@ -1,6 +1,6 @@
 // The users' root comes with the first user and goes with the last, also when requests cross.
 // SPDX-License-Identifier: Apache-2.0
-#include "core/planner/user_requests.hpp"
+#include "core/requests/user_requests.hpp"
 
 #include <catch2/catch.hpp>
 
@@ -16,7 +16,7 @@ struct UserDraft {
   // The error's message, or "".
   std::string add(const std::string& name, const std::string& root, const std::string& key = "") {
     const Status added =
-        planner::add_user(draft, {{name, model::Role::read, name, {1}}, root, key});
+        requests::add_user(draft, {{name, model::Role::read, name, {1}}, root, key});
     return added ? "" : added.error().message;
   }
 
@@ -33,10 +33,10 @@ TEST_CASE("the users' root comes with the first user and goes with the last") {
   CHECK(users.add("ann", "first") == "user ann already exists");
   CHECK(users.add("bob", "second", "other key") == crossed);
   CHECK(users.add("bob", "first") == "");
-  REQUIRE(planner::remove_user(users.draft, "ann"));
-  CHECK(planner::remove_user(users.draft, "ann").error().kind == ErrorKind::not_found);
+  REQUIRE(requests::remove_user(users.draft, "ann"));
+  CHECK(requests::remove_user(users.draft, "ann").error().kind == ErrorKind::not_found);
   CHECK(users.draft.cluster()->user_root_key_pem == "key");
-  REQUIRE(planner::remove_user(users.draft, "bob"));
+  REQUIRE(requests::remove_user(users.draft, "bob"));
   CHECK(users.draft.cluster()->user_root_key_pem == "");
   CHECK(users.add("eve", "first") == crossed);
 }
@@ -47,7 +47,7 @@ TEST_CASE("users need a plain name, and their number is limited") {
        std::vector<std::string>{"", "../x", "a b", "-a", std::string(65, 'a')}) {
     CHECK(users.add(name, "root", "key").starts_with("a user's name has"));
   }
-  for (size_t i = 0; i < planner::kUsersMax; ++i) {
+  for (size_t i = 0; i < requests::kUsersMax; ++i) {
     REQUIRE(users.add("u" + std::to_string(i), "root", "key") == "");
   }
   CHECK(users.add("more", "root") == "a cluster can have 256 users at most");

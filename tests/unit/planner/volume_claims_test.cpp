@@ -22,13 +22,13 @@ struct ClaimsWorld : World {
     return start(wanted);
   }
   void remove(model::ServiceId id) {
-    REQUIRE(ask(planner::remove_service, id));
+    REQUIRE(ask(requests::remove_service, id));
     agents_obey();
   }
   void describe(size_t index, const std::string& hostname) {
     model::NodeDescription description = store().node(node(index))->description;
     description.hostname = hostname;
-    REQUIRE(ask(planner::node_describes, node(index), description));
+    REQUIRE(ask(requests::node_describes, node(index), description));
   }
   static Names claims(const store::View& view) {
     Names all;
@@ -49,7 +49,7 @@ TEST_CASE_METHOD(
     "a node that joins again gets its slot back, and an older one of its name doesn't") {
   const model::ServiceId db = run("db");
   REQUIRE(set_availability(0, model::NodeAvailability::active));
-  REQUIRE(ask(planner::remove_node, node(1), /*force=*/true, now()));
+  REQUIRE(ask(requests::remove_node, node(1), /*force=*/true, now()));
   describe(0, "node2");
   pass(std::chrono::minutes(1));
   join();
@@ -80,10 +80,10 @@ TEST_CASE("the claims of many tasks with many volumes are written in several bat
   }
   const model::ServiceId db = world.create(wanted);
   world.finish();
-  std::vector<planner::StatusReport> reports;
+  std::vector<requests::StatusReport> reports;
   for (const auto& task : world.tasks(db))
     reports.push_back({task->id, {model::TaskState::running}});
-  world.ask(planner::report_status, world.node(0), reports, world.now());
+  world.ask(requests::report_status, world.node(0), reports, world.now());
   const auto claim_count = [&] {
     size_t count = 0;
     world.store().each<model::VolumeClaim>([&](const auto&) { ++count; });

@@ -2,7 +2,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include <catch2/catch.hpp>
 
-#include "core/planner/file_requests.hpp"
+#include "core/requests/file_requests.hpp"
 #include "tests/unit/planner/world.hpp"
 
 namespace skep::test {
@@ -101,7 +101,7 @@ TEST_CASE("a cluster that stores too much refuses growth, but neither shrinking 
   const auto add_config = [&](store::Draft& draft) {
     const model::FileSpec spec{
         "c" + std::to_string(configs.size()), {}, std::string(1'000'000, 'x'), ""};
-    const auto id = planner::create_file<model::Config>(draft, spec, world.ids());
+    const auto id = requests::create_file<model::Config>(draft, spec, world.ids());
     if (id) configs.push_back(*id);
     return id;
   };
@@ -118,7 +118,7 @@ TEST_CASE("a cluster that stores too much refuses growth, but neither shrinking 
   CHECK(world.scale(service, 1));
   CHECK(world.remove(service));
   for (const model::ConfigId id : configs)
-    REQUIRE(world.ask(planner::remove_file<model::Config>, id));
+    REQUIRE(world.ask(requests::remove_file<model::Config>, id));
   CHECK(world.ask(add_config));
 }
 

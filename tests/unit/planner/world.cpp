@@ -18,7 +18,7 @@ World::World(size_t nodes, std::optional<size_t> batch_reads)
     manager.id = model::NodeId{ids_.next()};
     manager.role = manager.spec.role = model::NodeRole::manager;
     nodes_.push_back(manager.id);
-    planner::bootstrap_cluster(draft, cluster, manager, model::NetworkId{ids_.next()});
+    requests::bootstrap_cluster(draft, cluster, manager, model::NetworkId{ids_.next()});
   });
   for (size_t i = 1; i < nodes; ++i) admit();
   for (size_t i = 0; i < nodes; ++i) regain(i);
@@ -27,7 +27,7 @@ World::World(size_t nodes, std::optional<size_t> batch_reads)
 void World::admit() {
   nodes_.push_back(model::NodeId{ids_.next()});
   ask([&](store::Draft& draft) {
-    planner::admit_node(draft, nodes_.back(), model::NodeRole::worker,
+    requests::admit_node(draft, nodes_.back(), model::NodeRole::worker,
                         model::NodeAvailability::active, now_ + std::chrono::hours(24));
   });
 }
@@ -92,17 +92,17 @@ Status World::scale(model::ServiceId service, uint64_t replicas) {
 Status World::set_availability(size_t index, model::NodeAvailability availability) {
   model::Node row = *store_.node(node(index));
   row.spec.availability = availability;
-  return ask(planner::update_node, row.id, row.meta.version, row.spec);
+  return ask(requests::update_node, row.id, row.meta.version, row.spec);
 }
 
 Status World::set_labels(size_t index, const model::Labels& labels) {
   model::Node row = *store_.node(node(index));
   row.spec.labels = labels;
-  return ask(planner::update_node, row.id, row.meta.version, row.spec);
+  return ask(requests::update_node, row.id, row.meta.version, row.spec);
 }
 
 void World::lose(size_t index) {
-  ask([&](store::Draft& draft) { planner::node_silent(draft, node(index), now_); });
+  ask([&](store::Draft& draft) { requests::node_silent(draft, node(index), now_); });
 }
 
 void World::regain(size_t index) {
@@ -116,7 +116,7 @@ void World::regain(size_t index) {
     description.cluster_drivers = draft.node(node(index))->description.cluster_drivers;
     for (const model::ClusterDriver& driver : description.cluster_drivers)
       description.plugins.push_back({"Volume", driver.name});
-    return planner::node_ready(draft, node(index), description, "10.77.0.1");
+    return requests::node_ready(draft, node(index), description, "10.77.0.1");
   });
   SKEP_ASSERT(ready.has_value(), "a node of the world is known");
 }
@@ -126,8 +126,8 @@ void World::report(const model::Task& task, TaskState state) {
 }
 
 void World::report_status(const model::Task& task, const model::TaskStatus& status) {
-  const std::vector<planner::StatusReport> reports = {{task.id, status}};
-  ask(planner::report_status, task.node, reports, now_);
+  const std::vector<requests::StatusReport> reports = {{task.id, status}};
+  ask(requests::report_status, task.node, reports, now_);
 }
 
 void World::agents_obey() {

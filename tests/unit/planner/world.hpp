@@ -8,9 +8,9 @@
 #include <type_traits>
 #include <vector>
 
-#include "core/planner/network_requests.hpp"
 #include "core/planner/planner.hpp"
-#include "core/planner/requests.hpp"
+#include "core/requests/network_requests.hpp"
+#include "core/requests/requests.hpp"
 #include "core/store/store.hpp"
 
 namespace skep::test {
@@ -111,7 +111,7 @@ class World {
   }
 
   Result<model::NetworkId> add_network(const model::NetworkSpec& spec) {
-    return ask([&](store::Draft& draft) { return planner::create_network(draft, spec, ids()); });
+    return ask([&](store::Draft& draft) { return requests::create_network(draft, spec, ids()); });
   }
   Result<model::NetworkId> add_network(const std::string& name, std::string_view subnet = "") {
     return add_network({.name = name, .subnet = cidr(subnet)});
@@ -119,8 +119,8 @@ class World {
   Result<model::ServiceId> add_service(const model::ServiceSpec& spec) { return add_service(spec); }
   Status update(model::ServiceId id, const model::ServiceSpec& spec) { return update(id, spec); }
   Status roll_back(model::ServiceId id) { return roll_back(id); }
-  Status remove(model::NetworkId id) { return ask(planner::remove_network, id); }
-  Status remove(model::ServiceId id) { return ask(planner::remove_service, id); }
+  Status remove(model::NetworkId id) { return ask(requests::remove_network, id); }
+  Status remove(model::ServiceId id) { return ask(requests::remove_service, id); }
   // Changes one row directly.
   template <class Id, class Edit>
   void edit(Id id, Edit change) {

@@ -22,7 +22,7 @@ struct OverlayEndpointWorld : World {
     return {name, open, {name}, model::Ipv4::parse(asked).value_or(model::Ipv4())};
   }
   Status set(size_t index, const std::vector<model::OverlayEndpoint>& overlay_endpoints) {
-    return ask(planner::set_overlay_endpoints, node(index), overlay_endpoints, ids());
+    return ask(requests::set_overlay_endpoints, node(index), overlay_endpoints, ids());
   }
   std::string addresses(size_t index) const {
     std::string text;

@@ -16,7 +16,7 @@
 #include "core/base/result.hpp"
 #include "core/store/draft.hpp"
 
-namespace skep::planner {
+namespace skep::requests {
 
 // A row can't be split across entries. Together with whatever must accompany it, it has to stay
 // well below the raft entry limit (1 MiB).
@@ -109,4 +109,4 @@ void node_left(store::Draft& draft, model::NodeId id);
 void report_status(store::Draft& draft, model::NodeId node,
                    const std::vector<StatusReport>& reports, model::WallTime now);
 
-}  // namespace skep::planner
+}  // namespace skep::requests

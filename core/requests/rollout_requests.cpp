@@ -1,14 +1,14 @@
 // The requests for canaries and rebalancing. Each request is fully validated before any row is
 // written.
 // SPDX-License-Identifier: Apache-2.0
-#include "core/planner/rollout_requests.hpp"
+#include "core/requests/rollout_requests.hpp"
 
 #include <fmt/core.h>
 
-#include "core/planner/requests.hpp"
+#include "core/requests/requests.hpp"
 #include "core/scheduler/spread.hpp"
 
-namespace skep::planner {
+namespace skep::requests {
 namespace {
 
 Result<model::Service> service_to_steer(const store::View& view, model::ServiceId id) {
@@ -94,4 +94,4 @@ Result<size_t> rebalance_service(store::Draft& draft, model::ServiceId id, model
   return moves.size();
 }
 
-}  // namespace skep::planner
+}  // namespace skep::requests

@@ -10,7 +10,10 @@
 #include "core/base/result.hpp"
 #include "core/store/draft.hpp"
 
-namespace skep::planner {
+namespace skep::requests {
+
+// Whether the node's own level limits that of the cluster.
+bool is_or_becomes_manager(const model::Node& node);
 
 // Guards requests whose changes only managers at `level` can read. `what` names the change
 // in errors: precondition (lists the managers that are too old), unavailable (none is too old and
@@ -24,4 +27,4 @@ Status can_manage(const store::View& view, model::FeatureLevel program, std::str
 // "node NAME", for user-facing messages.
 std::string described(const model::Node& node);
 
-}  // namespace skep::planner
+}  // namespace skep::requests

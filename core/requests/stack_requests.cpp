@@ -1,7 +1,7 @@
 // A change is a series of ordinary requests. It is tried on a scratch draft first, because one of
 // them may fail after others have written their rows.
 // SPDX-License-Identifier: Apache-2.0
-#include "core/planner/stack_requests.hpp"
+#include "core/requests/stack_requests.hpp"
 
 #include <fmt/core.h>
 
@@ -9,14 +9,14 @@
 #include <set>
 
 #include "core/allocator/capacity.hpp"
-#include "core/planner/file_requests.hpp"
-#include "core/planner/network_requests.hpp"
-#include "core/planner/requests.hpp"
+#include "core/requests/file_requests.hpp"
+#include "core/requests/network_requests.hpp"
+#include "core/requests/requests.hpp"
 #include "core/rules/networks.hpp"
 #include "core/rules/task_templates.hpp"
 #include "core/store/transaction_codec.hpp"
 
-namespace skep::planner {
+namespace skep::requests {
 namespace {
 
 store::Draft scratch_on(const store::View& view) {
@@ -270,4 +270,4 @@ void forget_empty_stack(store::Draft& draft, const std::string& name) {
     draft.erase(revision->id);
 }
 
-}  // namespace skep::planner
+}  // namespace skep::requests

@@ -12,7 +12,7 @@
 #include "core/rules/validate.hpp"
 #include "core/store/draft.hpp"
 
-namespace skep::planner {
+namespace skep::requests {
 
 // A config's data can nearly fill a raft entry (1 MiB); its labels must fit in the rest.
 inline constexpr size_t kFileRowBytesMax = model::kConfigs.data_bytes_max + 16 * 1024;
@@ -33,4 +33,4 @@ Status update_file(store::Draft& draft, store::IdOf<File> id, uint64_t version,
 template <class File>
 Status remove_file(store::Draft& draft, store::IdOf<File> id);
 
-}  // namespace skep::planner
+}  // namespace skep::requests

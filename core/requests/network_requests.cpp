@@ -1,6 +1,6 @@
 // Network requests. Each is fully validated before any row is written.
 // SPDX-License-Identifier: Apache-2.0
-#include "core/planner/network_requests.hpp"
+#include "core/requests/network_requests.hpp"
 
 #include <fmt/core.h>
 
@@ -8,14 +8,14 @@
 
 #include "core/allocator/networks.hpp"
 #include "core/base/text.hpp"
-#include "core/planner/feature_level.hpp"
-#include "core/planner/requests.hpp"
+#include "core/requests/feature_level.hpp"
+#include "core/requests/requests.hpp"
 #include "core/rules/encryption.hpp"
 #include "core/rules/networks.hpp"
 #include "core/rules/validate.hpp"
 #include "core/store/transaction_codec.hpp"
 
-namespace skep::planner {
+namespace skep::requests {
 namespace {
 
 // A network's row is sent to every node, and written again whenever an address is allocated.
@@ -208,4 +208,4 @@ Status resolve_networks(const store::View& view, model::TaskSpec& task) {
   return {};
 }
 
-}  // namespace skep::planner
+}  // namespace skep::requests

@@ -1,7 +1,7 @@
 // The requests for services, nodes and the cluster. Each request is fully validated before any row
 // is written.
 // SPDX-License-Identifier: Apache-2.0
-#include "core/planner/requests.hpp"
+#include "core/requests/requests.hpp"
 
 #include <fmt/core.h>
 
@@ -15,10 +15,10 @@
 #include "core/identity/renewal.hpp"
 #include "core/identity/rotation.hpp"
 #include "core/model/codec/required_level.hpp"
-#include "core/planner/feature_level.hpp"
-#include "core/planner/network_requests.hpp"
-#include "core/planner/node_claims.hpp"
-#include "core/planner/stack_requests.hpp"
+#include "core/requests/feature_level.hpp"
+#include "core/requests/network_requests.hpp"
+#include "core/requests/node_claims.hpp"
+#include "core/requests/stack_requests.hpp"
 #include "core/rules/allowed_clients.hpp"
 #include "core/rules/local_volumes.hpp"
 #include "core/rules/modes.hpp"
@@ -31,7 +31,7 @@
 #include "core/update/match.hpp"
 #include "core/update/rollback.hpp"
 
-namespace skep::planner {
+namespace skep::requests {
 namespace {
 
 using model::NodeRole;
@@ -572,4 +572,4 @@ void report_status(store::Draft& draft, model::NodeId node,
   }
 }
 
-}  // namespace skep::planner
+}  // namespace skep::requests

@@ -11,7 +11,7 @@
 #include "core/base/result.hpp"
 #include "core/store/draft.hpp"
 
-namespace skep::planner {
+namespace skep::requests {
 
 enum class NetworkRole : uint8_t { overlay, ingress };
 
@@ -44,4 +44,4 @@ Status set_overlay_endpoints(store::Draft& draft, model::NodeId id, std::vector<
 // prefix, a network given twice).
 Status resolve_networks(const store::View& view, model::TaskSpec& task);
 
-}  // namespace skep::planner
+}  // namespace skep::requests

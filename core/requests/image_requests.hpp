@@ -14,7 +14,7 @@
 #include "core/model/objects.hpp"
 #include "core/store/draft.hpp"
 
-namespace skep::planner {
+namespace skep::requests {
 
 inline constexpr size_t kStoredImagesMax = 256;  // the entries are part of the cluster's row
 
@@ -38,4 +38,4 @@ enum class ImageUse : uint8_t {
 // (names a service).
 Status remove_stored_image(store::Draft& draft, const std::string& reference, ImageUse spared);
 
-}  // namespace skep::planner
+}  // namespace skep::requests

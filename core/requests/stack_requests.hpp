@@ -21,7 +21,7 @@
 #include "core/base/result.hpp"
 #include "core/store/draft.hpp"
 
-namespace skep::planner {
+namespace skep::requests {
 
 inline constexpr size_t kStackRevisionsMax = 10;
 inline constexpr size_t kStackObjectsMax = 1024;  // networks, configs and secrets of one deploy
@@ -64,4 +64,4 @@ Status change_stack(store::Draft& draft, const model::StackChange& change, model
 // Erases the revisions of a stack that has no service left.
 void forget_empty_stack(store::Draft& draft, const std::string& name);
 
-}  // namespace skep::planner
+}  // namespace skep::requests

@@ -1,6 +1,6 @@
 // Adds and removes users of the API. Their list is part of the cluster's row.
 // SPDX-License-Identifier: Apache-2.0
-#include "core/planner/user_requests.hpp"
+#include "core/requests/user_requests.hpp"
 
 #include <fmt/core.h>
 
@@ -8,7 +8,7 @@
 
 #include "core/rules/roles.hpp"
 
-namespace skep::planner {
+namespace skep::requests {
 
 Status add_user(store::Draft& draft, const NewUser& added) {
   if (!draft.cluster()) return fail(ErrorKind::not_found, "there is no cluster");
@@ -49,4 +49,4 @@ Status remove_user(store::Draft& draft, const std::string& name) {
   return {};
 }
 
-}  // namespace skep::planner
+}  // namespace skep::requests

@@ -10,10 +10,10 @@
 
 #include "core/store/draft.hpp"
 
-namespace skep::planner {
+namespace skep::requests {
 
 // `survivor.manager` gives the raft id; no id at or below it is assigned again. Unblocks the
 // survivor's certificate. Errors: precondition if there is no cluster.
 Status recover_as_sole_manager(store::Draft& draft, model::Node survivor);
 
-}  // namespace skep::planner
+}  // namespace skep::requests

@@ -11,7 +11,7 @@
 #include "core/base/result.hpp"
 #include "core/store/draft.hpp"
 
-namespace skep::planner {
+namespace skep::requests {
 
 // Returns the volume's id. Creating a volume again with the same spec changes nothing. Errors:
 // invalid; not_found, also for the driver; conflict for a name, a version or a volume in use.
@@ -27,4 +27,4 @@ void report_volume(store::Draft& draft, model::NodeId node, const model::VolumeR
 // Errors: invalid, conflict.
 Status claim_volume(store::Draft& draft, model::VolumeClaim claim);
 
-}  // namespace skep::planner
+}  // namespace skep::requests

@@ -1,7 +1,7 @@
 // Creates, updates and removes configs and secrets. Each request is fully validated before the row
 // is written. The messages are Docker's.
 // SPDX-License-Identifier: Apache-2.0
-#include "core/planner/file_requests.hpp"
+#include "core/requests/file_requests.hpp"
 
 #include <fmt/core.h>
 
@@ -12,7 +12,7 @@
 #include "core/rules/modes.hpp"
 #include "core/store/transaction_codec.hpp"
 
-namespace skep::planner {
+namespace skep::requests {
 namespace {
 
 constexpr size_t kUsersNamedMax = 10;
@@ -125,4 +125,4 @@ Status remove_file(store::Draft& draft, store::IdOf<File> id) {
   template Status remove_file<model::Type>(store::Draft&, store::IdOf<model::Type>);
 SKEP_FILE_KINDS(SKEP_FILE_REQUESTS)
 
-}  // namespace skep::planner
+}  // namespace skep::requests

@@ -1,6 +1,6 @@
 // Adds and removes stored images. Their list is part of the cluster's row.
 // SPDX-License-Identifier: Apache-2.0
-#include "core/planner/image_requests.hpp"
+#include "core/requests/image_requests.hpp"
 
 #include <fmt/core.h>
 
@@ -10,7 +10,7 @@
 
 #include "core/rules/image_reference.hpp"
 
-namespace skep::planner {
+namespace skep::requests {
 namespace {
 
 // Maps each stored image that is in use, as its spec writes it, to the name of one such service.
@@ -135,4 +135,4 @@ Status remove_stored_image(store::Draft& draft, const std::string& reference, Im
   return {};
 }
 
-}  // namespace skep::planner
+}  // namespace skep::requests

@@ -1,10 +1,10 @@
 // Rewrites the nodes' rows so that one surviving manager is the only manager.
 // SPDX-License-Identifier: Apache-2.0
-#include "core/planner/recovery.hpp"
+#include "core/requests/recovery.hpp"
 
 #include <algorithm>
 
-namespace skep::planner {
+namespace skep::requests {
 
 using model::NodeRole;
 
@@ -41,4 +41,4 @@ Status recover_as_sole_manager(store::Draft& draft, model::Node survivor) {
   return {};
 }
 
-}  // namespace skep::planner
+}  // namespace skep::requests

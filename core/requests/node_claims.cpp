@@ -1,7 +1,7 @@
 // Checks the names that a node claims for itself. Every check is a lookup by tag or id, because a
 // hostile node may repeat its claims at will.
 // SPDX-License-Identifier: Apache-2.0
-#include "core/planner/node_claims.hpp"
+#include "core/requests/node_claims.hpp"
 
 #include <algorithm>
 
@@ -9,7 +9,7 @@
 #include "core/rules/validate.hpp"
 #include "core/store/tags.hpp"
 
-namespace skep::planner {
+namespace skep::requests {
 namespace {
 
 constexpr const char* kHostnameLabel = "skep.hostname";
@@ -222,4 +222,4 @@ void pass_on_hostname(store::Draft& draft, const model::Node& removed) {
   }
 }
 
-}  // namespace skep::planner
+}  // namespace skep::requests

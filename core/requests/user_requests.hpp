@@ -12,7 +12,7 @@
 #include "core/model/objects.hpp"
 #include "core/store/draft.hpp"
 
-namespace skep::planner {
+namespace skep::requests {
 
 inline constexpr size_t kUsersMax = 256;  // the users are part of the cluster's row
 
@@ -29,4 +29,4 @@ Status add_user(store::Draft& draft, const NewUser& added);
 // Errors: not_found.
 Status remove_user(store::Draft& draft, const std::string& name);
 
-}  // namespace skep::planner
+}  // namespace skep::requests

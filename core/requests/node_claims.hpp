@@ -13,7 +13,7 @@
 #include "core/base/result.hpp"
 #include "core/store/draft.hpp"
 
-namespace skep::planner {
+namespace skep::requests {
 
 // Sets the node's description to the acceptable part of `claimed`, and if the node is ready, its
 // status message too. Requires: `node` has its present address, and the description that was last
@@ -34,4 +34,4 @@ store::Row<model::Node> replaced_by_restore(const store::View& view, const model
 // exactly one has. The others that ask for the name get the present reason in their status message.
 void pass_on_hostname(store::Draft& draft, const model::Node& removed);
 
-}  // namespace skep::planner
+}  // namespace skep::requests

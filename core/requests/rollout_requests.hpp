@@ -7,7 +7,7 @@
 #include "core/base/result.hpp"
 #include "core/store/draft.hpp"
 
-namespace skep::planner {
+namespace skep::requests {
 
 // As update_service(), but the update stops after `slots` slots. Errors: also invalid,
 // precondition.
@@ -20,4 +20,4 @@ Status promote_canary(store::Draft& draft, model::ServiceId id);
 // Errors: not_found, invalid, precondition.
 Result<size_t> rebalance_service(store::Draft& draft, model::ServiceId id, model::WallTime now);
 
-}  // namespace skep::planner
+}  // namespace skep::requests

@@ -1,7 +1,7 @@
 // The requests for cluster volumes. Each request edits a copy of the row, which is stored only if
 // the request succeeds.
 // SPDX-License-Identifier: Apache-2.0
-#include "core/planner/volume_requests.hpp"
+#include "core/requests/volume_requests.hpp"
 
 #include <fmt/core.h>
 
@@ -13,7 +13,7 @@
 #include "core/store/volumes.hpp"
 #include "core/templates/template.hpp"
 
-namespace skep::planner {
+namespace skep::requests {
 namespace {
 
 using model::AttachmentState;
@@ -270,4 +270,4 @@ Status claim_volume(store::Draft& draft, model::VolumeClaim claim) {
   return {};
 }
 
-}  // namespace skep::planner
+}  // namespace skep::requests

@@ -8,12 +8,12 @@
 
 #include "core/base/text.hpp"
 #include "core/model/limits.hpp"
-#include "core/planner/stack_requests.hpp"
+#include "core/requests/stack_requests.hpp"
 #include "core/rules/files.hpp"
 #include "core/rules/networks.hpp"
 #include "core/store/transaction_codec.hpp"
 
-namespace skep::planner {
+namespace skep::requests {
 namespace {
 
 constexpr size_t kStackNameLengthMax = 61;  // a service's name, STACK_x, has at most 63
@@ -228,4 +228,4 @@ Result<model::StackChange> plan_rollback(const store::View& view, const std::str
   return change;
 }
 
-}  // namespace skep::planner
+}  // namespace skep::requests
