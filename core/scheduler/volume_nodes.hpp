@@ -2,7 +2,7 @@
 //
 // The scheduler tries the volume node first. This file says where that is, how long a task waits if
 // the volume node refuses it, and what the operator reads meanwhile. It writes no claims:
-// core/planner/volume_claims.cpp does. Pure; any thread.
+// core/planner/volumes/claims.cpp does. Pure; any thread.
 //
 // The rules: docs/semantics.md#local-volumes
 // SPDX-License-Identifier: Apache-2.0

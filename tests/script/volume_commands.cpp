@@ -4,7 +4,7 @@
 
 #include <set>
 
-#include "core/planner/volume_leases.hpp"
+#include "core/planner/volumes/leases.hpp"
 #include "core/requests/volume_requests.hpp"
 #include "core/rules/volume_steps.hpp"
 #include "core/store/volumes.hpp"

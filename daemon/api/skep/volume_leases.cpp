@@ -1,4 +1,4 @@
-// skep's own endpoints for volume leases (core/planner/volume_leases.hpp), below /skep/v1.
+// skep's own endpoints for volume leases (core/planner/volumes/leases.hpp), below /skep/v1.
 //
 //   POST   /volume-leases?volume=&volume=&node=&purpose=&stop=&write=     {"ID"}
 //   POST   /volume-leases/ID/keep         hijacked: input renews the lease, and EOF ends it
@@ -14,7 +14,7 @@
 // Nodes are named by their ids. With `lost` in place of `from`, the volume moves from its volume
 // node that is down or removed. The value of `lost` is that node's host name, or empty for any.
 // SPDX-License-Identifier: Apache-2.0
-#include "core/planner/volume_leases.hpp"
+#include "core/planner/volumes/leases.hpp"
 
 #include <nlohmann/json.hpp>
 #include <set>

@@ -6,7 +6,7 @@
 
 #include <algorithm>
 
-#include "core/planner/volume_leases.hpp"
+#include "core/planner/volumes/leases.hpp"
 #include "core/requests/feature_level.hpp"
 #include "core/requests/file_requests.hpp"
 #include "core/requests/network_requests.hpp"

@@ -1,7 +1,7 @@
 // The planner module for volume leases, and the requests that take and end one. Leases are few and
 // short, so every query walks all of them.
 // SPDX-License-Identifier: Apache-2.0
-#include "core/planner/volume_leases.hpp"
+#include "core/planner/volumes/leases.hpp"
 
 #include <utility>
 
