@@ -51,6 +51,7 @@ LAYERS = [
      "names and answers do no I/O"),
     (r"daemon/(?!dns/|api/skep/net_trace\.cpp)", r"daemon/dns/(?!(resolver|records)\.hpp)",
      "skepd uses the resolver through resolver.hpp"),
+    (r"daemon/pki/", r"daemon/(?!pki/|base/)", "certificates know nothing of connections"),
     (r"daemon/ports/", rf"core/(?!{LAYER_0})|daemon/(?!ports/|base/)", "reservations get their data only from the agent"),
     (r"daemon/agent/(?!agent\.|tasks/)", r"daemon/agent/(agent\.|tasks/|node_resources\.)",
      "the agent and its task controllers use the rest of the module, not the reverse"),

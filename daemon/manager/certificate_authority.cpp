@@ -64,10 +64,10 @@ Result<std::string> CertificateAuthority::sign(std::string_view csr, model::Node
   const store::Row<model::Cluster> cluster = queue_.store().cluster();
   if (!cluster) return fail(ErrorKind::unavailable, "the cluster does not exist yet");
   const identity::SigningRoot signer = identity::signing_root(*cluster);
-  const transport::KeyAndCertificate root{signer.key_pem, signer.certificate_pem};
-  const transport::CertificateOrder order{node, cluster->id, role, cluster->spec.node_cert_expiry};
+  const pki::KeyAndCertificate root{signer.key_pem, signer.certificate_pem};
+  const pki::CertificateOrder order{node, cluster->id, role, cluster->spec.node_cert_expiry};
   SKEP_TRY_ASSIGN(std::string certificate,
-                  transport::sign_request(root, csr, order, queue_.date()));
+                  pki::sign_request(root, csr, order, queue_.date()));
   return certificate + signer.chain_pem;
 }
 
@@ -104,9 +104,9 @@ asio::awaitable<Result<std::string>> CertificateAuthority::issue_certificate(
   }
   const model::NodeId node{ids_.next()};
   SKEP_CO_TRY_ASSIGN(std::string certificate, sign(request.csr_pem(), node, *role));
-  SKEP_CO_TRY_ASSIGN(const transport::PeerIdentity fresh, transport::identity_of(certificate));
+  SKEP_CO_TRY_ASSIGN(const pki::PeerIdentity fresh, pki::identity_of(certificate));
   SKEP_CO_TRY_ASSIGN(const model::Issuer issuer,
-                     transport::issuer_info(identity::wanted_root(*cluster)));
+                     pki::issuer_info(identity::wanted_root(*cluster)));
   AdmitNode admit{
       node,   *role,           availability_of(request.availability()), fresh.expires_at,
       issuer, fresh.key_digest};
@@ -141,7 +141,7 @@ asio::awaitable<Result<std::string>> CertificateAuthority::certificate_status(tr
 asio::awaitable<Result<std::string>> CertificateAuthority::renew_certificate(
     transport::Caller caller, std::string payload) {
   SKEP_CO_TRY_ASSIGN(auto request, parse_request<rpc::RenewCertificateRequest>(payload));
-  transport::PeerIdentity& shown = *caller.identity;
+  pki::PeerIdentity& shown = *caller.identity;
   if (request.has_relayed()) {
     if (!shown.is_authority) co_return fail(ErrorKind::denied, "only a manager relays a renewal");
     SKEP_CO_TRY_ASSIGN(shown.node,
@@ -207,7 +207,7 @@ asio::awaitable<Result<std::string>> CertificateAuthority::renew_here(transport:
   SKEP_CO_TRY_ASSIGN(const model::Node node, row_to_renew(queue_.store(), caller, in_session));
   SKEP_CO_TRY(limits_.admit(node.id, NodeLimits::Call::renewal));
   SKEP_CO_TRY_ASSIGN(std::string certificate, sign(csr, node.id, node.role));
-  SKEP_CO_TRY_ASSIGN(const transport::PeerIdentity fresh, transport::identity_of(certificate));
+  SKEP_CO_TRY_ASSIGN(const pki::PeerIdentity fresh, pki::identity_of(certificate));
   const Alive alive = alive_;
   // If the node is removed later, it stays blocked until this certificate expires.
   Queue::Request note = [this, caller, in_session, fresh](store::Draft& draft) -> Status {

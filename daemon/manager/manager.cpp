@@ -164,7 +164,7 @@ Result<OpenLog> Manager::open_log(const ManagerOptions& options) {
     return fail(ErrorKind::internal, "this node is a manager but " + options.log_path +
                                          " holds no log; was the data directory emptied?");
   }
-  const transport::PeerIdentity& self = options.credentials.identity;
+  const pki::PeerIdentity& self = options.credentials.identity;
   if (loaded->identity.cluster != self.cluster || loaded->identity.node != self.node) {
     return fail(ErrorKind::internal, options.log_path + " is the log of node " +
                                          loaded->identity.node.str() + ", not of this one");
@@ -219,7 +219,7 @@ Manager::Manager(asio::io_context& loop, ManagerOptions options, EventSink event
     return queue_->store().get(model::RemovedNodeId{node.bits}) != nullptr;
   };
   // A certificate from the future is accepted: one of two clocks was wrong, and its node renews it.
-  server.has_expired = [this](const transport::PeerIdentity& shown) {
+  server.has_expired = [this](const pki::PeerIdentity& shown) {
     const store::Row<model::Node> node = queue_->store().node(shown.node);
     return !shown.is_authority &&
            (shown.expires_at < queue_->date() ||
@@ -345,7 +345,7 @@ bool Manager::alone() const {
   return group.voters.size() == 1 && group.is_voter(member()) && !group.is_joint();
 }
 
-Status Manager::set_credentials(transport::NodeCredentials credentials) {
+Status Manager::set_credentials(pki::NodeCredentials credentials) {
   const bool same_roots = credentials.root_pem == shown_.root_pem;
   options_.credentials = std::move(credentials);
   return same_roots && shown_.identity.is_authority ? Status() : choose_credentials();
@@ -362,9 +362,9 @@ void Manager::note_root() {
 // A store that is catching up has no root, or one that is no longer trusted. The other managers
 // accept the node's certificate meanwhile, since their rows name this node.
 Status Manager::choose_credentials() {
-  transport::NodeCredentials chosen = options_.credentials;
+  pki::NodeCredentials chosen = options_.credentials;
   if (const store::Row<model::Cluster> cluster = queue_->store().cluster()) {
-    Result<transport::NodeCredentials> made = authority_credentials(*cluster, chosen);
+    Result<pki::NodeCredentials> made = authority_credentials(*cluster, chosen);
     if (!made && made.error().kind != ErrorKind::invalid) return fail(made.error());
     if (made) chosen = std::move(*made);
   }

@@ -45,7 +45,7 @@ class Tunnels;
 
 struct ManagerOptions {
   std::string log_path;  // raft.db
-  transport::NodeCredentials credentials;
+  pki::NodeCredentials credentials;
   std::string listen_address;     // host:port
   std::string advertise_address;  // host:port, as other nodes reach it
   std::string own_address;        // host:port, as this node's own agent reaches it
@@ -132,10 +132,10 @@ class Manager {
   // Transfers leadership to the best candidate. Does nothing on a non-leader.
   void hand_over() { queue_->member().transfer(raft::RaftId{}); }
   // Takes the node's new certificate or roots. See RpcServer::set_credentials.
-  Status set_credentials(transport::NodeCredentials credentials);
+  Status set_credentials(pki::NodeCredentials credentials);
   // The credentials that this manager presents to peers: its authority certificate, or the node's
   // until it has the root key.
-  const transport::NodeCredentials& credentials() const { return shown_; }
+  const pki::NodeCredentials& credentials() const { return shown_; }
   // Sets the key required at the next start. Durable on return. Does nothing if it is unchanged.
   asio::awaitable<Status> set_unlock_key(std::optional<storage::UnlockKey> key);
   // Whether the node has an established session.
@@ -157,7 +157,7 @@ class Manager {
   void on_leading();
 
   ManagerOptions options_;
-  transport::NodeCredentials shown_ = options_.credentials;
+  pki::NodeCredentials shown_ = options_.credentials;
   std::string signing_root_;  // the store's root when shown_ was chosen
   EventSink events_;
   base::RandomIds ids_;

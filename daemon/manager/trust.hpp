@@ -13,14 +13,14 @@
 #include "core/model/objects.hpp"
 #include "core/requests/requests.hpp"
 #include "daemon/manager/control.hpp"
-#include "daemon/transport/pki.hpp"
+#include "daemon/pki/pki.hpp"
 
 namespace skep::manager {
 
 // Makes a key and an authority certificate (pki.hpp) for this node. The result trusts the same
 // roots as `node`. Errors: invalid if the cluster's root is not among them.
-Result<transport::NodeCredentials> authority_credentials(const model::Cluster& cluster,
-                                                         const transport::NodeCredentials& node);
+Result<pki::NodeCredentials> authority_credentials(const model::Cluster& cluster,
+                                                         const pki::NodeCredentials& node);
 
 // Changing spec.force_rotate or supplying a root requests a new root. Errors (invalid): the
 // supplied root is invalid or has no key.

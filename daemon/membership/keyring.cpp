@@ -16,7 +16,7 @@ namespace skep::membership {
 namespace {
 
 void each_pki_file(const std::string& folder, void (*act)(const std::string& path)) {
-  for (const char* name : {transport::kNodeFile, transport::kRootFile}) act(folder + "/" + name);
+  for (const char* name : {pki::kNodeFile, pki::kRootFile}) act(folder + "/" + name);
 }
 
 tl::unexpected<Error> wrong_key() {
@@ -32,9 +32,9 @@ void Keyring::add_key(const LockKey& key) {
 Result<std::optional<StoredCredentials>> Keyring::load_credentials() const {
   each_pki_file(pki_dir_, restore_from_spare);
   std::optional<StoredCredentials> stored;
-  SKEP_TRY_ASSIGN(stored, transport::load_sealed_credentials(pki_dir_));
+  SKEP_TRY_ASSIGN(stored, pki::load_sealed_credentials(pki_dir_));
   if (!stored) {
-    SKEP_TRY_ASSIGN(stored, transport::load_credentials(pki_dir_));
+    SKEP_TRY_ASSIGN(stored, pki::load_credentials(pki_dir_));
   }
   if (!stored) return stored;
   each_pki_file(pki_dir_, update_spare);
@@ -43,7 +43,7 @@ Result<std::optional<StoredCredentials>> Keyring::load_credentials() const {
   return stored;
 }
 
-Status Keyring::save_credentials(const transport::NodeCredentials& credentials) const {
+Status Keyring::save_credentials(const pki::NodeCredentials& credentials) const {
   const bool plain = credentials.identity.role == model::NodeRole::worker ||
                      std::count(keys_.begin(), keys_.end(), std::nullopt) != 0;
   std::vector<std::string> sealed;
@@ -53,16 +53,16 @@ Status Keyring::save_credentials(const transport::NodeCredentials& credentials) 
     sealed.push_back(std::move(wrapped));
   }
   each_pki_file(pki_dir_, remove_spare);  // a crash must not leave a plain key beside a sealed one
-  const Status saved = transport::save_credentials(pki_dir_, credentials, sealed);
+  const Status saved = pki::save_credentials(pki_dir_, credentials, sealed);
   each_pki_file(pki_dir_, update_spare);
   return saved ? storage::machine_files()->remove(outside_path_) : saved;
 }
 
-Result<transport::NodeCredentials> Keyring::reissue_credentials(const LockKey& key) const {
+Result<pki::NodeCredentials> Keyring::reissue_credentials(const LockKey& key) const {
   const std::string log_path = storage::folder_of(log_key_path_) + "/raft.db";
   SKEP_TRY_ASSIGN(const auto log, storage::open_sqlite_log_store(log_path));
   if (key) SKEP_TRY(log->unlock(*key));
-  SKEP_TRY_ASSIGN(transport::NodeCredentials fresh,
+  SKEP_TRY_ASSIGN(pki::NodeCredentials fresh,
                   manager::credentials_from_log(*log, base::wall_now()));
   Keyring with_key = *this;
   with_key.set_key(key);
@@ -77,7 +77,7 @@ void Keyring::remove_credentials() const {
   if (marked) marked = files->sync_folder(storage::folder_of(outside_path_));
   if (!marked) base::log_error("node", marked.error().message);
   each_pki_file(pki_dir_, remove_spare);
-  const Status removed = transport::remove_credentials(pki_dir_);
+  const Status removed = pki::remove_credentials(pki_dir_);
   if (!removed) base::log_error("node", "forgetting the certificate: " + removed.error().message);
 }
 
@@ -89,7 +89,7 @@ bool Keyring::log_is_locked() const {
 }
 
 // Tries the key on both files before starting anything.
-Result<transport::NodeCredentials> Keyring::unseal(const StoredCredentials& stored,
+Result<pki::NodeCredentials> Keyring::unseal(const StoredCredentials& stored,
                                                    const storage::UnlockKey& key) const {
   const std::unique_ptr<storage::FileSystem> files = storage::machine_files();
   auto keys = storage::KeyFile::open(*files, log_key_path_);
@@ -98,13 +98,13 @@ Result<transport::NodeCredentials> Keyring::unseal(const StoredCredentials& stor
     if (!opened && opened.error().kind == ErrorKind::denied) return wrong_key();
     SKEP_TRY(opened);
   }
-  if (const auto* plain = std::get_if<transport::NodeCredentials>(&stored)) return *plain;
-  const auto& sealed = std::get<transport::SealedCredentials>(stored);
+  if (const auto* plain = std::get_if<pki::NodeCredentials>(&stored)) return *plain;
+  const auto& sealed = std::get<pki::SealedCredentials>(stored);
   if (sealed.sealed_keys.empty()) return reissue_credentials(key);
   for (const std::string& wrapped : sealed.sealed_keys) {
     Result<std::string> key_pem = storage::unwrap(key, wrapped);
     if (!key_pem) continue;
-    return transport::check_credentials(sealed.root_pem, sealed.certificate_pem,
+    return pki::check_credentials(sealed.root_pem, sealed.certificate_pem,
                                         std::move(*key_pem));
   }
   return wrong_key();

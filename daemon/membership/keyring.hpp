@@ -43,10 +43,10 @@ class Keyring {
   // Returns nullopt if the node has no stored credentials.
   Result<std::optional<StoredCredentials>> load_credentials() const;
   // Seals a manager's TLS key so that each of keys() opens it. A worker's is never sealed.
-  Status save_credentials(const transport::NodeCredentials& credentials) const;
+  Status save_credentials(const pki::NodeCredentials& credentials) const;
   // Replaces a manager's lost credentials with new ones from its raft log, which `key` opens and
   // which must not be in use. Errors: those of manager::credentials_from_log(), and the disk's.
-  Result<transport::NodeCredentials> reissue_credentials(const LockKey& key) const;
+  Result<pki::NodeCredentials> reissue_credentials(const LockKey& key) const;
   // Logs a failure.
   void remove_credentials() const;
 
@@ -56,7 +56,7 @@ class Keyring {
   // Decrypts the stored credentials. Empty sealed credentials mean that they were lost; only then
   // are new ones issued and saved. Errors: invalid, unless `key` opens both the raft log and the
   // TLS key.
-  Result<transport::NodeCredentials> unseal(const StoredCredentials& stored,
+  Result<pki::NodeCredentials> unseal(const StoredCredentials& stored,
                                             const storage::UnlockKey& key) const;
 
  private:

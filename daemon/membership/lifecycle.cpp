@@ -17,9 +17,9 @@
 #include "daemon/base/random_ids.hpp"
 #include "daemon/manager/control.hpp"
 #include "daemon/membership/advertise.hpp"
+#include "daemon/pki/pki.hpp"
 #include "daemon/transport/address.hpp"
 #include "daemon/transport/join.hpp"
-#include "daemon/transport/pki.hpp"
 
 namespace skep::membership {
 namespace {
@@ -42,9 +42,9 @@ Result<std::optional<StoredCredentials>> stored_credentials(const Keyring& keyri
   const bool was_member = !loaded || std::filesystem::exists(book.path()) || manager.has_log() ||
                           !agent.reports().empty();
   if (!was_member || std::filesystem::exists(keyring.outside_path())) return std::nullopt;
-  if (keyring.log_is_locked()) return StoredCredentials(transport::SealedCredentials());
+  if (keyring.log_is_locked()) return StoredCredentials(pki::SealedCredentials());
   if (keyring.has_log_key()) {
-    Result<transport::NodeCredentials> fresh = keyring.reissue_credentials(std::nullopt);
+    Result<pki::NodeCredentials> fresh = keyring.reissue_credentials(std::nullopt);
     if (fresh) return StoredCredentials(std::move(*fresh));
     const Error why = fresh.error().within("replacing this manager's lost certificate");
     if (why.kind != ErrorKind::internal && why.kind != ErrorKind::precondition) return fail(why);
@@ -94,7 +94,7 @@ struct NewCluster {
   model::Cluster cluster;  // without an unlock key
   model::Node node;        // its first manager, without a description
   model::NetworkId ingress;
-  transport::NodeCredentials credentials;  // of `node`
+  pki::NodeCredentials credentials;  // of `node`
 };
 
 // Generates the initial state for `swarm init`: ids, the root CA, join tokens and the first rows.
@@ -105,15 +105,15 @@ Result<NewCluster> make_cluster(manager::InitRequest request,
                                 const std::string& advertise_address) {
   base::RandomIds ids;
   const model::WallTime now = base::wall_now();
-  SKEP_TRY_ASSIGN(const transport::KeyAndCertificate root, transport::make_root());
-  const transport::CertificateOrder order{model::NodeId{ids.next()}, model::ClusterId{ids.next()},
+  SKEP_TRY_ASSIGN(const pki::KeyAndCertificate root, pki::make_root());
+  const pki::CertificateOrder order{model::NodeId{ids.next()}, model::ClusterId{ids.next()},
                                           model::NodeRole::manager, request.spec.node_cert_expiry};
-  SKEP_TRY_ASSIGN(transport::NodeCredentials credentials,
-                  transport::make_credentials(root, order, now));
+  SKEP_TRY_ASSIGN(pki::NodeCredentials credentials,
+                  pki::make_credentials(root, order, now));
   SKEP_TRY_ASSIGN(const identity::Digest digest,
-                  transport::certificate_digest(root.certificate_pem));
-  SKEP_TRY_ASSIGN(const identity::Secret worker, transport::random_secret());
-  SKEP_TRY_ASSIGN(const identity::Secret manager, transport::random_secret());
+                  pki::certificate_digest(root.certificate_pem));
+  SKEP_TRY_ASSIGN(const identity::Secret worker, pki::random_secret());
+  SKEP_TRY_ASSIGN(const identity::Secret manager, pki::random_secret());
 
   model::Cluster cluster;
   cluster.id = order.cluster;
@@ -158,7 +158,7 @@ asio::awaitable<Status> Lifecycle::load() {
     host_.agent().assign_nothing();
     co_return Status{};
   }
-  auto* plain = std::get_if<transport::NodeCredentials>(&*stored);
+  auto* plain = std::get_if<pki::NodeCredentials>(&*stored);
   if (plain && plain->identity.role == model::NodeRole::worker) {
     // Leftovers from a crash right after demotion. They may be encrypted with the managers' key.
     if (manager_.has_log() || keyring_.has_log_key()) manager_.remove_log();
@@ -172,7 +172,7 @@ asio::awaitable<Status> Lifecycle::load() {
   co_return Status{};
 }
 
-asio::awaitable<Status> Lifecycle::resume(transport::NodeCredentials credentials) {
+asio::awaitable<Status> Lifecycle::resume(pki::NodeCredentials credentials) {
   SKEP_CO_TRY_ASSIGN(MembershipFile addresses, stored_addresses(addresses_));
   addresses_.set(std::move(addresses));
   addresses_.follow();
@@ -312,7 +312,7 @@ asio::awaitable<bool> Lifecycle::find_managers(std::vector<std::string> remotes)
   co_return found.has_value();
 }
 
-Status Lifecycle::persist(const transport::NodeCredentials& credentials) {
+Status Lifecycle::persist(const pki::NodeCredentials& credentials) {
   SKEP_TRY(addresses_.save());
   addresses_.note();
   return keyring_.save_credentials(credentials);

@@ -29,7 +29,7 @@ class Lifecycle {
   asio::awaitable<Status> load();
   // Resumes a stored membership: starts the Manager, if any, then the session. After an error the
   // state is unchanged, but a Manager may be running.
-  asio::awaitable<Status> resume(transport::NodeCredentials credentials);
+  asio::awaitable<Status> resume(pki::NodeCredentials credentials);
 
   // See manager::Control. init() ignores force_new_cluster, which Recovery implements.
   asio::awaitable<Result<model::NodeId>> init(manager::InitRequest request);
@@ -40,7 +40,7 @@ class Lifecycle {
   // Requires: State::may_enter() succeeded.
   asio::awaitable<Result<model::NodeId>> bootstrap(asio::awaitable<Result<model::NodeId>> steps);
   // Makes the membership durable. The certificate is written last: it is the commit point.
-  Status persist(const transport::NodeCredentials& credentials);
+  Status persist(const pki::NodeCredentials& credentials);
   // Ends the membership in memory: closes the session and the Manager.
   void close();
   // Ends the membership on disk, the certificate first. Logs failures.

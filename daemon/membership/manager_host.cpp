@@ -89,7 +89,7 @@ asio::awaitable<Status> ManagerHost::fresh() {
 }
 
 manager::ManagerOptions ManagerHost::manager_options(
-    const transport::NodeCredentials& credentials) {
+    const pki::NodeCredentials& credentials) {
   manager::ManagerOptions options;
   options.log_path = log_path();
   options.credentials = credentials;
@@ -104,7 +104,7 @@ manager::ManagerOptions ManagerHost::manager_options(
   return options;
 }
 
-Status ManagerHost::start(const transport::NodeCredentials& credentials,
+Status ManagerHost::start(const pki::NodeCredentials& credentials,
                           manager::Queue::Request founding) {
   manager::ManagerOptions options = manager_options(credentials);
   if (founding) SKEP_TRY(manager::Manager::create_group(options));
@@ -144,7 +144,7 @@ Status ManagerHost::start(const transport::NodeCredentials& credentials,
 }
 
 // Suppresses events, since they were published when the entries were first applied.
-Status ManagerHost::start_without_events(const transport::NodeCredentials& credentials) {
+Status ManagerHost::start_without_events(const pki::NodeCredentials& credentials) {
   events_muted_ = true;
   Status started = start(credentials);
   events_muted_ = false;

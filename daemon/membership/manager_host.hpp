@@ -62,10 +62,10 @@ class ManagerHost {
 
   // Starts a Manager on the existing log, or on a new one whose first transaction is `founding`.
   // A log that can't be read is also recorded in log_health().
-  Status start(const transport::NodeCredentials& credentials,
+  Status start(const pki::NodeCredentials& credentials,
                manager::Queue::Request founding = nullptr);
   // Like start(), but publishes no events for the entries that it replays.
-  Status start_without_events(const transport::NodeCredentials& credentials);
+  Status start_without_events(const pki::NodeCredentials& credentials);
   // If this manager leads, transfers leadership and waits up to `limit` for that to finish.
   asio::awaitable<void> hand_over(std::chrono::milliseconds limit);
   // Destroys the Manager, if there is one. The log stays.
@@ -89,7 +89,7 @@ class ManagerHost {
   Status recover_log();
 
  private:
-  manager::ManagerOptions manager_options(const transport::NodeCredentials& credentials);
+  manager::ManagerOptions manager_options(const pki::NodeCredentials& credentials);
   void log_failed(model::NodeId node, const Error& why);
 
   asio::io_context& loop_;

@@ -75,7 +75,7 @@ manager::TrustInfo NodeControl::trust() const {
   if (state == nullptr || !state->cluster()) return out;
   const model::Cluster& cluster = *state->cluster();
   out.root_certificate_pem = cluster.ca_certificate_pem;
-  const auto issuer = transport::issuer_info(identity::wanted_root(cluster));
+  const auto issuer = pki::issuer_info(identity::wanted_root(cluster));
   if (issuer) {
     out.issuer_subject_der = issuer->subject_der;
     out.issuer_public_key_der = issuer->public_key_der;

@@ -35,7 +35,7 @@ NodeSession::NodeSession(asio::any_io_executor loop, State& state, AddressBook& 
       loops_(loops),
       answered_(loop_) {}
 
-void NodeSession::start(transport::NodeCredentials credentials,
+void NodeSession::start(pki::NodeCredentials credentials,
                         std::vector<agent::ManagerAddress> managers) {
   if (session_) host_.agent().set_managed(false);  // a session that is replaced reports no end
   state_.become_member(credentials);
@@ -257,7 +257,7 @@ Status NodeSession::generation_changed(raft::Generation generation) {
 }
 
 // Persist first, so that what we report to the managers still holds after a crash.
-Status NodeSession::certificate_changed(const transport::NodeCredentials& fresh) {
+Status NodeSession::certificate_changed(const pki::NodeCredentials& fresh) {
   SKEP_TRY(keyring_.save_credentials(fresh));
   if (manager_.running()) SKEP_TRY(manager_->set_credentials(fresh));
   const bool renewed = state_.credentials().certificate_pem != fresh.certificate_pem;

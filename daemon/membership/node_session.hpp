@@ -34,7 +34,7 @@ class NodeSession {
 
   // Makes the node a Member and begins to connect, to `managers` or else to the known ones. It
   // replaces an open session.
-  void start(transport::NodeCredentials credentials,
+  void start(pki::NodeCredentials credentials,
              std::vector<agent::ManagerAddress> managers = {});
   // Waits for the first connection. Errors: denied (the cluster rejects the node), deadline.
   asio::awaitable<Status> wait_until_connected(std::chrono::seconds limit);
@@ -83,7 +83,7 @@ class NodeSession {
   void managers_changed(std::vector<agent::ManagerAddress> managers);
   void spread_changed(std::chrono::milliseconds spread);
   Status generation_changed(raft::Generation generation);
-  Status certificate_changed(const transport::NodeCredentials& fresh);
+  Status certificate_changed(const pki::NodeCredentials& fresh);
 
   asio::any_io_executor loop_;
   State& state_;

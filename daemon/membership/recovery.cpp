@@ -212,7 +212,7 @@ asio::awaitable<Result<model::NodeId>> Recovery::restore(manager::RestoreRequest
   SKEP_CO_TRY(co_await archive_work_.run(std::move(work)));
   addresses.managers = {{self.node, addresses.advertise_address}};
   addresses_.set(std::move(addresses));
-  const transport::NodeCredentials& credentials = made->credentials;
+  const pki::NodeCredentials& credentials = made->credentials;
   keyring_.set_key(made->unlock_key);
   SKEP_CO_TRY(manager_.start_without_events(credentials));
   SKEP_CO_TRY(co_await manager_->ready());

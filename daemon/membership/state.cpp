@@ -14,17 +14,17 @@ void State::become_locked(StoredCredentials credentials) {
   clear_error();
 }
 
-void State::become_member(transport::NodeCredentials credentials) {
+void State::become_member(pki::NodeCredentials credentials) {
   current_ = Member{std::move(credentials), std::nullopt};
   clear_error();
 }
 
-const transport::NodeCredentials& State::credentials() const {
+const pki::NodeCredentials& State::credentials() const {
   SKEP_ASSERT(member() != nullptr, "only a member has usable credentials");
   return member()->credentials;
 }
 
-const transport::PeerIdentity& State::identity() const {
+const pki::PeerIdentity& State::identity() const {
   if (!locked()) return credentials().identity;
   return std::visit(
       [](const auto& stored) -> const auto& { return stored.identity; }, locked()->credentials);

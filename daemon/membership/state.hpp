@@ -16,12 +16,12 @@
 #include <variant>
 
 #include "core/model/objects.hpp"
-#include "daemon/transport/pki_store.hpp"
+#include "daemon/pki/pki_store.hpp"
 
 namespace skep::membership {
 
 // The contents of pki/. The TLS key is sealed if the swarm is locked.
-using StoredCredentials = std::variant<transport::NodeCredentials, transport::SealedCredentials>;
+using StoredCredentials = std::variant<pki::NodeCredentials, pki::SealedCredentials>;
 
 struct Outside {};
 
@@ -32,7 +32,7 @@ struct Locked {
 };
 
 struct Member {
-  transport::NodeCredentials credentials;
+  pki::NodeCredentials credentials;
   std::optional<model::Node> row;  // this node's, as last sent by the managers
   bool was_connected = false;      // a session was established since joining or resuming
 };
@@ -42,7 +42,7 @@ class State {
   // Transitions. Each clears the error.
   void become_outside();
   void become_locked(StoredCredentials credentials);
-  void become_member(transport::NodeCredentials credentials);
+  void become_member(pki::NodeCredentials credentials);
 
   bool outside() const { return std::holds_alternative<Outside>(current_); }
   // Null in any other state. Don't keep the pointer across a suspension.
@@ -52,9 +52,9 @@ class State {
   const Member* member() const { return std::get_if<Member>(&current_); }
 
   // Requires: member().
-  const transport::NodeCredentials& credentials() const;
+  const pki::NodeCredentials& credentials() const;
   // Requires: not outside().
-  const transport::PeerIdentity& identity() const;
+  const pki::PeerIdentity& identity() const;
   bool was_connected() const { return member() && member()->was_connected; }
 
   // Whether an init, join or restore may begin. Errors: precondition.

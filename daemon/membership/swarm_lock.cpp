@@ -31,7 +31,7 @@ asio::awaitable<Status> SwarmLock::unlock(std::string text) {
     co_return fail(ErrorKind::busy, "the node is busy; try again");
   }
   SKEP_CO_TRY_ASSIGN(const storage::UnlockKey key, storage::UnlockKey::parse(text));
-  SKEP_CO_TRY_ASSIGN(transport::NodeCredentials credentials,
+  SKEP_CO_TRY_ASSIGN(pki::NodeCredentials credentials,
                      keyring_.unseal(state_.locked()->credentials, key));
   state_.locked()->unlocking = true;
   keyring_.set_key(key);

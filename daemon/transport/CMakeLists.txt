@@ -1,10 +1,7 @@
-# Communication between nodes: certificates, frames and calls. Asio and OpenSSL are internal to it.
+# Communication between nodes: frames and calls. Asio and OpenSSL are internal to it.
 find_package(OpenSSL 3 REQUIRED)
 find_package(Boost 1.81 REQUIRED)
 skep_proto_library(skep_rpc_proto PROTOS endpoints.proto frame.proto node_rpc.proto LINK skep_proto)
-skep_library(skep_pki SOURCES pki.cpp pki_store.cpp
-  LINK skep_os skep_identity skep_model
-  PRIVATE_LINK OpenSSL::Crypto skep_base)
 set(SKEP_HEADERS leader)
 skep_library(skep_frames SOURCES bounded_message.cpp frame_reader.cpp LINK skep_model skep_identity skep_rpc_proto)
 # All that uses sockets. A library of its own, so that a simulator can link another RpcClient and RpcServer.

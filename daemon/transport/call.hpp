@@ -16,7 +16,7 @@
 
 #include "core/base/result.hpp"
 #include "core/identity/access.hpp"
-#include "daemon/transport/pki.hpp"
+#include "daemon/pki/pki.hpp"
 
 namespace skep::transport {
 
@@ -27,7 +27,7 @@ using identity::Method;
 using Log = std::function<void(std::string_view)>;
 
 struct Caller {
-  std::optional<PeerIdentity> identity;  // verified; absent: no certificate was shown
+  std::optional<pki::PeerIdentity> identity;  // verified; absent: no certificate was shown
   std::string remote_address;            // without the port
   uint64_t request_id = 0;               // the same across retries
   bool expired = false;                  // its certificate had expired when it connected

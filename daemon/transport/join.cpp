@@ -54,8 +54,8 @@ asio::awaitable<Result<std::string>> fetch_root(asio::any_io_executor loop, std:
 // Requires exactly one certificate, because an extra one after the correct root would also be
 // trusted.
 Status check_root(const std::string& root_pem, const identity::JoinToken& token) {
-  SKEP_TRY(single_certificate(root_pem));
-  SKEP_TRY_ASSIGN(const identity::Digest digest, certificate_digest(root_pem));
+  SKEP_TRY(pki::single_certificate(root_pem));
+  SKEP_TRY_ASSIGN(const identity::Digest digest, pki::certificate_digest(root_pem));
   if (digest == token.root_digest) return {};
   const std::string text = token.str();
   return fail(ErrorKind::invalid,
@@ -85,7 +85,7 @@ asio::awaitable<Result<std::string>> await_certificate(RpcClient& client, std::s
 
 // Joins through one manager. Sets `is_final` if an error is that manager's decision, so that no
 // other address should be tried.
-asio::awaitable<Result<NodeCredentials>> attempt(asio::any_io_executor loop, std::string address,
+asio::awaitable<Result<pki::NodeCredentials>> attempt(asio::any_io_executor loop, std::string address,
                                                  JoinOrder order, identity::JoinToken token,
                                                  base::MonoTime end, bool& is_final) {
   SKEP_CO_TRY_ASSIGN(const std::string root, co_await fetch_root(loop, address, end));
@@ -98,7 +98,7 @@ asio::awaitable<Result<NodeCredentials>> attempt(asio::any_io_executor loop, std
   Result<std::unique_ptr<RpcClient>> client = co_await RpcClient::connect(loop, address, options);
   is_final = client.has_value();
   if (!client) co_return fail(client.error());
-  SKEP_CO_TRY_ASSIGN(KeyAndRequest request, make_request());
+  SKEP_CO_TRY_ASSIGN(pki::KeyAndRequest request, pki::make_request());
   rpc::IssueCertificateRequest issue;
   issue.set_feature_level(static_cast<uint32_t>(model::kNewestFeatureLevel));
   issue.set_data_path(order.data_path.bits);
@@ -115,12 +115,12 @@ asio::awaitable<Result<NodeCredentials>> attempt(asio::any_io_executor loop, std
     co_return fail(issued.error());
   }
   SKEP_CO_TRY_ASSIGN(std::string pem, co_await await_certificate(**client, issued->node(), end));
-  co_return check_credentials(root, std::move(pem), std::move(request.key_pem));
+  co_return pki::check_credentials(root, std::move(pem), std::move(request.key_pem));
 }
 
 }  // namespace
 
-asio::awaitable<Result<NodeCredentials>> obtain_certificate(asio::any_io_executor loop,
+asio::awaitable<Result<pki::NodeCredentials>> obtain_certificate(asio::any_io_executor loop,
                                                             JoinOrder order) {
   SKEP_CO_TRY_ASSIGN(const identity::JoinToken token, identity::parse_join_token(order.token));
   if (order.remote_addresses.empty()) {
@@ -133,7 +133,7 @@ asio::awaitable<Result<NodeCredentials>> obtain_certificate(asio::any_io_executo
   while (true) {
     for (const std::string& address : order.remote_addresses) {
       bool is_final = false;
-      Result<NodeCredentials> tried = co_await attempt(loop, address, order, token, end, is_final);
+      Result<pki::NodeCredentials> tried = co_await attempt(loop, address, order, token, end, is_final);
       if (tried || is_final) co_return tried;
       last = tried.error();
       if (last->kind == ErrorKind::invalid) co_return fail(*last);
@@ -145,9 +145,9 @@ asio::awaitable<Result<NodeCredentials>> obtain_certificate(asio::any_io_executo
   }
 }
 
-asio::awaitable<Result<NodeCredentials>> renew_certificate(RpcClient& client, milliseconds deadline,
+asio::awaitable<Result<pki::NodeCredentials>> renew_certificate(RpcClient& client, milliseconds deadline,
                                                            std::string session) {
-  SKEP_CO_TRY_ASSIGN(KeyAndRequest request, make_request());
+  SKEP_CO_TRY_ASSIGN(pki::KeyAndRequest request, pki::make_request());
   rpc::RenewCertificateRequest message;
   message.set_csr_pem(request.csr_pem);
   message.set_session(session);
@@ -156,7 +156,7 @@ asio::awaitable<Result<NodeCredentials>> renew_certificate(RpcClient& client, mi
       co_await client.call(Method::renew_certificate, payload, deadline);
   SKEP_CO_TRY_ASSIGN(const rpc::RenewCertificateReply reply,
                      parse<rpc::RenewCertificateReply>(answer));
-  co_return check_credentials(reply.root_pem(), reply.certificate_pem(),
+  co_return pki::check_credentials(reply.root_pem(), reply.certificate_pem(),
                               std::move(request.key_pem));
 }
 

@@ -30,12 +30,12 @@ struct JoinOrder {
 // Errors: invalid "invalid join token" (malformed, wrong or rotated), precondition "remote CA does
 // not match fingerprint ..." or "not a skep manager", unavailable with the last address and the
 // reason. Unreachable addresses are skipped, but a manager's response is final.
-asio::awaitable<Result<NodeCredentials>> obtain_certificate(asio::any_io_executor loop,
+asio::awaitable<Result<pki::NodeCredentials>> obtain_certificate(asio::any_io_executor loop,
                                                             JoinOrder order);
 
 // Obtains a new key and certificate for the node that `client` is authenticated as. `client` must
 // outlive the call. `session` is the id of the node's session, if it has one.
-asio::awaitable<Result<NodeCredentials>> renew_certificate(RpcClient& client,
+asio::awaitable<Result<pki::NodeCredentials>> renew_certificate(RpcClient& client,
                                                            std::chrono::milliseconds deadline,
                                                            std::string session = {});
 

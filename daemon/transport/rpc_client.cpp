@@ -81,7 +81,7 @@ asio::awaitable<Status> reach(std::shared_ptr<Dial> dial, HostPort where,
   co_return Status{};
 }
 
-Status check_server(const std::optional<PeerIdentity>& server, const ClientOptions& options,
+Status check_server(const std::optional<pki::PeerIdentity>& server, const ClientOptions& options,
                     const HostPort& where) {
   if (!server) {
     return fail(dial_error(where, "it showed no certificate", ErrorKind::precondition));
@@ -112,7 +112,7 @@ class RpcClient::State : public std::enable_shared_from_this<State> {
   };
 
   State(asio::any_io_executor loop, ClientOptions options, std::unique_ptr<TlsSocket> socket,
-        std::optional<PeerIdentity> server);
+        std::optional<pki::PeerIdentity> server);
   void start();
   asio::awaitable<Result<std::string>> ask(Method method, std::string payload, OnItem on_item,
                                            std::optional<std::chrono::milliseconds> deadline);
@@ -120,7 +120,7 @@ class RpcClient::State : public std::enable_shared_from_this<State> {
   asio::awaitable<Error> closed();
 
   std::shared_ptr<Connection> connection;
-  std::optional<PeerIdentity> server;
+  std::optional<pki::PeerIdentity> server;
 
  private:
   void send_request(uint64_t stream, Method method, std::string payload,
@@ -140,7 +140,7 @@ class RpcClient::State : public std::enable_shared_from_this<State> {
 };
 
 RpcClient::State::State(asio::any_io_executor loop, ClientOptions options,
-                        std::unique_ptr<TlsSocket> socket, std::optional<PeerIdentity> peer)
+                        std::unique_ptr<TlsSocket> socket, std::optional<pki::PeerIdentity> peer)
     : connection(std::make_shared<Connection>(
           std::move(socket),
           Connection::Limits{options.root_pem.empty() ? kAnonymousFrameBytesMax : kFrameBytesMax})),
@@ -319,7 +319,7 @@ asio::awaitable<Result<std::unique_ptr<RpcClient>>> RpcClient::connect(asio::any
                                                                        std::string address,
                                                                        ClientOptions options) {
   SKEP_CO_TRY_ASSIGN(const HostPort where, parse_host_port(address));
-  const NodeCredentials* credentials = options.credentials ? &*options.credentials : nullptr;
+  const pki::NodeCredentials* credentials = options.credentials ? &*options.credentials : nullptr;
   if (!options.tls) options.tls = std::make_shared<TlsCache>();
   TlsContext& context = options.tls->context;
   if (!context) {
@@ -337,9 +337,9 @@ asio::awaitable<Result<std::unique_ptr<RpcClient>>> RpcClient::connect(asio::any
   dial->timer.cancel();
   std::unique_ptr<TlsSocket> socket = std::move(dial->socket);
   if (!reached) co_return fail(reached.error());
-  std::optional<PeerIdentity> server;
+  std::optional<pki::PeerIdentity> server;
   if (!options.root_pem.empty()) {
-    Result<std::optional<PeerIdentity>> shown = socket->peer_identity();
+    Result<std::optional<pki::PeerIdentity>> shown = socket->peer_identity();
     if (!shown) co_return fail(dial_error(where, shown.error().message, ErrorKind::precondition));
     server = std::move(*shown);
     SKEP_CO_TRY(check_server(server, options, where));
@@ -390,7 +390,7 @@ asio::awaitable<Error> RpcClient::closed() {
 void RpcClient::close(const std::string& why) {
   state_->connection->close(Error{ErrorKind::cancelled, why});
 }
-const std::optional<PeerIdentity>& RpcClient::server() const {
+const std::optional<pki::PeerIdentity>& RpcClient::server() const {
   return state_->server;
 }
 

@@ -33,7 +33,7 @@ struct TlsCache {
 
 struct ClientOptions {
   std::string root_pem;                              // empty: only GetRoot may be called
-  std::optional<NodeCredentials> credentials;        // absent: anonymous
+  std::optional<pki::NodeCredentials> credentials;        // absent: anonymous
   model::ClusterId cluster;                          // none: the root's cluster
   std::chrono::milliseconds connect_timeout{5'000};  // covers DNS, TCP and TLS
   model::Ipv4 source{};                              // the address to dial from; none: the route's
@@ -47,7 +47,7 @@ struct ClientOptions {
 };
 
 // The options for dialling a manager of the node's own cluster.
-inline ClientOptions dial_as(const NodeCredentials& node, std::chrono::milliseconds timeout) {
+inline ClientOptions dial_as(const pki::NodeCredentials& node, std::chrono::milliseconds timeout) {
   return {node.root_pem, node, node.identity.cluster, timeout};
 }
 
@@ -83,7 +83,7 @@ class RpcClient {
   asio::awaitable<Error> closed();
   void close(const std::string& why);
   // The manager's identity; nullopt without a pinned root.
-  const std::optional<PeerIdentity>& server() const;
+  const std::optional<pki::PeerIdentity>& server() const;
 
  private:
   class State;

@@ -84,7 +84,7 @@ class RpcServer::State : public std::enable_shared_from_this<State> {
         member_slots_(std::make_shared<ConnectionSlots>(context->options.members)) {}
 
   Status listen(const std::string& address);
-  Status set_credentials(NodeCredentials credentials);
+  Status set_credentials(pki::NodeCredentials credentials);
   void disconnect(model::NodeId node, const std::string& why);
   void stop();
   uint16_t port() const { return port_; }
@@ -148,7 +148,7 @@ Status RpcServer::State::listen(const std::string& address) {
   return {};
 }
 
-Status RpcServer::State::set_credentials(NodeCredentials credentials) {
+Status RpcServer::State::set_credentials(pki::NodeCredentials credentials) {
   SKEP_TRY_ASSIGN(tls_, server_context(credentials));
   // Roots are canonical PEM, and a new one is appended (identity::trusted_roots).
   const bool keeps_roots = credentials.root_pem.starts_with(context->options.credentials.root_pem);
@@ -220,7 +220,7 @@ asio::awaitable<void> RpcServer::State::welcome(tcp::socket socket) {
     log("handshake with " + caller.remote_address + " failed: " + shaken.error().message);
     co_return;
   }
-  Result<std::optional<PeerIdentity>> identity = secured->peer_identity();
+  Result<std::optional<pki::PeerIdentity>> identity = secured->peer_identity();
   if (!identity) {
     log("connection from " + caller.remote_address + " refused: " + identity.error().message);
     co_return;
@@ -329,7 +329,7 @@ Status RpcServer::listen(const std::string& address) {
 uint16_t RpcServer::port() const {
   return state_->port();
 }
-Status RpcServer::set_credentials(NodeCredentials credentials) {
+Status RpcServer::set_credentials(pki::NodeCredentials credentials) {
   return state_->set_credentials(std::move(credentials));
 }
 void RpcServer::disconnect(model::NodeId node, const std::string& why) {

@@ -26,7 +26,7 @@
 namespace skep::transport {
 
 struct ServerOptions {
-  NodeCredentials credentials;
+  pki::NodeCredentials credentials;
   // Returns true if the node was removed and its certificate must be rejected. Called for every
   // request.
   std::function<bool(model::NodeId)> removed;
@@ -36,7 +36,7 @@ struct ServerOptions {
   // Optional. Called for each connection that is refused because all handshake slots are taken.
   std::function<void()> on_crowded;
   // Optional. Called when a node connects. If it returns true, the node may only ask for a renewal.
-  std::function<bool(const PeerIdentity&)> has_expired;
+  std::function<bool(const pki::PeerIdentity&)> has_expired;
   Log log;
   // Handshakes are limited by address. A handshake holds its slot for about one round trip, so this
   // doesn't limit how many members may share an address.
@@ -72,7 +72,7 @@ class RpcServer {
 
   // Applies to new connections. Existing ones stay open, unless a root is no longer trusted. Then
   // all are closed (`unavailable`), so that every peer has to authenticate again.
-  Status set_credentials(NodeCredentials credentials);
+  Status set_credentials(pki::NodeCredentials credentials);
   // Closes all of the node's connections and sends it the reason (`unauthenticated`).
   void disconnect(model::NodeId node, const std::string& why);
   // Stops listening and closes all connections. Their handlers are cancelled and finish on the

@@ -148,7 +148,7 @@ void ServerPeer::on_request(uint64_t stream, const rpc::Request& request) {
     close(Error{ErrorKind::invalid, fmt::format("stream number {} can't be opened", stream)});
     return;
   }
-  const std::optional<PeerIdentity>& identity = caller_.identity;
+  const std::optional<pki::PeerIdentity>& identity = caller_.identity;
   if (identity && context_->options.removed && context_->options.removed(identity->node)) {
     close(Error{ErrorKind::unauthenticated,
                 "node " + identity->node.str() + " was removed from the cluster"});

@@ -33,7 +33,7 @@ Status harden(asio::ssl::context& context) {
 
 // Asio's context throws. This is the only place that catches those exceptions.
 Result<TlsContext> make_context(asio::ssl::context::method method, const std::string& root_pem,
-                                const NodeCredentials* credentials) {
+                                const pki::NodeCredentials* credentials) {
   try {
     TlsContext context = std::make_shared<asio::ssl::context>(method);
     SKEP_TRY(harden(*context));
@@ -55,11 +55,11 @@ Result<TlsContext> make_context(asio::ssl::context::method method, const std::st
 
 }  // namespace
 
-Result<TlsContext> server_context(const NodeCredentials& credentials) {
+Result<TlsContext> server_context(const pki::NodeCredentials& credentials) {
   return make_context(asio::ssl::context::tls_server, credentials.root_pem, &credentials);
 }
 
-Result<TlsContext> client_context(const std::string& root_pem, const NodeCredentials* credentials) {
+Result<TlsContext> client_context(const std::string& root_pem, const pki::NodeCredentials* credentials) {
   SKEP_TRY_ASSIGN(TlsContext context,
                   make_context(asio::ssl::context::tls_client, root_pem, credentials));
   // Some systems prefer P-384, which triples the cost of a handshake. The server still chooses.

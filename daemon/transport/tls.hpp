@@ -16,7 +16,7 @@
 #include <string>
 
 #include "core/base/result.hpp"
-#include "daemon/transport/pki.hpp"
+#include "daemon/pki/pki.hpp"
 
 namespace skep::transport {
 
@@ -24,9 +24,9 @@ namespace asio = boost::asio;
 using TlsStream = asio::ssl::stream<asio::ip::tcp::socket>;
 using TlsContext = std::shared_ptr<asio::ssl::context>;
 
-Result<TlsContext> server_context(const NodeCredentials& credentials);
+Result<TlsContext> server_context(const pki::NodeCredentials& credentials);
 // An empty root trusts any server. Use that only to fetch the root, which the token then verifies.
-Result<TlsContext> client_context(const std::string& root_pem, const NodeCredentials* credentials);
+Result<TlsContext> client_context(const std::string& root_pem, const pki::NodeCredentials* credentials);
 
 // The raw SHA-256 of the peer's verified certificate. Errors: unauthenticated if it presented none.
 Result<std::string> peer_digest(TlsStream& stream);

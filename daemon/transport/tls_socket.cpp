@@ -116,13 +116,13 @@ asio::awaitable<Status> TlsSocket::handshake(BeforeStep before_step) {
   co_return fail(tls_error(code));
 }
 
-Result<std::optional<PeerIdentity>> TlsSocket::peer_identity() const {
+Result<std::optional<pki::PeerIdentity>> TlsSocket::peer_identity() const {
   X509* certificate = SSL_get1_peer_certificate(session_);
-  if (certificate == nullptr) return std::optional<PeerIdentity>();
-  Result<PeerIdentity> who = identity_of(certificate);
+  if (certificate == nullptr) return std::optional<pki::PeerIdentity>();
+  Result<pki::PeerIdentity> who = pki::identity_of(certificate);
   X509_free(certificate);
   if (!who) return fail(who.error());
-  return std::optional<PeerIdentity>(std::move(*who));
+  return std::optional<pki::PeerIdentity>(std::move(*who));
 }
 
 boost::system::error_code TlsSocket::receive(const std::function<void(std::string_view)>& take) {

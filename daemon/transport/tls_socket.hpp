@@ -32,7 +32,7 @@ class TlsSocket {
   // Requires a connected socket. Errors: as tls_error().
   asio::awaitable<Status> handshake(BeforeStep before_step = nullptr);
   // The peer's verified identity after the handshake, or nullopt if it presented no certificate.
-  Result<std::optional<PeerIdentity>> peer_identity() const;
+  Result<std::optional<pki::PeerIdentity>> peer_identity() const;
 
   // Decrypts some of what has arrived, maybe nothing, and passes it to `take`. Doesn't wait.
   // Returns eof once the peer has closed. What was taken before an error is valid.

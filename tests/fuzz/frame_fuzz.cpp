@@ -11,11 +11,11 @@
 #include "core/model/codec/codec.hpp"
 #include "core/raft/codec/message_codec.hpp"
 #include "daemon/agent/session/assignment_state.hpp"
+#include "daemon/pki/pki.hpp"
 #include "daemon/transport/address.hpp"
 #include "daemon/transport/bounded_message.hpp"
 #include "daemon/transport/frame_reader.hpp"
 #include "daemon/transport/node_rpc.pb.h"
-#include "daemon/transport/pki.hpp"
 
 using namespace skep;
 
@@ -52,8 +52,8 @@ void read_payload(const std::string& payload) {
 void read_signing_request(std::string_view der) {
   if (!der.starts_with('\x30')) return;  // OpenSSL is slow, and it refuses all but a sequence
   const model::WallTime now{1'700'000'000'000'000'000};
-  static const transport::KeyAndCertificate root = transport::make_root().value();
-  (void)transport::sign_request(root, transport::to_pem("CERTIFICATE REQUEST", der).value(), {},
+  static const pki::KeyAndCertificate root = pki::make_root().value();
+  (void)pki::sign_request(root, pki::to_pem("CERTIFICATE REQUEST", der).value(), {},
                                 now);
 }
 

@@ -37,7 +37,7 @@ class RenewalPlan {
   // Plans for the present certificate. If that isn't the wanted one, a renewal is due after
   // `delay`.
   void start_over(model::Nanoseconds delay = kRetryDelay) {
-    const transport::NodeCredentials& mine = options_.credentials;
+    const pki::NodeCredentials& mine = options_.credentials;
     renewal = identity::Renewal(mine.life, mine.draw);
     if (now() < mine.life.not_before)
       renewal.want("its certificate is dated in the future", now() + delay);
@@ -46,7 +46,7 @@ class RenewalPlan {
 
   // An issuer change can wait, since it reaches all nodes at once. A role change is urgent.
   void compare_with_wanted(model::Nanoseconds delay) {
-    const transport::NodeCredentials& mine = options_.credentials;
+    const pki::NodeCredentials& mine = options_.credentials;
     if (wanted_role && *wanted_role != mine.identity.role) {
       renewal.want(*wanted_role == model::NodeRole::manager
                        ? "this node is being promoted to manager"

@@ -147,7 +147,7 @@ class AgentSession::State : public std::enable_shared_from_this<State> {
   asio::awaitable<Status> renew_expired(std::string address);
   transport::ClientOptions client_options() const;
   void open_tunnel(const rpc::TunnelOrder& order);
-  Status adopt(transport::NodeCredentials fresh);
+  Status adopt(pki::NodeCredentials fresh);
   void take_trust(const LinkPtr& link, const rpc::SessionItem& item);
   model::NodeTrust trust() const {
     return {options.credentials.root_pem, options.credentials.issuer,
@@ -397,10 +397,10 @@ Status AgentSession::State::check_generation(const LinkPtr& link, raft::Generati
 
 void AgentSession::State::take_trust(const LinkPtr& link, const rpc::SessionItem& item) {
   if (item.has_wanted_issuer()) plan.wanted_issuer = codec::decode(item.wanted_issuer()).value();
-  const transport::NodeCredentials& mine = options.credentials;
+  const pki::NodeCredentials& mine = options.credentials;
   if (!item.roots_pem().empty() && item.roots_pem() != mine.root_pem) {
-    Result<transport::NodeCredentials> fresh =
-        transport::check_credentials(item.roots_pem(), mine.certificate_pem, mine.key_pem);
+    Result<pki::NodeCredentials> fresh =
+        pki::check_credentials(item.roots_pem(), mine.certificate_pem, mine.key_pem);
     const Status taken = fresh ? adopt(std::move(*fresh)) : fail(fresh.error());
     if (!taken) {
       warn("can't adopt the cluster's current root certificates: " + taken.error().message);
@@ -447,7 +447,7 @@ asio::awaitable<Status> AgentSession::State::renew_expired(std::string address) 
 }
 
 asio::awaitable<Status> AgentSession::State::renew(RpcClient& client, std::string session) {
-  Result<transport::NodeCredentials> fresh =
+  Result<pki::NodeCredentials> fresh =
       co_await transport::renew_certificate(client, kCallDeadline, session);
   if (!fresh) co_return fail(fresh.error());
   if (stopped) co_return fail(ErrorKind::cancelled, "this agent is stopping");
@@ -458,13 +458,13 @@ asio::awaitable<Status> AgentSession::State::renew(RpcClient& client, std::strin
   co_return adopt(std::move(*fresh));
 }
 
-Status AgentSession::State::adopt(transport::NodeCredentials fresh) {
+Status AgentSession::State::adopt(pki::NodeCredentials fresh) {
   // The callback may end this session, so it holds on to everything it needs.
   if (events.certificate_changed) SKEP_TRY(events.certificate_changed(fresh));
-  const transport::NodeCredentials before = std::exchange(options.credentials, std::move(fresh));
+  const pki::NodeCredentials before = std::exchange(options.credentials, std::move(fresh));
   tls = std::make_shared<transport::TlsCache>();
   if (stopped) return {};
-  const transport::NodeCredentials& mine = options.credentials;
+  const pki::NodeCredentials& mine = options.credentials;
   if (mine.certificate_pem != before.certificate_pem) plan.start_over();
   if (mine.identity.role != before.identity.role) {
     reconnect("this node's role has changed");

@@ -59,7 +59,7 @@ struct ManagerAddress {
 };
 
 struct SessionOptions {
-  transport::NodeCredentials credentials;
+  pki::NodeCredentials credentials;
   std::vector<ManagerAddress> managers;  // at least one
   // Where this node reaches its own manager, whatever a list says: the address in its row may be an
   // old one, or one behind NAT. Empty: as listed.
@@ -77,7 +77,7 @@ struct SessionOptions {
   std::function<model::WallTime()> clock = base::wall_now;
   // Optional. The credentials with which an expired certificate is renewed; by default, with
   // itself.
-  std::function<transport::NodeCredentials()> renewal_credentials;
+  std::function<pki::NodeCredentials()> renewal_credentials;
 };
 
 struct SessionEvents {
@@ -104,7 +104,7 @@ struct SessionEvents {
   std::function<void(const Error&)> on_refused;
   // Called when the certificate or the trusted roots change. Must persist them and pass them to the
   // node's listeners. On error the old credentials stay in use and the change is retried later.
-  std::function<Status(const transport::NodeCredentials&)> certificate_changed;
+  std::function<Status(const pki::NodeCredentials&)> certificate_changed;
   // Receives one-sentence warnings about problems that don't end the session.
   transport::Log warn;
   // Called when the session is established (true) or lost (with the reason).

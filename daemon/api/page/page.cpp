@@ -41,7 +41,7 @@ Result<std::string> read_small_file(const std::string& path) {
 
 // Blocks on the disk. The context gets no root certificate, so it asks for no client certificate.
 Result<transport::TlsContext> load_page_certificate(const base::UiSection& settings) {
-  transport::NodeCredentials own;
+  pki::NodeCredentials own;
   SKEP_TRY_ASSIGN(own.certificate_pem, read_small_file(settings.certificate));
   SKEP_TRY_ASSIGN(own.key_pem, read_small_file(settings.key));
   SKEP_TRY_ASSIGN(transport::TlsContext context, transport::server_context(own));

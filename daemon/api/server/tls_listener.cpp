@@ -115,10 +115,10 @@ Result<transport::TlsContext> TlsListener::tls_context() {
     wanted += " " + address.host;
   }
   if (wanted == context_made_for_) return context_;
-  const transport::KeyAndCertificate root{row->user_root_key_pem, row->user_root_pem};
-  SKEP_TRY_ASSIGN(const transport::KeyAndCertificate own,
-                  transport::make_api_certificate(root, "skep-api", hosts));
-  transport::NodeCredentials credentials;
+  const pki::KeyAndCertificate root{row->user_root_key_pem, row->user_root_pem};
+  SKEP_TRY_ASSIGN(const pki::KeyAndCertificate own,
+                  pki::make_api_certificate(root, "skep-api", hosts));
+  pki::NodeCredentials credentials;
   credentials.root_pem = root.certificate_pem;
   credentials.certificate_pem = own.certificate_pem;
   credentials.key_pem = own.key_pem;

@@ -13,7 +13,7 @@
 #include "core/rules/roles.hpp"
 #include "daemon/api/handler/context.hpp"
 #include "daemon/api/server/tls_listener.hpp"
-#include "daemon/transport/pki.hpp"
+#include "daemon/pki/pki.hpp"
 
 namespace skep::api {
 namespace {
@@ -42,14 +42,14 @@ Result<std::string> issue_user(const Context& context, const Request& request,
   SKEP_TRY_ASSIGN(const auto addresses, listener_addresses(context.options, context.control));
   const model::WallTime now = context.options.now();
   const store::Row<model::Cluster> cluster = store->cluster();
-  transport::KeyAndCertificate root{cluster->user_root_key_pem, cluster->user_root_pem};
+  pki::KeyAndCertificate root{cluster->user_root_key_pem, cluster->user_root_pem};
   if (cluster->users.empty()) {
-    SKEP_TRY_ASSIGN(root, transport::make_root());
+    SKEP_TRY_ASSIGN(root, pki::make_root());
     added.root_key_pem = root.key_pem;
   }
   added.root_pem = root.certificate_pem;
-  SKEP_TRY_ASSIGN(const auto made, transport::make_api_certificate(root, name, {}));
-  SKEP_TRY_ASSIGN(const auto digest, transport::certificate_digest(made.certificate_pem));
+  SKEP_TRY_ASSIGN(const auto made, pki::make_api_certificate(root, name, {}));
+  SKEP_TRY_ASSIGN(const auto digest, pki::certificate_digest(made.certificate_pem));
   added.user = {name, *role, std::string(digest.begin(), digest.end()), now};
   nlohmann::json json;
   json["Host"] = "tcp://" + addresses.front().str();

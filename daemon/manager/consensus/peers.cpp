@@ -362,7 +362,7 @@ bool Peers::reachable(raft::RaftId member) const {
   return link != links_.end() && link->second->messages->reachable();
 }
 
-void Peers::set_credentials(transport::NodeCredentials credentials) {
+void Peers::set_credentials(pki::NodeCredentials credentials) {
   shared_->options.credentials = std::move(credentials);
   for (const auto& [member, link] : links_) {
     link->messages->redial();

@@ -16,14 +16,14 @@
 #include <string>
 
 #include "core/raft/types.hpp"
-#include "daemon/transport/pki.hpp"
+#include "daemon/pki/pki.hpp"
 
 namespace skep::manager {
 
 namespace asio = boost::asio;
 
 struct PeersOptions {
-  transport::NodeCredentials credentials;
+  pki::NodeCredentials credentials;
   std::string own_address;  // host:port, sent with every batch
   uint64_t seed = 0;        // for the backoff jitter
   // Called asynchronously with the generation in each peer response.
@@ -64,7 +64,7 @@ class Peers {
   bool reachable(raft::RaftId member) const;
 
   // Later calls reconnect with these credentials.
-  void set_credentials(transport::NodeCredentials credentials);
+  void set_credentials(pki::NodeCredentials credentials);
   void stop();
 
  private:

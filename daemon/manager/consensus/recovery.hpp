@@ -13,9 +13,9 @@
 #include "core/base/result.hpp"
 #include "core/model/objects.hpp"
 #include "core/store/state.hpp"
+#include "daemon/pki/pki.hpp"
 #include "daemon/storage/archive.hpp"
 #include "daemon/storage/log_store.hpp"
-#include "daemon/transport/pki.hpp"
 
 namespace skep::manager {
 
@@ -31,11 +31,11 @@ Result<raft::Generation> force_group_of_one(storage::LogStore& log, const Surviv
 
 // New credentials for the log's own node, signed with the root key in the log. Changes nothing.
 // Errors: precondition if the log doesn't list that node as a manager; otherwise disk errors.
-Result<transport::NodeCredentials> credentials_from_log(storage::LogStore& log,
+Result<pki::NodeCredentials> credentials_from_log(storage::LogStore& log,
                                                         model::WallTime now);
 
 struct RestoredGroup {
-  transport::NodeCredentials credentials;
+  pki::NodeCredentials credentials;
   std::optional<storage::UnlockKey> unlock_key;  // the log's key, if the swarm is locked
 };
 

@@ -237,7 +237,7 @@ asio::awaitable<Status> Dispatcher::admit(std::shared_ptr<Session> session,
   }
   Queue::Request report_in = [=](store::Draft& draft) -> Status {
     // The row may not know this key yet (identity::is_replaced).
-    const transport::PeerIdentity& shown = *caller.identity;
+    const pki::PeerIdentity& shown = *caller.identity;
     const store::Row<model::Node> row = draft.node(node);
     if (row && row->trust.key_digest != shown.key_digest &&
         !identity::is_replaced(*row, shown.key_digest, shown.expires_at))
@@ -262,7 +262,7 @@ asio::awaitable<Status> Dispatcher::session(transport::Caller caller, std::strin
   }
   const model::NodeId node = caller.identity->node;
   // The connection may be older than the node's last renewal.
-  const transport::PeerIdentity& shown = *caller.identity;
+  const pki::PeerIdentity& shown = *caller.identity;
   const store::Row<model::Node> row = queue_.store().node(node);
   if (shown.expires_at < queue_.date() ||
       (row && identity::is_replaced(*row, shown.key_digest, shown.expires_at)))

@@ -77,7 +77,7 @@ void SessionItems::add_trust(rpc::SessionItem* item, Session& session, size_t se
   const std::string roots = identity::trusted_roots(*cluster);
   const std::string& wanted = identity::wanted_root(*cluster);
   if (session.sent_roots == roots && session.told_wanted == wanted) return;
-  if (std::exchange(parsed_root_, wanted) != wanted) issuer_ = transport::issuer_info(wanted);
+  if (std::exchange(parsed_root_, wanted) != wanted) issuer_ = pki::issuer_info(wanted);
   if (!issuer_) {
     base::log_error("manager", "the cluster's root can't be read: " + issuer_.error().message);
     return;

@@ -78,7 +78,7 @@ void Forwarder::abandon(const std::string& why) {
   if (*given_up->outcome) (**given_up->outcome)->close(why);
 }
 
-void Forwarder::set_credentials(transport::NodeCredentials credentials) {
+void Forwarder::set_credentials(pki::NodeCredentials credentials) {
   credentials_ = std::move(credentials);
 }
 

@@ -23,7 +23,7 @@ namespace asio = boost::asio;
 
 class Forwarder : public std::enable_shared_from_this<Forwarder> {
  public:
-  Forwarder(asio::any_io_executor loop, transport::NodeCredentials credentials)
+  Forwarder(asio::any_io_executor loop, pki::NodeCredentials credentials)
       : loop_(std::move(loop)), credentials_(std::move(credentials)) {}
 
   // Calls the manager at `address`. Errors: that manager's; unavailable if nothing was sent;
@@ -35,7 +35,7 @@ class Forwarder : public std::enable_shared_from_this<Forwarder> {
   void abandon(const std::string& why);
   // Applies to the next dial. The present connection stays, so that abandon() still reaches its
   // calls.
-  void set_credentials(transport::NodeCredentials credentials);
+  void set_credentials(pki::NodeCredentials credentials);
   void stop() { abandon("this manager is stopping"); }
 
  private:
@@ -47,7 +47,7 @@ class Forwarder : public std::enable_shared_from_this<Forwarder> {
   asio::awaitable<void> run(std::shared_ptr<Dial> dial);
 
   asio::any_io_executor loop_;
-  transport::NodeCredentials credentials_;
+  pki::NodeCredentials credentials_;
   std::shared_ptr<Dial> dial_;  // the latest, or null if none
 };
 

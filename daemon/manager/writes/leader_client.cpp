@@ -29,7 +29,7 @@ Error no_leader() {
 
 LeaderClient::LeaderClient(asio::io_context& loop, Queue& queue, const Roster& roster,
                            const Peers& peers, model::IdSource& ids,
-                           transport::NodeCredentials credentials, Alive alive)
+                           pki::NodeCredentials credentials, Alive alive)
     : queue_(queue),
       roster_(roster),
       peers_(peers),
@@ -181,7 +181,7 @@ void LeaderClient::note_leader() {
   leader_changed_.notify();
 }
 
-void LeaderClient::set_credentials(transport::NodeCredentials credentials) {
+void LeaderClient::set_credentials(pki::NodeCredentials credentials) {
   forwarder_->set_credentials(std::move(credentials));
 }
 

@@ -27,7 +27,7 @@ class LeaderClient {
  public:
   // The references must stay valid until `alive` expires.
   LeaderClient(asio::io_context& loop, Queue& queue, const Roster& roster, const Peers& peers,
-               model::IdSource& ids, transport::NodeCredentials credentials, Alive alive);
+               model::IdSource& ids, pki::NodeCredentials credentials, Alive alive);
 
   // Resolves with the result of perform(). Errors: the write's own; unavailable if there was no
   // leader in time; unknown_outcome if it may have been committed.
@@ -51,7 +51,7 @@ class LeaderClient {
   // Call when raft's leader may have changed: pending requests are retried at once.
   void note_leader();
   // Applies to new connections.
-  void set_credentials(transport::NodeCredentials credentials);
+  void set_credentials(pki::NodeCredentials credentials);
   // Ends all pending requests. Requires: `alive` has expired.
   void stop();
 

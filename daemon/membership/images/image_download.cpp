@@ -34,7 +34,7 @@ asio::awaitable<Status> read_manifest_text(drivers::Source source, std::string d
 }  // namespace
 
 asio::awaitable<Result<std::unique_ptr<transport::RpcClient>>> dial_manager(
-    std::string address, transport::NodeCredentials credentials) {
+    std::string address, pki::NodeCredentials credentials) {
   // The timeout is short, because another manager may be quicker.
   transport::ClientOptions options = transport::dial_as(credentials, std::chrono::seconds(2));
   const asio::any_io_executor loop = co_await asio::this_coro::executor;

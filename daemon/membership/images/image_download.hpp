@@ -24,7 +24,7 @@ namespace asio = boost::asio;
 
 // Connects to the manager at `address` (host:port). Errors: those of RpcClient::connect().
 asio::awaitable<Result<std::unique_ptr<transport::RpcClient>>> dial_manager(
-    std::string address, transport::NodeCredentials credentials);
+    std::string address, pki::NodeCredentials credentials);
 
 // The config and the layers that a manifest lists, then the manifest itself. Errors: invalid.
 Result<std::vector<drivers::Blob>> blobs_of_manifest(const std::string& text,
@@ -40,7 +40,7 @@ class ImageDownload {
 
   // `managers` are addresses, the preferred one first.
   ImageDownload(model::StoredImage image, std::vector<std::string> managers,
-                transport::NodeCredentials credentials)
+                pki::NodeCredentials credentials)
       : image_(std::move(image)),
         managers_(std::move(managers)),
         credentials_(std::move(credentials)) {}
@@ -61,7 +61,7 @@ class ImageDownload {
 
   model::StoredImage image_;
   std::vector<std::string> managers_;
-  transport::NodeCredentials credentials_;
+  pki::NodeCredentials credentials_;
   std::unique_ptr<transport::RpcClient> client_;  // to the first of managers_; null before a dial
 };
 

@@ -141,7 +141,7 @@ std::vector<std::string> StoredImages::others(model::NodeId first) const {
 }
 
 asio::awaitable<void> StoredImages::ask(std::shared_ptr<Answers> answers, std::string address,
-                                      transport::NodeCredentials credentials,
+                                      pki::NodeCredentials credentials,
                                       transport::Method method, std::string payload,
                                       std::chrono::milliseconds deadline) {
   const auto client = co_await dial_manager(address, std::move(credentials));

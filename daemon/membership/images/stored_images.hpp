@@ -63,7 +63,7 @@ class StoredImages {
   std::shared_ptr<Answers> ask_others(transport::Method method, const std::string& payload,
                                       std::chrono::milliseconds deadline);
   asio::awaitable<void> ask(std::shared_ptr<Answers> answers, std::string address,
-                            transport::NodeCredentials credentials, transport::Method method,
+                            pki::NodeCredentials credentials, transport::Method method,
                             std::string payload, std::chrono::milliseconds deadline);
 
   void reserve(const model::StoredImage& image);

@@ -20,8 +20,8 @@
 #include "core/model/codec/common.hpp"
 #include "daemon/base/random_ids.hpp"
 #include "daemon/manager/writes/writes.hpp"
+#include "daemon/pki/pki_store.hpp"
 #include "daemon/transport/node_rpc.pb.h"
-#include "daemon/transport/pki_store.hpp"
 #include "daemon/transport/rpc_client.hpp"
 #include "tests/bench/store/load.hpp"
 
@@ -128,7 +128,7 @@ void read_ids(Load& load) {
 }
 
 asio::awaitable<void> run(asio::io_context& loop, Load& load) {
-  auto credentials = skep::transport::load_credentials(load.options.credentials);
+  auto credentials = skep::pki::load_credentials(load.options.credentials);
   if (!credentials) throw std::runtime_error(credentials.error().message);
   if (!*credentials) throw std::runtime_error("no credentials in " + load.options.credentials);
   std::vector<std::shared_ptr<RpcClient>> connections;

@@ -32,8 +32,8 @@ Node::Node(Machines& machines, Checks& checks, size_t host, size_t managers)
   if (host == 0) disk_.content.snapshot.at.configuration = {{id}, {}, {}, {member}};
 }
 
-transport::NodeCredentials Node::credentials() const {
-  transport::NodeCredentials credentials;
+pki::NodeCredentials Node::credentials() const {
+  pki::NodeCredentials credentials;
   credentials.life = {{}, model::WallTime() + std::chrono::years(280)};  // never due
   credentials.identity = {node_id(host_), kClusterId,
                           host_ < managers_ ? model::NodeRole::manager : model::NodeRole::worker,

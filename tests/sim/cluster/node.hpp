@@ -36,7 +36,7 @@ class Node {
   Tasks& tasks() { return tasks_; }
 
  private:
-  transport::NodeCredentials credentials() const;
+  pki::NodeCredentials credentials() const;
   Status found_cluster(store::Draft& draft) const;
   void start_manager(asio::io_context& loop);
   void start_volumes(asio::io_context& loop);

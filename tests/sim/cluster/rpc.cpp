@@ -68,7 +68,7 @@ struct ClientEnd : End<ServerEnd> {
 
   asio::any_io_executor loop;
   async::Signal changed;                          // it was accepted or closed
-  std::optional<transport::PeerIdentity> server;  // once it is accepted
+  std::optional<pki::PeerIdentity> server;  // once it is accepted
   std::map<uint64_t, std::shared_ptr<Call>> calls;
   uint64_t last_stream = 0;
 };
@@ -138,7 +138,7 @@ asio::awaitable<Answer> call_server(std::shared_ptr<ClientEnd> end, Method metho
 }
 
 // Runs in the server's process, when the client's half of the handshake is there.
-void accept_client(const End<ClientEnd>& ends, const transport::PeerIdentity& client) {
+void accept_client(const End<ClientEnd>& ends, const pki::PeerIdentity& client) {
   const std::shared_ptr<Process>& process = Machines::get().running();
   const std::shared_ptr<Listener> listener = process->listener.lock();
   const auto end = std::make_shared<ServerEnd>();
@@ -158,7 +158,7 @@ void accept_client(const End<ClientEnd>& ends, const transport::PeerIdentity& cl
 }
 
 // TCP repeats a lost SYN after a second. A machine on which nothing listens refuses it.
-void dial_server(const std::shared_ptr<ClientEnd>& near, const transport::PeerIdentity& client) {
+void dial_server(const std::shared_ptr<ClientEnd>& near, const pki::PeerIdentity& client) {
   Machines& machines = Machines::get();
   const End<ClientEnd> ends{near->far_host, near->host, machines.running(), near};
   const Time syn = machines.arrival(near->host, near->far_host, std::chrono::seconds(1));
@@ -309,7 +309,7 @@ bool RpcClient::open() const {
 void RpcClient::close(const std::string& why) {
   state_->close({ErrorKind::cancelled, why});
 }
-const std::optional<PeerIdentity>& RpcClient::server() const {
+const std::optional<pki::PeerIdentity>& RpcClient::server() const {
   return state_->server;
 }
 
@@ -339,7 +339,7 @@ Status RpcServer::listen(const std::string&) {
   return {};
 }
 
-Status RpcServer::set_credentials(NodeCredentials) {
+Status RpcServer::set_credentials(pki::NodeCredentials) {
   return fail(ErrorKind::unimplemented, "certificates are not simulated");
 }
 

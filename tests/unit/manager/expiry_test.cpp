@@ -11,8 +11,8 @@ namespace {
 
 struct ExpiredNode : ManagerFixture {
   // Gives node 2 a certificate that was issued so many days ago, and lets it report that.
-  transport::NodeCredentials stored(int days) {
-    const transport::NodeCredentials made = issued(2, Role::worker, std::chrono::days(days));
+  pki::NodeCredentials stored(int days) {
+    const pki::NodeCredentials made = issued(2, Role::worker, std::chrono::days(days));
     if (!row(2)) put_node(2, Role::worker);
     REQUIRE(run(manager->queue().submit([&](store::Draft& draft) -> Status {
       SKEP_TRY(
@@ -21,12 +21,12 @@ struct ExpiredNode : ManagerFixture {
     })));
     return made;
   }
-  std::string renew(const transport::NodeCredentials& with) {
+  std::string renew(const pki::NodeCredentials& with) {
     const auto fresh = run(transport::renew_certificate(*connect(with), std::chrono::seconds(15)));
     return fresh ? "renewed" : fresh.error().message;
   }
 
-  const transport::NodeCredentials expired = stored(100);
+  const pki::NodeCredentials expired = stored(100);
 };
 
 }  // namespace
@@ -65,7 +65,7 @@ TEST_CASE_METHOD(ExpiredNode,
 
 TEST_CASE_METHOD(ExpiredNode, "a year after the expiry, each renewal needs an approval") {
   CHECK(renew(stored(90 + 364)) == "renewed");
-  const transport::NodeCredentials old = stored(90 + 366);
+  const pki::NodeCredentials old = stored(90 + 366);
   CHECK_THAT(renew(old), Catch::Contains("--label-add skep.renew=true"));
   CHECK_FALSE(run(
       manager->write(UpdateNode{id(2), row(2)->meta.version, {.labels = {{"skep.renew", "no"}}}})));
@@ -76,7 +76,7 @@ TEST_CASE_METHOD(ExpiredNode, "a year after the expiry, each renewal needs an ap
 }
 
 TEST_CASE_METHOD(ExpiredNode, "a replaced certificate is worthless before it expires") {
-  const transport::NodeCredentials old = stored(2);
+  const pki::NodeCredentials old = stored(2);
   const Client held = connect(old);
   stored(1);
   REQUIRE(run(manager->queue().submit([&](store::Draft& draft) {
@@ -96,7 +96,7 @@ TEST_CASE_METHOD(ExpiredNode, "a certificate that is newer than a restored row i
 
 TEST_CASE_METHOD(ExpiredNode, "a node certificate can't relay the renewal of another node") {
   rpc::RenewCertificateRequest request;
-  request.set_csr_pem(transport::make_request()->csr_pem);
+  request.set_csr_pem(pki::make_request()->csr_pem);
   request.mutable_relayed()->set_node(codec::encode_id(id(1)));
   request.mutable_relayed()->set_is_authority(true);
   CHECK(failed_with(ErrorKind::denied,

@@ -65,7 +65,7 @@ TEST_CASE_METHOD(HostileWorker, "a description changes within a session, under t
 
 TEST_CASE_METHOD(HostileWorker, "sessions are rate limited for each node, across its connections") {
   const Client other = add_node(3);
-  const transport::NodeCredentials credentials = node(2, Role::worker);
+  const pki::NodeCredentials credentials = node(2, Role::worker);
   CHECK(is_rate_limited([&] { return open_session(connect(credentials)); }));
   CHECK(open_session(other));
 }
@@ -73,7 +73,7 @@ TEST_CASE_METHOD(HostileWorker, "sessions are rate limited for each node, across
 TEST_CASE_METHOD(HostileWorker,
                  "a node's costly calls are rate limited, and its heartbeats aren't") {
   rpc::RenewCertificateRequest renew;
-  renew.set_csr_pem(transport::make_request()->csr_pem);
+  renew.set_csr_pem(pki::make_request()->csr_pem);
   CHECK(is_rate_limited([&] { return call(worker, Method::renew_certificate, renew); }));
   const auto assignments = in_session<rpc::AssignmentsRequest>();
   CHECK(is_rate_limited([&] { return first_item(worker, Method::assignments, assignments); }));

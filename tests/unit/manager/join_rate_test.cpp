@@ -12,7 +12,7 @@ TEST_CASE_METHOD(ManagerFixture,
   wrong.set_token(new_token());
   rpc::IssueCertificateRequest valid;
   valid.set_token(worker_token);
-  valid.set_csr_pem(transport::make_request()->csr_pem);
+  valid.set_csr_pem(pki::make_request()->csr_pem);
 
   CHECK(failed_with(ErrorKind::invalid, call(client, Method::issue_certificate, wrong)));
   REQUIRE(is_rate_limited([&] { return call(client, Method::issue_certificate, wrong); }));
@@ -34,7 +34,7 @@ TEST_CASE_METHOD(ManagerFixture, "a full cluster refuses a join and names the li
   const Client client = connect(std::nullopt);
   rpc::IssueCertificateRequest request;
   request.set_token(worker_token);
-  request.set_csr_pem(transport::make_request()->csr_pem);
+  request.set_csr_pem(pki::make_request()->csr_pem);
   CHECK(call(client, Method::issue_certificate, request));
   const Result<std::string> refused = call(client, Method::issue_certificate, request);
   REQUIRE(failed_with(ErrorKind::exhausted, refused));

@@ -55,7 +55,7 @@ class ManagerFixture : public transport::World {
     })));
   }
 
-  Client connect(std::optional<transport::NodeCredentials> credentials) {
+  Client connect(std::optional<pki::NodeCredentials> credentials) {
     Result<Client> client = run(transport::RpcClient::connect(
         loop.get_executor(), options_.listen_address, client_options(std::move(credentials))));
     REQUIRE(client);
@@ -82,8 +82,8 @@ class ManagerFixture : public transport::World {
     return false;
   }
   std::string new_token() const {
-    return identity::JoinToken{*transport::certificate_digest(root.certificate_pem),
-                               *transport::random_secret()}
+    return identity::JoinToken{*pki::certificate_digest(root.certificate_pem),
+                               *pki::random_secret()}
         .str();
   }
 

@@ -124,7 +124,7 @@ TEST_CASE("an archive becomes the log of the same cluster's new and only member"
   fill(old);
   store::Store rows = played(reloaded(old));
   model::Cluster cluster = *rows.cluster();
-  const auto root = transport::make_root();
+  const auto root = pki::make_root();
   REQUIRE(root);
   cluster.ca_certificate_pem = root->certificate_pem;
   cluster.ca_key_pem = root->key_pem;
@@ -136,7 +136,7 @@ TEST_CASE("an archive becomes the log of the same cluster's new and only member"
     const auto store = opened_on(disk);
     const auto made = restore_group(*store, archive, survivor, kNow, 99);
     REQUIRE(made);
-    const transport::NodeCredentials* credentials = &made->credentials;
+    const pki::NodeCredentials* credentials = &made->credentials;
     CHECK_FALSE(made->unlock_key);
     CHECK(credentials->identity.node == survivor.node);
     CHECK(credentials->identity.cluster == kIdentity.cluster);

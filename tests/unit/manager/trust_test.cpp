@@ -7,8 +7,8 @@
 #include "core/identity/rotation.hpp"
 #include "core/identity/token.hpp"
 #include "daemon/base/clock.hpp"
+#include "daemon/pki/pki.hpp"
 #include "daemon/storage/key_file.hpp"
-#include "daemon/transport/pki.hpp"
 
 using namespace skep;
 using namespace skep::manager;
@@ -16,7 +16,7 @@ using namespace skep::manager;
 namespace {
 
 model::Cluster cluster() {
-  const transport::KeyAndCertificate root = *transport::make_root();
+  const pki::KeyAndCertificate root = *pki::make_root();
   model::Cluster made;
   made.id = {{1, 1}};
   made.ca_certificate_pem = root.certificate_pem;
@@ -48,7 +48,7 @@ TEST_CASE("only a changed rotation counter requests a new root") {
   REQUIRE(change->rotation);
   CHECK(change->rotation->certificate_pem != row.ca_certificate_pem);
   CHECK(digest_in(change->rotation->worker_token) ==
-        transport::certificate_digest(change->rotation->certificate_pem).value());
+        pki::certificate_digest(change->rotation->certificate_pem).value());
   CHECK(change->rotation->worker_token != change->rotation->manager_token);
 }
 
@@ -58,15 +58,15 @@ TEST_CASE("certificates signed by the rotation's key are valid under both roots"
   const auto change = prepared(row, 1);
   REQUIRE(identity::begin_rotation(row, *change->rotation, change->cross_signed_by));
   const identity::SigningRoot signer = identity::signing_root(row);
-  const auto request = transport::make_request();
-  const transport::CertificateOrder order{{{1, 2}}, row.id, model::NodeRole::worker};
-  const auto leaf = transport::sign_request({signer.key_pem, signer.certificate_pem},
+  const auto request = pki::make_request();
+  const pki::CertificateOrder order{{{1, 2}}, row.id, model::NodeRole::worker};
+  const auto leaf = pki::sign_request({signer.key_pem, signer.certificate_pem},
                                             request->csr_pem, order, base::wall_now());
   REQUIRE(leaf);
   const std::string chain = *leaf + signer.chain_pem;
   for (const std::string& roots :
        {old_root, change->rotation->certificate_pem, identity::trusted_roots(row)}) {
-    const auto checked = transport::check_credentials(roots, chain, request->key_pem);
+    const auto checked = pki::check_credentials(roots, chain, request->key_pem);
     REQUIRE(checked);
     CHECK(checked->issuer == change->rotation->issuer);
   }
@@ -81,7 +81,7 @@ TEST_CASE("new tokens carry the digest of the current root") {
   REQUIRE(change->worker_token);
   CHECK_FALSE(change->manager_token);
   CHECK(digest_in(*change->worker_token) ==
-        transport::certificate_digest(row.ca_certificate_pem).value());
+        pki::certificate_digest(row.ca_certificate_pem).value());
 }
 
 TEST_CASE("a supplied root needs its key, and supplying the current one cancels a rotation") {

@@ -81,7 +81,7 @@ struct Flood {
     }
   }
   // Connects from 127.0.0.1, makes a call and stays connected.
-  bool serves(std::optional<NodeCredentials> who) {
+  bool serves(std::optional<pki::NodeCredentials> who) {
     const Method method = who ? Method::heartbeat : Method::get_root;
     auto client = world.dial_at(world.address(*server), world.client_options(std::move(who)));
     if (!client) return false;
@@ -166,7 +166,7 @@ TEST_CASE("a busy server takes managers first, then begun handshakes, then the n
 TEST_CASE("a manager's request doesn't wait behind those of a crowd") {
   constexpr size_t kCrowd = 400;
   Flood flood([](ServerOptions& options) { options.collect_max = 1h; });
-  const NodeCredentials manager = flood.world.node(2, model::NodeRole::manager);
+  const pki::NodeCredentials manager = flood.world.node(2, model::NodeRole::manager);
   std::optional<size_t> served_before;
   flood.server->handle_promptly(Method::get_root, [&](const Caller& caller, const std::string&) {
     if (caller.identity->role == model::NodeRole::manager) served_before = flood.calls;

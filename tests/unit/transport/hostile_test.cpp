@@ -22,9 +22,9 @@ struct Heard {
 };
 
 // Handshakes as `who` and sends the bytes. Then reads until the server closes, or hangs up.
-asio::awaitable<Heard> speak(World& world, uint16_t port, std::optional<NodeCredentials> who,
+asio::awaitable<Heard> speak(World& world, uint16_t port, std::optional<pki::NodeCredentials> who,
                              std::string bytes, bool hang_up) {
-  const NodeCredentials* credentials = who ? &*who : nullptr;
+  const pki::NodeCredentials* credentials = who ? &*who : nullptr;
   const TlsContext context = *client_context(world.root.certificate_pem, credentials);
   TlsStream stream(world.loop, *context);
   const tcp::endpoint there(asio::ip::address_v4::loopback(), port);
@@ -64,7 +64,7 @@ std::string goodbye_of(const std::string& bytes) {
 struct Fixture {
   World world;
   RpcServer server{world.loop.get_executor(), world.server_options()};
-  NodeCredentials worker = world.node(9, model::NodeRole::worker);
+  pki::NodeCredentials worker = world.node(9, model::NodeRole::worker);
   Fixture() {
     server.handle_promptly(Method::heartbeat, [](const Caller&, std::string text) { return text; });
     REQUIRE(server.listen("127.0.0.1:0"));

@@ -25,10 +25,10 @@ struct Signer {
   std::string behind_root;  // appended to the real root in the reply
   int questions = 0;
 
-  static std::string token_of(const KeyAndCertificate& root) {
+  static std::string token_of(const pki::KeyAndCertificate& root) {
     identity::JoinToken token;
-    token.root_digest = *certificate_digest(root.certificate_pem);
-    token.secret = *random_secret();
+    token.root_digest = *pki::certificate_digest(root.certificate_pem);
+    token.secret = *pki::random_secret();
     return token.str();
   }
 
@@ -52,14 +52,14 @@ struct Signer {
     if (!request.ParseFromString(payload)) return fail(ErrorKind::invalid, "bad message");
     const auto role = identity::role_of_token(request.token(), worker_token, manager_token);
     if (!role) return fail(ErrorKind::invalid, "invalid join token");
-    const CertificateOrder order{model::NodeId{{3, 3}}, world.cluster, *role};
-    SKEP_TRY_ASSIGN(certificate, sign_request(world.root, request.csr_pem(), order, wall_now()));
+    const pki::CertificateOrder order{model::NodeId{{3, 3}}, world.cluster, *role};
+    SKEP_TRY_ASSIGN(certificate, pki::sign_request(world.root, request.csr_pem(), order, wall_now()));
     rpc::IssueCertificateReply reply;
     reply.set_node(codec::encode_id(order.node));
     return reply.SerializeAsString();
   }
 
-  Result<NodeCredentials> join(const std::string& token, std::vector<std::string> addresses) {
+  Result<pki::NodeCredentials> join(const std::string& token, std::vector<std::string> addresses) {
     JoinOrder order;
     order.remote_addresses = std::move(addresses);
     order.token = token;
@@ -72,12 +72,12 @@ struct Signer {
 }  // namespace
 
 TEST_CASE_METHOD(Signer, "a node joins with a token and an address, and gets the token's role") {
-  const Result<NodeCredentials> worker = join(worker_token, {here()});
+  const Result<pki::NodeCredentials> worker = join(worker_token, {here()});
   REQUIRE(worker);
   CHECK(worker->identity.role == model::NodeRole::worker);
   CHECK(worker->identity.node == model::NodeId{{3, 3}});
   CHECK(questions == 2);
-  const Result<NodeCredentials> manager = join(manager_token, {here()});
+  const Result<pki::NodeCredentials> manager = join(manager_token, {here()});
   REQUIRE(manager);
   CHECK(manager->identity.role == model::NodeRole::manager);
 }

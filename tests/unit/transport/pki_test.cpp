@@ -1,6 +1,6 @@
 // Tests certificate contents, the signer's checks, and credentials on disk.
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/transport/pki.hpp"
+#include "daemon/pki/pki.hpp"
 
 #include <openssl/pem.h>
 #include <sys/stat.h>
@@ -9,7 +9,7 @@
 #include <catch2/catch.hpp>
 #include <fstream>
 
-#include "daemon/transport/pki_store.hpp"
+#include "daemon/pki/pki_store.hpp"
 #include "tests/unit/failure_of.hpp"
 #include "tests/unit/transport/world.hpp"
 
@@ -34,8 +34,8 @@ mode_t mode_of(const fs::path& path) {
 
 TEST_CASE("a node certificate identifies its holder") {
   World world;
-  const NodeCredentials made = world.node(5, model::NodeRole::worker);
-  const Result<PeerIdentity> who = identity_of(made.certificate_pem);
+  const pki::NodeCredentials made = world.node(5, model::NodeRole::worker);
+  const Result<pki::PeerIdentity> who = pki::identity_of(made.certificate_pem);
   REQUIRE(who);
   CHECK(who->node == model::NodeId{{1, 5}});
   CHECK(who->cluster == world.cluster);
@@ -48,28 +48,28 @@ TEST_CASE("a node certificate identifies its holder") {
 TEST_CASE("credentials of another root or with another key are refused") {
   World world;
   World other;
-  const NodeCredentials a = world.node(5, model::NodeRole::worker);
-  const NodeCredentials b = world.node(6, model::NodeRole::worker);
-  CHECK(check_credentials(a.root_pem, a.certificate_pem, a.key_pem));
-  CHECK_FALSE(check_credentials(a.root_pem, a.certificate_pem, b.key_pem));
-  CHECK_FALSE(check_credentials(other.root.certificate_pem, a.certificate_pem, a.key_pem));
+  const pki::NodeCredentials a = world.node(5, model::NodeRole::worker);
+  const pki::NodeCredentials b = world.node(6, model::NodeRole::worker);
+  CHECK(pki::check_credentials(a.root_pem, a.certificate_pem, a.key_pem));
+  CHECK_FALSE(pki::check_credentials(a.root_pem, a.certificate_pem, b.key_pem));
+  CHECK_FALSE(pki::check_credentials(other.root.certificate_pem, a.certificate_pem, a.key_pem));
 }
 
 TEST_CASE("an invalid certificate request is not signed") {
   World world;
-  const CertificateOrder order{model::NodeId{{1, 5}}, world.cluster};
-  const Error error = failure_of(sign_request(world.root, "garbage", order, wall_now()));
+  const pki::CertificateOrder order{model::NodeId{{1, 5}}, world.cluster};
+  const Error error = failure_of(pki::sign_request(world.root, "garbage", order, wall_now()));
   CHECK(error.kind == ErrorKind::invalid);
   // A request whose bytes were changed after it was signed.
-  std::string csr = make_request()->csr_pem;
+  std::string csr = pki::make_request()->csr_pem;
   const size_t middle = csr.size() / 2;
   csr[middle] = csr[middle] == 'A' ? 'B' : 'A';
-  CHECK_FALSE(sign_request(world.root, csr, order, wall_now()));
+  CHECK_FALSE(pki::sign_request(world.root, csr, order, wall_now()));
 }
 
 TEST_CASE("the issuer's subject and key are DER sequences") {
   World world;
-  const Result<model::Issuer> issuer = issuer_info(world.root.certificate_pem);
+  const Result<model::Issuer> issuer = pki::issuer_info(world.root.certificate_pem);
   REQUIRE(issuer);
   CHECK(issuer->subject_der.substr(0, 1) == "\x30");
   CHECK(issuer->public_key_der.size() == 91);  // SubjectPublicKeyInfo of a P-256 key
@@ -78,51 +78,51 @@ TEST_CASE("the issuer's subject and key are DER sequences") {
 TEST_CASE("credentials are persisted, readable only by their owner") {
   World world;
   Folder folder;
-  CHECK_FALSE(load_credentials(folder.path).value().has_value());
-  const NodeCredentials first = world.node(5, model::NodeRole::worker);
-  const NodeCredentials second = world.node(5, model::NodeRole::manager);
-  REQUIRE(save_credentials(folder.path, first));
-  REQUIRE(save_credentials(folder.path, second));
-  const NodeCredentials loaded = load_credentials(folder.path).value().value();
+  CHECK_FALSE(pki::load_credentials(folder.path).value().has_value());
+  const pki::NodeCredentials first = world.node(5, model::NodeRole::worker);
+  const pki::NodeCredentials second = world.node(5, model::NodeRole::manager);
+  REQUIRE(pki::save_credentials(folder.path, first));
+  REQUIRE(pki::save_credentials(folder.path, second));
+  const pki::NodeCredentials loaded = pki::load_credentials(folder.path).value().value();
   CHECK(loaded.identity == second.identity);
   CHECK(loaded.key_pem == second.key_pem);
   CHECK(mode_of(folder.path) == 0700);
   CHECK(mode_of(folder.path / "node.pem") == 0600);
-  REQUIRE(remove_credentials(folder.path));
-  CHECK_FALSE(load_credentials(folder.path)->has_value());
+  REQUIRE(pki::remove_credentials(folder.path));
+  CHECK_FALSE(pki::load_credentials(folder.path)->has_value());
 }
 
 TEST_CASE("a locked key is stored only in encrypted form, and can be made plain again") {
   World world;
   Folder folder;
-  const NodeCredentials manager = world.node(5, model::NodeRole::manager);
+  const pki::NodeCredentials manager = world.node(5, model::NodeRole::manager);
   const std::string bytes("\0sealed\n-----", 14);
-  REQUIRE(save_credentials(folder.path, manager, {bytes, "the other"}));
+  REQUIRE(pki::save_credentials(folder.path, manager, {bytes, "the other"}));
   std::ifstream file(folder.path / "node.pem");
   const std::string text{std::istreambuf_iterator<char>(file), {}};
   CHECK(text.find("BEGIN PRIVATE KEY") == std::string::npos);
   CHECK(text.find(manager.key_pem.substr(40, 40)) == std::string::npos);
-  CHECK(load_credentials(folder.path).error().kind == ErrorKind::precondition);
-  const auto sealed = load_sealed_credentials(folder.path);
+  CHECK(pki::load_credentials(folder.path).error().kind == ErrorKind::precondition);
+  const auto sealed = pki::load_sealed_credentials(folder.path);
   REQUIRE(sealed);
   REQUIRE(*sealed);
   CHECK((*sealed)->sealed_keys == std::vector<std::string>{bytes, "the other"});
   CHECK((*sealed)->identity == manager.identity);
-  CHECK(check_credentials((*sealed)->root_pem, (*sealed)->certificate_pem, manager.key_pem));
-  REQUIRE(save_credentials(folder.path, manager));
-  CHECK_FALSE(load_sealed_credentials(folder.path)->has_value());
-  CHECK((*load_credentials(folder.path))->key_pem == manager.key_pem);
+  CHECK(pki::check_credentials((*sealed)->root_pem, (*sealed)->certificate_pem, manager.key_pem));
+  REQUIRE(pki::save_credentials(folder.path, manager));
+  CHECK_FALSE(pki::load_sealed_credentials(folder.path)->has_value());
+  CHECK((*pki::load_credentials(folder.path))->key_pem == manager.key_pem);
   std::ofstream(folder.path / "node.pem")
       << "-----BEGIN SKEP SEALED PRIVATE KEY-----\nnonsense\n" + manager.certificate_pem;
-  CHECK_THAT(load_sealed_credentials(folder.path).error().message, Catch::Contains("node.pem"));
+  CHECK_THAT(pki::load_sealed_credentials(folder.path).error().message, Catch::Contains("node.pem"));
 }
 
 TEST_CASE("a damaged credentials file is an error that names the folder") {
   World world;
   Folder folder;
-  REQUIRE(save_credentials(folder.path, world.node(5, model::NodeRole::worker)));
+  REQUIRE(pki::save_credentials(folder.path, world.node(5, model::NodeRole::worker)));
   std::ofstream(folder.path / "root.crt") << "nonsense";
-  const Error error = failure_of(load_credentials(folder.path));
+  const Error error = failure_of(pki::load_credentials(folder.path));
   CHECK_THAT(error.message, Catch::Contains(folder.path.string()));
 }
 
@@ -132,11 +132,11 @@ namespace {
 struct TwoRoots {
   World a;
   World b;
-  std::string crossed = *cross_sign(a.root, b.root.certificate_pem);
+  std::string crossed = *pki::cross_sign(a.root, b.root.certificate_pem);
 
   // A certificate issued by B, followed by the cross-signed certificate.
-  NodeCredentials of_b(uint64_t id, model::NodeRole role) const {
-    NodeCredentials made = b.node(id, role);
+  pki::NodeCredentials of_b(uint64_t id, model::NodeRole role) const {
+    pki::NodeCredentials made = b.node(id, role);
     made.certificate_pem += crossed;
     return made;
   }
@@ -147,21 +147,21 @@ struct TwoRoots {
 
 TEST_CASE("the new root's certificates are accepted by nodes that trust either root or both") {
   TwoRoots two;
-  const NodeCredentials made = two.of_b(5, model::NodeRole::worker);
+  const pki::NodeCredentials made = two.of_b(5, model::NodeRole::worker);
   // The issuer is B, whichever chain verified it.
-  const model::Issuer b = *issuer_info(two.b.root.certificate_pem);
-  CHECK(b != *issuer_info(two.a.root.certificate_pem));
+  const model::Issuer b = *pki::issuer_info(two.b.root.certificate_pem);
+  CHECK(b != *pki::issuer_info(two.a.root.certificate_pem));
   for (const auto& roots : {two.a.root.certificate_pem, two.b.root.certificate_pem, two.both()})
-    CHECK(check_credentials(roots, made.certificate_pem, made.key_pem).value().issuer == b);
+    CHECK(pki::check_credentials(roots, made.certificate_pem, made.key_pem).value().issuer == b);
 }
 
 TEST_CASE("the old root's certificates are valid while both are trusted, and not after") {
   TwoRoots two;
-  const NodeCredentials made = two.a.node(5, model::NodeRole::worker);
-  CHECK(check_credentials(two.both(), made.certificate_pem, made.key_pem));
-  CHECK_FALSE(check_credentials(two.b.root.certificate_pem, made.certificate_pem, made.key_pem));
+  const pki::NodeCredentials made = two.a.node(5, model::NodeRole::worker);
+  CHECK(pki::check_credentials(two.both(), made.certificate_pem, made.key_pem));
+  CHECK_FALSE(pki::check_credentials(two.b.root.certificate_pem, made.certificate_pem, made.key_pem));
   // Cross-signing doesn't work in the opposite direction.
-  CHECK_FALSE(check_credentials(two.b.root.certificate_pem, made.certificate_pem + two.crossed,
+  CHECK_FALSE(pki::check_credentials(two.b.root.certificate_pem, made.certificate_pem + two.crossed,
                                 made.key_pem));
 }
 
@@ -169,14 +169,14 @@ TEST_CASE(
     "without the cross-signed certificate, the old root doesn't verify the new root's "
     "certificates") {
   TwoRoots two;
-  const NodeCredentials made = two.b.node(5, model::NodeRole::worker);
-  CHECK_FALSE(check_credentials(two.a.root.certificate_pem, made.certificate_pem, made.key_pem));
+  const pki::NodeCredentials made = two.b.node(5, model::NodeRole::worker);
+  CHECK_FALSE(pki::check_credentials(two.a.root.certificate_pem, made.certificate_pem, made.key_pem));
 }
 
 TEST_CASE("a certificate has a validity period and a unique serial number") {
   World world;
-  const NodeCredentials one = world.node(5, model::NodeRole::worker);
-  const NodeCredentials two = world.node(5, model::NodeRole::worker);
+  const pki::NodeCredentials one = world.node(5, model::NodeRole::worker);
+  const pki::NodeCredentials two = world.node(5, model::NodeRole::worker);
   CHECK(one.life.not_after == one.identity.expires_at);
   const auto behind = wall_now() - one.life.not_before;
   CHECK(behind >= std::chrono::hours(1));
@@ -187,18 +187,18 @@ TEST_CASE("a certificate has a validity period and a unique serial number") {
 TEST_CASE("roots and certificate stay consistent on disk while both change") {
   TwoRoots two;
   Folder folder;
-  REQUIRE(save_credentials(folder.path, two.a.node(5, model::NodeRole::worker)));
-  const NodeCredentials fresh = two.b.node(5, model::NodeRole::worker);
+  REQUIRE(pki::save_credentials(folder.path, two.a.node(5, model::NodeRole::worker)));
+  const pki::NodeCredentials fresh = two.b.node(5, model::NodeRole::worker);
   // Make replacing node.pem fail. The state before that last step must still be valid.
   fs::create_directory(folder.path / "node.pem.new");
   std::ofstream(folder.path / "node.pem.new" / "in the way") << "x";
-  REQUIRE_FALSE(save_credentials(folder.path, fresh));
-  const auto between = load_credentials(folder.path);
+  REQUIRE_FALSE(pki::save_credentials(folder.path, fresh));
+  const auto between = pki::load_credentials(folder.path);
   REQUIRE(between);
   CHECK((*between)->identity.node == fresh.identity.node);
   fs::remove_all(folder.path / "node.pem.new");
-  REQUIRE(save_credentials(folder.path, fresh));
-  const auto after = load_credentials(folder.path);
+  REQUIRE(pki::save_credentials(folder.path, fresh));
+  const auto after = pki::load_credentials(folder.path);
   REQUIRE(after);
   CHECK((*after)->root_pem == two.b.root.certificate_pem);
   CHECK((*after)->certificate_pem == fresh.certificate_pem);
@@ -206,11 +206,11 @@ TEST_CASE("roots and certificate stay consistent on disk while both change") {
 
 TEST_CASE("a valid root from an administrator is accepted") {
   World world;
-  const auto given = check_given_root(world.root.certificate_pem, world.root.key_pem, wall_now());
+  const auto given = pki::check_given_root(world.root.certificate_pem, world.root.key_pem, wall_now());
   REQUIRE(given);
   CHECK(given->certificate_pem == world.root.certificate_pem);
   // Leading text, as openssl prints it, is ignored.
-  const auto chatty = check_given_root("subject=CN = x\n" + world.root.certificate_pem,
+  const auto chatty = pki::check_given_root("subject=CN = x\n" + world.root.certificate_pem,
                                        world.root.key_pem, wall_now());
   REQUIRE(chatty);
   CHECK(*&chatty->certificate_pem == given->certificate_pem);
@@ -218,32 +218,32 @@ TEST_CASE("a valid root from an administrator is accepted") {
 
 TEST_CASE("an invalid supplied root is refused with the reason") {
   TwoRoots two;
-  const KeyAndCertificate& root = two.a.root;
-  const auto why = [](const Result<KeyAndCertificate>& given) {
+  const pki::KeyAndCertificate& root = two.a.root;
+  const auto why = [](const Result<pki::KeyAndCertificate>& given) {
     return given ? std::string("accepted") : given.error().message;
   };
-  CHECK(why(check_given_root(root.certificate_pem, two.b.root.key_pem, wall_now())) ==
+  CHECK(why(pki::check_given_root(root.certificate_pem, two.b.root.key_pem, wall_now())) ==
         "SigningCAKey: it doesn't belong to SigningCACert");
-  CHECK(why(check_given_root(root.certificate_pem, "", wall_now())) ==
+  CHECK(why(pki::check_given_root(root.certificate_pem, "", wall_now())) ==
         "SigningCAKey: it is not a private key in PEM format");
-  CHECK(why(check_given_root(two.both(), root.key_pem, wall_now())) ==
+  CHECK(why(pki::check_given_root(two.both(), root.key_pem, wall_now())) ==
         "SigningCACert: more than one certificate");
-  CHECK(why(check_given_root(root.certificate_pem, root.key_pem,
+  CHECK(why(pki::check_given_root(root.certificate_pem, root.key_pem,
                              model::WallTime() + std::chrono::years(285))) ==
         "SigningCACert: it must be valid for at least another year");
-  CHECK(why(check_given_root(root.certificate_pem, root.key_pem, model::WallTime{-1})) ==
+  CHECK(why(pki::check_given_root(root.certificate_pem, root.key_pem, model::WallTime{-1})) ==
         "SigningCACert: it is not valid yet");
-  const NodeCredentials leaf = two.a.node(5, model::NodeRole::worker);
-  CHECK(why(check_given_root(leaf.certificate_pem, leaf.key_pem, wall_now())) ==
+  const pki::NodeCredentials leaf = two.a.node(5, model::NodeRole::worker);
+  CHECK(why(pki::check_given_root(leaf.certificate_pem, leaf.key_pem, wall_now())) ==
         "SigningCACert: the certificate is not a CA certificate");
-  CHECK(why(check_given_root(two.crossed, two.b.root.key_pem, wall_now())) ==
+  CHECK(why(pki::check_given_root(two.crossed, two.b.root.key_pem, wall_now())) ==
         "SigningCACert: its path length is 0, so it could never cross-sign its successor");
 }
 
 // Regression: both times overflowed, and the certificate had expired when it was issued.
 TEST_CASE("a certificate is valid even if its lifetime or its root lasts for centuries") {
   World world;
-  CertificateOrder order{model::NodeId{{1, 5}}, world.cluster};
+  pki::CertificateOrder order{model::NodeId{{1, 5}}, world.cluster};
   SECTION("lifetime") {
     order.lifetime = std::chrono::years(280);
   }
@@ -262,20 +262,20 @@ TEST_CASE("a certificate is valid even if its lifetime or its root lasts for cen
     X509_free(root);
     BIO_free(pem);
   }
-  const Result<NodeCredentials> made = make_credentials(world.root, order, wall_now());
+  const Result<pki::NodeCredentials> made = pki::make_credentials(world.root, order, wall_now());
   REQUIRE(made);
   CHECK(made->identity.expires_at > wall_now() + std::chrono::days(89));
 }
 
 TEST_CASE("a certificate for the API is no node's, even if the nodes' root signs it") {
-  const Result<KeyAndCertificate> root = make_root();
+  const Result<pki::KeyAndCertificate> root = pki::make_root();
   REQUIRE(root);
   const std::string name = model::NodeId{{1, 5}}.str();
   for (const auto& hosts :
        {std::vector<std::string>(), std::vector<std::string>{"a.example", "192.0.2.1", "::1"}}) {
-    const Result<KeyAndCertificate> made = make_api_certificate(*root, name, hosts);
+    const Result<pki::KeyAndCertificate> made = pki::make_api_certificate(*root, name, hosts);
     REQUIRE(made);
-    CHECK_FALSE(identity_of(made->certificate_pem));
-    CHECK_FALSE(check_credentials(root->certificate_pem, made->certificate_pem, made->key_pem));
+    CHECK_FALSE(pki::identity_of(made->certificate_pem));
+    CHECK_FALSE(pki::check_credentials(root->certificate_pem, made->certificate_pem, made->key_pem));
   }
 }

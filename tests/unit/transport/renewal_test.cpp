@@ -21,7 +21,7 @@ namespace {
 // A manager that sends the node's row and the cluster's roots, and signs every request.
 struct RenewalStage {
   World world;
-  KeyAndCertificate signer = world.root;
+  pki::KeyAndCertificate signer = world.root;
   std::string chain;
   std::string roots = world.root.certificate_pem;
   model::NodeRole role = model::NodeRole::worker;
@@ -36,8 +36,8 @@ struct RenewalStage {
   asio::steady_timer changed{world.loop};
 
   model::WallTime now = wall_now();
-  NodeCredentials mine = world.node(9, model::NodeRole::worker);
-  std::vector<NodeCredentials> stored;
+  pki::NodeCredentials mine = world.node(9, model::NodeRole::worker);
+  std::vector<pki::NodeCredentials> stored;
   std::vector<std::string> warnings;
   std::vector<Error> refusals;
   int connections = 0;
@@ -88,7 +88,7 @@ struct RenewalStage {
     world.settle();
   }
 
-  std::string row_of(const PeerIdentity& who) {
+  std::string row_of(const pki::PeerIdentity& who) {
     rpc::SessionItem item;
     item.set_session("session " + std::to_string(sessions));
     model::Node row;
@@ -98,7 +98,7 @@ struct RenewalStage {
     item.set_heartbeat_ms(50);
     if (signs_ahead.count() != 0) item.set_time_ns((now + signs_ahead).unix_ns);
     item.set_roots_pem(roots);
-    codec::encode(*issuer_info(signer.certificate_pem), item.mutable_wanted_issuer());
+    codec::encode(*pki::issuer_info(signer.certificate_pem), item.mutable_wanted_issuer());
     return item.SerializeAsString();
   }
 
@@ -106,9 +106,9 @@ struct RenewalStage {
     if (refuse) return fail(ErrorKind::unavailable, "there is no leader");
     rpc::RenewCertificateRequest request;
     if (!request.ParseFromString(payload)) return fail(ErrorKind::invalid, "bad message");
-    const CertificateOrder order{caller.identity->node, caller.identity->cluster, role};
+    const pki::CertificateOrder order{caller.identity->node, caller.identity->cluster, role};
     SKEP_TRY_ASSIGN(const std::string leaf,
-                    sign_request(signer, request.csr_pem(), order, now + signs_ahead));
+                    pki::sign_request(signer, request.csr_pem(), order, now + signs_ahead));
     ++signed_count;
     rpc::RenewCertificateReply reply;
     reply.set_certificate_pem(leaf + chain);
@@ -124,7 +124,7 @@ struct RenewalStage {
     options.pause_max = std::chrono::milliseconds(20);
     options.clock = [this] { return now; };
     agent::SessionEvents events;
-    events.certificate_changed = [this](const NodeCredentials& fresh) -> Status {
+    events.certificate_changed = [this](const pki::NodeCredentials& fresh) -> Status {
       if (full_disk) return fail(ErrorKind::exhausted, "no space left");
       stored.push_back(fresh);
       return {};
@@ -183,16 +183,16 @@ TEST_CASE_METHOD(
     "a node trusts a new root, renews under it, and drops the old one, on one connection") {
   start();
   CHECK(told_first.issuer == mine.issuer);
-  const KeyAndCertificate next = *make_root();
+  const pki::KeyAndCertificate next = *pki::make_root();
   const std::string old_root = roots;
-  chain = *cross_sign(signer, next.certificate_pem);
+  chain = *pki::cross_sign(signer, next.certificate_pem);
   signer = next;
   roots = old_root + next.certificate_pem;
   notify();
   world.until([&] { return stored.size() == 2 && !told.empty(); });
   CHECK(stored[0].certificate_pem == mine.certificate_pem);  // the roots alone
   CHECK(stored[0].root_pem == roots);
-  const model::Issuer wanted = *issuer_info(next.certificate_pem);
+  const model::Issuer wanted = *pki::issuer_info(next.certificate_pem);
   world.until([&] { return told.back().issuer == wanted; });
   CHECK(told.back().roots_pem == roots);
   roots = next.certificate_pem;
@@ -230,7 +230,7 @@ TEST_CASE_METHOD(RenewalStage,
 
 TEST_CASE_METHOD(RenewalStage, "an untrusted certificate is rejected and not requested in a loop") {
   start();
-  signer = *make_root();  // an untrusted signer
+  signer = *pki::make_root();  // an untrusted signer
   notify();
   world.until([&] { return warnings.size() == 1; });
   idle();

@@ -18,8 +18,8 @@ asio::awaitable<Result<std::string>> echo_over(Caller, std::string payload) {
 // Root A, its replacement B, and a server that follows the rotation.
 struct Change {
   World world;
-  KeyAndCertificate next = *make_root();
-  std::string crossed = *cross_sign(world.root, next.certificate_pem);
+  pki::KeyAndCertificate next = *pki::make_root();
+  std::string crossed = *pki::cross_sign(world.root, next.certificate_pem);
   std::string both = world.root.certificate_pem + next.certificate_pem;
   RpcServer server{world.loop.get_executor(), world.server_options()};
 
@@ -32,22 +32,22 @@ struct Change {
     world.settle();
   }
 
-  NodeCredentials of_a(uint64_t id, model::NodeRole role, const std::string& roots) const {
-    NodeCredentials made = world.node(id, role);
-    return *check_credentials(roots, made.certificate_pem, made.key_pem);
+  pki::NodeCredentials of_a(uint64_t id, model::NodeRole role, const std::string& roots) const {
+    pki::NodeCredentials made = world.node(id, role);
+    return *pki::check_credentials(roots, made.certificate_pem, made.key_pem);
   }
-  NodeCredentials of_b(uint64_t id, model::NodeRole role, const std::string& roots) const {
-    CertificateOrder order{model::NodeId{{1, id}}, world.cluster, role};
+  pki::NodeCredentials of_b(uint64_t id, model::NodeRole role, const std::string& roots) const {
+    pki::CertificateOrder order{model::NodeId{{1, id}}, world.cluster, role};
     order.is_authority = role == model::NodeRole::manager;
-    NodeCredentials made = *make_credentials(next, order, wall_now());
-    return *check_credentials(roots, made.certificate_pem + crossed, made.key_pem);
+    pki::NodeCredentials made = *pki::make_credentials(next, order, wall_now());
+    return *pki::check_credentials(roots, made.certificate_pem + crossed, made.key_pem);
   }
 
-  Result<std::unique_ptr<RpcClient>> dial(const NodeCredentials& who) {
+  Result<std::unique_ptr<RpcClient>> dial(const pki::NodeCredentials& who) {
     return world.dial_at(world.address(server), dial_as(who, kLongWait));
   }
   // The error of a call by `who` on a new connection; "" on success.
-  std::string call_of(const NodeCredentials& who) {
+  std::string call_of(const pki::NodeCredentials& who) {
     const auto client = dial(who);
     return client ? call_on(**client) : client.error().message;
   }

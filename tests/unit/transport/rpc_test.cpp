@@ -35,7 +35,7 @@ struct EchoServer : World {
     options.removed = [](model::NodeId id) { return id == model::NodeId{{1, 8}}; };
     return options;
   }
-  Result<Client> dial(std::optional<NodeCredentials> who) {
+  Result<Client> dial(std::optional<pki::NodeCredentials> who) {
     return dial_at(address(server), client_options(std::move(who)));
   }
   Client connect(uint64_t id, model::NodeRole role = model::NodeRole::worker) {

@@ -26,8 +26,8 @@ namespace {
 // A manager that returns fixed replies and counts requests.
 struct Stage {
   World world;
-  NodeCredentials manager = world.node(1, model::NodeRole::manager);
-  NodeCredentials worker = world.node(9, model::NodeRole::worker);
+  pki::NodeCredentials manager = world.node(1, model::NodeRole::manager);
+  pki::NodeCredentials worker = world.node(9, model::NodeRole::worker);
   std::unique_ptr<RpcServer> server;
   uint16_t port = 0;
   std::vector<asio::ip::tcp::acceptor> silent;  // further managers, which never answer

@@ -37,28 +37,28 @@ inline asio::awaitable<void> wait_for_cancel() {
 
 struct World {
   asio::io_context loop{1};
-  KeyAndCertificate root = *make_root();
+  pki::KeyAndCertificate root = *pki::make_root();
   model::ClusterId cluster{{7, 7}};
   std::vector<std::string> logged;
 
   // A manager gets its authority certificate.
-  NodeCredentials node(uint64_t id, model::NodeRole role) const {
-    CertificateOrder order{model::NodeId{{1, id}}, cluster, role};
+  pki::NodeCredentials node(uint64_t id, model::NodeRole role) const {
+    pki::CertificateOrder order{model::NodeId{{1, id}}, cluster, role};
     order.is_authority = role == model::NodeRole::manager;
-    return *make_credentials(root, order, wall_now());
+    return *pki::make_credentials(root, order, wall_now());
   }
   // A node certificate for 90 days, which was issued `age` ago.
-  NodeCredentials issued(uint64_t id, model::NodeRole role, std::chrono::days age = {}) const {
-    return *make_credentials(root, {model::NodeId{{1, id}}, cluster, role}, wall_now() + (-age));
+  pki::NodeCredentials issued(uint64_t id, model::NodeRole role, std::chrono::days age = {}) const {
+    return *pki::make_credentials(root, {model::NodeId{{1, id}}, cluster, role}, wall_now() + (-age));
   }
   ServerOptions server_options() {
     ServerOptions options;
     options.credentials = node(1, model::NodeRole::manager);
-    options.has_expired = [](const PeerIdentity& shown) { return shown.expires_at < wall_now(); };
+    options.has_expired = [](const pki::PeerIdentity& shown) { return shown.expires_at < wall_now(); };
     options.log = [this](std::string_view line) { logged.emplace_back(line); };
     return options;
   }
-  ClientOptions client_options(std::optional<NodeCredentials> who) const {
+  ClientOptions client_options(std::optional<pki::NodeCredentials> who) const {
     ClientOptions options;
     options.root_pem = root.certificate_pem;
     options.credentials = std::move(who);

@@ -3,7 +3,7 @@
 // Every object is owned by a unique_ptr from creation. OpenSSL keeps errors in a per-thread queue.
 // `openssl_error` drains it, so an old failure is never reported as a new one.
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/transport/pki.hpp"
+#include "daemon/pki/pki.hpp"
 
 #include <arpa/inet.h>
 #include <openssl/bio.h>
@@ -20,7 +20,7 @@
 #include <memory>
 #include <vector>
 
-namespace skep::transport {
+namespace skep::pki {
 namespace {
 
 template <auto Free>
@@ -622,4 +622,4 @@ Result<identity::Secret> random_secret() {
   return secret;
 }
 
-}  // namespace skep::transport
+}  // namespace skep::pki

@@ -22,9 +22,9 @@
 #include <vector>
 
 #include "core/base/result.hpp"
-#include "daemon/transport/pki.hpp"
+#include "daemon/pki/pki.hpp"
 
-namespace skep::transport {
+namespace skep::pki {
 
 // The names of the two files in the folder.
 inline constexpr const char* kRootFile = "root.crt";
@@ -55,4 +55,4 @@ Result<std::optional<SealedCredentials>> load_sealed_credentials(
 // Deletes the credentials when leaving a cluster. Succeeds if there are none.
 Status remove_credentials(const std::filesystem::path& folder);
 
-}  // namespace skep::transport
+}  // namespace skep::pki

@@ -33,7 +33,7 @@
 
 struct x509_st;  // OpenSSL's X509
 
-namespace skep::transport {
+namespace skep::pki {
 
 inline constexpr std::chrono::hours kNodeCertificateLifetime{24 * 90};
 inline constexpr std::chrono::hours kNodeCertificateLifetimeMin{1};
@@ -129,4 +129,4 @@ Result<std::vector<std::string>> from_pem(std::string_view name, std::string_vie
 // 16 bytes from OpenSSL's generator, for a join token.
 Result<identity::Secret> random_secret();
 
-}  // namespace skep::transport
+}  // namespace skep::pki

@@ -1,6 +1,6 @@
 // Reads and writes the two files of a node's credentials, each atomically and durably.
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/transport/pki_store.hpp"
+#include "daemon/pki/pki_store.hpp"
 
 #include <sys/stat.h>
 #include <unistd.h>
@@ -11,7 +11,7 @@
 #include "daemon/base/folders.hpp"
 #include "sdk/os/files.hpp"
 
-namespace skep::transport {
+namespace skep::pki {
 namespace {
 
 namespace fs = std::filesystem;
@@ -128,4 +128,4 @@ Status remove_credentials(const fs::path& folder) {
   return disk_status(os::sync_path(folder));
 }
 
-}  // namespace skep::transport
+}  // namespace skep::pki
