@@ -1,7 +1,7 @@
 # skepd: the adapters around the core, one folder for each module.
 link_libraries(fmt::fmt)
 set(SKEP_HEADERS daemon)
-foreach(module base storage pki transport drivers dns ports agent netcheck manager membership api)
+foreach(module base storage pki transport drivers dns ports agent netcheck manager image_store membership api)
   add_subdirectory(${module})
 endforeach()
 

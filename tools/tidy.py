@@ -52,6 +52,7 @@ LAYERS = [
     (r"daemon/(?!dns/|api/skep/net_trace\.cpp)", r"daemon/dns/(?!(resolver|records)\.hpp)",
      "skepd uses the resolver through resolver.hpp"),
     (r"daemon/pki/", r"daemon/(?!pki/|base/)", "certificates know nothing of connections"),
+    (r"daemon/image_store/", r"daemon/(agent|api|manager|membership)/", "the image store doesn't know the node's role"),
     (r"daemon/ports/", rf"core/(?!{LAYER_0})|daemon/(?!ports/|base/)", "reservations get their data only from the agent"),
     (r"daemon/agent/(?!agent\.|tasks/)", r"daemon/agent/(agent\.|tasks/|node_resources\.)",
      "the agent and its task controllers use the rest of the module, not the reverse"),

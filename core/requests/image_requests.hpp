@@ -3,7 +3,7 @@
 // A push moves a name to a new build. The previous build stays listed as `replaced`, and only its
 // digest finds it. Each push first drops the replaced builds that no service needs. So the build
 // that a push replaces stays until the next push, and a client that has just looked the name up can
-// still deploy. An error leaves the draft unchanged. The blobs are in daemon/membership/images.
+// still deploy. An error leaves the draft unchanged. The blobs are in daemon/image_store.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -27,7 +27,7 @@
 #include "daemon/base/async/coroutine_group.hpp"
 #include "daemon/base/config.hpp"
 #include "daemon/drivers/driver_set.hpp"
-#include "daemon/membership/images/image_pull.hpp"
+#include "daemon/membership/image_pull.hpp"
 #include "daemon/membership/node_control.hpp"
 #include "daemon/membership/role_keeper.hpp"
 #include "daemon/membership/state_copy.hpp"

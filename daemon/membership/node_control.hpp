@@ -12,9 +12,9 @@
 #include <string>
 
 #include "daemon/manager/control.hpp"
-#include "daemon/membership/images/stored_images.hpp"
 #include "daemon/membership/lifecycle.hpp"
 #include "daemon/membership/recovery.hpp"
+#include "daemon/membership/stored_images.hpp"
 #include "daemon/membership/swarm_lock.hpp"
 
 namespace skep::membership {

@@ -1,7 +1,7 @@
 // Reads and writes the blobs of stored images. A job on the disk thread may refer to its
 // coroutine's variables, because the coroutine waits for the job even when cancelled.
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/membership/images/image_folders.hpp"
+#include "daemon/image_store/image_folders.hpp"
 
 #include <openssl/evp.h>
 #include <unistd.h>
@@ -11,7 +11,7 @@
 
 #include "core/base/text.hpp"
 
-namespace skep::membership {
+namespace skep::image_store {
 namespace {
 
 constexpr std::string_view kDigestPrefix = "sha256:";
@@ -202,4 +202,4 @@ ImageFolders::Reply<void> ImageFolders::remove(std::string image) {
   co_return co_await disk_.run(job);
 }
 
-}  // namespace skep::membership
+}  // namespace skep::image_store

@@ -1,7 +1,7 @@
 // A manager's stored images: serves them to other nodes, pushes new ones, and keeps the local
 // copies in line with the cluster's list.
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/membership/images/stored_images.hpp"
+#include "daemon/membership/stored_images.hpp"
 
 #include <algorithm>
 #include <utility>
@@ -9,9 +9,9 @@
 #include "core/model/codec/codec.hpp"
 #include "core/requests/image_requests.hpp"
 #include "daemon/base/log.hpp"
+#include "daemon/image_store/image_download.hpp"
 #include "daemon/manager/calls.hpp"
 #include "daemon/manager/consensus/roster.hpp"
-#include "daemon/membership/images/image_download.hpp"
 #include "daemon/transport/node_rpc.pb.h"
 
 namespace skep::membership {
@@ -144,7 +144,7 @@ asio::awaitable<void> StoredImages::ask(std::shared_ptr<Answers> answers, std::s
                                       pki::NodeCredentials credentials,
                                       transport::Method method, std::string payload,
                                       std::chrono::milliseconds deadline) {
-  const auto client = co_await dial_manager(address, std::move(credentials));
+  const auto client = co_await image_store::dial_manager(address, std::move(credentials));
   Result<std::string> reply;
   if (client) {
     reply = co_await (*client)->call(method, std::move(payload), deadline);
@@ -198,9 +198,9 @@ asio::awaitable<Status> StoredImages::copy_from_runtime(model::StoredImage image
   drivers::ContentDriver& content = host_.agent().resources().images.content();
   for (const drivers::Blob& blob : blobs) {
     SKEP_CO_TRY_ASSIGN(const bool here, co_await folders_.find(image.digest, blob.digest,
-                                                               ImageFolders::Check::content));
+                                                               image_store::ImageFolders::Check::content));
     if (here) continue;
-    const ImageFolders::Fill fill = [&](drivers::Sink sink) {
+    const image_store::ImageFolders::Fill fill = [&](drivers::Sink sink) {
       return content.read(blob.digest, 0, std::move(sink));
     };
     SKEP_CO_TRY(co_await folders_.write(image.digest, blob, fill));
@@ -230,7 +230,7 @@ asio::awaitable<Result<model::StoredImage>> StoredImages::push(std::string name,
   agent::Images& images = host_.agent().resources().images;
   SKEP_CO_TRY_ASSIGN(const agent::Image local, co_await images.find(source));
   SKEP_CO_TRY_ASSIGN(drivers::ImageManifest parts, co_await images.content().manifest(local.id));
-  if (static_cast<uint64_t>(parts.manifest.size) > ImageFolders::kPieceBytes) {
+  if (static_cast<uint64_t>(parts.manifest.size) > image_store::ImageFolders::kPieceBytes) {
     co_return fail(ErrorKind::too_large, "the image's manifest is larger than 256 KiB");
   }
   const model::StoredImage image{.name = std::move(name),
@@ -259,21 +259,21 @@ asio::awaitable<Status> StoredImages::fetch(model::StoredImage image, model::Nod
   const bool suspect = suspect_.contains(image.digest);
   if (!suspect && complete_.contains(image.digest)) co_return Status();
   if (!state_.member()) co_return manager::manager_stopping();
-  const ImageFolders::Check check =
-      suspect ? ImageFolders::Check::content : ImageFolders::Check::name;
-  ImageDownload from(image, others(first), state_.credentials());
+  const image_store::ImageFolders::Check check =
+      suspect ? image_store::ImageFolders::Check::content : image_store::ImageFolders::Check::name;
+  image_store::ImageDownload from(image, others(first), state_.credentials());
   const Result<std::string> own = co_await folders_.read(image.digest, image.digest, 0);
-  Result<std::vector<drivers::Blob>> blobs = blobs_of_manifest(own.value_or(""), image.digest);
+  Result<std::vector<drivers::Blob>> blobs = image_store::blobs_of_manifest(own.value_or(""), image.digest);
   if (!blobs) blobs = co_await from.blobs();
   if (!blobs) co_return fail(blobs.error());
   for (const drivers::Blob& blob : *blobs) {
-    const ImageFolders::Check how =
-        blob.digest == image.digest ? ImageFolders::Check::content : check;
+    const image_store::ImageFolders::Check how =
+        blob.digest == image.digest ? image_store::ImageFolders::Check::content : check;
     SKEP_CO_TRY_ASSIGN(const bool here, co_await folders_.find(image.digest, blob.digest, how));
     if (here) continue;
     complete_.erase(image.digest);
-    const ImageDownload::Store store = [&](drivers::Source source) {
-      return folders_.write(image.digest, blob, std::bind_front(&copy_pieces, std::move(source)));
+    const image_store::ImageDownload::Store store = [&](drivers::Source source) {
+      return folders_.write(image.digest, blob, std::bind_front(&image_store::copy_pieces, std::move(source)));
     };
     SKEP_CO_TRY(co_await from.copy(blob, store));
   }

@@ -18,7 +18,7 @@
 #include "daemon/drivers/content_driver.hpp"
 #include "daemon/storage/file_system.hpp"
 
-namespace skep::membership {
+namespace skep::image_store {
 
 // Computes a digest of the form "sha256:HEX".
 class BlobHash {
@@ -75,4 +75,4 @@ class ImageFolders {
   async::BlockingWork disk_;
 };
 
-}  // namespace skep::membership
+}  // namespace skep::image_store

@@ -18,7 +18,7 @@
 #include "daemon/drivers/content_driver.hpp"
 #include "daemon/transport/rpc_client.hpp"
 
-namespace skep::membership {
+namespace skep::image_store {
 
 namespace asio = boost::asio;
 
@@ -65,4 +65,4 @@ class ImageDownload {
   std::unique_ptr<transport::RpcClient> client_;  // to the first of managers_; null before a dial
 };
 
-}  // namespace skep::membership
+}  // namespace skep::image_store

@@ -1,18 +1,18 @@
 // Downloads an image's blobs from the managers. An attempt records whether the manager failed,
 // because the store's error doesn't say which side did.
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/membership/images/image_download.hpp"
+#include "daemon/image_store/image_download.hpp"
 
 #include <algorithm>
 #include <boost/asio/this_coro.hpp>
 #include <nlohmann/json.hpp>
 
 #include "daemon/base/log.hpp"
-#include "daemon/membership/images/image_folders.hpp"
+#include "daemon/image_store/image_folders.hpp"
 #include "daemon/transport/node_rpc.pb.h"
 #include "sdk/os/json.hpp"
 
-namespace skep::membership {
+namespace skep::image_store {
 namespace {
 
 // A manager's disk may be busy with syncing a large blob.
@@ -143,4 +143,4 @@ asio::awaitable<Result<std::vector<drivers::Blob>>> ImageDownload::blobs() {
   co_return blobs_of_manifest(text, image_.digest);
 }
 
-}  // namespace skep::membership
+}  // namespace skep::image_store

@@ -11,7 +11,7 @@
 
 #include "core/rules/image_reference.hpp"
 #include "daemon/base/async/name_locks.hpp"
-#include "daemon/membership/images/image_download.hpp"
+#include "daemon/image_store/image_download.hpp"
 #include "daemon/membership/node_session.hpp"
 
 namespace skep::membership {

@@ -22,7 +22,7 @@
 #include "daemon/base/async/coroutine_group.hpp"
 #include "daemon/base/async/name_locks.hpp"
 #include "daemon/base/clock.hpp"
-#include "daemon/membership/images/image_folders.hpp"
+#include "daemon/image_store/image_folders.hpp"
 #include "daemon/membership/manager_host.hpp"
 #include "daemon/membership/task_host.hpp"
 
@@ -83,7 +83,7 @@ class StoredImages {
   const State& state_;
   TaskHost& host_;
   ManagerHost& manager_;
-  ImageFolders folders_;
+  image_store::ImageFolders folders_;
   async::NameLocks locks_;  // locks an image that changes, or a node that reads a piece
   // These three containers are keyed by the image's digest.
   std::set<std::string> complete_;

@@ -1,6 +1,6 @@
 // Pulls an image from the managers. Only the blobs that the runtime lacks are copied.
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/membership/images/image_pull.hpp"
+#include "daemon/membership/image_pull.hpp"
 
 #include <filesystem>
 
@@ -34,7 +34,7 @@ asio::awaitable<Status> ImagePull::download(model::StoredImage image,
   const async::NameLocks::Guard lock = co_await locks_.hold(std::string());
   if (!state_.member()) co_return fail(ErrorKind::precondition, "this node has left the cluster");
   drivers::ContentDriver& content = host_.agent().resources().images.content();
-  ImageDownload from(std::move(image), sources(), state_.credentials());
+  image_store::ImageDownload from(std::move(image), sources(), state_.credentials());
   SKEP_CO_TRY_ASSIGN(const std::vector<drivers::Blob> blobs, co_await from.blobs());
   if (progress) {
     from.on_progress = [&progress](const drivers::Blob& blob, int64_t bytes) {
@@ -46,7 +46,7 @@ asio::awaitable<Status> ImagePull::download(model::StoredImage image,
     const std::vector<std::string> wanted(1, blob.digest);
     SKEP_CO_TRY_ASSIGN(const std::vector<drivers::Blob> present, co_await content.stat(wanted));
     if (!present.empty()) continue;
-    const ImageDownload::Store store = [&](drivers::Source source) {
+    const image_store::ImageDownload::Store store = [&](drivers::Source source) {
       return content.write(blob.digest, std::move(source));
     };
     SKEP_CO_TRY(co_await from.copy(blob, store));
