@@ -112,8 +112,8 @@ Result<VolumeSite> search_nodes(const VolumeSite& own, const Json& nodes,
 // Looks only on the nodes where the managers have recorded the volume. Other nodes may have older
 // data under the same name, so only the user may choose such a node.
 Result<VolumeSite> search_volume_nodes(const VolumeSite& own,
-                                const std::map<std::string, std::string>& volume_nodes,
-                                const std::string& advice) {
+                                       const std::map<std::string, std::string>& volume_nodes,
+                                       const std::string& advice) {
   std::string where;
   for (const auto& [node, hostname] : volume_nodes) model::append_item(where, ", ", hostname);
   if (volume_nodes.size() == 1) {

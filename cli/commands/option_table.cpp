@@ -42,8 +42,8 @@ void OptionTable::Option::declare(const Command& command) {
       return command.cpus(names, value.emplace<std::optional<int64_t>>(), about);
     case Takes::list:
     case Takes::pairs:
-      return command.list(names, value.emplace<Strings>(), row.placeholder ? row.placeholder : "list",
-                          about);
+      return command.list(names, value.emplace<Strings>(),
+                          row.placeholder ? row.placeholder : "list", about);
   }
 }
 

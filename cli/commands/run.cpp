@@ -274,7 +274,8 @@ Result<int> awaited_exit(HijackedConnection& wait) {
   return fail(ErrorKind::unavailable, "the connection ended before the container did");
 }
 
-Result<int> run_container(const RunOptions& options, const Strings& arguments, const Daemon& daemon) {
+Result<int> run_container(const RunOptions& options, const Strings& arguments,
+                          const Daemon& daemon) {
   const ProcessOptions& process = options.process;
   SKEP_TRY(process.check_terminal());
   SKEP_TRY_ASSIGN(const std::string id, create_to_run(daemon, options, arguments));

@@ -51,7 +51,8 @@ void print_last_failures(const Daemon& daemon, const Json& tasks, const TaskList
 
 // Builds the API's task filters: the user's, plus one that matches any of `owners` under `key`
 // ("service" or "node").
-Result<std::string> task_filters(const Strings& filters, const std::string& key, const Strings& owners);
+Result<std::string> task_filters(const Strings& filters, const std::string& key,
+                                 const Strings& owners);
 
 // --- history
 //

@@ -70,7 +70,7 @@ class CopyBar {
 // Takes a volume lease if the backup or restore needs it. For a cluster volume, also points `site`
 // at the node that the lease chose, and adds the lease's id to `query`.
 Result<std::optional<VolumeLease>> lease_for_copy(const Daemon& daemon, VolumeLease::Wish wish,
-                                                VolumeSite& site, std::string& query) {
+                                                  VolumeSite& site, std::string& query) {
   const bool of_cluster = site.kind == VolumeSite::Kind::cluster;
   if (!of_cluster && (!wish.stops_users || site.node.empty())) return std::nullopt;
   wish.volumes = {site.name};
@@ -112,7 +112,8 @@ Result<int> back_up_volume(const Daemon& daemon, const CopyOptions& options,
   warn_of_other_nodes(site, options);
   std::string query = options.stop ? "users=stop" : options.pause ? "users=pause" : "users=warn";
   const VolumeLease::Wish wish{.purpose = "a backup", .stops_users = options.stop};
-  SKEP_TRY_ASSIGN(const std::optional<VolumeLease> lease, lease_for_copy(daemon, wish, site, query));
+  SKEP_TRY_ASSIGN(const std::optional<VolumeLease> lease,
+                  lease_for_copy(daemon, wish, site, query));
   const auto write_leased = [&](std::string_view bytes) {
     return lease ? lease->during([&] { return write(bytes); }) : write(bytes);
   };
@@ -151,7 +152,8 @@ Result<int> restore_volume(const Daemon& daemon, const CopyOptions& options,
   if (site.kind != VolumeSite::Kind::cluster) warn_of_other_nodes(site, options);
   if (options.stop) SKEP_TRY(check_restore(daemon, site, query));
   const VolumeLease::Wish wish{.purpose = "a restore", .stops_users = options.stop, .writes = true};
-  SKEP_TRY_ASSIGN(const std::optional<VolumeLease> lease, lease_for_copy(daemon, wish, site, query));
+  SKEP_TRY_ASSIGN(const std::optional<VolumeLease> lease,
+                  lease_for_copy(daemon, wish, site, query));
   SKEP_TRY(site.daemon.upload_file(site.path("restore?" + query), file.get()));
   std::printf("Restored volume %s on %s%s.\n", site.name.c_str(), site.hostname.c_str(),
               is_new ? ", as a new volume" : "");
@@ -183,7 +185,7 @@ Status check_movable(const VolumeSite& site) {
 // Asks the manager which volumes must move together, and returns the lease to request. `from` is
 // the query parameter that names the source node.
 Result<VolumeLease::Wish> wish_to_move(const Daemon& daemon, const std::string& from,
-                                      const VolumeSite& to) {
+                                       const VolumeSite& to) {
   SKEP_TRY_ASSIGN(const Json plan, daemon.get(to.path("move?" + from + "&to=" + to.node)));
   VolumeLease::Wish wish{
       .node = text_at(plan, "/From"), .purpose = "a move to " + to.hostname, .stops_users = true};
@@ -201,8 +203,8 @@ Result<std::vector<MovingVolume>> check_move(const Daemon& daemon, const VolumeL
     if (!from.exists()) continue;  // the volume was removed while its service had no task
     SKEP_TRY(check_movable(from));
     const auto no_archive = [](std::string_view) { return Status(); };
-    SKEP_TRY_ASSIGN(const VolumeRead size,
-                    read_volume(from, "measure?users=refuse-standalone", no_archive, CopyBar(name, 0)));
+    SKEP_TRY_ASSIGN(const VolumeRead size, read_volume(from, "measure?users=refuse-standalone",
+                                                       no_archive, CopyBar(name, 0)));
     all.bytes += size.bytes;
     all.files += size.files;
     to.name = name;
@@ -274,7 +276,8 @@ Result<int> move_without_copy(const Daemon& daemon, const std::string& lost, con
   return 0;
 }
 
-Result<int> move_volume(const Daemon& daemon, const CopyOptions& options, const Strings& arguments) {
+Result<int> move_volume(const Daemon& daemon, const CopyOptions& options,
+                        const Strings& arguments) {
   SKEP_TRY_ASSIGN(const VolumeSite to, volume_on(daemon, arguments[1], arguments[0]));
   if (options.no_copy) return move_without_copy(daemon, options.node.value_or(""), to);
   SKEP_TRY_ASSIGN(const VolumeSite from, find_volume(daemon, options.node, to.name));

@@ -464,14 +464,15 @@ void Command::list(std::string_view names, Strings& into, std::string_view kind,
   record_->options.push_back(std::move(record));
   // One value per occurrence: more would swallow the positional arguments that follow.
   record_->app
-      ->add_option_function<Strings>(std::string(names),
-                                   [&into, shown, check = std::move(check)](const Strings& given) {
-                                     for (const std::string& value : given) {
-                                       const Status status = check ? check(value) : Status();
-                                       if (!status) throw wrong_value(value, shown, status.error());
-                                     }
-                                     into = given;
-                                   })
+      ->add_option_function<Strings>(
+          std::string(names),
+          [&into, shown, check = std::move(check)](const Strings& given) {
+            for (const std::string& value : given) {
+              const Status status = check ? check(value) : Status();
+              if (!status) throw wrong_value(value, shown, status.error());
+            }
+            into = given;
+          })
       ->type_size(1)
       ->expected(1)
       ->take_all()

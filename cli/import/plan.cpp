@@ -65,7 +65,7 @@ std::map<std::pair<int64_t, std::string>, const Json*> last_tasks(const Json& se
 
 // Rewrites the constraints on node ids to use host names, because nodes get new ids in skep.
 Strings constraints_by_hostname(const Json& spec,
-                              const std::map<std::string, std::string>& hostnames) {
+                                const std::map<std::string, std::string>& hostnames) {
   Strings constraints = array_at(spec, "/TaskTemplate/Placement/Constraints");
   for (std::string& one : constraints) {
     const auto host = hostnames.find(one.substr(one.find_last_of("= ") + 1));

@@ -34,10 +34,11 @@ Status copy_folder(const std::string& from, const std::string& to) {
   const std::string partial = to + ".import";
   std::fflush(stdout);
   // The rename fails unless `to` is empty.
-  for (const Strings& arguments : {Strings{"rm", "-rf", "--", partial},
-                                 Strings{"cp", "-a", "--reflink=auto", "--", from + "/.", partial},
-                                 Strings{"sync", "-f", partial}, Strings{"mv", "-T", "--", partial, to},
-                                 Strings{"sync", "-f", to}}) {
+  for (const Strings& arguments :
+       {Strings{"rm", "-rf", "--", partial},
+        Strings{"cp", "-a", "--reflink=auto", "--", from + "/.", partial},
+        Strings{"sync", "-f", partial}, Strings{"mv", "-T", "--", partial, to},
+        Strings{"sync", "-f", to}}) {
     const os::Command command{.arguments = arguments, .output = STDERR_FILENO};
     SKEP_TRY_ASSIGN(const os::Exit exit, or_error(ErrorKind::precondition, os::run(command)));
     if (exit.status == 0) continue;
@@ -213,7 +214,7 @@ class TakeOver {
   // Tells the managers which slots have their volumes on this machine. Other machines may have an
   // outdated volume of the same name.
   Status record_volume_nodes(const Json& spec, const Strings& machines,
-                      const std::set<std::string>& copied) {
+                             const std::set<std::string>& copied) {
     for (size_t slot = 1; slot <= machines.size(); ++slot) {
       if (machines[slot - 1] != host_) continue;
       for (const std::string& volume : volumes_of_slot(spec, slot)) {

@@ -31,7 +31,8 @@ const host::Operation* find(std::string_view word,
 }
 
 tl::unexpected<Error> unknown(std::string_view word,
-                              const std::vector<const host::Operation*>& operations, Strings known) {
+                              const std::vector<const host::Operation*>& operations,
+                              Strings known) {
   for (const host::Operation* operation : operations) {
     known.emplace_back(operation->name);
     known.push_back(full_name(*operation));

@@ -400,7 +400,7 @@ struct FoundStack {
   const Daemon& daemon;
   const std::string& name;
   const Json& services;  // at least one
-  Strings rest;            // the arguments after the stack's name
+  Strings rest;          // the arguments after the stack's name
 };
 
 // Makes `command` run `action` on a stack. The first argument names the stack, or else the Compose

@@ -313,10 +313,11 @@ void Index::refresh_directory() {
 // A standalone container's overlay endpoint is listed as a task without a service, which nodes of
 // any version understand. It never `serves`, so it can't take a name away from a service that does.
 void Index::refresh_overlay_endpoints(const store::Row<model::Node>& before,
-                           const store::Row<model::Node>& after) {
+                                      const store::Row<model::Node>& after) {
   std::map<model::IdBits, Entries> all;
   if (before) {
-    for (const model::OverlayEndpoint& endpoint : before->overlay_endpoints) all[endpoint.id.bits] = {};
+    for (const model::OverlayEndpoint& endpoint : before->overlay_endpoints)
+      all[endpoint.id.bits] = {};
   }
   if (const model::Ipv4 address = live_address(after)) {
     for (const model::OverlayEndpoint& endpoint : after->overlay_endpoints) {

@@ -65,7 +65,8 @@ class Index {
   void refresh_directory();
   template <class Id>
   void refresh(Id id);
-  void refresh_overlay_endpoints(const store::Row<model::Node>& before, const store::Row<model::Node>& after);
+  void refresh_overlay_endpoints(const store::Row<model::Node>& before,
+                                 const store::Row<model::Node>& after);
   // Does the most urgent piece of the remaining work, and returns the number of tasks it read.
   size_t advance();
   // Derives the entries of `tasks_`.

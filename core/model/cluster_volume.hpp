@@ -9,8 +9,9 @@
 //   waiting -> attaching -> staging -> attached -> releasing -> detaching -> waiting
 //   any of the middle four -> fencing -> breaking -> fenced -> dropped -> unfencing -> waiting
 //
-// The planner makes the transitions that are decisions (core/planner/volumes/attachments.cpp). The others
-// take a driver's call (volume_steps.hpp). All enumerators are stored by number: append only.
+// The planner makes the transitions that are decisions (core/planner/volumes/attachments.cpp). The
+// others take a driver's call (volume_steps.hpp). All enumerators are stored by number: append
+// only.
 //
 // The rules: docs/cluster-volumes.md
 // SPDX-License-Identifier: Apache-2.0

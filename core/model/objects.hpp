@@ -181,7 +181,7 @@ struct Cluster {
   std::vector<User> users{};  // oldest first
   // Signs the users' and the TCP listeners' certificates. Empty if and only if there are no users.
   std::string user_root_pem{};
-  std::string user_root_key_pem{};  // secret
+  std::string user_root_key_pem{};    // secret
   std::vector<StoredImage> images{};  // oldest first
   bool operator==(const Cluster&) const = default;
 };
@@ -247,7 +247,7 @@ struct NodeDescription {
   std::string engine_version;
   Labels engine_labels;
   std::vector<EnginePlugin> plugins;  // usable plugins only
-  std::string error;                // a problem that needs attention; empty: none
+  std::string error;                  // a problem that needs attention; empty: none
   // The node can't start tasks at the moment, and `error` says why. Running tasks continue.
   bool takes_no_tasks = false;
   FeatureLevel feature_level = FeatureLevel::base;  // highest level its skepd can read

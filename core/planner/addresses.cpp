@@ -122,7 +122,8 @@ class Addresses final : public Module {
     const std::set<model::NetworkId> refilled = reuse_freed(now);
     if (!refilled.empty()) due_nodes_ = waiting_nodes_;
     for (const model::NodeId id : std::exchange(due_nodes_, {})) {
-      if (const store::Row<model::Node> node = draft.node(id)) serve_overlay_endpoints(draft, *node);
+      if (const store::Row<model::Node> node = draft.node(id))
+        serve_overlay_endpoints(draft, *node);
     }
     for (const model::NetworkId id : refilled) {
       const Pool& pool = *pool_of(id);
@@ -306,11 +307,11 @@ class Addresses final : public Module {
     bool served = false;
     // Serve the containers that ask for a certain address first, so that no other container gets
     // it.
-    std::vector<std::reference_wrapper<model::OverlayEndpoint>> overlay_endpoints(node.overlay_endpoints.begin(),
-                                                                    node.overlay_endpoints.end());
-    std::stable_partition(overlay_endpoints.begin(), overlay_endpoints.end(), [](const model::OverlayEndpoint& endpoint) {
-      return endpoint.asked.bits != 0;
-    });
+    std::vector<std::reference_wrapper<model::OverlayEndpoint>> overlay_endpoints(
+        node.overlay_endpoints.begin(), node.overlay_endpoints.end());
+    std::stable_partition(
+        overlay_endpoints.begin(), overlay_endpoints.end(),
+        [](const model::OverlayEndpoint& endpoint) { return endpoint.asked.bits != 0; });
     for (model::OverlayEndpoint& endpoint : overlay_endpoints) {
       Pool* pool = pool_of(endpoint.network);
       if (endpoint.address || pool == nullptr || pool->free.empty()) continue;

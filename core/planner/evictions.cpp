@@ -108,7 +108,8 @@ std::optional<model::VolumePolicy> policy_of_pending_move(const store::View& vie
       !view.spec_of(task))
     return std::nullopt;
   const std::optional<scheduler::VolumeNode> volume_node = scheduler::volume_node_of(view, task);
-  if (!volume_node || (volume_node->node && volume_node->node->id == task.node)) return std::nullopt;
+  if (!volume_node || (volume_node->node && volume_node->node->id == task.node))
+    return std::nullopt;
   return volume_node->policy;
 }
 
@@ -258,8 +259,10 @@ class Evictions final : public Module {
       check_leaving(draft, task, now);
     } else if (may_await_volumes(task)) {
       // The operator may give up the data, or send the slot to a copy on another node.
-      const std::optional<scheduler::VolumeNode> volume_node = scheduler::volume_node_of(draft, task);
-      const bool has_moved = left_behind_.contains(task.id) || (volume_node && volume_node->node != node);
+      const std::optional<scheduler::VolumeNode> volume_node =
+          scheduler::volume_node_of(draft, task);
+      const bool has_moved =
+          left_behind_.contains(task.id) || (volume_node && volume_node->node != node);
       const store::Row<model::Service> service = draft.service(task.service);
       if (!service || (!has_moved &&
                        model::volume_policy(*draft.spec_of(*service)) != model::VolumePolicy::move))

@@ -19,7 +19,8 @@ class FeatureLevels final : public Module {
   void on_node(const store::View&, const Change<model::Node>& change) override {
     const model::Node& node = change.row();
     managers_.erase(node.id);
-    if (change.after && requests::is_or_becomes_manager(node)) managers_[node.id] = node.description.feature_level;
+    if (change.after && requests::is_or_becomes_manager(node))
+      managers_[node.id] = node.description.feature_level;
   }
 
   // Raises the cluster's level if all managers support a higher one.

@@ -109,7 +109,7 @@ class Survey {
     bool rumoured = false;
     std::set<model::TaskId> lost{};
     uint64_t probed_in = 0;      // the last round in which the node was probed
-    uint64_t changes_until = 0;     // until this round, its state is passed on as a rumour
+    uint64_t changes_until = 0;  // until this round, its state is passed on as a rumour
     uint64_t examined_from = 0;  // the first round that counts for examine(); 0: not asked
 
     bool silent() const { return bad_rounds > 0 && mtu == 0; }
@@ -130,7 +130,7 @@ class Survey {
   std::set<model::TaskId> own_losses_;
   uint64_t round_ = 0;
   uint64_t switched_in_ = 0;        // the round in which `managed_` last changed
-  uint64_t own_changes_until_ = 0;     // as in Peer
+  uint64_t own_changes_until_ = 0;  // as in Peer
   uint64_t answered_in_ = 0;        // the last round with any answer; 0: there was none
   uint64_t unanswered_rounds_ = 0;  // since then, with a manager
   bool managed_ = true;

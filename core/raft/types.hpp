@@ -117,8 +117,8 @@ struct AppendRequest {
   Term previous_term;
   std::vector<Entry> entries;  // begin at previous_index + 1; checked by both sides
   Index commit;
-  uint64_t round = 0;  // increases with every message of a term; used to confirm reads
-  bool commit_only = false;   // commit notification only: answered only if rejected
+  uint64_t round = 0;        // increases with every message of a term; used to confirm reads
+  bool commit_only = false;  // commit notification only: answered only if rejected
 };
 struct AppendReply {
   bool rejected = false;

@@ -23,7 +23,8 @@ Status needs_level(const store::View& view, FeatureLevel level, std::string_view
   if (!cluster || cluster->feature_level >= level) return {};
   std::vector<std::string> old;
   view.each_node([&](const store::Row<model::Node>& node) {
-    if (is_or_becomes_manager(*node) && node->description.feature_level < level) old.push_back(described(*node));
+    if (is_or_becomes_manager(*node) && node->description.feature_level < level)
+      old.push_back(described(*node));
   });
   if (old.empty()) {
     return fail(ErrorKind::unavailable,

@@ -42,7 +42,8 @@ std::map<std::string, std::string> used_images(const store::View& view, ImageUse
 }
 
 // Whether the list has this build under the name in `reference`.
-bool has_under_its_name(const std::vector<model::StoredImage>& images, const std::string& reference) {
+bool has_under_its_name(const std::vector<model::StoredImage>& images,
+                        const std::string& reference) {
   const size_t at = reference.find('@');
   if (at == std::string::npos) return false;
   const std::string name = model::full_image_name(reference.substr(0, at));
@@ -54,7 +55,7 @@ bool has_under_its_name(const std::vector<model::StoredImage>& images, const std
 }  // namespace
 
 const model::StoredImage* find_stored_image(const std::vector<model::StoredImage>& images,
-                                        const std::string& reference) {
+                                            const std::string& reference) {
   const size_t at = reference.find('@');
   const bool by_digest = at != std::string::npos;
   const std::string key = by_digest ? reference.substr(at + 1) : model::full_image_name(reference);
@@ -70,7 +71,8 @@ bool has_task_with_image(const store::View& view, model::NodeId node, const std:
   view.each_task_of_node(node, [&](const store::Row<model::Task>& task) {
     const store::Row<model::ServiceSpec> spec = has ? nullptr : view.spec_of(*task);
     if (!spec) return;
-    const model::StoredImage* image = find_stored_image(cluster->images, spec->task.container.image);
+    const model::StoredImage* image =
+        find_stored_image(cluster->images, spec->task.container.image);
     has = image != nullptr && image->digest == digest;
   });
   return has;

@@ -20,7 +20,7 @@ inline constexpr size_t kStoredImagesMax = 256;  // the entries are part of the 
 
 // The image that `reference` means, or null. A digest finds it under any name.
 const model::StoredImage* find_stored_image(const std::vector<model::StoredImage>& images,
-                                        const std::string& reference);
+                                            const std::string& reference);
 
 // Whether one of the node's tasks has the stored image with this digest.
 bool has_task_with_image(const store::View& view, model::NodeId node, const std::string& digest);

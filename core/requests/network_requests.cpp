@@ -154,8 +154,9 @@ Status remove_network(store::Draft& draft, model::NetworkId id) {
   return {};
 }
 
-Status set_overlay_endpoints(store::Draft& draft, model::NodeId id, std::vector<model::OverlayEndpoint> overlay_endpoints,
-                  model::IdSource& ids) {
+Status set_overlay_endpoints(store::Draft& draft, model::NodeId id,
+                             std::vector<model::OverlayEndpoint> overlay_endpoints,
+                             model::IdSource& ids) {
   const store::Row<model::Node> node = draft.node(id);
   if (!node) return fail(ErrorKind::not_found, "node " + id.str() + " not found");
   if (node->is_down()) return fail(ErrorKind::precondition, described(*node) + " is down");
@@ -174,11 +175,13 @@ Status set_overlay_endpoints(store::Draft& draft, model::NodeId id, std::vector<
       return other.container == endpoint.container && other.network == endpoint.network;
     };
     const store::Row<model::Network> network = draft.network(endpoint.network);
-    if (!network || !network->spec.attachable || std::ranges::any_of(updated.overlay_endpoints, is_same))
+    if (!network || !network->spec.attachable ||
+        std::ranges::any_of(updated.overlay_endpoints, is_same))
       continue;
     const auto known = std::ranges::find_if(node->overlay_endpoints, is_same);
-    const bool stays = known != node->overlay_endpoints.end() && (!known->address || !endpoint.asked ||
-                                                       endpoint.asked == known->address.address);
+    const bool stays =
+        known != node->overlay_endpoints.end() &&
+        (!known->address || !endpoint.asked || endpoint.asked == known->address.address);
     endpoint.id = stays ? known->id : model::TaskId{ids.next()};
     endpoint.address = stays ? known->address : model::Cidr();
     updated.overlay_endpoints.push_back(endpoint);

@@ -36,8 +36,9 @@ Status remove_network(store::Draft& draft, model::NetworkId id);
 // keeps its id, and its address unless it asks for another. A container on a network that is gone
 // or not attachable is left out, so that it can't block the others. Errors: not_found; precondition
 // (the node is down); invalid and too_large (the limits in rules/networks.hpp).
-Status set_overlay_endpoints(store::Draft& draft, model::NodeId id, std::vector<model::OverlayEndpoint> overlay_endpoints,
-                  model::IdSource& ids);
+Status set_overlay_endpoints(store::Draft& draft, model::NodeId id,
+                             std::vector<model::OverlayEndpoint> overlay_endpoints,
+                             model::IdSource& ids);
 
 // Replaces each network's name or id prefix in `task` with the id, and copies what its nodes must
 // know of the network. Errors: not_found, denied (the network none), invalid (ingress, an ambiguous

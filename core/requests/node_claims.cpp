@@ -41,7 +41,7 @@ bool drop_long_names(const model::Node& node, model::NodeDescription& claimed) {
 
 // Another node that a command would mean by this name; null if there is none.
 store::Row<model::Node> hostname_owner(const store::View& view, const model::Node& node,
-                                        const std::string& name) {
+                                       const std::string& name) {
   for (const store::Row<model::Node>& other : view.nodes_by_name(name)) {
     // The same machine has joined again.
     const bool is_former_self = other->status.address == node.status.address &&
@@ -101,7 +101,7 @@ std::string granted_hostname(const store::View& view, const model::Node& node,
 // Another node that a fence of this name would hit; null if there is none, or if the name is the
 // node's own.
 store::Row<model::Node> storage_name_owner(const store::View& view, const model::Node& node,
-                                            const std::string& name) {
+                                           const std::string& name) {
   if (name.empty() || name == node.status.address || name == node.id.str()) return nullptr;
   if (const auto id = model::NodeId::parse(name)) return view.node(*id);
   const bool has_it = std::ranges::count(node.description.cluster_drivers, name,

@@ -568,7 +568,8 @@ void report_status(store::Draft& draft, model::NodeId node,
     model::Task updated = *task;
     updated.status = std::move(status);
     draft.put(updated);
-    if (updated.ended() && updated.status.reserves_addresses) limit_reserved_addresses(draft, updated);
+    if (updated.ended() && updated.status.reserves_addresses)
+      limit_reserved_addresses(draft, updated);
   }
 }
 

@@ -250,7 +250,8 @@ void report_volume(store::Draft& draft, model::NodeId node, const model::VolumeR
   }
 }
 
-// A claim without a node waits for a node to join under its host name (core/scheduler/volume_nodes.hpp).
+// A claim without a node waits for a node to join under its host name
+// (core/scheduler/volume_nodes.hpp).
 Status claim_volume(store::Draft& draft, model::VolumeClaim claim) {
   for (const std::string* name : {&claim.service, &claim.volume, &claim.hostname}) {
     if (name->empty() || name->size() > 255)

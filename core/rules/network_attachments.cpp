@@ -181,7 +181,8 @@ Status add_standalone_network(std::vector<NetworkAttachment>& networks, NetworkA
   return {};
 }
 
-bool remove_standalone_network(std::vector<NetworkAttachment>& networks, const std::string& target) {
+bool remove_standalone_network(std::vector<NetworkAttachment>& networks,
+                               const std::string& target) {
   const auto is_it = [&](const NetworkAttachment& one) { return one.target == target; };
   if (networks.empty() ? target != kBridgeNetwork : std::erase_if(networks, is_it) == 0)
     return false;
@@ -208,7 +209,8 @@ TaskInterface standalone_interface(const TaskSpec& container, const std::string&
     own.name = chosen_interface_name(network);
     if (own.name == "eth0") has_eth0 = false;
     if (network.target != target || own.name.empty()) continue;
-    static_cast<void>(add_interface_sysctls(network, own));  // validated by add_standalone_network()
+    // Validated by add_standalone_network().
+    static_cast<void>(add_interface_sysctls(network, own));
     return own;
   }
   return {has_eth0 ? "eth0" : kGatewayInterface};

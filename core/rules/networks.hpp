@@ -11,18 +11,20 @@
 namespace skep::model {
 
 inline constexpr uint16_t kManagerPortDefault = 2377;
-inline constexpr size_t kPortsMax = 4096;       // per service: its row and spec fit one log entry
-inline constexpr size_t kHostPortsMax = 256;    // per service: each is in every task's status
-inline constexpr size_t kNetworkAttachmentsMax = 256;  // per service: each is an interface in every task
-inline constexpr size_t kAliasesMax = 256;      // per attachment: each is sent to the nodes
+inline constexpr size_t kPortsMax = 4096;     // per service: its row and spec fit one log entry
+inline constexpr size_t kHostPortsMax = 256;  // per service: each is in every task's status
+// Per service: each is an interface in every task.
+inline constexpr size_t kNetworkAttachmentsMax = 256;
+inline constexpr size_t kAliasesMax = 256;  // per attachment: each is sent to the nodes
 inline constexpr std::string_view kMtuOption = "com.docker.network.driver.mtu";
 // Docker shows an overlay's VXLAN id in this option, and a user may choose it there.
 inline constexpr std::string_view kVxlanIdOption = "com.docker.network.driver.overlay.vxlanid_list";
 inline constexpr size_t kSubnetsMax = 32;  // per network: each is a route in every task
 
 // The limits for standalone containers on overlays. With them a node's row fits one log entry.
-inline constexpr size_t kOverlayEndpointsMax = 256;           // per node
-inline constexpr size_t kOverlayEndpointNameBytesMax = 1024;  // all names of one container on one network
+inline constexpr size_t kOverlayEndpointsMax = 256;  // per node
+// All names of one container on one network.
+inline constexpr size_t kOverlayEndpointNameBytesMax = 1024;
 
 // The numbers that a node chooses for host-mode ports. They are below those of the allocator, and
 // below the kernel's ephemeral ports, which not every balancer can publish.

@@ -44,11 +44,12 @@ struct ExpectedVolumes {
   std::vector<std::string> names;
   bool are_awaited = false;
 
-  // Requires: the claim leads to `volume_node.node`. If it names another node, the machine was replaced.
+  // Requires: the claim leads to `volume_node.node`. If it names another node, the machine was
+  // replaced.
   void add(const model::VolumeClaim& claim, const VolumeNode& volume_node) {
     if (std::ranges::count(names, claim.volume) == 0) names.push_back(claim.volume);
-    are_awaited |=
-        volume_node.policy == model::VolumePolicy::pin && claim.node && claim.node != volume_node.node->id;
+    are_awaited |= volume_node.policy == model::VolumePolicy::pin && claim.node &&
+                   claim.node != volume_node.node->id;
   }
 
   void add_shared(const VolumeGroup& group) {
@@ -86,7 +87,8 @@ bool fits_soon(const store::View& view, const Demand& demand, const Task& task,
 
 // A task of a removed service that still has one of the task's local volumes on the node, or null.
 // It may be the same database under its former name, and still be saving.
-store::Row<Task> removed_sharing_service(const store::View& view, const Task& task, model::NodeId node) {
+store::Row<Task> removed_sharing_service(const store::View& view, const Task& task,
+                                         model::NodeId node) {
   store::Row<Task> found;
   const std::vector<std::string> volumes = model::shareable_volumes(*view.spec_of(task));
   if (volumes.empty()) return found;
@@ -104,7 +106,8 @@ bool volumes_allow(const store::View& view, const Task& task, const VolumeGroup&
   if (removed_sharing_service(view, task, node->id)) return false;
   const std::optional<VolumeNode> volume_node = volume_node_in(view, group, task);
   if (!volume_node) return suits_group(view, group, node);
-  return volume_node->policy == model::VolumePolicy::move || (!volume_node->apart && volume_node->node == node);
+  return volume_node->policy == model::VolumePolicy::move ||
+         (!volume_node->apart && volume_node->node == node);
 }
 
 // Places the tasks of one service and spec. The references must outlive this object.
@@ -166,13 +169,16 @@ class GroupPass {
     for (const std::string& volume : model::slot_volumes(task, *demand_.spec)) {
       const auto claim = shared_.nearest_claim(draft_, task, volume, budget_);
       if (!claim) continue;
-      if (std::optional<VolumeNode> volume_node = inherited_volume_node(draft_, task, demand_, *claim)) return volume_node;
+      if (std::optional<VolumeNode> volume_node =
+              inherited_volume_node(draft_, task, demand_, *claim))
+        return volume_node;
     }
     return std::nullopt;
   }
 
   // The task's local volumes that were last used at its volume node, or moved there.
-  ExpectedVolumes volumes_at(const VolumeNode& volume_node, const Task& task, const VolumeGroup& group) {
+  ExpectedVolumes volumes_at(const VolumeNode& volume_node, const Task& task,
+                             const VolumeGroup& group) {
     ExpectedVolumes expected;
     for (const std::string& volume : store::slot_volumes(draft_, task)) {
       const auto claim = shared_.nearest_claim(draft_, task, volume, budget_);
@@ -194,7 +200,8 @@ class GroupPass {
   }
 
   // Places the task at its volume node, or lets it wait. Returns false if it must go elsewhere.
-  bool keep_at_volume_node(const store::Row<Task>& task, const VolumeNode& volume_node, const VolumeGroup& group) {
+  bool keep_at_volume_node(const store::Row<Task>& task, const VolumeNode& volume_node,
+                           const VolumeGroup& group) {
     Refusals refused;
     if (volume_node.node && !volume_node.is_split()) {
       const store::Row<Task> former = removed_sharing_service(draft_, *task, volume_node.node->id);
@@ -203,7 +210,8 @@ class GroupPass {
             task, "waiting for a task of the removed service " + former->service_name + " to stop");
         return true;
       }
-      if (try_node(task, volume_node.node->id, refused, volumes_at(volume_node, *task, group))) return true;
+      if (try_node(task, volume_node.node->id, refused, volumes_at(volume_node, *task, group)))
+        return true;
       if (fits_soon(draft_, demand_, *task, volume_node.node)) {
         leave_pending(task, "waiting for a task on " + volume_node.claim->hostname + " to stop");
         return true;
@@ -216,7 +224,8 @@ class GroupPass {
     }
     // If the slot's own volume node is unavailable, freed room can't help the task; only a change
     // of that node can.
-    const bool is_away = !volume_node.claim->service.empty() && !(volume_node.node && takes_tasks(*volume_node.node));
+    const bool is_away = !volume_node.claim->service.empty() &&
+                         !(volume_node.node && takes_tasks(*volume_node.node));
     const bool wanted_room = placed_.wants_room;
     leave_pending(task, wait_reason(draft_, volume_node, refused.reasons()), refused);
     placed_.wants_room = wanted_room || !is_away;
@@ -228,7 +237,8 @@ class GroupPass {
   bool place_first_of_group(const store::Row<Task>& task, const VolumeGroup& group) {
     if (!to_avoid_) to_avoid_ = nodes_to_avoid(draft_, group, loads_, demand_, unsuitable_);
     const Result<std::set<model::NodeId>>& nodes = *to_avoid_;
-    if (const std::optional<VolumeNode> volume_node = volume_node_of(draft_, *task)) {  // of a volume that isn't shared
+    if (const std::optional<VolumeNode> volume_node =
+            volume_node_of(draft_, *task)) {  // of a volume that isn't shared
       keep_at_volume_node(task, *volume_node, group);
     } else if (!nodes) {
       leave_pending(task, nodes.error().message, unsuitable_, /*fits_no_node=*/true);

@@ -5,9 +5,9 @@
 // fewest tasks overall, then lowest id. There is no scoring or bin-packing, so users can predict
 // where a replica goes. Spread preferences, if any, first divide the group across the values of a
 // label. A pinned task has only its own node to choose from. A task whose slot has local volumes
-// goes to their node without any ranking, or waits for it (volume_nodes.hpp). A task with cluster volumes
-// goes where they can be used, and first where they are (volume_fit.hpp). Services that share local
-// volumes have one volume node together (sharing.hpp).
+// goes to their node without any ranking, or waits for it (volume_nodes.hpp). A task with cluster
+// volumes goes where they can be used, and first where they are (volume_fit.hpp). Services that
+// share local volumes have one volume node together (sharing.hpp).
 //
 // The rules: docs/semantics.md#placement
 // SPDX-License-Identifier: Apache-2.0

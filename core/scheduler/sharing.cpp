@@ -39,12 +39,14 @@ int64_t total_reserved(const std::vector<Demand>& demands, int64_t model::Resour
   return static_cast<int64_t>(std::min(total, 1e18));
 }
 
-void add_to_volume_node(const store::View& view, VolumeClaim claim, std::optional<VolumeNode>& volume_node) {
+void add_to_volume_node(const store::View& view, VolumeClaim claim,
+                        std::optional<VolumeNode>& volume_node) {
   const store::Row<model::Node> node = node_of(view, claim);
   if (volume_node && (volume_node->apart || volume_node->node == node)) return;
   if (!volume_node) volume_node = VolumeNode{.node = node, .policy = model::VolumePolicy::pin};
   claim.service.clear();
-  (volume_node->claim ? volume_node->apart : volume_node->claim) = std::make_shared<VolumeClaim>(std::move(claim));
+  (volume_node->claim ? volume_node->apart : volume_node->claim) =
+      std::make_shared<VolumeClaim>(std::move(claim));
 }
 
 }  // namespace
@@ -109,7 +111,8 @@ std::optional<SharedVolumes::Claims> SharedVolumes::locate(const store::View& vi
   for (const model::ServiceId sharing_service : users.sharing_services) {
     if (read.try_emplace(sharing_service).second) {
       view.each_task_of_service(sharing_service, [&](const store::Row<Task>& task) {
-        if (task->node || !store::slot_claims(view, *task).empty()) read[sharing_service].push_back(task);
+        if (task->node || !store::slot_claims(view, *task).empty())
+          read[sharing_service].push_back(task);
       });
     }
     std::ranges::for_each(read[sharing_service], [&](const store::Row<Task>& task) {
@@ -161,7 +164,8 @@ VolumeGroup SharedVolumes::group_of(const store::View& view,
     if (!claims) continue;
     group.volumes.push_back(volume);
     if (next < asked || !group.volume_node) {
-      for (const store::Row<VolumeClaim>& claim : *claims) add_to_volume_node(view, *claim, group.volume_node);
+      for (const store::Row<VolumeClaim>& claim : *claims)
+        add_to_volume_node(view, *claim, group.volume_node);
     }
     if (next < asked && group.volume_node && group.volume_node->node) {
       if (const auto claim = claim_at(view, users, group.volume_node->node))
@@ -202,7 +206,8 @@ std::vector<std::string> volumes_shared_by(const store::View& view, const Task& 
   return model::shareable_volumes(*view.spec_of(task));
 }
 
-std::optional<VolumeNode> volume_node_in(const store::View& view, const VolumeGroup& group, const Task& task) {
+std::optional<VolumeNode> volume_node_in(const store::View& view, const VolumeGroup& group,
+                                         const Task& task) {
   std::optional<VolumeNode> own = volume_node_of(view, task);
   if (!group.volume_node) return own;
   std::optional<VolumeNode> volume_node = group.volume_node;

@@ -85,7 +85,7 @@ std::vector<std::string> volumes_shared_by(const store::View& view, const model:
 
 // The volume node of a task: that of its group, or else of its slot. It is split if the two differ.
 std::optional<VolumeNode> volume_node_in(const store::View& view, const VolumeGroup& group,
-                            const model::Task& task);
+                                         const model::Task& task);
 
 // Whether each service of the group could run on the node, if that had no tasks.
 bool suits_group(const store::View& view, const VolumeGroup& group,

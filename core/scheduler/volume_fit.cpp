@@ -218,7 +218,8 @@ Status heed_leases(const store::View& view, const Task& task, VolumeFit& fit) {
       if (!store::mounts_volume(view, there, name)) continue;
       fit.barred.insert(lease->node);
       const std::optional<VolumeNode> volume_node = volume_node_of(view, task);
-      const model::NodeId own = volume_node && volume_node->node ? volume_node->node->id : task.slot.node;
+      const model::NodeId own =
+          volume_node && volume_node->node ? volume_node->node->id : task.slot.node;
       if (!own || own == lease->node) free = wait_because(name, "is leased for " + lease->purpose);
     }
   });

@@ -3,7 +3,8 @@
 //
 // The scheduler looks only at the tasks that are wanted. One that is being stopped doesn't count,
 // so its successor is placed and pulls its image meanwhile. Safety doesn't depend on any of this:
-// the successor starts when core/planner/volumes/attachments.cpp grants it the volume. Pure; any thread.
+// the successor starts when core/planner/volumes/attachments.cpp grants it the volume. Pure; any
+// thread.
 //
 // The rules: docs/cluster-volumes.md#placement
 // SPDX-License-Identifier: Apache-2.0

@@ -18,7 +18,8 @@ bool has_left(const store::Row<model::Node>& node) {
 }
 
 std::string reason_against(const VolumeNode& volume_node, const std::string& refusal) {
-  if (volume_node.is_split()) return "volume " + volume_node.apart->volume + " is on " + volume_node.apart->hostname;
+  if (volume_node.is_split())
+    return "volume " + volume_node.apart->volume + " is on " + volume_node.apart->hostname;
   if (has_left(volume_node.node)) return "it has left the cluster";
   if (volume_node.node->is_down()) return "it is down";
   if (volume_node.node->is_drained()) return "it is drained";
@@ -34,7 +35,8 @@ std::string same_hostname_advice(const store::View& view, const VolumeNode& volu
   for (const auto& nodes :
        {view.nodes_by_name(name), view.tagged<model::Node>(store::suffixed_tag(name))}) {
     for (const store::Row<model::Node>& node : nodes) {
-      if (!node->is_ready() || node->meta.created_at <= volume_node.claim->meta.updated_at) continue;
+      if (!node->is_ready() || node->meta.created_at <= volume_node.claim->meta.updated_at)
+        continue;
       return "; if the ready node " + node->description.hostname + " is that machine: " +
              (volume_node.node->manager ? "docker node demote " + old + ", then " : "") +
              "docker node rm " + old;
@@ -44,8 +46,10 @@ std::string same_hostname_advice(const store::View& view, const VolumeNode& volu
 }
 
 // Adds the node and the policy to a volume node that has only its claims.
-std::optional<VolumeNode> completed(const store::View& view, const model::Task& task, VolumeNode volume_node) {
-  const store::Row<model::Service> service = volume_node.claim ? view.service(task.service) : nullptr;
+std::optional<VolumeNode> completed(const store::View& view, const model::Task& task,
+                                    VolumeNode volume_node) {
+  const store::Row<model::Service> service =
+      volume_node.claim ? view.service(task.service) : nullptr;
   if (!service) return std::nullopt;
   const store::Row<model::ServiceSpec> spec = view.spec_of(*service);
   volume_node.node = node_of(view, *volume_node.claim);
@@ -73,13 +77,14 @@ std::optional<VolumeNode> volume_node_of(const store::View& view, const model::T
     if (store::volume_named(view, volume)) continue;
     const store::Row<model::VolumeClaim> claim = view.get(model::claim_id(task, volume));
     if (!volume_node.claim) volume_node.claim = claim;
-    if (claim && node_of(view, *claim) != node_of(view, *volume_node.claim)) volume_node.apart = claim;
+    if (claim && node_of(view, *claim) != node_of(view, *volume_node.claim))
+      volume_node.apart = claim;
   }
   return completed(view, task, std::move(volume_node));
 }
 
 std::optional<VolumeNode> inherited_volume_node(const store::View& view, const model::Task& task,
-                                   const Demand& demand, model::VolumeClaim claim) {
+                                                const Demand& demand, model::VolumeClaim claim) {
   const store::Row<model::Node> node = node_of(view, claim);
   if (view.service_by_name(claim.service) || store::volume_named(view, claim.volume) ||
       has_left(node) || !model::matches_all(demand.constraints, *node))
@@ -97,9 +102,10 @@ model::WallTime end_of_grace(const model::NodeStatus& node, std::optional<model:
 
 // A task doesn't wait if the operator has ruled out the node. Any other refusal may pass by itself:
 // a node that has just booted lacks drivers and tunnels for a moment.
-model::WallTime end_of_wait(const VolumeNode& volume_node, const Demand& demand, const model::Task& task,
-                            model::WallTime now) {
-  if (has_left(volume_node.node) || volume_node.node->spec.availability != model::NodeAvailability::active ||
+model::WallTime end_of_wait(const VolumeNode& volume_node, const Demand& demand,
+                            const model::Task& task, model::WallTime now) {
+  if (has_left(volume_node.node) ||
+      volume_node.node->spec.availability != model::NodeAvailability::active ||
       !model::matches_all(demand.constraints, *volume_node.node)) {
     return {};
   }
@@ -109,15 +115,17 @@ model::WallTime end_of_wait(const VolumeNode& volume_node, const Demand& demand,
          volume_node.grace_label.value_or(model::kNodeLossGraceDefault);
 }
 
-std::string wait_reason(const store::View& view, const VolumeNode& volume_node, const std::string& refusal) {
+std::string wait_reason(const store::View& view, const VolumeNode& volume_node,
+                        const std::string& refusal) {
   if (volume_node.is_split() && volume_node.apart->volume == volume_node.claim->volume) {
     return "waiting for volume " + volume_node.claim->volume + ", which has data on both " +
            volume_node.claim->hostname + " and " + volume_node.apart->hostname +
            "; remove it on one node and move the other there (skep volume move --node), or keep "
            "both with the label skep.volumes=pin";
   }
-  std::string text = "waiting for " + volume_node.claim->hostname + " (" + reason_against(volume_node, refusal) +
-                     "), where volume " + volume_node.claim->volume + " was last used" +
+  std::string text = "waiting for " + volume_node.claim->hostname + " (" +
+                     reason_against(volume_node, refusal) + "), where volume " +
+                     volume_node.claim->volume + " was last used" +
                      same_hostname_advice(view, volume_node);
   if (volume_node.policy == model::VolumePolicy::move) return text;
   if (model::names_a_bind((volume_node.apart ? volume_node.apart : volume_node.claim)->volume)) {
@@ -142,7 +150,8 @@ std::string drain_warning(const store::View& view, const model::Node& node) {
   view.each_task_of_node(node.id, [&](const store::Row<model::Task>& task) {
     if (task->ended() || task->desired == model::TaskState::remove) return;
     const std::optional<VolumeNode> volume_node = volume_node_of(view, *task);
-    if (volume_node && volume_node->policy == model::VolumePolicy::pin && volume_node->claim->node == node.id)
+    if (volume_node && volume_node->policy == model::VolumePolicy::pin &&
+        volume_node->claim->node == node.id)
       services.insert(task->service_name);
   });
   if (services.empty()) return {};

@@ -39,15 +39,16 @@ std::optional<VolumeNode> volume_node_of(const store::View& view, const model::T
 // this may be the same service under a new name. It may also be an unrelated service, so this
 // returns nullopt if the claim's node has left, or if the task's constraints rule that node out.
 std::optional<VolumeNode> inherited_volume_node(const store::View& view, const model::Task& task,
-                                   const Demand& demand, model::VolumeClaim claim);
+                                                const Demand& demand, model::VolumeClaim claim);
 
 // Until when a task with the policy `move` waits for a volume node that refuses it. Zero: not at
 // all.
-model::WallTime end_of_wait(const VolumeNode& volume_node, const Demand& demand, const model::Task& task,
-                            model::WallTime now);
+model::WallTime end_of_wait(const VolumeNode& volume_node, const Demand& demand,
+                            const model::Task& task, model::WallTime now);
 
 // The status.error of a waiting task. `refusal` is the filters' reason, for a node that is active.
-std::string wait_reason(const store::View& view, const VolumeNode& volume_node, const std::string& refusal);
+std::string wait_reason(const store::View& view, const VolumeNode& volume_node,
+                        const std::string& refusal);
 
 // A sentence that names the services whose tasks will wait while `node` is drained; empty if there
 // are none. Walks the node's tasks. Works before and after the drain is committed.

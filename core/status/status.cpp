@@ -81,7 +81,8 @@ class Assessment {
   // Null if the node wasn't asked, or gave no answer.
   const NodeHealth* node_health_of(const model::Node& node) const {
     const auto found = facts_.node_health.find(node.id);
-    return found != facts_.node_health.end() && found->second.error.empty() ? &found->second : nullptr;
+    return found != facts_.node_health.end() && found->second.error.empty() ? &found->second
+                                                                            : nullptr;
   }
 
   std::string quorum() {
@@ -236,7 +237,7 @@ class Assessment {
       }
     }
     return facts_.node_health.empty() ? "not known"
-                                 : "no drift on " + share(well, ready_.size(), "nodes");
+                                      : "no drift on " + share(well, ready_.size(), "nodes");
   }
 
   const store::View& view_;

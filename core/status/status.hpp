@@ -52,10 +52,10 @@ struct Problem {
 
 // What a node says of itself when it is asked. None of it is in the store.
 struct NodeHealth {
-  std::string error{};            // why it gave no answer; the rest is then unset
-  int64_t disk_percent = 0;       // in use, of its fullest disk
+  std::string error{};          // why it gave no answer; the rest is then unset
+  int64_t disk_percent = 0;     // in use, of its fullest disk
   std::string disk_error{};     // an error of the disk with a manager's log
-  int64_t drift = 0;              // differences in its networks that aren't repaired yet
+  int64_t drift = 0;            // differences in its networks that aren't repaired yet
   std::string network_error{};  // a fault that its probes have found
   std::string driver_error{};   // the error of a driver that the node needs
 };
@@ -66,7 +66,7 @@ bool asks_only_managers(const store::View& view);
 // What a manager knows beside its store.
 struct Facts {
   model::WallTime now;
-  model::NodeId leader;                      // none: this manager knows no leader
+  model::NodeId leader;                               // none: this manager knows no leader
   std::map<model::NodeId, NodeHealth> node_health{};  // without the nodes that weren't asked
 };
 

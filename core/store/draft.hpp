@@ -69,7 +69,8 @@ using DraftOfObjectTypes = OfEachObjectType<Overlays, DraftRows>;
 
 class Draft final : public View, private DraftOfObjectTypes {
  public:
-  explicit Draft(const View& base) : DraftOfObjectTypes(base), base_(base), totals_(base.totals()) {}
+  explicit Draft(const View& base)
+      : DraftOfObjectTypes(base), base_(base), totals_(base.totals()) {}
 
   // A no-op if the row equals the existing one.
   template <class T>

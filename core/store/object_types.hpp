@@ -1,7 +1,7 @@
 // The single list of the object types that the store keeps as rows.
 //
-// State, Store, Draft and the codecs are generated from `ObjectTypes`. They name a type only if it has
-// its own index (tasks by service, slot and node). A new type needs a struct and an id
+// State, Store, Draft and the codecs are generated from `ObjectTypes`. They name a type only if it
+// has its own index (tasks by service, slot and node). A new type needs a struct and an id
 // (core/model), a message and a table (core/model/codec), a field in `Change` and a number in
 // `RowKind` (transaction.proto), and here a Kind, a `Noun<T>` and an entry in the list. It also
 // needs a feature level (core/model/feature_level.hpp), because an older manager can't read the new
@@ -95,10 +95,12 @@ struct FileObjectType {
 };
 
 template <>
-struct ObjectType<model::Config> : FileObjectType<model::Config>, StoredAs<Kind::config, proto::Config> {};
+struct ObjectType<model::Config> : FileObjectType<model::Config>,
+                                   StoredAs<Kind::config, proto::Config> {};
 
 template <>
-struct ObjectType<model::Secret> : FileObjectType<model::Secret>, StoredAs<Kind::secret, proto::Secret> {};
+struct ObjectType<model::Secret> : FileObjectType<model::Secret>,
+                                   StoredAs<Kind::secret, proto::Secret> {};
 
 template <>
 struct ObjectType<model::Node> : StoredAs<Kind::node, proto::Node> {
@@ -141,9 +143,10 @@ struct ObjectTypeList {};
 
 // In the order in which a transaction puts rows: a type comes after those it refers to. Rows are
 // erased in reverse order.
-using ObjectTypes = ObjectTypeList<model::Cluster, model::Network, model::Config, model::Secret, model::Node,
-                       model::RemovedNode, model::Service, model::StackRevision, model::VolumeClaim,
-                       model::VolumeLease, model::ClusterVolume, model::Task>;
+using ObjectTypes =
+    ObjectTypeList<model::Cluster, model::Network, model::Config, model::Secret, model::Node,
+                   model::RemovedNode, model::Service, model::StackRevision, model::VolumeClaim,
+                   model::VolumeLease, model::ClusterVolume, model::Task>;
 
 template <class T>
 using IdOf = decltype(T::id);
@@ -182,7 +185,8 @@ template <class Id>
 using ObjectTypeOf = decltype(detail::object_type_with<Id>(ObjectTypes()));
 
 namespace detail {
-template <template <class...> class All, template <class> class Each, class ObjectTypes, class... More>
+template <template <class...> class All, template <class> class Each, class ObjectTypes,
+          class... More>
 struct OfEach;
 template <template <class...> class All, template <class> class Each, class... T, class... More>
 struct OfEach<All, Each, ObjectTypeList<T...>, More...> {

@@ -72,7 +72,8 @@ struct Encoder {
 template <class T>
 Result<Change> decode_row(const proto::Change& from) {
   const google::protobuf::Message& message = from.GetReflection()->GetMessage(from, field_of<T>());
-  SKEP_TRY_ASSIGN(T row, codec::decode(static_cast<const typename ObjectType<T>::Message&>(message)));
+  SKEP_TRY_ASSIGN(T row,
+                  codec::decode(static_cast<const typename ObjectType<T>::Message&>(message)));
   return Change(upsert(std::move(row)));
 }
 
@@ -88,7 +89,8 @@ Result<Change> decode_spec(const proto::SpecRow& from) {
 
 Result<Kind> decode_kind(proto::RowKind from) {
   bool known = from == proto::ROW_KIND_SPEC;
-  each_object_type([&]<class T>() { known = known || from == static_cast<int>(ObjectType<T>::kKind); });
+  each_object_type(
+      [&]<class T>() { known = known || from == static_cast<int>(ObjectType<T>::kKind); });
   if (known) return static_cast<Kind>(from);
   return fail(ErrorKind::invalid,
               "erase: kind: unknown value " + std::to_string(static_cast<int>(from)));

@@ -5,8 +5,8 @@
 // order depends on ids, never on addresses or hashes. The same state gives the same order on every
 // machine, which the simulator and replay rely on.
 //
-// get(), walk(), each() and by_name() read any type in core/store/object_types.hpp. The type-specific
-// functions (node(), walk_tasks(), service_by_name()) are more readable equivalents.
+// get(), walk(), each() and by_name() read any type in core/store/object_types.hpp. The
+// type-specific functions (node(), walk_tasks(), service_by_name()) are more readable equivalents.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -93,7 +93,8 @@ constexpr const char* kSchema =
     "BEGIN; PRAGMA user_version=2;"
     "CREATE TABLE IF NOT EXISTS task(id TEXT PRIMARY KEY, task BLOB NOT NULL, spec BLOB NOT NULL,"
     " status BLOB NOT NULL, more TEXT NOT NULL) WITHOUT ROWID;"
-    "CREATE TABLE IF NOT EXISTS standalone(id TEXT PRIMARY KEY, spec BLOB NOT NULL, more TEXT NOT NULL);"
+    "CREATE TABLE IF NOT EXISTS standalone(id TEXT PRIMARY KEY, spec BLOB NOT NULL, more TEXT NOT "
+    "NULL);"
     "CREATE TABLE IF NOT EXISTS network(id TEXT PRIMARY KEY, more TEXT NOT NULL) WITHOUT ROWID;"
     "CREATE TABLE IF NOT EXISTS counter(name TEXT PRIMARY KEY, value INTEGER) WITHOUT ROWID;"
     "CREATE TABLE IF NOT EXISTS volume(name TEXT PRIMARY KEY, more TEXT NOT NULL) WITHOUT ROWID;"
@@ -278,14 +279,15 @@ Status AgentDb::merge_standalone_copies() {
   SKEP_TRY_ASSIGN(auto copies, standalone_copies_.load());
   for (const auto& [id, copy] : copies) {
     const size_t end = copy.find('\n');
-    SKEP_TRY(write(
-        "INSERT INTO standalone VALUES(?1, ?2, ?3) ON CONFLICT(id) DO UPDATE SET spec = ?2, more = ?3"
-        " WHERE json_extract(?3, '$.revision') > json_extract(more, '$.revision')",
-        Text{id}, copy.substr(end + 1), Text{copy.substr(0, end)}));
+    SKEP_TRY(
+        write("INSERT INTO standalone VALUES(?1, ?2, ?3) ON CONFLICT(id) DO UPDATE SET spec = ?2, "
+              "more = ?3"
+              " WHERE json_extract(?3, '$.revision') > json_extract(more, '$.revision')",
+              Text{id}, copy.substr(end + 1), Text{copy.substr(0, end)}));
   }
-  SKEP_TRY_ASSIGN(
-      Statement row,
-      connection_.prepare("SELECT id, spec, more, json_extract(more, '$.revision') FROM standalone"));
+  SKEP_TRY_ASSIGN(Statement row,
+                  connection_.prepare(
+                      "SELECT id, spec, more, json_extract(more, '$.revision') FROM standalone"));
   while (true) {
     SKEP_TRY_ASSIGN(const bool has_row, row.next());
     if (!has_row) return {};
@@ -339,7 +341,8 @@ Status AgentDb::remove(model::TaskId id) {
 }
 
 Result<std::vector<StoredStandalone>> AgentDb::standalone_containers() {
-  return read_all(connection_, "SELECT id, spec, more FROM standalone ORDER BY id", read_standalone);
+  return read_all(connection_, "SELECT id, spec, more FROM standalone ORDER BY id",
+                  read_standalone);
 }
 
 Status AgentDb::put(const StoredStandalone& standalone) {
@@ -347,8 +350,8 @@ Status AgentDb::put(const StoredStandalone& standalone) {
   json fields = standalone;
   fields["revision"] = ++revision_;
   const std::string more = row_text(fields);
-  SKEP_TRY(write("INSERT OR REPLACE INTO standalone VALUES(?, ?, ?)", Text{standalone.record.id}, spec,
-                 Text{more}));
+  SKEP_TRY(write("INSERT OR REPLACE INTO standalone VALUES(?, ?, ?)", Text{standalone.record.id},
+                 spec, Text{more}));
   // A container that is still being created gets no copy. On a full disk the copy might never be
   // updated, and a restore from it would remove the container.
   if (standalone.record.stage != StandaloneStage::creating)

@@ -50,8 +50,8 @@ struct AgentOptions {
   PullFromManagers pull_from_managers;  // tried before each pull. May be empty
   images::DiskLimits disk_limits;
   WantedImages wanted_images;
-  // See AgentSession::set_overlay_endpoints(). Called only if a standalone container is, or was, on an
-  // overlay.
+  // See AgentSession::set_overlay_endpoints(). Called only if a standalone container is, or was, on
+  // an overlay.
   using OverlayEndpoints = std::vector<model::OverlayEndpoint>;
   std::function<asio::awaitable<Result<OverlayEndpoints>>(OverlayEndpoints)> set_overlay_endpoints;
   // See AgentSession::report_volume(). Called only for assigned volumes.

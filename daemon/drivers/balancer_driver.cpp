@@ -36,8 +36,7 @@ asio::awaitable<Result<int64_t>> BalancerDriver::apply(std::string scope,
   co_return co_await BalancerClient::apply(std::move(scope), std::move(change));
 }
 
-asio::awaitable<Status> BalancerDriver::close_unchecked_ports(
-    NumberedChange<LbService>& change) {
+asio::awaitable<Status> BalancerDriver::close_unchecked_ports(NumberedChange<LbService>& change) {
   const auto is_limited = [](const LbService& service) { return !service.allow.empty(); };
   bool can_check = true;
   if (std::ranges::any_of(change.upsert, is_limited)) {
@@ -88,8 +87,10 @@ asio::awaitable<Result<BalancerStats>> BalancerDriver::stats(std::string scope) 
   co_return all;
 }
 
-asio::awaitable<Status> BalancerDriver::ingress_tunnel_set(std::string scope, std::string ingress_tunnel) {
-  const Status set = co_await BalancerClient::ingress_tunnel_set(std::move(scope), std::move(ingress_tunnel));
+asio::awaitable<Status> BalancerDriver::ingress_tunnel_set(std::string scope,
+                                                           std::string ingress_tunnel) {
+  const Status set =
+      co_await BalancerClient::ingress_tunnel_set(std::move(scope), std::move(ingress_tunnel));
   if (!set && set.error().kind == ErrorKind::unimplemented) co_return Status();
   co_return set;
 }

@@ -26,7 +26,7 @@ struct BalancerEndpoint {
 };
 
 struct BalancerStats {
-  std::vector<LbTableStats> tables;                    // scopes that share one report the same name
+  std::vector<LbTableStats> tables;                 // scopes that share one report the same name
   std::map<std::string, int64_t> connections = {};  // by service; absent: not counted
 };
 
@@ -47,7 +47,8 @@ class BalancerDriver : public BalancerClient {
   // Counts the connections and the use of the flow tables. The driver may read all its flows for
   // this.
   virtual Reply<BalancerStats> stats(std::string scope);
-  // `ingress_tunnel` comes from NetworkDriver::ingress_tunnel. Also succeeds if the driver doesn't need it.
+  // `ingress_tunnel` comes from NetworkDriver::ingress_tunnel. Also succeeds if the driver doesn't
+  // need it.
   Reply<void> ingress_tunnel_set(std::string scope, std::string ingress_tunnel) override;
 
  private:

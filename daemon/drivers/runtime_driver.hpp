@@ -52,7 +52,7 @@ struct ContainerRequest {
   int64_t log_max_files = 0;
   LogExtras log_extras;
   bool keep_files = false;  // it can be created again for another run, and keeps its files
-  bool files_only = false;     // with keep_files: only the files are made
+  bool files_only = false;  // with keep_files: only the files are made
 };
 
 struct ContainerState {

@@ -66,8 +66,7 @@ Result<std::string> CertificateAuthority::sign(std::string_view csr, model::Node
   const identity::SigningRoot signer = identity::signing_root(*cluster);
   const pki::KeyAndCertificate root{signer.key_pem, signer.certificate_pem};
   const pki::CertificateOrder order{node, cluster->id, role, cluster->spec.node_cert_expiry};
-  SKEP_TRY_ASSIGN(std::string certificate,
-                  pki::sign_request(root, csr, order, queue_.date()));
+  SKEP_TRY_ASSIGN(std::string certificate, pki::sign_request(root, csr, order, queue_.date()));
   return certificate + signer.chain_pem;
 }
 
@@ -105,8 +104,7 @@ asio::awaitable<Result<std::string>> CertificateAuthority::issue_certificate(
   const model::NodeId node{ids_.next()};
   SKEP_CO_TRY_ASSIGN(std::string certificate, sign(request.csr_pem(), node, *role));
   SKEP_CO_TRY_ASSIGN(const pki::PeerIdentity fresh, pki::identity_of(certificate));
-  SKEP_CO_TRY_ASSIGN(const model::Issuer issuer,
-                     pki::issuer_info(identity::wanted_root(*cluster)));
+  SKEP_CO_TRY_ASSIGN(const model::Issuer issuer, pki::issuer_info(identity::wanted_root(*cluster)));
   AdmitNode admit{
       node,   *role,           availability_of(request.availability()), fresh.expires_at,
       issuer, fresh.key_digest};

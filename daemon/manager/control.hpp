@@ -93,7 +93,7 @@ struct Membership {
     std::string address;  // host:port
   };
   std::vector<Manager> managers;  // known managers
-  std::string network_error{};  // errors from probes or the session; empty: none
+  std::string network_error{};    // errors from probes or the session; empty: none
 };
 
 struct InitRequest {
@@ -197,7 +197,7 @@ class Control {
   // Errors: the runtime's; exhausted (a disk, or the list); unavailable, with each manager's
   // reason.
   virtual asio::awaitable<Result<model::StoredImage>> push_image(std::string name,
-                                                               std::string source) = 0;
+                                                                 std::string source) = 0;
   // Asks the other managers, for a few seconds at most.
   virtual asio::awaitable<ImageCopies> image_copies() = 0;
 

@@ -22,8 +22,7 @@ Result<model::RootRotation> rotation_to(const pki::KeyAndCertificate& root,
   const pki::KeyAndCertificate present{cluster.ca_key_pem, cluster.ca_certificate_pem};
   SKEP_TRY_ASSIGN(rotation.cross_signed_pem, pki::cross_sign(present, root.certificate_pem));
   SKEP_TRY_ASSIGN(rotation.issuer, pki::issuer_info(root.certificate_pem));
-  SKEP_TRY_ASSIGN(const identity::Digest digest,
-                  pki::certificate_digest(root.certificate_pem));
+  SKEP_TRY_ASSIGN(const identity::Digest digest, pki::certificate_digest(root.certificate_pem));
   SKEP_TRY_ASSIGN(rotation.worker_token, new_token(digest));
   SKEP_TRY_ASSIGN(rotation.manager_token, new_token(digest));
   return rotation;
@@ -32,20 +31,20 @@ Result<model::RootRotation> rotation_to(const pki::KeyAndCertificate& root,
 }  // namespace
 
 Result<pki::NodeCredentials> authority_credentials(const model::Cluster& cluster,
-                                                         const pki::NodeCredentials& node) {
+                                                   const pki::NodeCredentials& node) {
   const identity::SigningRoot signer = identity::signing_root(cluster);
   const pki::CertificateOrder order{
       .node = node.identity.node, .cluster = cluster.id, .is_authority = true};
   SKEP_TRY_ASSIGN(const pki::NodeCredentials made,
                   pki::make_credentials({signer.key_pem, signer.certificate_pem}, order, {}));
   return pki::check_credentials(node.root_pem, made.certificate_pem + signer.chain_pem,
-                                      made.key_pem);
+                                made.key_pem);
 }
 
 Result<requests::TrustChange> prepare_trust_change(const model::Cluster& cluster,
-                                                  const model::ClusterSpec& spec,
-                                                  const TokenRotation& rotate,
-                                                  model::WallTime now) {
+                                                   const model::ClusterSpec& spec,
+                                                   const TokenRotation& rotate,
+                                                   model::WallTime now) {
   requests::TrustChange change;
   SKEP_TRY_ASSIGN(const identity::Digest digest,
                   pki::certificate_digest(cluster.ca_certificate_pem));
@@ -65,8 +64,8 @@ Result<requests::TrustChange> prepare_trust_change(const model::Cluster& cluster
       return fail(ErrorKind::invalid,
                   "SigningCAKey: a root is of no use without its key, as there is no external CA");
     }
-    SKEP_TRY_ASSIGN(root, pki::check_given_root(rotate.signing_certificate_pem,
-                                                      rotate.signing_key_pem, now));
+    SKEP_TRY_ASSIGN(
+        root, pki::check_given_root(rotate.signing_certificate_pem, rotate.signing_key_pem, now));
   } else if (!rotate.signing_key_pem.empty()) {
     return fail(ErrorKind::invalid, "SigningCACert: the certificate of SigningCAKey is missing");
   } else if (spec.force_rotate != cluster.spec.force_rotate) {

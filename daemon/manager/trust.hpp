@@ -2,8 +2,8 @@
 // secrets.
 //
 // The core modules use no randomness, so keys, certificates and tokens are generated here from the
-// current cluster row and passed to requests::update_cluster. That verifies that nothing has changed
-// since, so a follower can prepare a change for the leader to apply.
+// current cluster row and passed to requests::update_cluster. That verifies that nothing has
+// changed since, so a follower can prepare a change for the leader to apply.
 //
 // Callable from any thread. Takes a few milliseconds.
 // SPDX-License-Identifier: Apache-2.0
@@ -20,12 +20,13 @@ namespace skep::manager {
 // Makes a key and an authority certificate (pki.hpp) for this node. The result trusts the same
 // roots as `node`. Errors: invalid if the cluster's root is not among them.
 Result<pki::NodeCredentials> authority_credentials(const model::Cluster& cluster,
-                                                         const pki::NodeCredentials& node);
+                                                   const pki::NodeCredentials& node);
 
 // Changing spec.force_rotate or supplying a root requests a new root. Errors (invalid): the
 // supplied root is invalid or has no key.
 Result<requests::TrustChange> prepare_trust_change(const model::Cluster& cluster,
-                                                  const model::ClusterSpec& spec,
-                                                  const TokenRotation& rotate, model::WallTime now);
+                                                   const model::ClusterSpec& spec,
+                                                   const TokenRotation& rotate,
+                                                   model::WallTime now);
 
 }  // namespace skep::manager

@@ -55,7 +55,7 @@ asio::awaitable<Status> ImagePull::download(model::StoredImage image,
 }
 
 asio::awaitable<Result<agent::StoredByManagers>> ImagePull::pull(model::ImageReference name,
-                                                               agent::OnPullProgress progress) {
+                                                                 agent::OnPullProgress progress) {
   if (!state_.member()) {
     // A restarted daemon resumes its tasks before its membership.
     std::error_code ignored;

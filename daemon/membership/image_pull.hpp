@@ -29,7 +29,7 @@ class ImagePull {
 
   // See agent::PullFromManagers.
   asio::awaitable<Result<agent::StoredByManagers>> pull(model::ImageReference name,
-                                                      agent::OnPullProgress progress);
+                                                        agent::OnPullProgress progress);
 
  private:
   asio::awaitable<Status> download(model::StoredImage image, agent::OnPullProgress progress);

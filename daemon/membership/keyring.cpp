@@ -90,7 +90,7 @@ bool Keyring::log_is_locked() const {
 
 // Tries the key on both files before starting anything.
 Result<pki::NodeCredentials> Keyring::unseal(const StoredCredentials& stored,
-                                                   const storage::UnlockKey& key) const {
+                                             const storage::UnlockKey& key) const {
   const std::unique_ptr<storage::FileSystem> files = storage::machine_files();
   auto keys = storage::KeyFile::open(*files, log_key_path_);
   if (keys && *keys && (*keys)->locked()) {
@@ -104,8 +104,7 @@ Result<pki::NodeCredentials> Keyring::unseal(const StoredCredentials& stored,
   for (const std::string& wrapped : sealed.sealed_keys) {
     Result<std::string> key_pem = storage::unwrap(key, wrapped);
     if (!key_pem) continue;
-    return pki::check_credentials(sealed.root_pem, sealed.certificate_pem,
-                                        std::move(*key_pem));
+    return pki::check_credentials(sealed.root_pem, sealed.certificate_pem, std::move(*key_pem));
   }
   return wrong_key();
 }

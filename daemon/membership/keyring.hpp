@@ -57,7 +57,7 @@ class Keyring {
   // are new ones issued and saved. Errors: invalid, unless `key` opens both the raft log and the
   // TLS key.
   Result<pki::NodeCredentials> unseal(const StoredCredentials& stored,
-                                            const storage::UnlockKey& key) const;
+                                      const storage::UnlockKey& key) const;
 
  private:
   std::string pki_dir_;

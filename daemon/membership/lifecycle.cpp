@@ -107,11 +107,9 @@ Result<NewCluster> make_cluster(manager::InitRequest request,
   const model::WallTime now = base::wall_now();
   SKEP_TRY_ASSIGN(const pki::KeyAndCertificate root, pki::make_root());
   const pki::CertificateOrder order{model::NodeId{ids.next()}, model::ClusterId{ids.next()},
-                                          model::NodeRole::manager, request.spec.node_cert_expiry};
-  SKEP_TRY_ASSIGN(pki::NodeCredentials credentials,
-                  pki::make_credentials(root, order, now));
-  SKEP_TRY_ASSIGN(const identity::Digest digest,
-                  pki::certificate_digest(root.certificate_pem));
+                                    model::NodeRole::manager, request.spec.node_cert_expiry};
+  SKEP_TRY_ASSIGN(pki::NodeCredentials credentials, pki::make_credentials(root, order, now));
+  SKEP_TRY_ASSIGN(const identity::Digest digest, pki::certificate_digest(root.certificate_pem));
   SKEP_TRY_ASSIGN(const identity::Secret worker, pki::random_secret());
   SKEP_TRY_ASSIGN(const identity::Secret manager, pki::random_secret());
 

@@ -88,8 +88,7 @@ asio::awaitable<Status> ManagerHost::fresh() {
   co_return co_await manager_->fresh();
 }
 
-manager::ManagerOptions ManagerHost::manager_options(
-    const pki::NodeCredentials& credentials) {
+manager::ManagerOptions ManagerHost::manager_options(const pki::NodeCredentials& credentials) {
   manager::ManagerOptions options;
   options.log_path = log_path();
   options.credentials = credentials;

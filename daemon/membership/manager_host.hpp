@@ -62,8 +62,7 @@ class ManagerHost {
 
   // Starts a Manager on the existing log, or on a new one whose first transaction is `founding`.
   // A log that can't be read is also recorded in log_health().
-  Status start(const pki::NodeCredentials& credentials,
-               manager::Queue::Request founding = nullptr);
+  Status start(const pki::NodeCredentials& credentials, manager::Queue::Request founding = nullptr);
   // Like start(), but publishes no events for the entries that it replays.
   Status start_without_events(const pki::NodeCredentials& credentials);
   // If this manager leads, transfers leadership and waits up to `limit` for that to finish.

@@ -46,7 +46,7 @@ class NodeControl final : public manager::Control {
   asio::awaitable<Result<transport::OwnedTunnel>> open_tunnel(model::NodeId node,
                                                               model::Principal principal) override;
   asio::awaitable<Result<model::StoredImage>> push_image(std::string name,
-                                                       std::string source) override {
+                                                         std::string source) override {
     return images_.push(std::move(name), std::move(source));
   }
   asio::awaitable<manager::ImageCopies> image_copies() override { return images_.copies(); }

@@ -34,8 +34,7 @@ class NodeSession {
 
   // Makes the node a Member and begins to connect, to `managers` or else to the known ones. It
   // replaces an open session.
-  void start(pki::NodeCredentials credentials,
-             std::vector<agent::ManagerAddress> managers = {});
+  void start(pki::NodeCredentials credentials, std::vector<agent::ManagerAddress> managers = {});
   // Waits for the first connection. Errors: denied (the cluster rejects the node), deadline.
   asio::awaitable<Status> wait_until_connected(std::chrono::seconds limit);
   // Runs until stop(). When one of the node's interfaces gets another address, as with DHCP,

@@ -45,7 +45,7 @@ struct StoredImages::Answers {
 };
 
 StoredImages::StoredImages(const asio::any_io_executor& loop, const std::string& data_dir,
-                       const State& state, TaskHost& host, ManagerHost& manager)
+                           const State& state, TaskHost& host, ManagerHost& manager)
     : loop_(loop),
       state_(state),
       host_(host),
@@ -79,7 +79,8 @@ StoredImages::Handled StoredImages::find_image(transport::Caller caller, std::st
   SKEP_CO_TRY_ASSIGN(const auto request, manager::parse_request<rpc::FindImageRequest>(payload));
   if (!manager_.store()) co_return manager::manager_stopping();
   const store::Row<model::Cluster> cluster = manager_.store()->cluster();
-  const model::StoredImage* image = requests::find_stored_image(cluster->images, request.reference());
+  const model::StoredImage* image =
+      requests::find_stored_image(cluster->images, request.reference());
   rpc::FindImageReply reply;
   if (image && may_read(caller, image->digest)) codec::encode(*image, reply.mutable_image());
   co_return reply.SerializeAsString();
@@ -141,9 +142,8 @@ std::vector<std::string> StoredImages::others(model::NodeId first) const {
 }
 
 asio::awaitable<void> StoredImages::ask(std::shared_ptr<Answers> answers, std::string address,
-                                      pki::NodeCredentials credentials,
-                                      transport::Method method, std::string payload,
-                                      std::chrono::milliseconds deadline) {
+                                        pki::NodeCredentials credentials, transport::Method method,
+                                        std::string payload, std::chrono::milliseconds deadline) {
   const auto client = co_await image_store::dial_manager(address, std::move(credentials));
   Result<std::string> reply;
   if (client) {
@@ -160,9 +160,8 @@ asio::awaitable<void> StoredImages::ask(std::shared_ptr<Answers> answers, std::s
   answers->changed.notify();
 }
 
-std::shared_ptr<StoredImages::Answers> StoredImages::ask_others(transport::Method method,
-                                                            const std::string& payload,
-                                                            std::chrono::milliseconds deadline) {
+std::shared_ptr<StoredImages::Answers> StoredImages::ask_others(
+    transport::Method method, const std::string& payload, std::chrono::milliseconds deadline) {
   auto answers = std::make_shared<Answers>(loop_);
   for (const std::string& address : others()) {
     ++answers->waiting;
@@ -193,12 +192,13 @@ void StoredImages::reserve(const model::StoredImage& image) {
 }
 
 asio::awaitable<Status> StoredImages::copy_from_runtime(model::StoredImage image,
-                                                      std::vector<drivers::Blob> blobs) {
+                                                        std::vector<drivers::Blob> blobs) {
   const async::NameLocks::Guard lock = co_await locks_.hold(image.digest);
   drivers::ContentDriver& content = host_.agent().resources().images.content();
   for (const drivers::Blob& blob : blobs) {
-    SKEP_CO_TRY_ASSIGN(const bool here, co_await folders_.find(image.digest, blob.digest,
-                                                               image_store::ImageFolders::Check::content));
+    SKEP_CO_TRY_ASSIGN(const bool here,
+                       co_await folders_.find(image.digest, blob.digest,
+                                              image_store::ImageFolders::Check::content));
     if (here) continue;
     const image_store::ImageFolders::Fill fill = [&](drivers::Sink sink) {
       return content.read(blob.digest, 0, std::move(sink));
@@ -226,7 +226,8 @@ asio::awaitable<Status> StoredImages::wait_for_majority(model::StoredImage image
   co_return Status();
 }
 
-asio::awaitable<Result<model::StoredImage>> StoredImages::push(std::string name, std::string source) {
+asio::awaitable<Result<model::StoredImage>> StoredImages::push(std::string name,
+                                                               std::string source) {
   agent::Images& images = host_.agent().resources().images;
   SKEP_CO_TRY_ASSIGN(const agent::Image local, co_await images.find(source));
   SKEP_CO_TRY_ASSIGN(drivers::ImageManifest parts, co_await images.content().manifest(local.id));
@@ -234,12 +235,12 @@ asio::awaitable<Result<model::StoredImage>> StoredImages::push(std::string name,
     co_return fail(ErrorKind::too_large, "the image's manifest is larger than 256 KiB");
   }
   const model::StoredImage image{.name = std::move(name),
-                               .digest = parts.manifest.digest,
-                               .media_type = parts.manifest.media_type,
-                               .manifest_size = parts.manifest.size,
-                               .size = local.size,
-                               .architecture = local.architecture,
-                               .pushed_at = base::wall_now()};
+                                 .digest = parts.manifest.digest,
+                                 .media_type = parts.manifest.media_type,
+                                 .manifest_size = parts.manifest.size,
+                                 .size = local.size,
+                                 .architecture = local.architecture,
+                                 .pushed_at = base::wall_now()};
   parts.blobs.push_back(parts.manifest);
   reserve(image);
   SKEP_CO_TRY(co_await copy_from_runtime(image, std::move(parts.blobs)));
@@ -263,7 +264,8 @@ asio::awaitable<Status> StoredImages::fetch(model::StoredImage image, model::Nod
       suspect ? image_store::ImageFolders::Check::content : image_store::ImageFolders::Check::name;
   image_store::ImageDownload from(image, others(first), state_.credentials());
   const Result<std::string> own = co_await folders_.read(image.digest, image.digest, 0);
-  Result<std::vector<drivers::Blob>> blobs = image_store::blobs_of_manifest(own.value_or(""), image.digest);
+  Result<std::vector<drivers::Blob>> blobs =
+      image_store::blobs_of_manifest(own.value_or(""), image.digest);
   if (!blobs) blobs = co_await from.blobs();
   if (!blobs) co_return fail(blobs.error());
   for (const drivers::Blob& blob : *blobs) {
@@ -273,7 +275,8 @@ asio::awaitable<Status> StoredImages::fetch(model::StoredImage image, model::Nod
     if (here) continue;
     complete_.erase(image.digest);
     const image_store::ImageDownload::Store store = [&](drivers::Source source) {
-      return folders_.write(image.digest, blob, std::bind_front(&image_store::copy_pieces, std::move(source)));
+      return folders_.write(image.digest, blob,
+                            std::bind_front(&image_store::copy_pieces, std::move(source)));
     };
     SKEP_CO_TRY(co_await from.copy(blob, store));
   }

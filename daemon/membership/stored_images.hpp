@@ -32,7 +32,7 @@ class StoredImages {
  public:
   // The references must outlive this object.
   StoredImages(const asio::any_io_executor& loop, const std::string& data_dir, const State& state,
-             TaskHost& host, ManagerHost& manager);
+               TaskHost& host, ManagerHost& manager);
 
   void start() { background_.start(run()); }
   void stop() { background_.cancel(); }

@@ -28,9 +28,9 @@ using Log = std::function<void(std::string_view)>;
 
 struct Caller {
   std::optional<pki::PeerIdentity> identity;  // verified; absent: no certificate was shown
-  std::string remote_address;            // without the port
-  uint64_t request_id = 0;               // the same across retries
-  bool expired = false;                  // its certificate had expired when it connected
+  std::string remote_address;                 // without the port
+  uint64_t request_id = 0;                    // the same across retries
+  bool expired = false;                       // its certificate had expired when it connected
 };
 
 // Receives the items from a stream's handler.

@@ -85,9 +85,10 @@ asio::awaitable<Result<std::string>> await_certificate(RpcClient& client, std::s
 
 // Joins through one manager. Sets `is_final` if an error is that manager's decision, so that no
 // other address should be tried.
-asio::awaitable<Result<pki::NodeCredentials>> attempt(asio::any_io_executor loop, std::string address,
-                                                 JoinOrder order, identity::JoinToken token,
-                                                 base::MonoTime end, bool& is_final) {
+asio::awaitable<Result<pki::NodeCredentials>> attempt(asio::any_io_executor loop,
+                                                      std::string address, JoinOrder order,
+                                                      identity::JoinToken token, base::MonoTime end,
+                                                      bool& is_final) {
   SKEP_CO_TRY_ASSIGN(const std::string root, co_await fetch_root(loop, address, end));
   is_final = true;
   SKEP_CO_TRY(check_root(root, token));
@@ -121,7 +122,7 @@ asio::awaitable<Result<pki::NodeCredentials>> attempt(asio::any_io_executor loop
 }  // namespace
 
 asio::awaitable<Result<pki::NodeCredentials>> obtain_certificate(asio::any_io_executor loop,
-                                                            JoinOrder order) {
+                                                                 JoinOrder order) {
   SKEP_CO_TRY_ASSIGN(const identity::JoinToken token, identity::parse_join_token(order.token));
   if (order.remote_addresses.empty()) {
     co_return fail(ErrorKind::invalid, "no address of a manager was given to join");
@@ -133,7 +134,8 @@ asio::awaitable<Result<pki::NodeCredentials>> obtain_certificate(asio::any_io_ex
   while (true) {
     for (const std::string& address : order.remote_addresses) {
       bool is_final = false;
-      Result<pki::NodeCredentials> tried = co_await attempt(loop, address, order, token, end, is_final);
+      Result<pki::NodeCredentials> tried =
+          co_await attempt(loop, address, order, token, end, is_final);
       if (tried || is_final) co_return tried;
       last = tried.error();
       if (last->kind == ErrorKind::invalid) co_return fail(*last);
@@ -145,8 +147,9 @@ asio::awaitable<Result<pki::NodeCredentials>> obtain_certificate(asio::any_io_ex
   }
 }
 
-asio::awaitable<Result<pki::NodeCredentials>> renew_certificate(RpcClient& client, milliseconds deadline,
-                                                           std::string session) {
+asio::awaitable<Result<pki::NodeCredentials>> renew_certificate(RpcClient& client,
+                                                                milliseconds deadline,
+                                                                std::string session) {
   SKEP_CO_TRY_ASSIGN(pki::KeyAndRequest request, pki::make_request());
   rpc::RenewCertificateRequest message;
   message.set_csr_pem(request.csr_pem);
@@ -157,7 +160,7 @@ asio::awaitable<Result<pki::NodeCredentials>> renew_certificate(RpcClient& clien
   SKEP_CO_TRY_ASSIGN(const rpc::RenewCertificateReply reply,
                      parse<rpc::RenewCertificateReply>(answer));
   co_return pki::check_credentials(reply.root_pem(), reply.certificate_pem(),
-                              std::move(request.key_pem));
+                                   std::move(request.key_pem));
 }
 
 }  // namespace skep::transport

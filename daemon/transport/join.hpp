@@ -31,12 +31,12 @@ struct JoinOrder {
 // not match fingerprint ..." or "not a skep manager", unavailable with the last address and the
 // reason. Unreachable addresses are skipped, but a manager's response is final.
 asio::awaitable<Result<pki::NodeCredentials>> obtain_certificate(asio::any_io_executor loop,
-                                                            JoinOrder order);
+                                                                 JoinOrder order);
 
 // Obtains a new key and certificate for the node that `client` is authenticated as. `client` must
 // outlive the call. `session` is the id of the node's session, if it has one.
 asio::awaitable<Result<pki::NodeCredentials>> renew_certificate(RpcClient& client,
-                                                           std::chrono::milliseconds deadline,
-                                                           std::string session = {});
+                                                                std::chrono::milliseconds deadline,
+                                                                std::string session = {});
 
 }  // namespace skep::transport

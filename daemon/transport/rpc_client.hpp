@@ -33,7 +33,7 @@ struct TlsCache {
 
 struct ClientOptions {
   std::string root_pem;                              // empty: only GetRoot may be called
-  std::optional<pki::NodeCredentials> credentials;        // absent: anonymous
+  std::optional<pki::NodeCredentials> credentials;   // absent: anonymous
   model::ClusterId cluster;                          // none: the root's cluster
   std::chrono::milliseconds connect_timeout{5'000};  // covers DNS, TCP and TLS
   model::Ipv4 source{};                              // the address to dial from; none: the route's

@@ -208,7 +208,8 @@ asio::awaitable<void> RpcServer::State::welcome(tcp::socket socket) {
   });
   TlsSocket::BeforeStep wait_in_queue = [&, step = 0]() mutable {
     ++step;
-    return handshake_queue_->wait({manager, step > 1 && step <= kHandshakeStepsMax, *slot}, handshake->may_proceed);
+    return handshake_queue_->wait({manager, step > 1 && step <= kHandshakeStepsMax, *slot},
+                                  handshake->may_proceed);
   };
   const Status shaken = co_await handshake->socket->handshake(std::move(wait_in_queue));
   handshake->timer.cancel();
@@ -245,7 +246,8 @@ void RpcServer::State::enter(std::unique_ptr<TlsSocket> secured, Caller caller,
     secured->tcp().set_option(tcp::socket::send_buffer_size(kAnonymousSendBufferBytes), ignored);
   }
   Connection::Limits limits = anonymous ? kAnonymousLimits : Connection::Limits();
-  if (anonymous || caller.identity->role == model::NodeRole::worker) limits.turns = handshake_queue_;
+  if (anonymous || caller.identity->role == model::NodeRole::worker)
+    limits.turns = handshake_queue_;
   const auto connection = std::make_shared<CountedConnection>(std::move(secured), limits);
   if (anonymous && !connection->acquire_slot(anonymous_slots_, source)) {
     log("connection from " + caller.remote_address + " refused: too many without a certificate");

@@ -59,7 +59,8 @@ Result<TlsContext> server_context(const pki::NodeCredentials& credentials) {
   return make_context(asio::ssl::context::tls_server, credentials.root_pem, &credentials);
 }
 
-Result<TlsContext> client_context(const std::string& root_pem, const pki::NodeCredentials* credentials) {
+Result<TlsContext> client_context(const std::string& root_pem,
+                                  const pki::NodeCredentials* credentials) {
   SKEP_TRY_ASSIGN(TlsContext context,
                   make_context(asio::ssl::context::tls_client, root_pem, credentials));
   // Some systems prefer P-384, which triples the cost of a handshake. The server still chooses.

@@ -26,7 +26,8 @@ using TlsContext = std::shared_ptr<asio::ssl::context>;
 
 Result<TlsContext> server_context(const pki::NodeCredentials& credentials);
 // An empty root trusts any server. Use that only to fetch the root, which the token then verifies.
-Result<TlsContext> client_context(const std::string& root_pem, const pki::NodeCredentials* credentials);
+Result<TlsContext> client_context(const std::string& root_pem,
+                                  const pki::NodeCredentials* credentials);
 
 // The raw SHA-256 of the peer's verified certificate. Errors: unauthenticated if it presented none.
 Result<std::string> peer_digest(TlsStream& stream);

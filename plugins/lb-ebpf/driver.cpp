@@ -42,8 +42,8 @@ struct Scope {
   std::map<std::string, sdk::LbEndpoint> endpoints;
   std::unique_ptr<Services> services;  // set by the first full state
   std::unique_ptr<Overlay> overlay;    // for a network, once it has services and a task
-  std::optional<sdk::IngressTunnel> ingress_tunnel;   // a network works without one
-  std::unique_ptr<Mesh> mesh;          // for ingress
+  std::optional<sdk::IngressTunnel> ingress_tunnel;  // a network works without one
+  std::unique_ptr<Mesh> mesh;                        // for ingress
 };
 
 // An endpoint that names no namespace has no interface to attach to; check() reports it.
@@ -88,18 +88,21 @@ class EbpfBalancer final : public sdk::BalancerDriver {
   void restore_done(const std::vector<std::string>& ids) override {
     const std::scoped_lock lock(mutex_);
     std::erase_if(scopes_, [](const auto& entry) {
-      return !entry.second.services && !entry.second.ingress_tunnel && entry.second.endpoints.empty();
+      return !entry.second.services && !entry.second.ingress_tunnel &&
+             entry.second.endpoints.empty();
     });
     for (const std::string& id : ids) scopes_.try_emplace(id);
     if (!scopes_.contains(kIngressScope)) Mesh::detach(options_.run_dir);
     free_unused_maps();
   }
 
-  void ingress_tunnel_set(const std::string& id, const sdk::IngressTunnel& ingress_tunnel) override {
+  void ingress_tunnel_set(const std::string& id,
+                          const sdk::IngressTunnel& ingress_tunnel) override {
     if (id != kIngressScope && ingress_tunnel.kind != "vxlan-bridged") return;
     if (id == kIngressScope && ingress_tunnel.kind != "vxlan-external") {
-      throw Failure(SKEP_E_PRECONDITION,
-                    "lb-ebpf needs an ingress tunnel of kind vxlan-external, not " + ingress_tunnel.kind);
+      throw Failure(
+          SKEP_E_PRECONDITION,
+          "lb-ebpf needs an ingress tunnel of kind vxlan-external, not " + ingress_tunnel.kind);
     }
     const std::scoped_lock lock(mutex_);
     Scope& scope = scopes_[id];
@@ -258,13 +261,15 @@ class EbpfBalancer final : public sdk::BalancerDriver {
     }
   }
 
-  // Does nothing while the scope lacks its state or its ingress tunnel; attach_all() runs when they arrive.
+  // Does nothing while the scope lacks its state or its ingress tunnel; attach_all() runs when they
+  // arrive.
   void attach(Scope& scope, const sdk::LbEndpoint& endpoint) {
     if (!scope.services) return;
     if (is_task(endpoint)) {
       if (!scope.overlay) scope.overlay = std::make_unique<Overlay>(endpoint.scope, *maps_);
       scope.overlay->attach(endpoint);
-      if (scope.ingress_tunnel) scope.overlay->attach_ingress_tunnel(*scope.ingress_tunnel, endpoint.endpoint);
+      if (scope.ingress_tunnel)
+        scope.overlay->attach_ingress_tunnel(*scope.ingress_tunnel, endpoint.endpoint);
     } else if (endpoint.scope == kIngressScope && scope.ingress_tunnel) {
       mesh_of(scope).attach(*scope.ingress_tunnel, endpoint);
     }

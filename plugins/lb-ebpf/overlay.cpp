@@ -67,7 +67,8 @@ void Overlay::attach(const sdk::LbEndpoint& endpoint) {
   });
 }
 
-void Overlay::attach_ingress_tunnel(const sdk::IngressTunnel& ingress_tunnel, const std::string& endpoint) {
+void Overlay::attach_ingress_tunnel(const sdk::IngressTunnel& ingress_tunnel,
+                                    const std::string& endpoint) {
   in_namespace(ingress_tunnel.netns, [&] {
     Hooks hooks;
     const uint32_t tunnel = device_index(ingress_tunnel.device);

@@ -32,9 +32,10 @@ class Overlay {
   static void detach_ingress_tunnel(const sdk::IngressTunnel& ingress_tunnel);
   // Frames to this endpoint go through the overlay's bridge again, and its ranges are erased.
   void forget(const std::string& endpoint);
-  // Adds a message for each changed map, and for each program that is missing on the ingress tunnel or on a
-  // task's port. Attaching the tasks again repairs them.
-  void compare(const std::optional<sdk::IngressTunnel>& ingress_tunnel, std::vector<std::string>& drift) const;
+  // Adds a message for each changed map, and for each program that is missing on the ingress tunnel
+  // or on a task's port. Attaching the tasks again repairs them.
+  void compare(const std::optional<sdk::IngressTunnel>& ingress_tunnel,
+               std::vector<std::string>& drift) const;
 
  private:
   static constexpr uint32_t kTasksMax = 1024;   // a Linux bridge's port limit

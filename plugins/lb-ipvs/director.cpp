@@ -51,7 +51,8 @@ const fs::path& prepared_file(const Director::Place& place) {
     // Without any route, IPVS treats every real server's address as a broadcast address.
     net::create_namespace(place.file,
                           [] { net::Netlink(net::LinkGroup()).set_up(kLoopbackIndex); });
-  } else if (!fs::is_symlink(place.file) || fs::read_symlink(place.file) != place.ingress_tunnel->netns) {
+  } else if (!fs::is_symlink(place.file) ||
+             fs::read_symlink(place.file) != place.ingress_tunnel->netns) {
     Director::remove(place.file);
     fs::create_symlink(place.ingress_tunnel->netns, place.file);
   }
@@ -82,7 +83,8 @@ Director::Director(Place place, const Entries& all)
     rules_->install(overlay_tables(*place_.ingress_tunnel), elements_of(all));
   } else if (place_.ingress_tunnel && place_.bridge) {
     connect_director(netns_.descriptor(), *place_.ingress_tunnel);
-    rules_.emplace().install(ingress_tables(*place_.ingress_tunnel, *place_.bridge), elements_of(all));
+    rules_.emplace().install(ingress_tables(*place_.ingress_tunnel, *place_.bridge),
+                             elements_of(all));
   }
 }
 
@@ -167,7 +169,8 @@ std::vector<std::string> Director::drift(const Entries& all) {
   if (!net::is_namespace(place_.file)) add({"the namespace of the IPVS table is missing"});
   inside([&] { add(net::sysctl_drift(director_sysctls(place_))); });
   if (rules_) add(rules_->drift(elements_of(all)));
-  if (rules_ && place_.is_ingress()) add(director_drift(netns_.descriptor(), *place_.ingress_tunnel));
+  if (rules_ && place_.is_ingress())
+    add(director_drift(netns_.descriptor(), *place_.ingress_tunnel));
   return sentences;
 }
 

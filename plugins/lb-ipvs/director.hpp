@@ -1,9 +1,9 @@
 // One scope in the kernel: a network namespace with an IPVS table, and the packet path to it.
 //
 // An overlay's table is in the overlay's own namespace. The driver creates a namespace for the
-// published ports, and one for any scope without an ingress tunnel, which no packet reaches. Each scope has
-// one file in run_dir: the namespace, or a symbolic link to it. So a later driver can remove a
-// scope that it has never seen. Destroying the object changes nothing in the kernel.
+// published ports, and one for any scope without an ingress tunnel, which no packet reaches. Each
+// scope has one file in run_dir: the namespace, or a symbolic link to it. So a later driver can
+// remove a scope that it has never seen. Destroying the object changes nothing in the kernel.
 //
 // Throws sdk::Failure. One thread at a time.
 // SPDX-License-Identifier: Apache-2.0

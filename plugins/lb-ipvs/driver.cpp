@@ -64,7 +64,8 @@ class IpvsBalancer final : public sdk::BalancerDriver {
     }
   }
 
-  void ingress_tunnel_set(const std::string& id, const sdk::IngressTunnel& ingress_tunnel) override {
+  void ingress_tunnel_set(const std::string& id,
+                          const sdk::IngressTunnel& ingress_tunnel) override {
     const std::scoped_lock lock(mutex_);
     scope(id).set_ingress_tunnel(ingress_tunnel);
   }

@@ -286,7 +286,8 @@ Tables ingress_tables(const sdk::IngressTunnel& ingress_tunnel, const sdk::LbEnd
       {"node", ingress_tunnel.address},
       // A single-node cluster may run on 127.0.0.1, which a container would treat as its own
       // address.
-      {"local_source", ingress_tunnel.address.starts_with("127.") ? gateway : ingress_tunnel.address},
+      {"local_source",
+       ingress_tunnel.address.starts_with("127.") ? gateway : ingress_tunnel.address},
       {"tunnel", ingress_tunnel.device},
       {"tunnel_port", std::to_string(udp_port_of(ingress_tunnel.device))},
       {"segment_bytes", std::to_string(ingress_tunnel.mtu - kTcpIpHeaderBytes)},

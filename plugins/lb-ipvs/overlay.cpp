@@ -65,7 +65,8 @@ Tables overlay_tables(const sdk::IngressTunnel& ingress_tunnel) {
     return {{"ip", admission_rules() + kOverlayIpRules},
             {"bridge", filled(kOverlayBridgeRules, {{"bridge_mac", link.mac}})}};
   }
-  throw sdk::Failure(SKEP_E_UNAVAILABLE, "link " + ingress_tunnel.device + " is not a port of a bridge");
+  throw sdk::Failure(SKEP_E_UNAVAILABLE,
+                     "link " + ingress_tunnel.device + " is not a port of a bridge");
 }
 
 std::set<std::string> ranges_behind(const sdk::LbEndpoint& endpoint) {

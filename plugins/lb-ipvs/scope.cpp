@@ -27,8 +27,8 @@ Scope::Scope(std::filesystem::path file, std::string scheduler)
 void Scope::set_ingress_tunnel(const sdk::IngressTunnel& ingress_tunnel) {
   const std::string kind = place_.is_ingress() ? "vxlan-external" : "vxlan-bridged";
   if (ingress_tunnel.kind != kind) {
-    throw sdk::Failure(SKEP_E_PRECONDITION,
-                       "lb-ipvs needs an ingress tunnel of kind " + kind + ", not " + ingress_tunnel.kind);
+    throw sdk::Failure(SKEP_E_PRECONDITION, "lb-ipvs needs an ingress tunnel of kind " + kind +
+                                                ", not " + ingress_tunnel.kind);
   }
   if (!place_.is_ingress() && ingress_tunnel.netns.empty())
     throw sdk::Failure(SKEP_E_PRECONDITION, "lb-ipvs needs an overlay in a namespace of its own");

@@ -1,8 +1,8 @@
 // One scope's desired state, and the director that implements it in the kernel.
 //
-// A delta is applied to the driver's cached state. A full state, a new ingress tunnel, and the first call
-// after a failure rebuild the director from the kernel's actual state. Nothing is touched before
-// the first full state, so an earlier driver's entries serve until then.
+// A delta is applied to the driver's cached state. A full state, a new ingress tunnel, and the
+// first call after a failure rebuild the director from the kernel's actual state. Nothing is
+// touched before the first full state, so an earlier driver's entries serve until then.
 //
 // The functions are those of skep/lb.h. Throws sdk::Failure. One thread at a time.
 // SPDX-License-Identifier: Apache-2.0

@@ -44,8 +44,8 @@ using net::link_group;
 using net::LinkInfo;
 using net::Netlink;
 using sdk::Failure;
-using sdk::json;
 using sdk::Fields;
+using sdk::json;
 
 constexpr int kHandleVersion = 1;
 constexpr uint32_t kMtuMin = 576;  // every IPv4 host accepts it

@@ -3,8 +3,8 @@
 // An overlay is a sandbox (sandbox.hpp), mounted in the driver's run_dir. The ingress network is
 // one VXLAN in the node's namespace, for the balancer. Both are named after the network's id, so
 // create can adopt, and remove can delete, a network that the driver doesn't remember. An encrypted
-// network's packets leave through the WireGuard namespace (wireguard_namespace.hpp). Probes between nodes have
-// namespaces of their own (probe_namespace.hpp).
+// network's packets leave through the WireGuard namespace (wireguard_namespace.hpp). Probes between
+// nodes have namespaces of their own (probe_namespace.hpp).
 //
 // Locks: `shape_` serialises creating and removing networks and probe namespaces. `book_` guards
 // the two maps and is never held during a kernel request, so endpoints join concurrently.
@@ -330,7 +330,8 @@ class VxlanDriver final : public sdk::NetworkDriver {
 
   void build(const NetworkSettings& settings, std::shared_ptr<Sandbox> sandbox) {
     guard_->protect(settings.tunnel);
-    if (settings.encryption) wireguard_namespace_->build(settings, mtu_at(*node_, settings.tunnel.local));
+    if (settings.encryption)
+      wireguard_namespace_->build(settings, mtu_at(*node_, settings.tunnel.local));
     if (settings.is_ingress()) {
       ensure_vxlan(*node_, *node_,
                    {.name = settings.device(),
@@ -385,9 +386,11 @@ class VxlanDriver final : public sdk::NetworkDriver {
 
   void build_probe_namespace(ProbeNamespace& probe_namespace) {
     const NetworkSettings settings = probe_namespace.network().value();
-    if (settings.encryption) wireguard_namespace_->build(settings, mtu_at(*node_, settings.tunnel.local));
-    on_underlay(settings,
-                [&](net::Netlink& underlay) { probe_namespace.build(underlay, guard_->nodes().entries()); });
+    if (settings.encryption)
+      wireguard_namespace_->build(settings, mtu_at(*node_, settings.tunnel.local));
+    on_underlay(settings, [&](net::Netlink& underlay) {
+      probe_namespace.build(underlay, guard_->nodes().entries());
+    });
   }
 
   // Adds the drift of the probe namespace `id`. Returns false if `id` names none.
@@ -405,7 +408,8 @@ class VxlanDriver final : public sdk::NetworkDriver {
     const NetworkSettings& settings = network.settings;
     const std::string device = settings.device();
     if (settings.is_ingress()) {
-      if (net::LinkSnapshot(*node_).compare(ingress_tunnel_spec(settings), "VXLAN " + device, drift))
+      if (net::LinkSnapshot(*node_).compare(ingress_tunnel_spec(settings), "VXLAN " + device,
+                                            drift))
         compare_tunnel(*node_, device, settings.device_tunnel(), drift);
     } else if (in_kernel(settings)) {
       network.sandbox->compare(settings, joined_.select(Sandbox::pair_of(settings, endpoint)),
@@ -461,7 +465,8 @@ class VxlanDriver final : public sdk::NetworkDriver {
     for (const auto& [id, probe_namespace] : probe_namespaces_) {
       if (!probe_namespace->network()) continue;
       std::erase(unknown, ProbeNamespace::name_of(id));
-      needs_wireguard_namespace = needs_wireguard_namespace || probe_namespace->network()->encryption;
+      needs_wireguard_namespace =
+          needs_wireguard_namespace || probe_namespace->network()->encryption;
     }
     std::unique_lock book(book_);
     for (const auto& [id, network] : networks_) {
@@ -471,7 +476,8 @@ class VxlanDriver final : public sdk::NetworkDriver {
     }
     book.unlock();
     if (!unknown.empty() || needs_veth) return;
-    needs_wireguard_namespace ? wireguard_namespace_->remove_veth() : wireguard_namespace_->remove();
+    needs_wireguard_namespace ? wireguard_namespace_->remove_veth()
+                              : wireguard_namespace_->remove();
   }
 
   std::optional<Network> find(const std::string& id) {
@@ -506,7 +512,8 @@ class VxlanDriver final : public sdk::NetworkDriver {
   std::mutex shape_;
   std::optional<TunnelGuard> guard_;
   std::optional<WireguardNamespace> wireguard_namespace_;
-  std::map<std::string, std::shared_ptr<ProbeNamespace>> probe_namespaces_;  // shared with probes in progress
+  // Shared with probes in progress.
+  std::map<std::string, std::shared_ptr<ProbeNamespace>> probe_namespaces_;
   net::JoinedPairs joined_;
   std::mutex book_;
   std::map<std::string, Network> networks_;

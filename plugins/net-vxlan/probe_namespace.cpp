@@ -112,8 +112,8 @@ void ProbeNamespace::compare(const Nodes& nodes, net::Drift& drift) {
   }
 }
 
-std::map<std::string, std::string> ProbeNamespace::addresses_of(const Nodes& nodes,
-                                                        const std::vector<std::string>& ids) const {
+std::map<std::string, std::string> ProbeNamespace::addresses_of(
+    const Nodes& nodes, const std::vector<std::string>& ids) const {
   std::map<std::string, std::string> addresses;
   for (const std::string& id : ids) {
     const auto node = nodes.find(id);

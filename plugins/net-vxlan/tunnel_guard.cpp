@@ -16,8 +16,8 @@
 
 namespace skep::net_vxlan {
 
-// The name of a placeholder VXLAN (PortReservations) has its kind, port and id. When the id changes, the
-// new VXLAN is made before the old one is removed.
+// The name of a placeholder VXLAN (PortReservations) has its kind, port and id. When the id
+// changes, the new VXLAN is made before the old one is removed.
 std::map<int64_t, std::string> PortReservations::reserve(const std::map<int64_t, Kind>& ports) {
   constexpr uint32_t kAnyMtu = 1280;
   std::map<int64_t, std::string> failures;
@@ -30,8 +30,8 @@ std::map<int64_t, std::string> PortReservations::reserve(const std::map<int64_t,
   net::Netlink home(file.descriptor());
   std::set<std::string> names;
   for (const auto& [port, kind] : ports) {
-    const std::string name =
-        (kind == Kind::ingress_tunnel ? "f" : "o") + std::to_string(port) + "-" + std::to_string(id_);
+    const std::string name = (kind == Kind::ingress_tunnel ? "f" : "o") + std::to_string(port) +
+                             "-" + std::to_string(id_);
     names.insert(name);
     try {
       ensure_vxlan(node_, home,
@@ -139,7 +139,8 @@ void TunnelGuard::save() {
 }
 
 void TunnelGuard::protect(const sdk::Tunnel& tunnel) {
-  ports_[tunnel.port] = tunnel.id == 0 ? PortReservations::Kind::ingress_tunnel : PortReservations::Kind::overlay;
+  ports_[tunnel.port] =
+      tunnel.id == 0 ? PortReservations::Kind::ingress_tunnel : PortReservations::Kind::overlay;
   holders_.avoid(tunnel.id);
   write();
 }

@@ -11,8 +11,8 @@
 // the socket that sent the frame inside, so the socket's owner doesn't tell it from a user's
 // packet. But only a packet that has passed a device has a link header (@ll).
 //
-// Nor may a user receive a tunnel's packets. The guard keeps the ports bound (class PortReservations),
-// and drops what arrives for a port that it can't bind.
+// Nor may a user receive a tunnel's packets. The guard keeps the ports bound (class
+// PortReservations), and drops what arrives for a port that it can't bind.
 //
 // The table exists while this node has a tunnel, or is a member, which means that the set of nodes
 // names tunnel ports. After a restart it stays as it is until a full set comes. A member saves it
@@ -139,7 +139,7 @@ class TunnelGuard {
   net::Nftables nftables_;
   Claims<sdk::ClusterNode> nodes_;
   std::map<int64_t, PortReservations::Kind> ports_;  // of this node's tunnels
-  std::map<int64_t, std::string> unbound_;      // ports that can't be bound, with the reasons
+  std::map<int64_t, std::string> unbound_;           // ports that can't be bound, with the reasons
   // The commands that made the table, without addresses and the rules for `unbound_`.
   std::string commands_;
   std::string saved_;  // what this process last wrote to the file

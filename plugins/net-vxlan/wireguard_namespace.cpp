@@ -51,7 +51,8 @@ void correct_difference(const std::string&, const std::function<void()>& request
 }
 
 struct OpenWireguardNamespace {
-  explicit OpenWireguardNamespace(const std::string& path) : file(path), netlink(file.descriptor()) {}
+  explicit OpenWireguardNamespace(const std::string& path)
+      : file(path), netlink(file.descriptor()) {}
 
   net::NamespaceFile file;
   net::Netlink netlink;
@@ -109,7 +110,8 @@ void WireguardNamespace::update_device() {
   OpenWireguardNamespace wireguard_namespace(path_);
   const std::optional<net::LinkInfo> link = wireguard_link(wireguard_namespace.netlink);
   if (!link) return;
-  const std::unique_ptr<WireGuard> device = WireGuard::open(*link, wireguard_namespace.file.descriptor());
+  const std::unique_ptr<WireGuard> device =
+      WireGuard::open(*link, wireguard_namespace.file.descriptor());
   const WireGuardSettings present = device->read();
   compare_own(*device, present, correct_difference);
   // The kernel starts a handshake with a new peer only if the device is up, and binds its port
@@ -154,7 +156,8 @@ net::LinkSpec WireguardNamespace::device_spec(const std::string& name) const {
   return {.name = name, .mtu = mtu_, .address = wireguard_address(built_->address) + "/15"};
 }
 
-void WireguardNamespace::compare_own(WireGuard& device, const WireGuardSettings& present, const Found& found) {
+void WireguardNamespace::compare_own(WireGuard& device, const WireGuardSettings& present,
+                                     const Found& found) {
   const auto port = static_cast<uint16_t>(built_->port);
   if (present.secret == key_->secret && present.port == port) return;
   found("WireGuard has a wrong key or port", [&] { device.set_own(key_->secret, port); });
@@ -163,7 +166,8 @@ void WireguardNamespace::compare_own(WireGuard& device, const WireGuardSettings&
 // The device learns where a peer behind NAT is, so an endpoint is set only when the host changes
 // it. After a restart the host's last value is unknown, so an endpoint with a recent handshake is
 // kept.
-void WireguardNamespace::compare_peers(WireGuard& device, const WireGuardSettings& present, const Found& found) {
+void WireguardNamespace::compare_peers(WireGuard& device, const WireGuardSettings& present,
+                                       const Found& found) {
   if (!nodes_) return;
   const auto number = [](const std::string& text) {
     return sdk::Ipv4Subnet::number_of(text).value();
@@ -187,9 +191,10 @@ void WireguardNamespace::compare_peers(WireGuard& device, const WireGuardSetting
     const bool is_new = !present.peers.contains(shared);
     const WireGuardPeer has = is_new ? WireGuardPeer() : present.peers.at(shared);
     const uint32_t endpoint = number(node.address);
-    WireGuardPeer change{endpoint,
-                         keepalive_s,
-                         {number(node.inner_address), number(wireguard_address(node.inner_address))}};
+    WireGuardPeer change{
+        endpoint,
+        keepalive_s,
+        {number(node.inner_address), number(wireguard_address(node.inner_address))}};
     if (has.endpoint == endpoint) told_[shared] = endpoint;
     const bool kept = told_.contains(shared)
                           ? told_.at(shared) == endpoint
@@ -218,9 +223,12 @@ void WireguardNamespace::compare(const NetworkSettings& network, net::Drift& dri
   OpenWireguardNamespace wireguard_namespace(path_);
   const std::optional<net::LinkInfo> link = wireguard_link(wireguard_namespace.netlink);
   const net::LinkSpec spec = device_spec(link ? link->name : kDevicePrefix);
-  if (!net::LinkSnapshot(wireguard_namespace.netlink).compare(spec, "the WireGuard device", drift) || !link)
+  if (!net::LinkSnapshot(wireguard_namespace.netlink)
+           .compare(spec, "the WireGuard device", drift) ||
+      !link)
     return;
-  const std::unique_ptr<WireGuard> device = WireGuard::open(*link, wireguard_namespace.file.descriptor());
+  const std::unique_ptr<WireGuard> device =
+      WireGuard::open(*link, wireguard_namespace.file.descriptor());
   const WireGuardSettings present = device->read();
   const Found report = [&](const std::string& text, const std::function<void()>&) {
     drift.push_back(text);
@@ -237,7 +245,8 @@ void WireguardNamespace::remove() {
     OpenWireguardNamespace wireguard_namespace(path_);
     const std::optional<net::LinkInfo> link = wireguard_link(wireguard_namespace.netlink);
     if (link && link->kind == "tun") {
-      const std::unique_ptr<WireGuard> device = WireGuard::open(*link, wireguard_namespace.file.descriptor());
+      const std::unique_ptr<WireGuard> device =
+          WireGuard::open(*link, wireguard_namespace.file.descriptor());
       const WireGuardSettings present = device->read();
       for (const auto& one : present.peers) device->remove_peer(one.first);
       device->set_own(KeyBytes(), 0);

@@ -26,7 +26,8 @@ net::Sysctls veth_sysctls() {
 
 net::LinkSpec far_spec(const NetworkSettings& ingress, uint32_t mtu) {
   const std::string& inner = ingress.encryption->address;
-  return {.name = kFarEnd, .mtu = mtu, .address = wireguard_address(inner), .more_subnets = {inner}};
+  return {
+      .name = kFarEnd, .mtu = mtu, .address = wireguard_address(inner), .more_subnets = {inner}};
 }
 
 // The rules in the WireGuard namespace. Fragments after the first have no port, so they are

@@ -26,7 +26,8 @@ class WireguardVeth {
   // through the WireGuard veth.
   static net::FrameFilter ingress_tunnel_filter();
 
-  // `wireguard_namespace` is the path of the WireGuard namespace, which must exist for build() and compare().
+  // `wireguard_namespace` is the path of the WireGuard namespace, which must exist for build() and
+  // compare().
   WireguardVeth(net::LinkGroup owner, std::string wireguard_namespace);
 
   // Creates or corrects rules and links for this encrypted ingress network. `mtu` is in bytes.

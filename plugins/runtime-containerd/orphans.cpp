@@ -143,7 +143,7 @@ bool look_once(const Config& config, const std::set<std::string>& ids,
 }  // namespace
 
 bool has_orphans(const Config& config, const std::set<std::string>& ids,
-                const std::function<bool(const std::string& id)>& has_task) {
+                 const std::function<bool(const std::string& id)>& has_task) {
   return std::ranges::any_of(ids, [&](const std::string& id) {
     std::error_code ignored;
     return !has_task(id) &&
@@ -152,7 +152,7 @@ bool has_orphans(const Config& config, const std::set<std::string>& ids,
 }
 
 void end_orphans(const Config& config, const std::set<std::string>& ids,
-                const std::function<bool(const std::string& id)>& has_task) {
+                 const std::function<bool(const std::string& id)>& has_task) {
   const auto deadline = std::chrono::steady_clock::now() + kTimeout;
   if (ids.empty()) return;
   Backoff backoff(2ms, kOrphanPollInterval);  // usually a shim is just exiting

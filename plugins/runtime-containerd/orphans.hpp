@@ -18,17 +18,17 @@
 
 namespace skep::containerd {
 
-// Whether a container in `ids` has a shim or a bundle but no task, so that end_orphans() would wait.
-// `has_task` may throw.
+// Whether a container in `ids` has a shim or a bundle but no task, so that end_orphans() would
+// wait. `has_task` may throw.
 bool has_orphans(const Config& config, const std::set<std::string>& ids,
-                const std::function<bool(const std::string& id)>& has_task);
+                 const std::function<bool(const std::string& id)>& has_task);
 
 // Waits until the containers in `ids` that have no task have no shim or bundle either. Kills shims
 // that are orphaned or still running after 15 s. Unmounts and removes bundles that containerd left
 // behind: it gives up cleanup after 5 s, which a busy machine may exceed. `has_task` is polled and
 // may throw. Throws Failure if a root stays mounted. Blocks, unless there is no shim or bundle.
 void end_orphans(const Config& config, const std::set<std::string>& ids,
-                const std::function<bool(const std::string& id)>& has_task);
+                 const std::function<bool(const std::string& id)>& has_task);
 
 // Removes runc's state folder for a container. The folder stays if containerd dies while creating a
 // task. Requires: the container has no task and no process.

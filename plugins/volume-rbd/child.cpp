@@ -50,8 +50,7 @@ std::string content_of(const Descriptor& file) {
 
 std::string error_of(const std::string& program, int status, const std::string& errors) {
   if (status == kCantRun) return program + " is not installed";
-  std::istringstream words(
-      errors.substr(errors.size() - std::min(errors.size(), kErrorBytesMax)));
+  std::istringstream words(errors.substr(errors.size() - std::min(errors.size(), kErrorBytesMax)));
   std::string line;
   for (std::string word; words >> word;) line += word == program + ":" ? "" : " " + word;
   return program + ":" + (line.empty() ? " exit status " + std::to_string(status) : line);

@@ -14,7 +14,7 @@ using sdk::json;
 using std::chrono::milliseconds;
 
 constexpr milliseconds kProbeTimeout{2'000};  // two must fit into a probe's 5 s
-constexpr milliseconds kLockWaitMax{2'000};       // more than a FUSE mount takes on a busy machine
+constexpr milliseconds kLockWaitMax{2'000};   // more than a FUSE mount takes on a busy machine
 constexpr milliseconds kCallGap{100};
 constexpr milliseconds kLockCheckPeriod{50};
 
@@ -81,8 +81,8 @@ std::unique_ptr<Request> Client::finish(const std::string& volume) {
 
 // Mounts and Unmounts run one at a time, with a gap. After each of them a background thread of
 // rclone 1.60 needs the plugin's lock, and rclone deadlocks if the next request gets that lock
-// first. Each request keeps our lock for kLockWaitMax at most, so that one volume that hangs doesn't
-// block the others.
+// first. Each request keeps our lock for kLockWaitMax at most, so that one volume that hangs
+// doesn't block the others.
 void Client::send(const std::string& volume, std::unique_ptr<Request> request) {
   Request& sent = *request;
   std::unique_lock mount_lock(mount_mutex_, std::defer_lock);

@@ -250,7 +250,7 @@ uint64_t Driver::begin_text(const host::Operation& operation, std::string_view r
 Outcome Driver::wait(uint64_t number, std::optional<int64_t> timeout_ms) {
   const Clock::time_point until =
       timeout_ms ? Clock::now() + at_most(plugin_, *timeout_ms)
-                  : ledger_->with([&](Ledger& book) { return book.entries.at(number).give_up_at; });
+                 : ledger_->with([&](Ledger& book) { return book.entries.at(number).give_up_at; });
   // A killed or dropped driver has no engine, but its ledger has all the outcomes.
   if (engine_) {
     engine_->wait_until([&] { return ledger_->entries.at(number).ended; }, until);

@@ -76,7 +76,7 @@ struct LogLine {
 // The deadline passed to the driver, and how long the kit waits.
 struct CallOptions {
   std::optional<int64_t> deadline_ms;  // from now; absent: the operation's own
-  std::optional<int64_t> timeout_ms;  // absent: deadline plus a margin
+  std::optional<int64_t> timeout_ms;   // absent: deadline plus a margin
 };
 
 // Settings for a new instance, other than its configuration.

@@ -34,11 +34,11 @@
 namespace skep::host {
 namespace {
 
-constexpr size_t kBatchMax = size_t{1} << 20;           // bytes read from a socket in one batch
-constexpr size_t kPrintedBatchMax = 64u << 10;          // bytes read from a pipe in one batch
+constexpr size_t kBatchMax = size_t{1} << 20;          // bytes read from a socket in one batch
+constexpr size_t kPrintedBatchMax = 64u << 10;         // bytes read from a pipe in one batch
 constexpr size_t kFinalOutputMax = size_t{128} << 20;  // bytes read from a dead process
 constexpr uint32_t kTakenEvery = 64;                   // items per acknowledgement
-constexpr int64_t kClosedTimeoutNs = 200'000'000;     // from socket EOF to process exit
+constexpr int64_t kClosedTimeoutNs = 200'000'000;      // from socket EOF to process exit
 
 tl::unexpected<Error> failed(const std::string& what) {
   return fail(ErrorKind::internal, what + ": " + std::strerror(errno));

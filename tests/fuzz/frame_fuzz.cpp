@@ -29,7 +29,8 @@ void read_payload(const std::string& payload) {
   }
   rpc::OverlayEndpointsRequest overlay_endpoints;
   if (overlay_endpoints.ParseFromString(payload)) {
-    for (const proto::OverlayEndpoint& endpoint : overlay_endpoints.overlay_endpoints()) (void)codec::decode(endpoint);
+    for (const proto::OverlayEndpoint& endpoint : overlay_endpoints.overlay_endpoints())
+      (void)codec::decode(endpoint);
   }
   rpc::SessionItem session_item;
   if (session_item.ParseFromString(payload)) (void)codec::decode(session_item.node());
@@ -53,8 +54,7 @@ void read_signing_request(std::string_view der) {
   if (!der.starts_with('\x30')) return;  // OpenSSL is slow, and it refuses all but a sequence
   const model::WallTime now{1'700'000'000'000'000'000};
   static const pki::KeyAndCertificate root = pki::make_root().value();
-  (void)pki::sign_request(root, pki::to_pem("CERTIFICATE REQUEST", der).value(), {},
-                                now);
+  (void)pki::sign_request(root, pki::to_pem("CERTIFICATE REQUEST", der).value(), {}, now);
 }
 
 void read_frame(const rpc::Frame& frame) {

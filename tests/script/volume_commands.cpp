@@ -174,9 +174,9 @@ std::string VolumeScript::state() const {
       for (const model::VolumeUser& user : one.users) {
         const store::Row<model::Task> task = view.task(user.id);
         text += ", " +
-                (task             ? "slot " + task->slot.str()
+                (task              ? "slot " + task->slot.str()
                  : user.is_lease() ? "a lease"
-                                  : "a task") +
+                                   : "a task") +
                 " " + name_in(kUserStates, user.state);
       }
       text += in_quotes(one.wait_reason);
@@ -187,7 +187,8 @@ std::string VolumeScript::state() const {
     text += "\n";
   });
   view.each<model::VolumeLease>([&](const store::Row<model::VolumeLease>& held) {
-    text += "lease on " + held->volumes[0] + in_quotes(planner::lease_wait_reason(view, *held)) + "\n";
+    text +=
+        "lease on " + held->volumes[0] + in_quotes(planner::lease_wait_reason(view, *held)) + "\n";
   });
   return text;
 }

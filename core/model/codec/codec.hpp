@@ -22,36 +22,36 @@
 #include "core/rules/files.hpp"
 
 // The types that other modules convert, as X(name of both struct and message, name in errors).
-#define SKEP_ENCODED_TYPES(X)       \
-  SKEP_FILE_KINDS(X)                \
-  X(Cidr, "subnet")                 \
-  X(Cluster, "cluster")             \
-  X(ClusterVolume, "volume")        \
-  X(FileSpec, "spec")               \
-  X(Issuer, "issuer")               \
-  X(Network, "network")             \
-  X(StoredImage, "image")             \
-  X(NetworkAddress, "address")      \
-  X(NetworkSpec, "network")         \
-  X(Node, "node")                   \
-  X(NodeDescription, "description") \
-  X(NodeStatus, "status")           \
-  X(NodeTrust, "trust")             \
-  X(OverlayEndpoint, "overlay endpoint")          \
-  X(Port, "port")                   \
-  X(PortConfig, "port")             \
-  X(RemovedNode, "removed node")    \
-  X(Service, "service")             \
-  X(ServiceSpec, "service spec")    \
-  X(StackChange, "stack change")    \
-  X(StackRevision, "revision")      \
-  X(Task, "task")                   \
-  X(TaskSpec, "task spec")          \
-  X(TaskStatus, "status")           \
-  X(User, "user")                   \
-  X(VolumeChange, "volume change")  \
-  X(VolumeClaim, "volume claim")    \
-  X(VolumeLease, "volume lease")      \
+#define SKEP_ENCODED_TYPES(X)            \
+  SKEP_FILE_KINDS(X)                     \
+  X(Cidr, "subnet")                      \
+  X(Cluster, "cluster")                  \
+  X(ClusterVolume, "volume")             \
+  X(FileSpec, "spec")                    \
+  X(Issuer, "issuer")                    \
+  X(Network, "network")                  \
+  X(StoredImage, "image")                \
+  X(NetworkAddress, "address")           \
+  X(NetworkSpec, "network")              \
+  X(Node, "node")                        \
+  X(NodeDescription, "description")      \
+  X(NodeStatus, "status")                \
+  X(NodeTrust, "trust")                  \
+  X(OverlayEndpoint, "overlay endpoint") \
+  X(Port, "port")                        \
+  X(PortConfig, "port")                  \
+  X(RemovedNode, "removed node")         \
+  X(Service, "service")                  \
+  X(ServiceSpec, "service spec")         \
+  X(StackChange, "stack change")         \
+  X(StackRevision, "revision")           \
+  X(Task, "task")                        \
+  X(TaskSpec, "task spec")               \
+  X(TaskStatus, "status")                \
+  X(User, "user")                        \
+  X(VolumeChange, "volume change")       \
+  X(VolumeClaim, "volume claim")         \
+  X(VolumeLease, "volume lease")         \
   X(VolumeReport, "volume report")
 
 #define SKEP_DECLARE_CODEC(Type, name)                   \

@@ -94,7 +94,7 @@ std::vector<store::Row<VolumeClaim>> claims_on(const store::View& view, model::N
   std::vector<store::Row<VolumeClaim>> claims;
   view.each<VolumeClaim>([&](const store::Row<VolumeClaim>& claim) {
     const bool has_same_hostname = node && claim->hostname == node->description.hostname &&
-                             store::is_silent(view, claim->node);
+                                   store::is_silent(view, claim->node);
     if (claim->node == id || has_same_hostname) claims.push_back(claim);
   });
   return claims;
@@ -155,7 +155,9 @@ Status add_shared_volumes(const store::View& view,
   const auto has_volume_node = [&](const store::Row<VolumeClaim>& claim) {
     return claim->node == group.volume_node->claim->node;
   };
-  if (!group.volume_node || group.volume_node->apart || std::ranges::none_of(claims, has_volume_node)) return {};
+  if (!group.volume_node || group.volume_node->apart ||
+      std::ranges::none_of(claims, has_volume_node))
+    return {};
   for (const std::string& volume : group.volumes) {
     if (std::ranges::count(claims, volume, &VolumeClaim::volume) > 0 &&
         std::ranges::count(names, volume) == 0)
@@ -181,7 +183,9 @@ class VolumeLeases final : public Module {
   // A node that returns may bring back a task.
   void on_node(const store::View&, const Change<model::Node>&) override { due_ = true; }
 
-  void on_volume_lease(const store::View&, const Change<model::VolumeLease>&) override { due_ = true; }
+  void on_volume_lease(const store::View&, const Change<model::VolumeLease>&) override {
+    due_ = true;
+  }
 
   void decide(store::Draft& draft, model::WallTime now, Batch&) override {
     if (!std::exchange(due_, false) && (!first_end_ || now < *first_end_)) return;
@@ -215,7 +219,7 @@ std::unique_ptr<Module> make_volume_leases(model::IdSource& ids) {
 }
 
 Result<model::VolumeLeaseId> lease_volumes(store::Draft& draft, VolumeLease lease,
-                                         model::IdSource& ids, model::WallTime now) {
+                                           model::IdSource& ids, model::WallTime now) {
   if (lease.id) {
     const store::Row<VolumeLease> known = draft.get(lease.id);
     if (!known) return lease_has_expired();

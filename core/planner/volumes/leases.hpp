@@ -20,7 +20,7 @@ inline constexpr model::Nanoseconds kVolumeLeaseDuration = std::chrono::seconds(
 // expired; conflict with another volume lease, or if it writes beside a task; unavailable without
 // such a node.
 Result<model::VolumeLeaseId> lease_volumes(store::Draft& draft, model::VolumeLease lease,
-                                         model::IdSource& ids, model::WallTime now);
+                                           model::IdSource& ids, model::WallTime now);
 
 // With `moved_to`, the claims on the volume lease's volumes go to that node. Errors: not_found.
 Status end_volume_lease(store::Draft& draft, model::VolumeLeaseId id, model::NodeId moved_to);

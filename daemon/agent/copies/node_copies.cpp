@@ -53,7 +53,8 @@ const char* objection(VolumeUsers rule, const Container& user) {
       return ": stop it first, as `restore --stop` does";
     case VolumeUsers::stop:
       if (!user.standalone) return ", a task, which only a manager can stop: run this on a manager";
-      if (user.standalone->spec.auto_remove) return ", which a stop would remove, because of its --rm";
+      if (user.standalone->spec.auto_remove)
+        return ", which a stop would remove, because of its --rm";
   }
   return nullptr;
 }

@@ -54,7 +54,8 @@ ContainerController::~ContainerController() {
 void ContainerController::adopt(Phase phase) {
   if (!stored().intended) return;
   Container row = new_row();
-  if (phase != Phase::ended && !row.standalone) row.networks = node_.networks.shown(stored().endpoints);
+  if (phase != Phase::ended && !row.standalone)
+    row.networks = node_.networks.shown(stored().endpoints);
   node_.table.put(std::move(row));
   shown_ = true;
   if (phase == Phase::running) begin_watch();

@@ -180,7 +180,7 @@ asio::awaitable<Result<LocalNetwork::Device>> LocalNetwork::device() {
 asio::awaitable<Result<StoredEndpoint>> create_endpoint(drivers::NetworkDriver& driver,
                                                         StoredEndpoint endpoint) {
   const drivers::CreateEndpoint request{endpoint.network, endpoint.endpoint, endpoint.address,
-                                         endpoint.mac};
+                                        endpoint.mac};
   SKEP_CO_TRY_ASSIGN(const drivers::CreatedEndpoint made, co_await driver.endpoint_create(request));
   endpoint.handle = made.handle;
   endpoint.address = made.address;

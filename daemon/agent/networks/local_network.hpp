@@ -53,8 +53,8 @@ class LocalNetwork {
   // result has the driver's handle and addresses. Here and in rejoin(), a `join` without a
   // namespace adds no interface. An empty `address`, or MAC in `endpoint`, leaves the choice to the
   // driver.
-  asio::awaitable<Result<StoredEndpoint>> attach(StoredEndpoint endpoint, drivers::JoinEndpoint join,
-                                                 std::string address);
+  asio::awaitable<Result<StoredEndpoint>> attach(StoredEndpoint endpoint,
+                                                 drivers::JoinEndpoint join, std::string address);
   // Removes an endpoint, from this bridge or from a user-defined bridge.
   asio::awaitable<Status> detach(StoredEndpoint endpoint, std::string netns_path);
 

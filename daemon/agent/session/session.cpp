@@ -734,7 +734,8 @@ asio::awaitable<Result<std::vector<model::OverlayEndpoint>>> AgentSession::set_o
     std::vector<model::OverlayEndpoint> overlay_endpoints) {
   rpc::OverlayEndpointsRequest request;
   if (state_->connected()) request.set_session(state_->current->session);
-  for (const model::OverlayEndpoint& endpoint : overlay_endpoints) codec::encode(endpoint, request.add_overlay_endpoints());
+  for (const model::OverlayEndpoint& endpoint : overlay_endpoints)
+    codec::encode(endpoint, request.add_overlay_endpoints());
   std::string payload = request.SerializeAsString();
   SKEP_CO_TRY_ASSIGN(const std::string answer,
                      co_await call(Method::overlay_endpoints, std::move(payload), kStatusDeadline));

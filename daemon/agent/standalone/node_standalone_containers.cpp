@@ -21,7 +21,8 @@ namespace {
 constexpr size_t kStandaloneNameBytesMax = 255;
 
 // Unlike a task's anonymous volumes, these outlive the container unless the user says otherwise.
-void name_anonymous_volumes(const StandaloneRequest& request, ImageConfig image, StandaloneRecord* record) {
+void name_anonymous_volumes(const StandaloneRequest& request, ImageConfig image,
+                            StandaloneRecord* record) {
   for (const std::string& path : request.volumes) {
     const std::string target = model::clean_path(path);
     if (std::ranges::count(image.volumes, target) == 0) image.volumes.push_back(target);
@@ -93,7 +94,8 @@ asio::awaitable<void> NodeStandaloneContainers::run(std::string id) {
   owners_.erase(id);
 }
 
-asio::awaitable<Result<CreatedStandalone>> NodeStandaloneContainers::create(StandaloneRequest request) {
+asio::awaitable<Result<CreatedStandalone>> NodeStandaloneContainers::create(
+    StandaloneRequest request) {
   const AgentOptions& options = node_.options;
   const std::string reference = request.spec.task.container.image;
   const Result<Image> image = co_await node_.images.find(reference);

@@ -1,5 +1,5 @@
-// Implements StandaloneContainers: keeps a StandaloneContainer for each standalone container, and their names
-// unique.
+// Implements StandaloneContainers: keeps a StandaloneContainer for each standalone container, and
+// their names unique.
 //
 // A request is completed here before it is stored: its image becomes an id, and each anonymous
 // volume gets a name. So nothing about a container depends on what a tag means later.

@@ -87,7 +87,7 @@ StoredSandbox stored_sandbox_of(const StoredStandalone& stored) {
 }
 
 StandaloneContainer::StandaloneContainer(NodeContext& node, std::function<void()> flush_db,
-                               StoredStandalone stored)
+                                         StoredStandalone stored)
     : node_(node),
       flush_db_(std::move(flush_db)),
       stored_(std::move(stored)),
@@ -111,12 +111,14 @@ void StandaloneContainer::adopt() {
   if (own.stage == StandaloneStage::creating) own.stage = StandaloneStage::removing;
   // As in Docker, `always` restarts even a container that a user had stopped; `unless-stopped`
   // doesn't.
-  if (own.stage == StandaloneStage::idle && own.spec.restart == RestartRule::always && own.started_at) {
+  if (own.stage == StandaloneStage::idle && own.spec.restart == RestartRule::always &&
+      own.started_at) {
     own.stopped_by_user = false;
     own.stage = StandaloneStage::restarting;
   }
   // A run, a stop or a restart was interrupted, and its client won't come back.
-  if (own.stage == StandaloneStage::idle && own.spec.auto_remove) own.stage = StandaloneStage::removing;
+  if (own.stage == StandaloneStage::idle && own.spec.auto_remove)
+    own.stage = StandaloneStage::removing;
   keep_or_free_ports(node_.sandboxes, stored_);
   using Phase = ContainerController::Phase;
   container_.adopt(has_process() ? Phase::running : Phase::ended);
@@ -130,7 +132,8 @@ asio::awaitable<void> StandaloneContainer::run() {
       const Lock lock = co_await locks_.hold(record().id);
       done = co_await settle();
       if (gone_ && waiting_ == 0) co_return;
-      if (done && record().stage == StandaloneStage::restarting && base::mono_time() >= restart_at_) {
+      if (done && record().stage == StandaloneStage::restarting &&
+          base::mono_time() >= restart_at_) {
         ++stored_.record.restarts;
         const Status started = co_await launch();
         if (started) continue;
@@ -442,7 +445,8 @@ void StandaloneContainer::note_exit() {
 
 void StandaloneContainer::plan_next() {
   if (!wants_restart(record()))
-    return enter_or_warn(record().spec.auto_remove ? StandaloneStage::removing : StandaloneStage::idle);
+    return enter_or_warn(record().spec.auto_remove ? StandaloneStage::removing
+                                                   : StandaloneStage::idle);
   delay_ = std::clamp(delay_ * 2, kRestartDelayFirst, kRestartDelayMax);
   restart_at_ = base::mono_time() + delay_;
   enter_or_warn(StandaloneStage::restarting);

@@ -24,7 +24,8 @@ enum class RestartRule : uint8_t { no, on_failure, unless_stopped, always };
 using PortRanges = std::map<size_t, std::pair<uint16_t, uint16_t>>;
 
 struct StandaloneSpec {
-  // core/rules/network_attachments.hpp explains `task.networks`. The published ports are `task.host_ports`.
+  // core/rules/network_attachments.hpp explains `task.networks`. The published ports are
+  // `task.host_ports`.
   model::TaskSpec task;
   RestartRule restart = RestartRule::no;
   int64_t restarts_max = 0;  // with on_failure; 0: no limit

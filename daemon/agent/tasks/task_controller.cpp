@@ -247,7 +247,8 @@ Result<std::vector<SecretFile>> TaskController::secret_files() const {
 
 Status TaskController::save_container() {
   // Once the task's network is released, the managers may reuse its addresses.
-  if (stored_.container.endpoints.empty() && std::exchange(stored_.status.reserves_addresses, false))
+  if (stored_.container.endpoints.empty() &&
+      std::exchange(stored_.status.reserves_addresses, false))
     publish_status();
   return node_.db->put(stored_);
 }

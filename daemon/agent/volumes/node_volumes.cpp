@@ -406,7 +406,8 @@ asio::awaitable<Status> NodeVolumes::leave(std::string name, std::string contain
   if (!stored) co_return Status();
   StoredVolume row = *stored;
   if (row.holders.contains(container)) {
-    const Status left = co_await (*owner)->named.driver->unpublish(publish_request_of(row, container));
+    const Status left =
+        co_await (*owner)->named.driver->unpublish(publish_request_of(row, container));
     if (!left && left.error().kind != ErrorKind::not_found) {
       co_return fail(left.error().within("volume " + name + ": " + (*owner)->title()));
     }

@@ -40,7 +40,7 @@ struct VolumeCopy {
   };
   Action action = Action::backup;
   VolumeSpec volume;  // a restore creates it if it is missing
-  std::string lease;   // for a cluster volume: the id of the volume lease that has attached it here
+  std::string lease;  // for a cluster volume: the id of the volume lease that has attached it here
   VolumeUsers users = VolumeUsers::warn;
   // Runs the part of the work that may be cancelled, and cancels it if the client leaves.
   std::function<boost::asio::awaitable<Status>(boost::asio::awaitable<Status>)> while_wanted;

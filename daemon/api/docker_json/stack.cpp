@@ -35,7 +35,7 @@ Result<model::NetworkSpec> parse_overlay(std::string_view text) {
 }
 
 Status parse_deploy_field(const std::string& key, const Json& json, StackDeploy& deploy,
-                           model::Labels& logins) {
+                          model::Labels& logins) {
   const Path path{nullptr, key};
   model::StackChange& change = deploy.change;
   if (key == "Services")

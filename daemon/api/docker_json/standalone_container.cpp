@@ -219,7 +219,7 @@ const Rows<AskedContainer> kAskedConfigRows = {
 // Reads the rows of all `tables`, and refuses any other field unless its value is empty or
 // harmless.
 Status parse_all_fields(const Json& json, AskedContainer& asked, const Path& path,
-                         std::initializer_list<AskedRows> tables) {
+                        std::initializer_list<AskedRows> tables) {
   for (const AskedRows rows : tables) SKEP_TRY(parse_fields(json, asked, path, rows));
   for (const auto& item : json.items()) {
     const std::string key = item.key();

@@ -2,8 +2,8 @@
 //
 // Clients send nearly every field, most of them empty. An empty field is always accepted. Any
 // other field of HostConfig that skep would not honour is `unimplemented`, by name, including
-// fields that Docker adds later. Only the form is checked here; model::validate_standalone_task() has
-// the rules. Pure; any thread.
+// fields that Docker adds later. Only the form is checked here; model::validate_standalone_task()
+// has the rules. Pure; any thread.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

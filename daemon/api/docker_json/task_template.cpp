@@ -56,7 +56,7 @@ void Codec<model::GenericResource>::print(const model::GenericResource& value, W
   const auto rows = named ? kNamedRows : kCountedRows;
   out.object([&] {
     out.field(named ? "NamedResourceSpec" : "DiscreteResourceSpec",
-               [&] { print_fields(value, rows, out); });
+              [&] { print_fields(value, rows, out); });
   });
 }
 

@@ -102,7 +102,7 @@ constexpr std::chrono::seconds kPastAuditsWait{5};
 
 // The types of object. Each is also the name of a filter.
 #define SKEP_FILE_OBJECT_TYPE(Type, noun) noun,
-#define SKEP_EVENT_TYPES          \
+#define SKEP_EVENT_TYPES                 \
   SKEP_FILE_KINDS(SKEP_FILE_OBJECT_TYPE) \
   "container", "daemon", "image", "network", "node", "plugin", "service", "volume"
 

@@ -93,7 +93,8 @@ std::set<std::string> networks_in_use(const store::View* store) {
   std::set<std::string> ids;
   if (!store) return ids;
   store->each_node([&](const store::Row<model::Node>& node) {
-    for (const model::OverlayEndpoint& endpoint : node->overlay_endpoints) ids.insert(endpoint.network.str());
+    for (const model::OverlayEndpoint& endpoint : node->overlay_endpoints)
+      ids.insert(endpoint.network.str());
   });
   store->each_service([&](const store::Row<model::Service>& service) {
     const auto spec = store->spec_of(*service);
@@ -355,7 +356,8 @@ Status aim_at(const NetworkView& network, model::NetworkAttachment& settings) {
 asio::awaitable<Result<std::string>> edit_networks(Context& context, const Request& request,
                                                    std::string container,
                                                    agent::StandaloneContainer::NetworksEdit edit) {
-  SKEP_CO_TRY_ASSIGN(agent::StandaloneContainer* const owner, standalone_owner(context, request, container));
+  SKEP_CO_TRY_ASSIGN(agent::StandaloneContainer* const owner,
+                     standalone_owner(context, request, container));
   std::string id = owner->record().id;
   SKEP_CO_TRY(co_await owner->change_networks(std::move(edit)));
   co_return id;
@@ -394,7 +396,8 @@ Answer disconnect_network(Context& context, const Request& request, Exchange&) {
       [&](std::vector<model::NetworkAttachment>& networks, bool) -> Status {
     if (target == model::kHostNetwork)
       return fail(ErrorKind::invalid, "a container can't be disconnected from the network host");
-    if (target != model::kNoNetwork && model::remove_standalone_network(networks, target)) return {};
+    if (target != model::kNoNetwork && model::remove_standalone_network(networks, target))
+      return {};
     if (!view) return fail(view.error());
     return fail(ErrorKind::conflict,
                 "container " + asked.container + " is not connected to network " + view->name);
@@ -407,8 +410,8 @@ Answer disconnect_network(Context& context, const Request& request, Exchange&) {
 
 }  // namespace
 
-asio::awaitable<Status> resolve_standalone_networks(Context& context,
-                                               std::vector<model::NetworkAttachment>& networks) {
+asio::awaitable<Status> resolve_standalone_networks(
+    Context& context, std::vector<model::NetworkAttachment>& networks) {
   if (networks.empty()) co_return Status();
   const std::string first = networks.front().target;
   if (networks.size() == 1 && (model::is_node_network(first) || first == model::kNoNetwork) &&

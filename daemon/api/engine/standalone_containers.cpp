@@ -115,7 +115,8 @@ Status without_404(Status status) {
 }
 
 Answer create_standalone(Context& context, const Request& request, Exchange&) {
-  SKEP_CO_TRY_ASSIGN(agent::StandaloneRequest asked, docker_json::parse_container_create(request.body));
+  SKEP_CO_TRY_ASSIGN(agent::StandaloneRequest asked,
+                     docker_json::parse_container_create(request.body));
   asked.name = request.query_value("name");
   SKEP_CO_TRY(without_404(add_volumes_from(context, asked)));
   SKEP_CO_TRY(without_404(resolve_shared_network(context, request, asked.spec)));
@@ -219,13 +220,15 @@ Answer pause_standalone(Context& context, const Request& request, Exchange&) {
 
 Answer rename_standalone(Context& context, const Request& request, Exchange&) {
   SKEP_CO_TRY_ASSIGN(StandaloneContainer* const owner, standalone_owner(context, request));
-  SKEP_CO_TRY(context.standalone.rename(owner->record().id, std::string(request.query_value("name"))));
+  SKEP_CO_TRY(
+      context.standalone.rename(owner->record().id, std::string(request.query_value("name"))));
   co_return Response::empty(204);
 }
 
 Answer update_standalone(Context& context, const Request& request, Exchange&) {
   SKEP_CO_TRY_ASSIGN(StandaloneContainer* const owner, standalone_owner(context, request));
-  std::function<Status(agent::StandaloneSpec&)> edit = [&request](agent::StandaloneSpec& spec) -> Status {
+  std::function<Status(agent::StandaloneSpec&)> edit =
+      [&request](agent::StandaloneSpec& spec) -> Status {
     SKEP_TRY(docker_json::apply_container_update(request.body, spec));
     return model::validate_standalone_task(spec.task);
   };
@@ -265,7 +268,7 @@ Answer prune_standalone(Context& context, const Request& request, Exchange&) {
 }  // namespace
 
 Result<StandaloneContainer*> standalone_owner(Context& context, const Request& request,
-                                    const std::string& reference) {
+                                              const std::string& reference) {
   SKEP_TRY_ASSIGN(const ContainerRow row,
                   context.containers.find(reference.empty() ? request.parameter("id") : reference));
   if (!row->standalone) {

@@ -149,8 +149,8 @@ std::string cluster_volume_json(const store::View& view, ClusterVolume volume, R
 }
 
 // This function and the next return the route's response. Errors: those of
-// requests::change_volume(); invalid if the driver refuses; unavailable if the change isn't complete
-// and is still being retried.
+// requests::change_volume(); invalid if the driver refuses; unavailable if the change isn't
+// complete and is still being retried.
 Answer create_cluster_volume(Context& context, model::ClusterVolumeSpec spec) {
   SKEP_CO_TRY(need_store(context));
   if (spec.name.empty()) co_return fail(ErrorKind::invalid, "a cluster volume needs a name");

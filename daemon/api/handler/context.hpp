@@ -136,16 +136,16 @@ extern const Routes kAbsentRoutes;
 Result<const store::View*> need_store(const Context& context);
 
 // Turns the networks that a client named for a new standalone container into the list of its spec
-// (core/rules/network_attachments.hpp). Errors: not_found; denied (an overlay that isn't attachable);
-// invalid.
-asio::awaitable<Status> resolve_standalone_networks(Context& context,
-                                               std::vector<model::NetworkAttachment>& networks);
+// (core/rules/network_attachments.hpp). Errors: not_found; denied (an overlay that isn't
+// attachable); invalid.
+asio::awaitable<Status> resolve_standalone_networks(
+    Context& context, std::vector<model::NetworkAttachment>& networks);
 
 // The standalone container that `reference` names, or else the route's {id}. The user needs the
 // role that it takes to create such a container. Use the pointer for one call, with no other
 // co_await before it. Errors: not_found; conflict for a task's container; denied.
 Result<agent::StandaloneContainer*> standalone_owner(Context& context, const Request& request,
-                                           const std::string& reference = "");
+                                                     const std::string& reference = "");
 
 // Writes an audit line, at any log level, that the request's user did `what`. Every request that
 // may change something gets such a line when it ends. Handlers call this only to log something

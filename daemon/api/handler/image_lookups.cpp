@@ -55,7 +55,7 @@ Result<std::optional<agent::RegistryAuth>> parse_registry_auth(const std::string
 }
 
 std::optional<agent::RemoteImage> resolve_stored_image(const store::View* store,
-                                                     const std::string& reference) {
+                                                       const std::string& reference) {
   const store::Row<model::Cluster> cluster = store ? store->cluster() : nullptr;
   const auto* held = cluster ? requests::find_stored_image(cluster->images, reference) : nullptr;
   if (!held) return std::nullopt;
@@ -65,7 +65,7 @@ std::optional<agent::RemoteImage> resolve_stored_image(const store::View* store,
 }
 
 void pin_stored_image(const store::View& store, const model::TaskSpec* before,
-                    model::TaskSpec& task) {
+                      model::TaskSpec& task) {
   if (is_pinned(task) || (before && before->container.image == task.container.image)) return;
   if (const auto held = resolve_stored_image(&store, task.container.image)) pin_image(task, *held);
 }

@@ -25,11 +25,12 @@ Result<std::optional<agent::RegistryAuth>> parse_registry_auth(const std::string
 // Resolves `reference` as a registry would, if the managers store that image. `store` is null on a
 // worker.
 std::optional<agent::RemoteImage> resolve_stored_image(const store::View* store,
-                                                     const std::string& reference);
+                                                       const std::string& reference);
 
 // Records the digest of a stored image in `task`, unless `before` (null for a new service) names
 // the same image. This needs no registry, so it is done even if the client skipped the lookup.
-void pin_stored_image(const store::View& store, const model::TaskSpec* before, model::TaskSpec& task);
+void pin_stored_image(const store::View& store, const model::TaskSpec* before,
+                      model::TaskSpec& task);
 
 // Records the digest and the platforms of `found`. Requires: the task's image has no digest.
 void pin_image(model::TaskSpec& task, const agent::RemoteImage& found);

@@ -69,8 +69,9 @@ struct StreamRelay {
 
 Status may_enter(const Context& context, const Request& request, const agent::Container& container,
                  std::string_view what) {
-  std::string_view access = container.standalone ? model::host_access(container.standalone->spec.task)
-                                            : model::host_access(container.spec);
+  std::string_view access = container.standalone
+                                ? model::host_access(container.standalone->spec.task)
+                                : model::host_access(container.spec);
   for (const agent::ContainerNetwork& network : container.networks) {
     if (network.name == model::kHostNetwork) access = "the host network";
   }

@@ -34,7 +34,7 @@ constexpr size_t kNodesAskedAtOnce = 128;
 constexpr size_t kNodesAskedWithoutDelay = 16;
 constexpr std::chrono::milliseconds kAskingInterval{8};  // longer than a handshake
 constexpr size_t kReplyLinesMax = 16 * 1024;             // bytes of a header, or of a chunk's line
-constexpr size_t kReplyBufferedMax = 256 * 1024;             // bytes of a small body, or of a frame
+constexpr size_t kReplyBufferedMax = 256 * 1024;         // bytes of a small body, or of a frame
 
 // The node as messages name it: "node web-1".
 std::string node_noun(const Context& context, model::NodeId node) {

@@ -245,16 +245,42 @@ Response error_response(const Error& error) {
 }
 
 Dispatcher::Dispatcher() {
-  for (const Routes routes :
-       {kSystemRoutes,         kSwarmRoutes,        kNodeRoutes,          kServiceRoutes,
-        kTaskRoutes,           kContainerRoutes,    kServiceLogRoutes,    kNodeLogRoutes,
-        kStatsRoutes,          kServiceStatsRoutes, kStatusRoutes,        kExecRoutes,
-        kAttachRoutes,         kArchiveRoutes,      kImageRoutes,         kEventRoutes,
-        kNetworkRoutes,        kFileRoutes,         kNetRoutes,           kVolumeRoutes,
-        kSnapshotRoutes,       kPluginRoutes,       kDockerPluginRoutes,  kUserRoutes,
-        kStandaloneContainerRoutes, kStoredImageRoutes,    kImageTransferRoutes, kDiskUsageRoutes,
-        kVolumeCopyRoutes,     kVolumeLeaseRoutes,   kPageRoutes,          kMetricsRoutes,
-        kRolloutRoutes,        kStackRoutes,        kComposeRoutes,       kAbsentRoutes}) {
+  for (const Routes routes : {kSystemRoutes,
+                              kSwarmRoutes,
+                              kNodeRoutes,
+                              kServiceRoutes,
+                              kTaskRoutes,
+                              kContainerRoutes,
+                              kServiceLogRoutes,
+                              kNodeLogRoutes,
+                              kStatsRoutes,
+                              kServiceStatsRoutes,
+                              kStatusRoutes,
+                              kExecRoutes,
+                              kAttachRoutes,
+                              kArchiveRoutes,
+                              kImageRoutes,
+                              kEventRoutes,
+                              kNetworkRoutes,
+                              kFileRoutes,
+                              kNetRoutes,
+                              kVolumeRoutes,
+                              kSnapshotRoutes,
+                              kPluginRoutes,
+                              kDockerPluginRoutes,
+                              kUserRoutes,
+                              kStandaloneContainerRoutes,
+                              kStoredImageRoutes,
+                              kImageTransferRoutes,
+                              kDiskUsageRoutes,
+                              kVolumeCopyRoutes,
+                              kVolumeLeaseRoutes,
+                              kPageRoutes,
+                              kMetricsRoutes,
+                              kRolloutRoutes,
+                              kStackRoutes,
+                              kComposeRoutes,
+                              kAbsentRoutes}) {
     for (const Route& route : routes) {
       SKEP_ASSERT(route.needs >= Role::read, "every route names the role that it needs");
       patterns_.push_back({split(route.pattern), route});

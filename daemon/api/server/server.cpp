@@ -98,8 +98,9 @@ struct ApiServer::Impl {
         events(io, control, node.events, options.now),
         reads(io.get_executor()),
         page(io, control, options, dispatcher),
-        context{io,     control, node.containers, node.images, node.volumes, node.networks, drivers,
-                events, reads,   options,         node.standalone,  node.access,  node.copies,   page} {}
+        context{io,          control, node.containers, node.images, node.volumes,    node.networks,
+                drivers,     events,  reads,           options,     node.standalone, node.access,
+                node.copies, page} {}
 
   struct Listener {
     Protocol::acceptor acceptor;

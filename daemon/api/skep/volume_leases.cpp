@@ -97,7 +97,7 @@ Answer delete_lease(Context& context, const Request& request, Exchange&) {
 }
 
 Result<model::NodeId> lost_volume_node(const store::View& store, const std::string& volume,
-                                std::string_view hostname) {
+                                       std::string_view hostname) {
   std::set<model::NodeId> nodes;
   store.each<model::VolumeClaim>([&](const store::Row<model::VolumeClaim>& claim) {
     if (claim->volume == volume && store::is_silent(store, claim->node) &&
@@ -120,7 +120,8 @@ Answer plan_move(Context& context, const Request& request, Exchange&) {
   nlohmann::json json;
   const auto plan = [&]() -> Status {
     const std::string& name = request.parameter("name");
-    SKEP_TRY_ASSIGN(from, from ? from : lost_volume_node(*store, name, request.query_value("lost")));
+    SKEP_TRY_ASSIGN(from,
+                    from ? from : lost_volume_node(*store, name, request.query_value("lost")));
     SKEP_TRY_ASSIGN(json["Volumes"], planner::volumes_to_move(*store, name, from, to));
     json["From"] = from.str();
     return {};

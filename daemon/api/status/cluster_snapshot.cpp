@@ -138,7 +138,8 @@ std::set<store::IdOf<T>> changed_rows(const ClusterSnapshot* before, const Clust
 
 // Prints the rows as the field `,"NAME":{ID:row}`. Returns "" if `ids` is empty.
 template <class Id>
-std::string rows_field(const std::string& name, const ClusterSnapshot& snapshot, const std::set<Id>& ids) {
+std::string rows_field(const std::string& name, const ClusterSnapshot& snapshot,
+                       const std::set<Id>& ids) {
   std::string text;
   for (const Id id : ids) {
     const auto row = snapshot.view->get(id);
@@ -184,8 +185,8 @@ std::shared_ptr<const store::View> without_tasks(const store::View& view) {
 
 }  // namespace
 
-ClusterSnapshot take_cluster_snapshot(std::shared_ptr<const store::View> view, const status::Facts& facts,
-                     model::NodeId self) {
+ClusterSnapshot take_cluster_snapshot(std::shared_ptr<const store::View> view,
+                                      const status::Facts& facts, model::NodeId self) {
   status::Report report = status::assess(*view, facts);
   nlohmann::json json = status_json(report);
   json["Self"] = self.str();

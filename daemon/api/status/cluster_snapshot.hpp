@@ -20,8 +20,8 @@ struct ClusterSnapshot {
 };
 
 // `self` is the manager that has `view` and `facts`.
-ClusterSnapshot take_cluster_snapshot(std::shared_ptr<const store::View> view, const status::Facts& facts,
-                     model::NodeId self);
+ClusterSnapshot take_cluster_snapshot(std::shared_ptr<const store::View> view,
+                                      const status::Facts& facts, model::NodeId self);
 
 // The line of JSON that brings a watcher from `before` to `after`; empty if it would see no change.
 // Without `before`, the line has everything.

@@ -52,7 +52,7 @@ status::NodeHealth parse_node_health(const Result<std::string>& body) {
 }
 
 asio::awaitable<void> ask_node_health(Context& context, Role role, model::NodeId node,
-                                 status::NodeHealth& node_health) {
+                                      status::NodeHealth& node_health) {
   Request asker;
   asker.principal = {"the status", role};
   const Result<std::string> body = co_await fetch_from_node(
@@ -115,9 +115,9 @@ struct ClusterFeed {
   explicit ClusterFeed(asio::any_io_executor loop) : changed(std::move(loop)) {}
 
   async::Signal changed;
-  Status state;                            // an error has ended the feed
+  Status state;                                     // an error has ended the feed
   std::shared_ptr<const ClusterSnapshot> snapshot;  // the newest; null before the first
-  std::deque<std::string> lines;           // the last differences, which lead to `snapshot`
+  std::deque<std::string> lines;  // the last differences, which lead to `snapshot`
   uint64_t lines_made = 0;
   HealthByNode node_health;
   // The store's index and the leader at the last snapshot. The next snapshot is due when either
@@ -142,11 +142,12 @@ constexpr std::chrono::milliseconds kNodeHealthRestPerNode{200};
 
 // Takes a snapshot, and passes it to `use` on a worker thread.
 asio::awaitable<Status> with_snapshot(Context& context, HealthByNode node_health,
-                                     std::function<void(ClusterSnapshot)> use) {
+                                      std::function<void(ClusterSnapshot)> use) {
   LargeRead read = co_await LargeRead::begin(context);
   SKEP_CO_TRY(read.store());
   std::shared_ptr<const store::View> view = read.shared_store();
-  const status::Facts facts{context.options.now(), context.control.leader(), std::move(node_health)};
+  const status::Facts facts{context.options.now(), context.control.leader(),
+                            std::move(node_health)};
   const model::NodeId self = context.control.membership().node;
   const auto take = [&] {
     use(take_cluster_snapshot(std::move(view), facts, self));
@@ -202,7 +203,7 @@ asio::awaitable<void> repeat_while_watched(Context& context, std::weak_ptr<Clust
 // Prints the whole newest snapshot as one line. Sets `lines_seen` to the number of differences that
 // it includes.
 asio::awaitable<Result<std::string>> whole_snapshot(Context& context, ClusterFeed& feed,
-                                                   std::optional<uint64_t>& lines_seen) {
+                                                    std::optional<uint64_t>& lines_seen) {
   LargeRead read = co_await LargeRead::begin(context);
   lines_seen = feed.lines_made;
   std::string line;
@@ -250,7 +251,8 @@ Answer watch_cluster(Context& context, const Request& request, Exchange& exchang
 }
 
 Answer cluster_status(Context& context, const Request& request, Exchange&) {
-  SKEP_CO_TRY_ASSIGN(HealthByNode node_health, co_await gather_node_health(context, request.principal.role));
+  SKEP_CO_TRY_ASSIGN(HealthByNode node_health,
+                     co_await gather_node_health(context, request.principal.role));
   std::string text;
   const auto keep = [&text](ClusterSnapshot snapshot) { text = std::move(snapshot.status); };
   SKEP_CO_TRY(co_await with_snapshot(context, std::move(node_health), keep));

@@ -37,16 +37,16 @@ Result<store::Store> everything_in(const storage::Loaded& loaded) {
 
 // Signs as any of the cluster's managers would, including during a root rotation.
 Result<pki::NodeCredentials> credentials_of(const model::Cluster& cluster, model::NodeId node,
-                                                  model::WallTime now) {
+                                            model::WallTime now) {
   SKEP_TRY_ASSIGN(pki::KeyAndRequest made, pki::make_request());
   const identity::SigningRoot signer = identity::signing_root(cluster);
   const pki::CertificateOrder order{node, cluster.id, model::NodeRole::manager,
-                                          cluster.spec.node_cert_expiry};
+                                    cluster.spec.node_cert_expiry};
   SKEP_TRY_ASSIGN(
       std::string certificate,
       pki::sign_request({signer.key_pem, signer.certificate_pem}, made.csr_pem, order, now));
-  return pki::check_credentials(identity::trusted_roots(cluster),
-                                      certificate + signer.chain_pem, std::move(made.key_pem));
+  return pki::check_credentials(identity::trusted_roots(cluster), certificate + signer.chain_pem,
+                                std::move(made.key_pem));
 }
 
 // Installs the snapshot as if a leader had sent it.
@@ -99,8 +99,7 @@ Result<raft::Generation> force_group_of_one(storage::LogStore& log, const Surviv
   return generation;
 }
 
-Result<pki::NodeCredentials> credentials_from_log(storage::LogStore& log,
-                                                        model::WallTime now) {
+Result<pki::NodeCredentials> credentials_from_log(storage::LogStore& log, model::WallTime now) {
   SKEP_TRY_ASSIGN(const std::optional<storage::Loaded> loaded, log.load());
   if (!loaded) return fail(ErrorKind::precondition, "this manager has no log");
   SKEP_TRY_ASSIGN(const store::Store rows, everything_in(*loaded));

@@ -31,8 +31,7 @@ Result<raft::Generation> force_group_of_one(storage::LogStore& log, const Surviv
 
 // New credentials for the log's own node, signed with the root key in the log. Changes nothing.
 // Errors: precondition if the log doesn't list that node as a manager; otherwise disk errors.
-Result<pki::NodeCredentials> credentials_from_log(storage::LogStore& log,
-                                                        model::WallTime now);
+Result<pki::NodeCredentials> credentials_from_log(storage::LogStore& log, model::WallTime now);
 
 struct RestoredGroup {
   pki::NodeCredentials credentials;

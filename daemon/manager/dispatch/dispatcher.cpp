@@ -178,8 +178,8 @@ Result<model::NodeDescription> read_description(proto::NodeDescription sent) {
 
 // Skips malformed updates, so that they don't block the node's other tasks. Logs only the first.
 Result<std::vector<requests::StatusReport>> read_reports(const rpc::StatusRequest& request,
-                                                        model::NodeId node,
-                                                        transport::LimitedLog& log) {
+                                                         model::NodeId node,
+                                                         transport::LimitedLog& log) {
   if (request.updates_size() > kStatusUpdatesMax) {
     return fail(ErrorKind::too_large, "too many status updates in one call");
   }
@@ -337,7 +337,7 @@ asio::awaitable<Status> Dispatcher::pace(model::NodeId node, size_t bytes) {
 }
 
 asio::awaitable<Result<std::string>> Dispatcher::overlay_endpoints(transport::Caller caller,
-                                                        std::string payload) {
+                                                                   std::string payload) {
   const model::NodeId node = caller.identity->node;
   // The call is charged for a description too, because the node's whole row is written again.
   SKEP_CO_TRY(co_await pace(node, payload.size() + kDescriptionBytesMax));
@@ -357,7 +357,8 @@ asio::awaitable<Result<std::string>> Dispatcher::overlay_endpoints(transport::Ca
   if (alive.expired()) co_return manager_stopping();
   rpc::OverlayEndpointsReply reply;
   if (const store::Row<model::Node> row = queue_.store().node(node)) {
-    for (const model::OverlayEndpoint& endpoint : row->overlay_endpoints) codec::encode(endpoint, reply.add_overlay_endpoints());
+    for (const model::OverlayEndpoint& endpoint : row->overlay_endpoints)
+      codec::encode(endpoint, reply.add_overlay_endpoints());
   }
   co_return reply.SerializeAsString();
 }

@@ -48,7 +48,8 @@ class Dispatcher {
   // Commits task status, and a changed description.
   asio::awaitable<Result<std::string>> status(transport::Caller caller, std::string payload);
   // Commits the node's list of standalone containers on overlays, and answers with their addresses.
-  asio::awaitable<Result<std::string>> overlay_endpoints(transport::Caller caller, std::string payload);
+  asio::awaitable<Result<std::string>> overlay_endpoints(transport::Caller caller,
+                                                         std::string payload);
   // Extends the lease of a node whose daemon restarts.
   asio::awaitable<Result<std::string>> away(transport::Caller caller, std::string payload);
   // Marks the node down.

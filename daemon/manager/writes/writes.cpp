@@ -148,7 +148,8 @@ struct Performer {
     return nothing(requests::remove_service(draft, write.service));
   }
   Result<std::string> operator()(const CreateNetwork& write) {
-    const auto role = write.ingress ? requests::NetworkRole::ingress : requests::NetworkRole::overlay;
+    const auto role =
+        write.ingress ? requests::NetworkRole::ingress : requests::NetworkRole::overlay;
     return requests::create_network(draft, write.spec, ids, role).map(&model::NetworkId::str);
   }
   Result<std::string> operator()(const RemoveNetwork& write) {
@@ -192,7 +193,7 @@ struct Performer {
   }
   Result<std::string> operator()(const AdmitNode& write) {
     requests::admit_node(draft, write.node, write.role, write.availability,
-                        write.certificate_expires_at, write.issuer, write.key_digest);
+                         write.certificate_expires_at, write.issuer, write.key_digest);
     return std::string();
   }
   Result<std::string> operator()(const JoinGroup& write);

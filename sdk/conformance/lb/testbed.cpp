@@ -37,12 +37,12 @@ Result<Station> plug_task(const Run& run, const std::string& bridge_netns, int h
       bridge_netns,
       fmt::format("link add {} up master br0 type veth peer name eth0 address {} netns \"{}\"",
                   task_name(host), testbed_mac(host), netns)));
-  SKEP_TRY(
-      run_ip(netns, fmt::format("link set lo up\n"
-                                "link set eth0 up mtu {}\n"
-                                "address add {}/24 dev eth0\n"
-                                "route add default via {}",
-                                kIngressTunnelMtu, testbed_address(host), testbed_address(kGatewayHost))));
+  SKEP_TRY(run_ip(
+      netns, fmt::format("link set lo up\n"
+                         "link set eth0 up mtu {}\n"
+                         "address add {}/24 dev eth0\n"
+                         "route add default via {}",
+                         kIngressTunnelMtu, testbed_address(host), testbed_address(kGatewayHost))));
   return Station{netns, testbed_address(host)};
 }
 
@@ -70,7 +70,10 @@ json task_endpoint(const std::string& scope, const Station& task, int host) {
 }
 
 json ingress_tunnel_of_kind(const char* kind) {
-  return {{"kind", kind}, {"device", "ingress_tunnel"}, {"address", kNodeAddress}, {"mtu", kIngressTunnelMtu}};
+  return {{"kind", kind},
+          {"device", "ingress_tunnel"},
+          {"address", kNodeAddress},
+          {"mtu", kIngressTunnelMtu}};
 }
 
 }  // namespace
@@ -92,10 +95,11 @@ Result<Testbed> virtual_ip_testbed(const Run& run, const json& capabilities) {
   SKEP_TRY(run_ip(overlay, fmt::format("address add {}/32 dev br0", bed.address)));
   if (!capabilities.value("needs_ingress_tunnel", false)) return bed;
 
-  SKEP_TRY(run_ip(kNodeNetns, fmt::format("address add {0}/32 dev lo\n"
-                                          "link add ingress_tunnel mtu {1} netns \"{2}\" type vxlan "
-                                          "id 4096 local {0} dstport 4789 nolearning proxy",
-                                          kNodeAddress, kIngressTunnelMtu, overlay)));
+  SKEP_TRY(
+      run_ip(kNodeNetns, fmt::format("address add {0}/32 dev lo\n"
+                                     "link add ingress_tunnel mtu {1} netns \"{2}\" type vxlan "
+                                     "id 4096 local {0} dstport 4789 nolearning proxy",
+                                     kNodeAddress, kIngressTunnelMtu, overlay)));
   SKEP_TRY(run_ip(overlay, "link set ingress_tunnel up master br0"));
   bed.ingress_tunnel = ingress_tunnel_of_kind("vxlan-bridged");
   bed.ingress_tunnel["netns"] = overlay;
@@ -119,10 +123,10 @@ Result<Testbed> published_port_testbed(const Run& run, const json& capabilities)
                            {"addresses", {testbed_address(kGatewayHost) + "/24"}}});
   if (!capabilities.value("needs_ingress_tunnel", false)) return bed;
 
-  SKEP_TRY(
-      run_ip(kNodeNetns,
-             fmt::format("link add ingress_tunnel up mtu {} type vxlan external dstport 4790 nolearning",
-                         kIngressTunnelMtu)));
+  SKEP_TRY(run_ip(
+      kNodeNetns,
+      fmt::format("link add ingress_tunnel up mtu {} type vxlan external dstport 4790 nolearning",
+                  kIngressTunnelMtu)));
   bed.ingress_tunnel = ingress_tunnel_of_kind("vxlan-external");
   return bed;
 }

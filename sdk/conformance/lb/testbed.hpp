@@ -5,8 +5,8 @@
 //   published port   client --uplink-- node --- bridge --veth-- backends
 //                    The node is the only endpoint. Its VXLAN is external, and isn't a bridge port.
 //
-// The VXLAN exists only for a driver with the capability needs_ingress_tunnel. It leads nowhere: all
-// backends are on this node. Building a testbed calls no driver.
+// The VXLAN exists only for a driver with the capability needs_ingress_tunnel. It leads nowhere:
+// all backends are on this node. Building a testbed calls no driver.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -26,7 +26,7 @@ struct Testbed {
 
   // The requests that a host would send to the driver.
   std::string scope;
-  json ingress_tunnel;                  // null: the driver needs none
+  json ingress_tunnel;          // null: the driver needs none
   std::vector<json> endpoints;  // requests of endpoint_attach
   json service;                 // with `backends` in their order
 };

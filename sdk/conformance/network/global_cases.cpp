@@ -119,7 +119,8 @@ Status virtual_ips_refuse(Run& run, GlobalNode& near, GlobalNode&) {
 Status check_ingress_tunnel(Run& run, GlobalNode& node, const std::string& id) {
   const Outcome ingress_tunnel = node.driver.call(network("ingress_tunnel"), {{"network", id}});
   SKEP_TRY(run.ok(ingress_tunnel));
-  SKEP_TRY(run.that(ingress_tunnel.text("address") == node.address, "the address " + node.address, ingress_tunnel));
+  SKEP_TRY(run.that(ingress_tunnel.text("address") == node.address, "the address " + node.address,
+                    ingress_tunnel));
   return inside_netns(ingress_tunnel.reply.value("netns", kNodeNetns), [&] {
     return run.that(std::ranges::count(interfaces_here(), ingress_tunnel.text("device")) == 1,
                     "a device that exists in that namespace", ingress_tunnel);
@@ -243,11 +244,13 @@ std::vector<Case> network_global_cases() {
           {"network.h vips_apply", "a virtual IP refuses the connections that no balancer took"},
           virtual_ips_refuse),
       global_case("ingress-tunnel",
-                  {"network.h ingress_tunnel", "the ingress tunnel is a device of this node, with its address"},
+                  {"network.h ingress_tunnel",
+                   "the ingress tunnel is a device of this node, with its address"},
                   ingress_tunnels_exist),
-      global_case("reach",
-                  {"network.h reach", "a probe namespace answers probes, also while its driver is down"},
-                  probe_namespaces_answer),
+      global_case(
+          "reach",
+          {"network.h reach", "a probe namespace answers probes, also while its driver is down"},
+          probe_namespaces_answer),
       global_case("key", {"network.h key", "a node's key stays the same until its name changes"},
                   keys_follow_their_names),
       restarted,

@@ -38,8 +38,8 @@ Status keeps_addresses(Run& run, Driver& driver, const Net& net) {
   SKEP_TRY(
       run.that(one.address != two.address, "another address for another endpoint", two.address));
   const Outcome again = driver.call(network("endpoint_create"), one.create);
-  SKEP_TRY(run.that(again.ok() && again.field("handle") == one.handle, "the endpoint as it was",
-                    again));
+  SKEP_TRY(
+      run.that(again.ok() && again.field("handle") == one.handle, "the endpoint as it was", again));
   SKEP_TRY(run.that(reaches(two, one), "the endpoints reach each other", "they do not"));
   return take_away(run, driver, net, {one, two});
 }

@@ -81,8 +81,7 @@ Status controller_changes(Run& run) {
   json request = volume_create(run, use.name());
   request["cluster"] = true;
   const Outcome again = next->call(volume("create"), request);
-  SKEP_TRY(
-      run.that(again.ok() && again.field("handle") == use.handle(), "the same handle", again));
+  SKEP_TRY(run.that(again.ok() && again.field("handle") == use.handle(), "the same handle", again));
   return ends_intact(run, use);
 }
 

@@ -58,11 +58,11 @@ class Cluster {
     planner_.reset(store_);
     ask([&](store::Draft& draft) {
       requests::bootstrap_cluster(draft, {.id = {ids_.next()}}, {.id = {ids_.next()}},
-                                 {ids_.next()});
+                                  {ids_.next()});
       while (nodes_.size() < shape.nodes) {
         const model::NodeId node = nodes_.emplace_back(model::NodeId{ids_.next()});
         requests::admit_node(draft, node, model::NodeRole::worker, model::NodeAvailability::active,
-                            now_ + 24h);
+                             now_ + 24h);
         model::NodeDescription description;
         description.hostname = "node-" + node.str();
         description.resources = {64'000'000'000, int64_t{256} << 30, 0};

@@ -116,8 +116,7 @@ class Commands {
     order.deadline = kJoinDeadline;
     while (joins_left_ > 0) {
       --joins_left_;
-      Result<pki::NodeCredentials> joined =
-          co_await transport::obtain_certificate(loop_, order);
+      Result<pki::NodeCredentials> joined = co_await transport::obtain_certificate(loop_, order);
       if (!joined) {
         std::cerr << "an agent can't join: " << joined.error().message << "\n";
         continue;

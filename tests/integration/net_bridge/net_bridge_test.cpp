@@ -416,7 +416,7 @@ TEST_CASE_METHOD(WithNetwork, "twenty concurrent joins succeed") {
     REQUIRE(made.has_value());
     addresses.insert(made->address);
     const skep::drivers::JoinEndpoint place{"net1", endpoint,
-                                           containers[static_cast<size_t>(i)]->path()};
+                                            containers[static_cast<size_t>(i)]->path()};
     const auto start = std::chrono::steady_clock::now();
     const auto joined = co_await host.driver().join(place);
     const std::chrono::duration<double, std::milli> took = std::chrono::steady_clock::now() - start;

@@ -18,7 +18,7 @@ struct Row {
   std::vector<std::string> must;
   std::vector<std::string> may;
   Mode mode = Mode::in_process;  // faster, and shows crashes too
-  int64_t timeout_ms = 4'000;   // short where an answer never comes
+  int64_t timeout_ms = 4'000;    // short where an answer never comes
   std::string look = {};         // overrides the group's
 };
 

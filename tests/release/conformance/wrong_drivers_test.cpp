@@ -31,8 +31,8 @@ std::string path_of(const std::string& fake) {
   return std::string(SKEP_TEST_WRONG) + "/wrong-" + fake + ".so";
 }
 
-KitReport report_of(const std::string& fake, Mode mode, const std::string& look,
-                    int64_t timeout_ms, std::ostream& out, const std::string& profile = {}) {
+KitReport report_of(const std::string& fake, Mode mode, const std::string& look, int64_t timeout_ms,
+                    std::ostream& out, const std::string& profile = {}) {
   KitOptions options;
   options.file = path_of(fake);
   options.mode = mode;

@@ -67,7 +67,7 @@ struct ClientEnd : End<ServerEnd> {
   void take_item(uint64_t stream, const std::string& payload);
 
   asio::any_io_executor loop;
-  async::Signal changed;                          // it was accepted or closed
+  async::Signal changed;                    // it was accepted or closed
   std::optional<pki::PeerIdentity> server;  // once it is accepted
   std::map<uint64_t, std::shared_ptr<Call>> calls;
   uint64_t last_stream = 0;

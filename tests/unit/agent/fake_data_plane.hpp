@@ -32,7 +32,8 @@ struct FakeSet {
 
 struct FakeOverlay final : FakeNetwork {
   Reply<drivers::CreatedNetwork> create(drivers::CreateNetwork request) override {
-    if (request.encryption && !encryption_error.empty()) co_return fail(ErrorKind::unavailable, encryption_error);
+    if (request.encryption && !encryption_error.empty())
+      co_return fail(ErrorKind::unavailable, encryption_error);
     inner_addresses[request.network] = request.encryption ? request.encryption->address : "";
     co_return co_await FakeNetwork::create(std::move(request));
   }
@@ -60,7 +61,7 @@ struct FakeOverlay final : FakeNetwork {
   }
 
   std::string refusal;                                 // of peers; empty: accepted
-  std::string encryption_error;                                // to encryption; empty: none
+  std::string encryption_error;                        // to encryption; empty: none
   std::map<std::string, std::string> inner_addresses;  // by network; empty: it is clear
   std::map<std::string, FakeSet<drivers::Peer, &drivers::Peer::endpoint>> peers;
   FakeSet<drivers::ClusterNode, &drivers::ClusterNode::node> nodes;

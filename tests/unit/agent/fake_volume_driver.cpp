@@ -1,7 +1,7 @@
 // The fake volume driver. Each operation may fail or hang, before or after taking effect.
 // SPDX-License-Identifier: Apache-2.0
-#include "core/base/text.hpp"
 #include "tests/unit/agent/fake_volume_driver.hpp"
+#include "core/base/text.hpp"
 
 #include <algorithm>
 #include <nlohmann/json.hpp>

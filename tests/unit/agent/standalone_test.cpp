@@ -258,8 +258,8 @@ TEST_CASE("a request for an overlay address waits for the next session") {
   int sessions_missing = 3;
   AgentOptions options;
   options.retry_max = std::chrono::milliseconds(5);
-  options.set_overlay_endpoints =
-      [&](AgentOptions::OverlayEndpoints wanted) -> asio::awaitable<Result<AgentOptions::OverlayEndpoints>> {
+  options.set_overlay_endpoints = [&](AgentOptions::OverlayEndpoints wanted)
+      -> asio::awaitable<Result<AgentOptions::OverlayEndpoints>> {
     if (sessions_missing-- > 0) co_return fail(ErrorKind::unavailable, "no session");
     wanted.at(0).address = granted;
     co_return wanted;
@@ -282,8 +282,8 @@ TEST_CASE("an overlay address that was held back comes with the node's row, and 
   int losses = 0;
   AgentOptions options;
   OverlayAddresses addresses(world.loop.get_executor(), options, [&] { ++losses; });
-  options.set_overlay_endpoints =
-      [&](AgentOptions::OverlayEndpoints wanted) -> asio::awaitable<Result<AgentOptions::OverlayEndpoints>> {
+  options.set_overlay_endpoints = [&](AgentOptions::OverlayEndpoints wanted)
+      -> asio::awaitable<Result<AgentOptions::OverlayEndpoints>> {
     ++calls;
     AgentOptions::OverlayEndpoints row = wanted;
     row.at(0).address = granted;
@@ -304,7 +304,8 @@ TEST_CASE("a standalone container's anonymous volume is removed only on request"
   StandaloneWorld world;
   world.runtime.image_config = R"({"Volumes":{"/data":{}}})";
   const bool with_volumes = GENERATE(false, true);
-  REQUIRE(world.remove(world.create(StandaloneWorld::request()).value().id, {.volumes = with_volumes}));
+  REQUIRE(
+      world.remove(world.create(StandaloneWorld::request()).value().id, {.volumes = with_volumes}));
   CHECK(world.agent->resources().volumes.list().empty() == with_volumes);
 }
 

@@ -39,7 +39,8 @@ TEST_CASE(
   auto& standalone = world.agent->resources().standalone;
   StandaloneRequest asked;
   asked.spec.task.container.image = "httpd";
-  StandaloneContainer& container = *standalone.owner(world.run(standalone.create(asked)).value().id).value();
+  StandaloneContainer& container =
+      *standalone.owner(world.run(standalone.create(asked)).value().id).value();
   REQUIRE(world.run(container.start()));
   alter_database(world,
                  "CREATE TRIGGER full BEFORE INSERT ON standalone "

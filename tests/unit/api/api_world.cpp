@@ -191,7 +191,9 @@ class FakeStandaloneContainers final : public agent::StandaloneContainers {
   asio::awaitable<Result<agent::CreatedStandalone>> create(agent::StandaloneRequest) override {
     co_return fail(not_here());
   }
-  Result<agent::StandaloneContainer*> owner(const std::string&) override { return fail(not_here()); }
+  Result<agent::StandaloneContainer*> owner(const std::string&) override {
+    return fail(not_here());
+  }
   Status rename(const std::string&, std::string) override { return fail(not_here()); }
 };
 
@@ -336,8 +338,8 @@ struct ApiWorld::Node {
         log(loop, control, events, options.now),
         reads(loop.get_executor()),
         page(loop, control, options, dispatcher),
-        context{loop, control, containers, images, world.volumes, networks, *drivers,
-                log,  reads,   options,    standalone,  access,        copies,   page} {}
+        context{loop, control, containers, images,     world.volumes, networks, *drivers,
+                log,  reads,   options,    standalone, access,        copies,   page} {}
 
   Options options = options_of_test();
   FakeControl control;

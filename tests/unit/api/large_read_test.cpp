@@ -83,7 +83,8 @@ TEST_CASE("a client that leaves in the middle of a list holds nothing") {
 TEST_CASE("when all permits are taken, a client that doesn't read is cut off and can tell") {
   BusyWorld world;
   std::vector<Client> stalled;
-  for (size_t i = 0; i < ReadPool::kPermitsMax; ++i) stalled.push_back(world.begin_list("HTTP/1.1"));
+  for (size_t i = 0; i < ReadPool::kPermitsMax; ++i)
+    stalled.push_back(world.begin_list("HTTP/1.1"));
   Client late = world.begin_list("HTTP/1.1");
   const std::string last_chunk = "]\r\n0\r\n\r\n";
   CHECK(world.body_of(late).ends_with(last_chunk));

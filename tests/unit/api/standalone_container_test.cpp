@@ -76,7 +76,8 @@ TEST_CASE("a setting of a container that skep can't honour, or that is wrong, is
 
 TEST_CASE("-v and --tmpfs become mounts") {
   const std::vector<model::Mount> mounts =
-      standalone_spec_of(R"("Binds":["/a:/b:ro,rslave","data:/c:nocopy"],"Tmpfs":{"/t":"size=1k,exec"})")
+      standalone_spec_of(
+          R"("Binds":["/a:/b:ro,rslave","data:/c:nocopy"],"Tmpfs":{"/t":"size=1k,exec"})")
           .task.container.mounts;
   REQUIRE(mounts.size() == 3);
   CHECK(mounts[0].read_only);
@@ -87,7 +88,8 @@ TEST_CASE("-v and --tmpfs become mounts") {
 
 TEST_CASE("links are read in each of Docker's forms, for user-defined networks only") {
   model::NetworkAttachment network =
-      standalone_spec_of(R"("NetworkMode":"app","Links":["a","b:c","/d:/web/e"])").task.networks.at(0);
+      standalone_spec_of(R"("NetworkMode":"app","Links":["a","b:c","/d:/web/e"])")
+          .task.networks.at(0);
   CHECK(model::links_of(network) == std::vector<std::string>{"a:a", "b:c", "d:e"});
   std::vector<model::NetworkAttachment> networks;
   CHECK(model::add_standalone_network(networks, network));

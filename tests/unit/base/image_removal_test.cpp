@@ -46,7 +46,7 @@ TEST_CASE("a node is full by its free bytes, until twice as many are free") {
 
 TEST_CASE("an image stays if it was loaded or imported, has a container, or was just pulled") {
   std::vector<LocalImage> all = {pulled_image("loaded"), pulled_image("imported"),
-                                  pulled_image("used"), pulled_image("new"), pulled_image("idle")};
+                                 pulled_image("used"), pulled_image("new"), pulled_image("idle")};
   all[0].kept = true;
   all[1].digests.clear();
   all[2].has_container = true;
@@ -56,7 +56,7 @@ TEST_CASE("an image stays if it was loaded or imported, has a container, or was 
 
 TEST_CASE("the longest idle image goes first, and of equals the oldest") {
   std::vector<LocalImage> all = {pulled_image("d"), pulled_image("c"), pulled_image("b"),
-                                  pulled_image("a")};
+                                 pulled_image("a")};
   all[0].idle = std::chrono::minutes(2);
   all[1].idle = std::chrono::hours(2);
   all[2].created_at.unix_ns = 2;

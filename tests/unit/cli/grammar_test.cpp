@@ -107,16 +107,17 @@ TEST_CASE("an unimplemented option is recognised, and nothing runs") {
 }
 
 TEST_CASE("wrong options exit with 125, wrong arguments with 1, and nothing runs") {
-  for (const Strings& arguments : {Strings{"run", "--bogus", "i"}, Strings{"run", "--replicas", "x", "i"},
-                                 Strings{"run", "--replicas", "-1", "i"},
-                                 Strings{"service", "ls", "-Z"}, Strings{"service", "ls", "--format"},
-                                 Strings{"service", "ls", "--colour", "red", "--colour", "blue"}}) {
+  for (const Strings& arguments :
+       {Strings{"run", "--bogus", "i"}, Strings{"run", "--replicas", "x", "i"},
+        Strings{"run", "--replicas", "-1", "i"}, Strings{"service", "ls", "-Z"},
+        Strings{"service", "ls", "--format"},
+        Strings{"service", "ls", "--colour", "red", "--colour", "blue"}}) {
     const Seen seen = parse(arguments);
     CHECK(seen.exit_code == 125);
     CHECK_FALSE(seen.ran);
   }
-  for (const Strings& arguments : {Strings{"run"}, Strings{"service", "ls", "a", "b", "c"}, Strings{"rnu"},
-                                 Strings{"service", "lss"}}) {
+  for (const Strings& arguments : {Strings{"run"}, Strings{"service", "ls", "a", "b", "c"},
+                                   Strings{"rnu"}, Strings{"service", "lss"}}) {
     const Seen seen = parse(arguments);
     CHECK(seen.exit_code == 1);
     CHECK_FALSE(seen.ran);

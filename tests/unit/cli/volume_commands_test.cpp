@@ -15,8 +15,9 @@ TEST_CASE("volume create sends the same request as the docker CLI and prints the
   CHECK(run_skep(daemon, "volume create -d nfs -o a=b=c -o flag --label tier=gold data") ==
         "data\n");
   CHECK(run_skep(daemon, "volume create") == "data\n");
-  CHECK(daemon.asked() ==
-        Strings{R"(POST /volumes/create {"Name":"data","Driver":"nfs",)"
+  CHECK(
+      daemon.asked() ==
+      Strings{R"(POST /volumes/create {"Name":"data","Driver":"nfs",)"
               R"("DriverOpts":{"a":"b=c","flag":""},"Labels":{"tier":"gold"}})",
               R"(POST /volumes/create {"Name":"","Driver":"local","DriverOpts":{},"Labels":{}})"});
 }
@@ -36,8 +37,8 @@ TEST_CASE("any option of cluster volumes makes one") {
         "data\n");
   CHECK(daemon.asked() ==
         Strings{R"(POST /volumes/create {"Name":"data","Driver":"rbd","DriverOpts":{},"Labels":{},)"
-              R"("ClusterVolumeSpec":{"CapacityRange":{"RequiredBytes":1024},)"
-              R"("AccessMode":{"Sharing":"all"}}})"});
+                R"("ClusterVolumeSpec":{"CapacityRange":{"RequiredBytes":1024},)"
+                R"("AccessMode":{"Sharing":"all"}}})"});
 }
 
 TEST_CASE("what cluster volumes lack, or an unconfirmed release, never reaches the daemon") {
@@ -113,9 +114,10 @@ TEST_CASE("once confirmed, volume prune prints removals and failures") {
   const std::string yes = run_skep(daemon, "volume prune", "y\\n");
   CHECK(yes.find(question) != std::string::npos);
   CHECK(yes.ends_with("Total reclaimed space: 1.5kB\n"));
-  CHECK(daemon.asked() == Strings{R"(POST /volumes/prune?filters={"label":{"x":true,"y":true},"all":)"
-                                R"({"true":true}})",
-                                "POST /volumes/prune?filters={}"});
+  CHECK(daemon.asked() ==
+        Strings{R"(POST /volumes/prune?filters={"label":{"x":true,"y":true},"all":)"
+                R"({"true":true}})",
+                "POST /volumes/prune?filters={}"});
   const std::string no = run_skep(daemon, "volume prune", "n\\n");
   CHECK(no.find("volume prune has been cancelled\nexit ") != std::string::npos);
   CHECK(run_skep(daemon, "volume prune -af --filter all=0") ==

@@ -81,7 +81,8 @@ inline model::Node node() {
   n.description.public_key = "new";
   n.public_key = "old";
   n.inner_address = {0xf1000001};
-  n.overlay_endpoints = {{"c", kAddress.network, {"db"}, {0x0a000105}, {{17, 18}}, kAddress.address}};
+  n.overlay_endpoints = {
+      {"c", kAddress.network, {"db"}, {0x0a000105}, {{17, 18}}, kAddress.address}};
   return n;
 }
 

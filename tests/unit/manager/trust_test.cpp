@@ -25,7 +25,7 @@ model::Cluster cluster() {
 }
 
 Result<requests::TrustChange> prepared(const model::Cluster& row, uint64_t force_rotate,
-                                      const TokenRotation& rotate = {}) {
+                                       const TokenRotation& rotate = {}) {
   model::ClusterSpec spec = row.spec;
   spec.force_rotate = force_rotate;
   return prepare_trust_change(row, spec, rotate, base::wall_now());
@@ -60,8 +60,8 @@ TEST_CASE("certificates signed by the rotation's key are valid under both roots"
   const identity::SigningRoot signer = identity::signing_root(row);
   const auto request = pki::make_request();
   const pki::CertificateOrder order{{{1, 2}}, row.id, model::NodeRole::worker};
-  const auto leaf = pki::sign_request({signer.key_pem, signer.certificate_pem},
-                                            request->csr_pem, order, base::wall_now());
+  const auto leaf = pki::sign_request({signer.key_pem, signer.certificate_pem}, request->csr_pem,
+                                      order, base::wall_now());
   REQUIRE(leaf);
   const std::string chain = *leaf + signer.chain_pem;
   for (const std::string& roots :

@@ -71,7 +71,8 @@ TEST_CASE_METHOD(TwoImages, "two images share a blob, which outlives either") {
   CHECK(std::filesystem::hard_link_count(path(first)) == 2);
   REQUIRE(wait(folders.remove(first)));
   CHECK(wait(folders.list()).value() == std::vector<std::string>(1, second));
-  CHECK(wait(folders.read(second, blob, image_store::ImageFolders::kPieceBytes)).value() == "xxxxx");
+  CHECK(wait(folders.read(second, blob, image_store::ImageFolders::kPieceBytes)).value() ==
+        "xxxxx");
 }
 
 TEST_CASE_METHOD(TwoImages, "a damaged blob isn't shared, and a check removes it") {
@@ -88,7 +89,8 @@ TEST_CASE_METHOD(TwoImages, "a check without a free descriptor doesn't remove a 
   REQUIRE(getrlimit(RLIMIT_NOFILE, &usual) == 0);
   const rlimit none{0, usual.rlim_max};
   REQUIRE(setrlimit(RLIMIT_NOFILE, &none) == 0);
-  const Result<bool> found = wait(folders.find(first, blob, image_store::ImageFolders::Check::content));
+  const Result<bool> found =
+      wait(folders.find(first, blob, image_store::ImageFolders::Check::content));
   REQUIRE(setrlimit(RLIMIT_NOFILE, &usual) == 0);
   CHECK_FALSE(found.value());
   CHECK(has(first, image_store::ImageFolders::Check::content));
@@ -97,7 +99,8 @@ TEST_CASE_METHOD(TwoImages, "a check without a free descriptor doesn't remove a 
 TEST_CASE("a manifest is read only if it has its digest") {
   const std::string text =
       R"({"config":{"digest":"c","size":1},"layers":[{"digest":"l","size":2}]})";
-  const std::vector<drivers::Blob> blobs = image_store::blobs_of_manifest(text, digest_of(text)).value();
+  const std::vector<drivers::Blob> blobs =
+      image_store::blobs_of_manifest(text, digest_of(text)).value();
   REQUIRE(blobs.size() == 3);
   CHECK(blobs[1].digest == "l");
   CHECK(blobs[2].digest == digest_of(text));

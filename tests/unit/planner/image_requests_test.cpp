@@ -21,7 +21,7 @@ struct ImageDraft {
   // These two return the error's message, or "".
   std::string push(const std::string& name, char build) {
     const model::StoredImage image{.name = "docker.io/library/" + name,
-                                 .digest = digest_of_build(build)};
+                                   .digest = digest_of_build(build)};
     return test::message_of(requests::add_stored_image(draft, image));
   }
   std::string remove(const std::string& reference,
@@ -56,7 +56,8 @@ struct ImageDraft {
     return letters;
   }
   char build_of(const std::string& reference) const {
-    const model::StoredImage* image = requests::find_stored_image(draft.cluster()->images, reference);
+    const model::StoredImage* image =
+        requests::find_stored_image(draft.cluster()->images, reference);
     return image ? image->digest.back() : '-';
   }
 

@@ -232,8 +232,9 @@ TEST_CASE(
               .starts_with("400 TaskTemplate.Networks.Driver"));
   }
   CHECK_FALSE(model::validate_network_attachments({named("db"), named("db")}));
-  CHECK(outcome(model::validate_network_attachments({sysctls("net.ipv6.conf.IFNAME.disable_ipv6=0")}))
-            .starts_with("501"));
+  CHECK(
+      outcome(model::validate_network_attachments({sysctls("net.ipv6.conf.IFNAME.disable_ipv6=0")}))
+          .starts_with("501"));
 }
 
 TEST_CASE("a port has one owner for each protocol, and the cluster's own ports are refused") {
@@ -394,7 +395,7 @@ TEST_CASE("a network stays while a canary's other slots may get the version that
   world.agents_obey();
   REQUIRE(world.ask([&](store::Draft& draft) {
     return requests::begin_canary(draft, web, draft.service(web)->meta.version,
-                                 world.attached("web", 1, {}), 1);
+                                  world.attached("web", 1, {}), 1);
   }));
   for (int step = 0; step < 4; ++step) world.agents_obey();
   CHECK(outcome(world.remove(back)) == "409 network back is in use by service web");

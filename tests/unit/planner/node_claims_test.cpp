@@ -17,7 +17,7 @@ struct LyingWorld : World {
     pass(std::chrono::seconds(1));
     REQUIRE(ask([&](store::Draft& draft) {
       requests::admit_node(draft, id, model::NodeRole::worker, model::NodeAvailability::active,
-                          now());
+                           now());
       return Status();
     }));
     REQUIRE(ask([&](store::Draft& draft) {
@@ -32,7 +32,7 @@ struct LyingWorld : World {
   Status label(model::NodeId id, const std::string& hostname) {
     return ask([&](store::Draft& draft) {
       return requests::update_node(draft, id, draft.node(id)->meta.version,
-                                  {.labels = {{"skep.hostname", hostname}}});
+                                   {.labels = {{"skep.hostname", hostname}}});
     });
   }
   std::string name_of(model::NodeId id) const { return store().node(id)->description.hostname; }

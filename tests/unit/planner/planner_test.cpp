@@ -103,7 +103,8 @@ TEST_CASE("an update with an old version is out of sequence") {
   World world(1);
   const model::ServiceId web = world.create("web", 1);
   const Status late = world.ask([&](store::Draft& d) {
-    return requests::update_service(d, web, d.service(web)->meta.version - 1, World::spec("web", 2));
+    return requests::update_service(d, web, d.service(web)->meta.version - 1,
+                                    World::spec("web", 2));
   });
   REQUIRE_FALSE(late);
   CHECK(late.error().message == "update out of sequence");

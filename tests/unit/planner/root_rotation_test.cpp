@@ -81,7 +81,7 @@ TEST_CASE("a joiner signed by the new root doesn't block the rotation") {
   RotatingWorld world(1);
   world.ask([&](store::Draft& draft) {
     requests::admit_node(draft, {{9, 9}}, model::NodeRole::worker, model::NodeAvailability::active,
-                        {1}, kNewIssuer);
+                         {1}, kNewIssuer);
   });
   world.trusts(0, kNewIssuer);
   CHECK_FALSE(world.rotating());
@@ -90,7 +90,8 @@ TEST_CASE("a joiner signed by the new root doesn't block the rotation") {
 TEST_CASE("a node stays blocked until its last certificate expires") {
   World world(2);
   const model::WallTime late{5'000'000'000'000'000'000};
-  world.ask([&](store::Draft& draft) { return requests::node_renewed(draft, world.node(1), late); });
+  world.ask(
+      [&](store::Draft& draft) { return requests::node_renewed(draft, world.node(1), late); });
   world.ask([&](store::Draft& draft) { return requests::node_renewed(draft, world.node(1), {7}); });
   REQUIRE(world.ask(requests::remove_node, world.node(1), true, model::WallTime{1}));
   const auto blocked = world.store().get(model::RemovedNodeId{world.node(1).bits});

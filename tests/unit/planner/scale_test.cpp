@@ -179,7 +179,7 @@ TEST_CASE("a job isn't complete for its dependants while it has slots yet to be 
       for (const auto& task : world.tasks(job)) {
         if (task->node)
           requests::report_status(draft, task->node, {{task->id, {TaskState::complete}}},
-                                 world.now());
+                                  world.now());
       }
     });
   }

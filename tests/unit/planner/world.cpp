@@ -28,7 +28,7 @@ void World::admit() {
   nodes_.push_back(model::NodeId{ids_.next()});
   ask([&](store::Draft& draft) {
     requests::admit_node(draft, nodes_.back(), model::NodeRole::worker,
-                        model::NodeAvailability::active, now_ + std::chrono::hours(24));
+                         model::NodeAvailability::active, now_ + std::chrono::hours(24));
   });
 }
 

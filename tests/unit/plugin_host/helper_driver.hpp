@@ -74,8 +74,7 @@ class HelperDriver : public host::HelperEvents {
   }
 
   // Polls until `done` or the timeout. Returns whether it is done.
-  bool step_until(const std::function<bool()>& done,
-                  std::chrono::milliseconds at_most = kTimeout) {
+  bool step_until(const std::function<bool()>& done, std::chrono::milliseconds at_most = kTimeout) {
     const auto end = std::chrono::steady_clock::now() + at_most;
     while (!done()) {
       const auto left = std::chrono::duration_cast<std::chrono::milliseconds>(

@@ -18,7 +18,8 @@ struct OverlayEndpointWorld : World {
   OverlayEndpointWorld() : World(2) {
     open = add_network({.name = "open", .attachable = true, .subnet = cidr("10.9.0.0/29")}).value();
   }
-  model::OverlayEndpoint overlay_endpoint(const std::string& name, std::string_view asked = "") const {
+  model::OverlayEndpoint overlay_endpoint(const std::string& name,
+                                          std::string_view asked = "") const {
     return {name, open, {name}, model::Ipv4::parse(asked).value_or(model::Ipv4())};
   }
   Status set(size_t index, const std::vector<model::OverlayEndpoint>& overlay_endpoints) {
@@ -41,12 +42,14 @@ TEST_CASE(
   REQUIRE(world.set(0, {world.overlay_endpoint("a"), world.overlay_endpoint("b", "10.9.0.6")}));
   CHECK(world.addresses(0) == "a=10.9.0.2/29 b=10.9.0.6/29 ");
   world.forget_and_replan();
-  REQUIRE(world.set(1, {world.overlay_endpoint("c", "10.9.0.2"), world.overlay_endpoint("d", "10.9.0.1")}));
+  REQUIRE(world.set(
+      1, {world.overlay_endpoint("c", "10.9.0.2"), world.overlay_endpoint("d", "10.9.0.1")}));
   CHECK(world.addresses(1) == "c=none d=none ");
   // The same request must write nothing: a node hears of each change of its row, and would ask
   // again without end.
   const uint64_t entries = world.entries();
-  REQUIRE(world.set(1, {world.overlay_endpoint("c", "10.9.0.2"), world.overlay_endpoint("d", "10.9.0.1")}));
+  REQUIRE(world.set(
+      1, {world.overlay_endpoint("c", "10.9.0.2"), world.overlay_endpoint("d", "10.9.0.1")}));
   CHECK(world.entries() == entries);
   REQUIRE(world.set(0, {world.overlay_endpoint("a")}));
   CHECK(world.addresses(0) == "a=10.9.0.2/29 ");
@@ -155,7 +158,8 @@ TEST_CASE(
   CHECK_FALSE(model::add_standalone_network(spec.networks, {"host"}).has_value());
   CHECK_FALSE(model::add_standalone_network(spec.networks, {"bridge", {"alias"}}).has_value());
   CHECK_FALSE(model::remove_standalone_network(spec.networks, "bridge"));
-  for (const char* target : {"a", "b"}) CHECK(model::remove_standalone_network(spec.networks, target));
+  for (const char* target : {"a", "b"})
+    CHECK(model::remove_standalone_network(spec.networks, target));
   CHECK(model::joins(spec, model::kNoNetwork));
 }
 

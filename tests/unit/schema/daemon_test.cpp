@@ -309,8 +309,8 @@ TEST_CASE("the daemon's balancer requests match the schemas") {
   Recording driver;
   skep::drivers::BalancerDriver balancer(driver.plugin());
   const std::string mac = "02:42:0a:01:00:02";
-  driver.ok(
-      balancer.ingress_tunnel_set("ingress", std::string(find_canned(SKEP_NETWORK_1, "ingress_tunnel")->reply)));
+  driver.ok(balancer.ingress_tunnel_set(
+      "ingress", std::string(find_canned(SKEP_NETWORK_1, "ingress_tunnel")->reply)));
   driver.ok(balancer.endpoint_attach({"ingress", "node", "", "skep0", "172.30.0.1/16"}));
   driver.ok(
       balancer.endpoint_attach({"n1", "e1", "/run/skep/netns/t", "eth1", "10.1.0.2/24", mac}));

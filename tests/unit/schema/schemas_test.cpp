@@ -1,7 +1,7 @@
 // Tests that the schema files are complete, described, and the same in the program as on disk.
 // SPDX-License-Identifier: Apache-2.0
-#include "sdk/os/files.hpp"
 #include "sdk/schema/schemas.hpp"
+#include "sdk/os/files.hpp"
 
 #include <algorithm>
 #include <catch2/catch.hpp>
@@ -26,7 +26,7 @@ const std::set<std::string> codes = {"INVALID",       "NOTFOUND",     "EXISTS", 
 
 // Every field under "properties" must have a description, directly or through a reference.
 void look_at_fields(const json& schema, const json& definitions, const std::string& where,
-                     std::vector<std::string>& undescribed) {
+                    std::vector<std::string>& undescribed) {
   if (schema.is_object() && schema.contains("properties")) {
     for (const auto& [name, member] : schema.at("properties").items()) {
       const json* described = &member;

@@ -53,7 +53,8 @@ struct Signer {
     const auto role = identity::role_of_token(request.token(), worker_token, manager_token);
     if (!role) return fail(ErrorKind::invalid, "invalid join token");
     const pki::CertificateOrder order{model::NodeId{{3, 3}}, world.cluster, *role};
-    SKEP_TRY_ASSIGN(certificate, pki::sign_request(world.root, request.csr_pem(), order, wall_now()));
+    SKEP_TRY_ASSIGN(certificate,
+                    pki::sign_request(world.root, request.csr_pem(), order, wall_now()));
     rpc::IssueCertificateReply reply;
     reply.set_node(codec::encode_id(order.node));
     return reply.SerializeAsString();

@@ -114,7 +114,8 @@ TEST_CASE("a locked key is stored only in encrypted form, and can be made plain 
   CHECK((*pki::load_credentials(folder.path))->key_pem == manager.key_pem);
   std::ofstream(folder.path / "node.pem")
       << "-----BEGIN SKEP SEALED PRIVATE KEY-----\nnonsense\n" + manager.certificate_pem;
-  CHECK_THAT(pki::load_sealed_credentials(folder.path).error().message, Catch::Contains("node.pem"));
+  CHECK_THAT(pki::load_sealed_credentials(folder.path).error().message,
+             Catch::Contains("node.pem"));
 }
 
 TEST_CASE("a damaged credentials file is an error that names the folder") {
@@ -159,10 +160,11 @@ TEST_CASE("the old root's certificates are valid while both are trusted, and not
   TwoRoots two;
   const pki::NodeCredentials made = two.a.node(5, model::NodeRole::worker);
   CHECK(pki::check_credentials(two.both(), made.certificate_pem, made.key_pem));
-  CHECK_FALSE(pki::check_credentials(two.b.root.certificate_pem, made.certificate_pem, made.key_pem));
+  CHECK_FALSE(
+      pki::check_credentials(two.b.root.certificate_pem, made.certificate_pem, made.key_pem));
   // Cross-signing doesn't work in the opposite direction.
   CHECK_FALSE(pki::check_credentials(two.b.root.certificate_pem, made.certificate_pem + two.crossed,
-                                made.key_pem));
+                                     made.key_pem));
 }
 
 TEST_CASE(
@@ -170,7 +172,8 @@ TEST_CASE(
     "certificates") {
   TwoRoots two;
   const pki::NodeCredentials made = two.b.node(5, model::NodeRole::worker);
-  CHECK_FALSE(pki::check_credentials(two.a.root.certificate_pem, made.certificate_pem, made.key_pem));
+  CHECK_FALSE(
+      pki::check_credentials(two.a.root.certificate_pem, made.certificate_pem, made.key_pem));
 }
 
 TEST_CASE("a certificate has a validity period and a unique serial number") {
@@ -206,12 +209,13 @@ TEST_CASE("roots and certificate stay consistent on disk while both change") {
 
 TEST_CASE("a valid root from an administrator is accepted") {
   World world;
-  const auto given = pki::check_given_root(world.root.certificate_pem, world.root.key_pem, wall_now());
+  const auto given =
+      pki::check_given_root(world.root.certificate_pem, world.root.key_pem, wall_now());
   REQUIRE(given);
   CHECK(given->certificate_pem == world.root.certificate_pem);
   // Leading text, as openssl prints it, is ignored.
   const auto chatty = pki::check_given_root("subject=CN = x\n" + world.root.certificate_pem,
-                                       world.root.key_pem, wall_now());
+                                            world.root.key_pem, wall_now());
   REQUIRE(chatty);
   CHECK(*&chatty->certificate_pem == given->certificate_pem);
 }
@@ -229,7 +233,7 @@ TEST_CASE("an invalid supplied root is refused with the reason") {
   CHECK(why(pki::check_given_root(two.both(), root.key_pem, wall_now())) ==
         "SigningCACert: more than one certificate");
   CHECK(why(pki::check_given_root(root.certificate_pem, root.key_pem,
-                             model::WallTime() + std::chrono::years(285))) ==
+                                  model::WallTime() + std::chrono::years(285))) ==
         "SigningCACert: it must be valid for at least another year");
   CHECK(why(pki::check_given_root(root.certificate_pem, root.key_pem, model::WallTime{-1})) ==
         "SigningCACert: it is not valid yet");
@@ -276,6 +280,7 @@ TEST_CASE("a certificate for the API is no node's, even if the nodes' root signs
     const Result<pki::KeyAndCertificate> made = pki::make_api_certificate(*root, name, hosts);
     REQUIRE(made);
     CHECK_FALSE(pki::identity_of(made->certificate_pem));
-    CHECK_FALSE(pki::check_credentials(root->certificate_pem, made->certificate_pem, made->key_pem));
+    CHECK_FALSE(
+        pki::check_credentials(root->certificate_pem, made->certificate_pem, made->key_pem));
   }
 }

@@ -49,12 +49,15 @@ struct World {
   }
   // A node certificate for 90 days, which was issued `age` ago.
   pki::NodeCredentials issued(uint64_t id, model::NodeRole role, std::chrono::days age = {}) const {
-    return *pki::make_credentials(root, {model::NodeId{{1, id}}, cluster, role}, wall_now() + (-age));
+    return *pki::make_credentials(root, {model::NodeId{{1, id}}, cluster, role},
+                                  wall_now() + (-age));
   }
   ServerOptions server_options() {
     ServerOptions options;
     options.credentials = node(1, model::NodeRole::manager);
-    options.has_expired = [](const pki::PeerIdentity& shown) { return shown.expires_at < wall_now(); };
+    options.has_expired = [](const pki::PeerIdentity& shown) {
+      return shown.expires_at < wall_now();
+    };
     options.log = [this](std::string_view line) { logged.emplace_back(line); };
     return options;
   }

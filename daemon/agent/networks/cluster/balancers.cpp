@@ -134,7 +134,8 @@ asio::awaitable<Status> Balancers::release(std::string scope) {
   });
 }
 
-asio::awaitable<Status> Balancers::ingress_tunnel_set(std::string scope, std::string ingress_tunnel) {
+asio::awaitable<Status> Balancers::ingress_tunnel_set(std::string scope,
+                                                      std::string ingress_tunnel) {
   return call_all<void>([=](Member& one) {
     one.scopes.insert(scope);
     return one.driver->ingress_tunnel_set(scope, ingress_tunnel);

@@ -81,8 +81,7 @@ class DataPlane {
   bool follow_address();
   // Gives this node's backends own_address(). Omits those of another node that has this address,
   // since the balancer would take them for local.
-  std::optional<drivers::LbService> localized(
-      std::optional<drivers::LbService> service) const;
+  std::optional<drivers::LbService> localized(std::optional<drivers::LbService> service) const;
 
  private:
   asio::awaitable<void> ask_for_key();

@@ -109,8 +109,8 @@ std::set<model::Port> HostPorts::ports() const {
 
 // A service is named after its port, so connections survive when the port passes to another
 // sandbox.
-std::vector<drivers::LbService> HostPorts::services(
-    model::Ipv4 node, const std::set<model::Port>& in_use) const {
+std::vector<drivers::LbService> HostPorts::services(model::Ipv4 node,
+                                                    const std::set<model::Port>& in_use) const {
   std::map<model::Port, drivers::LbService> by_port;
   std::map<model::Port, model::Ipv4> addresses;  // an open sandbox's address wins
   for (const auto& [sandbox, owner] : sandboxes_) {

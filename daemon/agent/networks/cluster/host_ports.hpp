@@ -71,7 +71,7 @@ class HostPorts {
   ports::WantedPorts kept() const;
   // One service for each port that isn't `in_use` by a process. `node` is this node's address.
   std::vector<drivers::LbService> services(model::Ipv4 node,
-                                                 const std::set<model::Port>& in_use) const;
+                                           const std::set<model::Port>& in_use) const;
 
  private:
   struct Owner {

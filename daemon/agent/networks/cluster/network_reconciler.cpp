@@ -358,8 +358,10 @@ asio::awaitable<Status> NetworkReconciler::create() {
   if (std::exchange(stored_.handle, made.handle) != made.handle) {
     SKEP_CO_TRY(context_.db.put(stored_));
   }
-  SKEP_CO_TRY_ASSIGN(std::string ingress_tunnel, co_await context_.plane.overlay().ingress_tunnel(stored_.id));
-  SKEP_CO_TRY(co_await context_.plane.balancer()->ingress_tunnel_set(scope(), std::move(ingress_tunnel)));
+  SKEP_CO_TRY_ASSIGN(std::string ingress_tunnel,
+                     co_await context_.plane.overlay().ingress_tunnel(stored_.id));
+  SKEP_CO_TRY(
+      co_await context_.plane.balancer()->ingress_tunnel_set(scope(), std::move(ingress_tunnel)));
   if (!is_ingress()) co_return Status();
   // Published ports reach this node's tasks through the bridge.
   SKEP_CO_TRY_ASSIGN(const LocalNetwork::Device bridge, co_await context_.bridge.device());

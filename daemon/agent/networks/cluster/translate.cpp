@@ -37,7 +37,8 @@ dns::Record service_record(const ServiceEntry& service, const endpoints::Table& 
 // `service` is null if it was removed, or has left the network and has no virtual IP.
 dns::Record task_record(const TaskEntry& task, const ServiceEntry* service) {
   dns::Record record{task.id.str(), task.address, {}, service ? service->stack : "", !task.serves};
-  record.is_standalone = task.service.bits == task.id.bits;  // see Index::refresh_overlay_endpoints()
+  // See Index::refresh_overlay_endpoints().
+  record.is_standalone = task.service.bits == task.id.bits;
   record.names = {task.name, container_id_of(task.id).substr(0, kShortIdLength)};
   std::vector<std::string> names = task.former_names;
   if (service) names.insert(names.end(), service->names.begin(), service->names.end());
@@ -194,9 +195,9 @@ ports::WantedPorts wanted_ports(const endpoints::Table& table) {
 }
 
 std::optional<drivers::LbService> balanced_service(const endpoints::ServiceEntry& service,
-                                                         const endpoints::Table& table,
-                                                         const std::set<model::Port>& ports_in_use,
-                                                         Way way, const endpoints::Subset* subset) {
+                                                   const endpoints::Table& table,
+                                                   const std::set<model::Port>& ports_in_use,
+                                                   Way way, const endpoints::Subset* subset) {
   drivers::LbService balanced{service.id.str()};
   if (service.virtual_ip) balanced.vips = {service.virtual_ip.str()};
   const std::vector<model::PortConfig> ports = published_ports(service, table);

@@ -41,10 +41,10 @@ ports::WantedPorts wanted_ports(const endpoints::Table& table);
 // ones. While no task serves, those that are starting stand in. Each task gets a port's connections
 // at the target in its own spec. The backends are the tasks of `subset`, or all if that is null.
 std::optional<drivers::LbService> balanced_service(const endpoints::ServiceEntry& service,
-                                                         const endpoints::Table& table,
-                                                         const std::set<model::Port>& ports_in_use,
-                                                         Way way = Way::clear,
-                                                         const endpoints::Subset* subset = nullptr);
+                                                   const endpoints::Table& table,
+                                                   const std::set<model::Port>& ports_in_use,
+                                                   Way way = Way::clear,
+                                                   const endpoints::Subset* subset = nullptr);
 
 // The keys of the records affected by the entries that Table::apply() returned.
 std::set<model::IdBits> affected_records(const endpoints::Table& table,

@@ -23,7 +23,7 @@ constexpr std::chrono::seconds kNextSessionWaitMax{5};
 // The entry for the same container and network. Null if it is missing, or has other names or
 // another address than `wanted`.
 const model::OverlayEndpoint* find_endpoint(const std::vector<model::OverlayEndpoint>& list,
-                                         const model::OverlayEndpoint& wanted) {
+                                            const model::OverlayEndpoint& wanted) {
   for (const model::OverlayEndpoint& endpoint : list) {
     if (endpoint.container != wanted.container || endpoint.network != wanted.network) continue;
     const bool fits =

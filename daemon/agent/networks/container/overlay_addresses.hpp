@@ -56,7 +56,8 @@ class OverlayAddresses {
   std::map<Key, model::OverlayEndpoint> wanted_;
   std::set<Key> claimed_;  // claim() waits for these, and reports their refusal itself
   std::vector<model::OverlayEndpoint> stored_;
-  std::vector<model::OverlayEndpoint> answered_;  // `stored_` after the last round; a row may be older
+  // `stored_` after the last round; a row may be older.
+  std::vector<model::OverlayEndpoint> answered_;
   uint64_t wakes_ = 0;
   uint64_t wakes_served_ = 0;  // wakes before the start of the last finished round
   Status outcome_;             // of that round

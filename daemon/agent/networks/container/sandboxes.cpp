@@ -43,7 +43,8 @@ drivers::JoinEndpoint bridge_join(const SandboxState& sandbox) {
           .confined = sandbox.client.confined};
 }
 
-model::OverlayEndpoint address_request(const SandboxState& sandbox, const StoredEndpoint& endpoint) {
+model::OverlayEndpoint address_request(const SandboxState& sandbox,
+                                       const StoredEndpoint& endpoint) {
   const model::Ipv4 held = endpoint.cidr().address;
   return {sandbox.standalone->id, endpoint.overlay().value(), sandbox.names_on(endpoint.network),
           held ? held : sandbox.attachment_to(endpoint.network).address};
@@ -249,11 +250,11 @@ asio::awaitable<Status> Sandboxes::attach_networks(SandboxState& sandbox) {
     SKEP_CO_TRY(co_await cluster_.network(endpoint.overlay().value()).ready());
     SKEP_CO_TRY_ASSIGN(endpoint, co_await create_endpoint(plane.overlay(), endpoint));
     const drivers::JoinEndpoint join{.network = endpoint.network,
-                                    .endpoint = endpoint.endpoint,
-                                    .netns = sandbox.client.netns,
-                                    .interface = sandbox.interfaces[number].name,
-                                    .default_route = false,
-                                    .router = sandbox.spec->container.router};
+                                     .endpoint = endpoint.endpoint,
+                                     .netns = sandbox.client.netns,
+                                     .interface = sandbox.interfaces[number].name,
+                                     .default_route = false,
+                                     .router = sandbox.spec->container.router};
     SKEP_CO_TRY_ASSIGN(const std::string interface, co_await plane.overlay().join(join));
     SKEP_CO_TRY(
         co_await namespaces_.set_sysctls(sandbox.id.str(), sandbox.interfaces[number].sysctls));
@@ -492,12 +493,12 @@ asio::awaitable<Status> Sandboxes::join_user_bridge(SandboxState& sandbox, size_
     endpoint.mac = model::chosen_mac(*sandbox.spec, endpoint.network);
   }
   const drivers::JoinEndpoint join{.network = endpoint.network,
-                                  .endpoint = endpoint.endpoint,
-                                  .netns = sandbox.client.netns,
-                                  .interface = sandbox.interfaces[number].name,
-                                  .default_route = false,
-                                  .router = sandbox.spec->container.router,
-                                  .peers_only = sandbox.client.confined};
+                                   .endpoint = endpoint.endpoint,
+                                   .netns = sandbox.client.netns,
+                                   .interface = sandbox.interfaces[number].name,
+                                   .default_route = false,
+                                   .router = sandbox.spec->container.router,
+                                   .peers_only = sandbox.client.confined};
   SKEP_CO_TRY_ASSIGN(endpoint, co_await user_bridges_.attach(endpoint, join));
   name_on_bridge(sandbox, endpoint);
   co_return co_await namespaces_.set_sysctls(sandbox.id.str(), sandbox.interfaces[number].sysctls);
