@@ -48,11 +48,11 @@ Result<model::VolumeLease> named_lease(const Context& context, const Request& re
 Answer create_lease(Context& context, const Request& request, Exchange&) {
   SKEP_CO_TRY(need_store(context));
   manager::LeaseVolumes write;
-  write.hold.volumes = request.query_values("volume");
-  SKEP_CO_TRY_ASSIGN(write.hold.node, queried_node(request, "node"));
-  write.hold.purpose = request.query_value("purpose");
-  write.hold.stops_users = request.query_flag("stop");
-  write.hold.writes = request.query_flag("write");
+  write.lease.volumes = request.query_values("volume");
+  SKEP_CO_TRY_ASSIGN(write.lease.node, queried_node(request, "node"));
+  write.lease.purpose = request.query_value("purpose");
+  write.lease.stops_users = request.query_flag("stop");
+  write.lease.writes = request.query_flag("write");
   SKEP_CO_TRY_ASSIGN(const std::string id, co_await context.control.write(write));
   co_return Response::json(R"({"ID":")" + id + "\"}", 201)
       .about("volume", std::string(request.query_value("volume")));
@@ -62,7 +62,7 @@ Answer create_lease(Context& context, const Request& request, Exchange&) {
 // renew it: a suspended client would keep the tasks stopped for ever.
 Answer keep_lease(Context& context, const Request& request, Exchange& exchange) {
   manager::LeaseVolumes renewal;
-  SKEP_CO_TRY_ASSIGN(renewal.hold, named_lease(context, request));
+  SKEP_CO_TRY_ASSIGN(renewal.lease, named_lease(context, request));
   const bool is_open = co_await exchange.hijack("text/plain");
   while (is_open) {
     const std::optional<std::string> heartbeat = co_await exchange.read_raw();
@@ -72,7 +72,7 @@ Answer keep_lease(Context& context, const Request& request, Exchange& exchange) 
     if (!renewed)
       base::log_warning("api", "a volume lease isn't renewed: " + renewed.error().message);
   }
-  const manager::EndVolumeLease end{renewal.hold.id, model::NodeId()};
+  const manager::EndVolumeLease end{renewal.lease.id, model::NodeId()};
   if (named_lease(context, request)) SKEP_CO_TRY(co_await context.control.write(end));
   co_return Response::sent();
 }
