@@ -114,7 +114,7 @@ class Runtime {
   }
   ~Runtime() {
     if (driver.loaded()) {
-      for (const json& one : call("list", json::object()).member("containers"))
+      for (const json& one : call("list", json::object()).field("containers"))
         CHECK(call("remove", {{"id", one.at("id")}, {"force", true}}).ok());
       owned.reset();  // the driver's destructor adds its findings to `violations`
     }
