@@ -88,7 +88,7 @@ HEAVY_ALLOWED = {
 
 # Files that may use the JSON library's parser. They read what skep or its user has written on the same machine.
 OWN_JSON = "|".join([
-    r"daemon/(agent/agent_db|agent/copies/node_copies|membership/membership_file)\.cpp",
+    r"daemon/(agent/agent_db|agent/copies/node_copies|membership/address_book)\.cpp",
     r"cli/(playground/\w+|plugin/console_line|client/registry_login)\.cpp",
     r"plugins/runtime-containerd/(\w+/main|container_create|containers|exec|record|seccomp_default)\.cpp",
     r"plugins/(volume-local/folders|volume-rexray/records)\.cpp"])
@@ -279,13 +279,18 @@ def check_core_include(path, number, angled, name):
     elif name.startswith("tl/"):
         if path != "core/base/expected.hpp":
             report(path, number, f"{name}: use core/base/expected.hpp")
-    elif angled and name not in CORE_STD:
+    elif angled and name not in CORE_STD and name != "fmt/core.h":
         report(path, number, f"<{name}> in core: only standard headers without I/O are allowed")
 
 
 SLEEP = re.compile(r"\b(sleep_for|sleep_until|usleep)\s*\(|::sleep\(")
 LOOP = re.compile(r"\b(while|for|do|until)\b")
 LOOP_LINES = 8
+# Sleeps that guess no time, with the reason.
+SLEEPS_ALLOWED = {
+    "sleep_for(options_.disk_period)": "the period of a loop that is longer than LOOP_LINES",
+    "sleep_for(kConfirmPause)": "drift counts only if a second check, after this pause, finds it too",
+}
 
 
 def check_sleeps(path):
@@ -294,7 +299,9 @@ def check_sleeps(path):
         return
     lines = code_only(path).split("\n")
     for number, line in enumerate(lines, 1):
-        if SLEEP.search(line) and not any(map(LOOP.search, lines[max(0, number - LOOP_LINES):number])):
+        if not SLEEP.search(line) or any(allowed in line for allowed in SLEEPS_ALLOWED):
+            continue
+        if not any(map(LOOP.search, lines[max(0, number - LOOP_LINES):number])):
             report(path, number, f"{line.strip()}: a sleep outside a polling loop")
 
 
@@ -331,7 +338,7 @@ def check_web(path):
 # ---- units -----------------------------------------------------------------------------------------------
 
 # clang-format puts these at the start of a line. Only what two files could define differently is looked for.
-LOCAL_TYPE = re.compile(r"(?:class|struct|enum|enum class|union) (\w+)(?! *;)|using (\w+) = (.*);")
+LOCAL_TYPE = re.compile(r"(?:class|struct|enum class|enum|union) (\w+)(?! *;)|using (\w+) = (.*);")
 LOCAL_FUNCTION = re.compile(r"(?!return|static_assert|TEST_CASE)[\w:<>,&*\[\] ]+[ &*](\w+)\(([^;{]*)\)[^;{]*\{")
 LOCAL_VALUE = re.compile(r"(?:static |inline |thread_local )*(?:constexpr|const|std::\w+|int|bool)\b[^;({=]*?[ &*](\w+)(?:\[\w*\])?(?: =|\{|;)")
 
