@@ -27,8 +27,8 @@
  * kernel feature. If something is missing, it replies "broken" and names it, so that the host
  * uses the next driver on its list.
  *
- * Repair: check is read-only. After drift the host repeats ingress_tunnel_set and endpoint_attach, and
- * sends the full state with a newer generation. These calls must correct the kernel, and must
+ * Repair: check is read-only. After drift the host repeats ingress_tunnel_set and endpoint_attach,
+ * and sends the full state with a newer generation. These calls must correct the kernel, and must
  * not disturb state that is already correct.
  *
  * skep/abi.h explains the notation of the operations.
@@ -60,7 +60,7 @@ extern "C" {
  *   affinity?        bool                  Honours affinity_s.
  *   keep_source?     bool                  Backends see the client's own address.
  *   draining?        bool                  A draining backend keeps its flows.
- *   needs_ingress_tunnel?  bool            Works only over a network whose driver has an ingress tunnel.
+ *   needs_ingress_tunnel?  bool            Works only over a network that has an ingress tunnel.
  *   max_backends?    int 1..               Maximum backends per service. Default: no limit.
  *   port_addresses?  bool                  apply honours a port's address.
  *   allow_lists?     bool                  apply honours a service's allow. */
@@ -111,8 +111,8 @@ extern "C" {
  *   allow?         [cidr]       In "ingress": the IPv4 networks of its only clients. The node that
  *                               a client contacts drops all other packets, also those of flows from
  *                               before the list changed. A process of that node counts with its
- *                               source address, and a container of it as the ingress tunnel's address.
- *                               Default: every client.
+ *                               source address, and a container of it as the ingress tunnel's
+ *                               address. Default: every client.
  *   policy?        maglev|rr|wrr = maglev
  *                               How a backend is picked.
  *   affinity_s?    int 0.. = 0  A client keeps its backend for this many seconds after its last
@@ -235,8 +235,8 @@ typedef struct skep_lb_1 {
    * [changes scope] [removes] */
   skep_call release;
 
-  /* Describes how packets reach other nodes (capability needs_ingress_tunnel). Called before the scope's
-   * first apply, and after a change.
+  /* Describes how packets reach other nodes (capability needs_ingress_tunnel). Called before
+   * the scope's first apply, and after a change.
    *
    * Request:
    *   scope   id

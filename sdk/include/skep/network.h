@@ -48,7 +48,8 @@ extern "C" {
  *                           another address moves the tunnel there. */
 
 /* How an encrypted network's packets travel: between the nodes' inner addresses. Peers' nodes and
- * the ingress tunnel have inner addresses, which are in 241.0.0.0/16; the driver may also use 241.1.0.0/16.
+ * the ingress tunnel have inner addresses, which are in 241.0.0.0/16; the driver may also use
+ * 241.1.0.0/16.
  * Object Encryption:
  *   address  ipv4  This node's inner address.
  *   port     port  UDP, of the encrypted packets; the same on every node. */
@@ -86,8 +87,8 @@ extern "C" {
  *   tunnel_ports?   [port]            The UDP ports of its tunnels. Containers must not reach them,
  *                                     even while this node has no network. Default: those of this
  *                                     node's networks.
- *   shared_port?    int 1..65534 = 0  It also takes the ingress tunnel's packets on this UDP port, the one
- *                                     before the ingress tunnel's, and may send them there
+ *   shared_port?    int 1..65534 = 0  It also takes the ingress tunnel's packets on this UDP port,
+ *                                     the one before the tunnel's own, and may send them there
  *                                     (docs/drivers/tunnel.md). The same in all entries that have
  *                                     it.
  *   public_key?     text              From that node's call of key. Without a key that the driver

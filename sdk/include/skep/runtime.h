@@ -371,7 +371,8 @@ typedef struct skep_runtime_1 {
 
   /* Frees what the ended or unstarted main process of a container holds (shim, cgroup, mounts). The
    * container and its files stay. With "keep_files", which requires this operation, it is then as
-   * after a create with "files_only". Without that, inspect and wait still give its exit. Idempotent.
+   * after a create with "files_only". Without that, inspect and wait still give its exit.
+   * Idempotent.
    *
    * Request:
    *   id  hex64

@@ -182,7 +182,8 @@ class Fields {
     object_.need_type(document().is_object() || document().is_null(), "an object");
   }
   // `value` is the JSON at `path`.
-  explicit Fields(const json& value, std::string path = "") : Fields(Value(value, std::move(path))) {}
+  explicit Fields(const json& value, std::string path = "")
+      : Fields(Value(value, std::move(path))) {}
 
   const json& document() const noexcept { return object_.value_; }
   // Any JSON; null when absent. Borrowed from this document.
