@@ -154,8 +154,7 @@ STREAMS = {"overlay": (overlay, hand_made_vxlan, 0.95), "encrypted": (encrypted,
 
 
 def bits_per_second(client, server, address):
-    with server.new_socket(port=81) as listener:
-        listener.listen()
+    with server.listen(81) as listener:
         sender, (receiver, _) = client.connect(address, 81), listener.accept()
     block, received, begun = bytes(1 << 20), 0, time.monotonic()
 

@@ -80,6 +80,11 @@ class Namespace:
             made.bind(("", port))
         return made
 
+    def listen(self, port, backlog=128):
+        listener = self.new_socket(port=port)
+        listener.listen(backlog)
+        return listener
+
     def connect(self, address, port, kind=socket.SOCK_STREAM, own_port=0):
         made = self.new_socket(kind, own_port, socket.AF_INET6 if ":" in address else socket.AF_INET)
         made.connect((address, port))
@@ -97,7 +102,7 @@ class Driver:
     def __init__(self, node, name, **config):
         folder = f"/run/{node.name}/{name}"
         os.makedirs(folder, exist_ok=True)
-        self.folder = pathlib.Path(folder)
+        self.node, self.folder = node, pathlib.Path(folder)
         with node.entered():
             self.process = subprocess.Popen([sys.executable, "-S", HERE / "small_host.py", f"{PLUGINS}/{name}.so"],
                                             stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
@@ -114,6 +119,12 @@ class Driver:
             if status != 0:
                 raise RuntimeError(f"{' or '.join(dict(calls))}: {error}")
         return [reply for _, reply, _ in outcomes]
+
+    def restarted(self, **config):
+        """Kills the driver, and returns a new one with the same folder."""
+        self.process.kill()
+        self.process.wait()
+        return Driver(self.node, self.folder.name, **config)
 
     def replace(self, operation, entries, **request):
         self(operation, base_generation=0, generation=next(numbers), upsert=entries, **request)
@@ -134,9 +145,14 @@ class Node(Namespace):
         self.ingress_tunnel = self.vxlan("ingress_tunnel", network="ingress")
 
     def restart_balancer(self, **config):
-        self.balancer.process.kill()
-        self.balancer.process.wait()
-        self.balancer = Driver(self, self.balancer.folder.name, **config)
+        self.balancer = self.balancer.restarted(**config)
+
+    def container_on_new_bridge(self, network, subnet):
+        container = Namespace()
+        self.bridge("create", network=network, name=network, subnet=subnet)
+        self.bridge("endpoint_create", network=network, endpoint=container.name)
+        self.bridge("join", network=network, endpoint=container.name, netns=container.path, interface="eth0")
+        return container
 
     def serve_ports(self, services):
         self.balancer("ingress_tunnel_set", scope="ingress", ingress_tunnel=self.ingress_tunnel)

@@ -26,8 +26,7 @@ class Forwarding(unittest.TestCase):
         self.client.run(f"ip route add default via {self.node.address}")
 
     def assert_connects(self, source, target):
-        with target.new_socket(port=80) as listener:
-            listener.listen()
+        with target.listen(80):
             source.connect(target.address, 80).close()
 
     def assert_dropped(self, source, target):
@@ -47,8 +46,7 @@ class Forwarding(unittest.TestCase):
     def test_an_administrators_dnat_rule_lets_a_neighbour_in(self):
         self.node.run(f"""nft 'table ip mine {{ chain in {{ type nat hook prerouting priority dstnat;
             tcp dport 80 dnat to {self.task.address}; }}; }}'""")
-        with self.task.new_socket(port=80) as listener:
-            listener.listen()
+        with self.task.listen(80):
             self.client.connect(self.node.address, 80).close()
 
     def test_a_container_of_another_bridge_does_not_get_in(self):

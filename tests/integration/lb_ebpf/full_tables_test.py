@@ -54,8 +54,7 @@ class FullTables(unittest.TestCase):
             self.ask(clients)
 
     def test_a_client_that_has_closed_its_half_gets_its_answer(self):
-        listener = self.enterContext(self.far.new_socket(port=80))
-        listener.listen(AT_ONCE)
+        listener = self.enterContext(self.far.listen(80, backlog=AT_ONCE))
         for clients in self.new_clients(TCP):
             for client in clients:
                 client.shutdown(socket.SHUT_WR)

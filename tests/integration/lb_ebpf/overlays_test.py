@@ -5,7 +5,7 @@ SPDX-License-Identifier: Apache-2.0
 import socket
 import unittest
 
-from cluster import VIP, Cluster, Driver, Namespace, Task, isolate, numbers
+from cluster import VIP, Cluster, Namespace, Task, isolate, numbers
 
 PING = "busybox ping -c 1 -W 5 "
 
@@ -24,19 +24,14 @@ class Overlays(unittest.TestCase):
     def entries(self):
         return self.inside("bridge fdb show; ip neighbour show nud permanent; ip -4 address")
 
-    def restart(self):
-        self.node.vxlan.process.kill()
-        self.node.vxlan.process.wait()
-        self.node.vxlan = Driver(self.node, "net-vxlan")
-
     def create(self, name="overlay", number=4097, port=4789):
         self.node.vxlan("create", network=name, name=name, subnet="10.0.1.0/24",
                         tunnel={"id": number, "port": port, "local": self.node.address})
 
     def test_an_address_passes_to_another_peer_and_goes_with_the_last(self):
-        def change(base, **members):
+        def change(base, **fields):
             return self.node.vxlan("peers_apply", network="overlay", base_generation=base, generation=next(numbers),
-                                   **members)["generation"]
+                                   **fields)["generation"]
 
         place = self.far.place("overlay")
         first = change(0, upsert=[{"endpoint": "old", **place}])
@@ -49,7 +44,7 @@ class Overlays(unittest.TestCase):
 
     def test_a_driver_without_handles_adopts_corrects_and_clears_away(self):
         self.create("unwanted", 5000)
-        self.restart()
+        self.node.vxlan = self.node.vxlan.restarted()
         self.node.vxlan("restore_done", ids=["overlay", self.near.name])
         links = self.inside("ip -o link | cut -d: -f1,2")
         self.inside("ip link set br0 down")
@@ -60,7 +55,7 @@ class Overlays(unittest.TestCase):
             self.node.vxlan.replace(operation, [], network="overlay")
         self.assertNotIn(self.far.place("overlay")["mac"], self.entries())
         self.assertNotIn(VIP + "/", self.entries())
-        self.restart()
+        self.node.vxlan = self.node.vxlan.restarted()
         self.node.vxlan("restore_done", ids=[])
         self.assertEqual(list(self.node.vxlan.folder.iterdir()), [])
         self.assertNotRegex(self.node.run("nft list tables; ip -d link"), "vxlan")

@@ -52,11 +52,11 @@ class Strangers(unittest.TestCase):
         self.publish(self.far)
         self.to_uplink = link(self.client, "eth0", mac_of(self.node, "eth0"))
 
-    def publish(self, task, target=80, closed_on=(), at=None, **members):
+    def publish(self, task, target=80, closed_on=(), at=None, **fields):
         ports = [{"protocol": protocol, "published": 8080, "target": target, **({"address": at} if at else {})}
                  for protocol in ("tcp", "udp")]
         for node in self.nodes:
-            service = {"service": "web", "ports": [], "backends": backends("bridge", [task], ()), **members,
+            service = {"service": "web", "ports": [], "backends": backends("bridge", [task], ()), **fields,
                        "closed_ports" if node in closed_on else "ports": ports}
             node.serve_ports([service])
 
@@ -69,6 +69,19 @@ class Strangers(unittest.TestCase):
 
     def receiver(self, namespace, port):
         return self.enterContext(namespace.new_socket(UDP, port))
+
+    def published_receiver(self, task, port):
+        self.publish(task, target=port)
+        return self.receiver(task, port)
+
+    def published_listener(self, port):
+        """Returns a listener of the far task, behind the published port and the virtual IP."""
+        self.publish(self.far, target=port)
+        return self.enterContext(self.far.listen(port, backlog=8))
+
+    def assert_delivers(self, sender, receiver):
+        sender.send(b"!")
+        self.assertEqual(receiver.recv(1), b"!")
 
     def table(self, scope, name):
         tables = self.node.balancer("stats", scope=scope)["tables"]
@@ -132,7 +145,6 @@ class Strangers(unittest.TestCase):
 
     def test_21_large_datagrams_pass_from_everywhere(self):
         ways = ((self.node, "127.0.0.1"), (self.near, self.node.address), (self.client, self.node.address))
-        self.addCleanup(self.bridge_netfilter, 0)
         for on, task in itertools.product((0, 1), (self.near, self.far)):
             self.bridge_netfilter(on)
             self.publish(task)
@@ -143,6 +155,8 @@ class Strangers(unittest.TestCase):
                     self.assertEqual(flow.recv(size), data)
 
     def bridge_netfilter(self, value):
+        if value:
+            self.addCleanup(self.bridge_netfilter, 0)
         for node in self.nodes:
             node.run(f"file=/proc/sys/net/bridge/bridge-nf-call-iptables; [ ! -e $file ] || echo {value} > $file")
 
@@ -181,9 +195,7 @@ class Strangers(unittest.TestCase):
         self.assertRaises(ConnectionRefusedError, self.client.connect, self.far.node.address, 8080)
 
     def test_5_no_flood_of_forged_segments_evicts_a_connection(self):
-        listener = self.enterContext(self.far.new_socket(port=83))
-        listener.listen(8)
-        self.publish(self.far, target=83)
+        listener = self.published_listener(83)
         idle = [(client.connect(*to), listener.accept()[0]) for client, to in (
             (self.client, (self.node.address, 8080)), (self.node, ("127.0.0.1", 8080)), (self.near, (VIP, 83)))]
         vip_mac = self.near.run(f"ip neighbour show {VIP} dev eth1").split()[2]
@@ -193,8 +205,7 @@ class Strangers(unittest.TestCase):
             self.to_uplink(segment((f"198.18.0.{number % 200}", 2000 + number), (self.node.address, 8080), flags))
             to_vip(segment((own, 20_000 + number), (VIP, 83), flags))
         for client, server in idle:
-            server.send(b"!")
-            self.assertEqual(client.recv(1), b"!")
+            self.assert_delivers(server, client)
         self.expect_the_flood_in_the_counters()
 
     def expect_the_flood_in_the_counters(self):
@@ -202,13 +213,6 @@ class Strangers(unittest.TestCase):
             self.assertEqual(self.table(scope, "connections")["evicted"], 0)
             self.assertGreater(self.table(scope, "connections")["used"], 0)
             self.assertGreater(self.table(scope, "half-open")["evicted"], FLOWS)
-
-    def serve_floods(self):
-        """Returns a listener behind the published port and the virtual IP's port 82."""
-        listener = self.enterContext(self.far.new_socket(port=82))
-        listener.listen(8)
-        self.publish(self.far, target=82)
-        return listener
 
     def flood(self, listener, sender, *to):
         for _ in range(FLOWS * 3 // 2):
@@ -219,15 +223,14 @@ class Strangers(unittest.TestCase):
                     end.setsockopt(socket.IPPROTO_TCP, TCP_REPAIR, 1)  # so it vanishes without a packet
 
     def test_5_no_flood_of_complete_handshakes_evicts_an_earlier_connection_or_another_clients(self):
-        listener = self.serve_floods()
+        listener = self.published_listener(82)
         idle = [(self.near.connect(VIP, 82), listener.accept()[0])]
         self.flood(listener, self.near, VIP, 82)
         self.flood(listener, self.client, self.node.address, 8080)
         idle.append((self.connect_from("198.18.2.1", TCP), listener.accept()[0]))
         self.flood(listener, self.client, self.node.address, 8080)
         for client, server in idle:
-            server.send(b"!")
-            self.assertEqual(client.recv(1), b"!")
+            self.assert_delivers(server, client)
 
     def expect_no_takeover(self, number):
         """A container and a process of its node have the same address. The backend's ACK would tell the sequence numbers."""
@@ -240,7 +243,7 @@ class Strangers(unittest.TestCase):
                 self.assertNotEqual(seen, (number, ACK))  # the socket also gets other connections' segments
 
     def test_5_nobody_takes_over_a_connection_that_a_flood_has_evicted(self):
-        listener, port = self.serve_floods(), (self.node.address, 8080)
+        listener, port = self.published_listener(82), (self.node.address, 8080)
         self.flood(listener, self.near, *port)
         self.enterContext(self.node.new_socket(port=61_001)).connect(port)
         self.enterContext(listener.accept()[0])
@@ -249,7 +252,7 @@ class Strangers(unittest.TestCase):
         self.expect_no_takeover(61_001)
 
     def test_5_a_half_closed_connection_is_not_taken_over_either(self):
-        listener, victim = self.serve_floods(), self.enterContext(self.node.new_socket(port=61_002))
+        listener, victim = self.published_listener(82), self.enterContext(self.node.new_socket(port=61_002))
         victim.connect((self.node.address, 8080))
         victim.shutdown(socket.SHUT_WR)
         self.enterContext(listener.accept()[0]).recv(1)
@@ -259,7 +262,7 @@ class Strangers(unittest.TestCase):
 
     def test_5_a_closed_flow_does_not_wait_behind_a_new_one(self):
         """It would get the new connection's replies, once a flood has evicted that."""
-        listener = self.serve_floods()
+        listener = self.published_listener(82)
 
         def connect():
             client = self.enterContext(self.client.new_socket(port=61_004))
@@ -308,12 +311,10 @@ class Strangers(unittest.TestCase):
         self.publish(self.far, target=85)
         for number in range(8 * FLOWS):
             self.to_uplink(datagram(("198.18.1.1", 2000 + number), (self.node.address, 8080), b""))
-        server.send(b"!")
-        self.assertEqual(client.recv(1), b"!")
+        self.assert_delivers(server, client)
 
     def test_6_a_container_is_no_client_from_loopback(self):
-        receiver = self.receiver(self.near, 86)
-        self.publish(self.near, target=86)
+        receiver = self.published_receiver(self.near, 86)
         for line in self.node.run("ip -o link show master skep0").splitlines():  # as with a driver without port filters
             self.node.run(f"tc qdisc del dev {line.split()[1].split('@')[0]} clsact 2>&1 || :")
         send = link(self.near, "eth0", mac_of(self.node, "skep0"))
@@ -350,8 +351,7 @@ class Strangers(unittest.TestCase):
             self.assertRaises(BlockingIOError, receiver.recv, 100)
 
     def test_12_a_neighbour_is_not_taken_for_the_node(self):
-        receiver = self.receiver(self.near, 90)
-        self.publish(self.near, target=90)
+        receiver = self.published_receiver(self.near, 90)
         local = self.node.connect(self.node.address, 8080, UDP)
         local.send(b"local")
         others = (self.node.address, "172.30.0.1", "127.0.0.1", "241.0.0.2")
@@ -361,8 +361,7 @@ class Strangers(unittest.TestCase):
         self.assertEqual(received_before(receiver, b"end"), [b"local"])
 
     def test_a_neighbour_is_not_taken_for_a_backend(self):
-        server = self.receiver(self.near, 94)
-        self.publish(self.near, target=94)
+        server = self.published_receiver(self.near, 94)
         self.node.run("cd /proc/sys/net/ipv4/conf; echo 0 | tee all/rp_filter eth0/rp_filter")
         self.addCleanup(self.node.run, "echo 1 > /proc/sys/net/ipv4/conf/all/rp_filter")
         witness = self.receiver(self.node, 4005)
@@ -378,7 +377,6 @@ class Strangers(unittest.TestCase):
 
     def test_nobody_opens_a_containers_port_by_a_flow_in_its_name(self):
         """A neighbour begins it towards the broadcast address or the node, and a container of Docker towards a neighbour."""
-        self.addCleanup(self.bridge_netfilter, 0)
         self.bridge_netfilter(1)
         victim, dockers = (self.near.place("bridge")["address"], 96), Namespace()
         receiver, witness = self.receiver(self.near, 96), self.receiver(self.client, 4014)
@@ -424,7 +422,6 @@ class Strangers(unittest.TestCase):
             node.publish([self.far], port=port)
 
     def test_a_container_keeps_only_a_high_source_port_that_the_node_does_not_need(self):
-        self.addCleanup(self.bridge_netfilter, 0)
         peers = [self.receiver(self.client, port) for port in (4006, 4007)]
         send = link(self.near, "eth0", mac_of(self.node, "skep0"))
 
@@ -451,11 +448,7 @@ class Strangers(unittest.TestCase):
                 self.assertNotEqual(seen_from(port + 2), port + 2)
 
     def test_a_containers_flow_gives_way_to_a_port_that_is_published_later(self):
-        self.addCleanup(self.bridge_netfilter, 0)
-        ids, container = {"network": "thieves"}, Namespace()
-        self.node.bridge("create", name="thieves", subnet="172.21.0.0/20", **ids)
-        self.node.bridge("endpoint_create", endpoint="thief", **ids)
-        self.node.bridge("join", endpoint="thief", netns=container.path, interface="eth0", **ids)
+        container = self.node.container_on_new_bridge("thieves", "172.21.0.0/20")
         self.receiver(self.client, 4008)
         bystander = self.near.connect(CLIENT, 4008, UDP)
         bystander.send(b"")
@@ -482,8 +475,7 @@ class Strangers(unittest.TestCase):
         link(self.near, "eth0", mac_of(self.node, "skep0"))(segment(source, (CLIENT, clients_port), flags))
 
     def test_a_containers_tcp_flow_begins_with_a_syn_and_keeps_only_a_clients_number(self):
-        listener = self.enterContext(self.client.new_socket(port=4011))
-        listener.listen()
+        listener = self.enterContext(self.client.listen(4011))
         self.send_from_near(45_091, 4011, ACK)
         for port, numbers in ((993, range(916, 953)), (8443, range(32768, 65536)), (45_092, [45_092])):
             with self.near.connect(CLIENT, 4011, own_port=port):
@@ -501,8 +493,7 @@ class Strangers(unittest.TestCase):
         """It would get what the backend sends to that port of the node."""
         second = Task(self.node)
         for task, first in ((self.near, 8300), (self.far, 8310)):
-            server = self.receiver(task, 99)
-            self.publish(task, target=99)
+            server = self.published_receiver(task, 99)
             for port, container, node in itertools.product(range(first, first + 5), (self.near, second), self.nodes):
                 with container.connect(node.address, 8080, UDP, own_port=port) as flow:
                     flow.send(b"")
@@ -558,9 +549,7 @@ class EbpfStrangers(Strangers):
         return client
 
     def test_a_long_connection_closes_its_flow_also_one_that_was_left_open(self):
-        listener = self.enterContext(self.far.new_socket(port=93))
-        listener.listen()
-        self.publish(self.far, target=93)
+        listener = self.published_listener(93)
 
         def used():
             tables = self.node.balancer("stats", scope="ingress")["tables"]
@@ -579,9 +568,7 @@ class EbpfStrangers(Strangers):
     def test_no_forged_segment_takes_a_connection_from_its_backend(self):
         """The forger knows the client's address and port, but not its sequence number."""
         tasks = (self.near, self.far)
-        listeners = [self.enterContext(task.new_socket(port=92)) for task in tasks]
-        for listener in listeners:
-            listener.listen()
+        listeners = [self.enterContext(task.listen(92)) for task in tasks]
         self.publish(self.far, target=92, backends=backends("bridge", tasks, ()))
         for forged in ((SYN, SYN), (SYN | ACK,), (RST, SYN, SYN), (SYN, ACK | FIN, SYN, SYN)):
             with self.subTest(forged):
@@ -591,28 +578,22 @@ class EbpfStrangers(Strangers):
                 for flags in forged:
                     self.to_uplink(segment(client.getsockname(), client.getpeername(), flags))
                 for sender, receiver in ((server, client), (client, server)):
-                    sender.send(b"!")
-                    self.assertEqual(receiver.recv(1), b"!")
+                    self.assert_delivers(sender, receiver)
 
     def test_a_forged_syn_does_not_silence_a_half_closed_connection(self):
-        listener, client = self.serve_floods(), self.connect_with(1 << 30)
+        listener, client = self.published_listener(82), self.connect_with(1 << 30)
         server = self.enterContext(listener.accept()[0])
         client.shutdown(socket.SHUT_WR)
         server.recv(1)
         self.to_uplink(segment(client.getsockname(), client.getpeername(), SYN))
-        server.send(b"!")
-        self.assertEqual(client.recv(1), b"!")
+        self.assert_delivers(server, client)
 
     def test_a_neighbour_turns_no_containers_flow_to_the_uplink(self):
-        ids, container = {"network": "victims"}, Namespace()
-        self.node.bridge("create", name="victims", subnet="172.22.0.0/20", **ids)
-        self.node.bridge("endpoint_create", endpoint="victim", **ids)
-        self.node.bridge("join", endpoint="victim", netns=container.path, interface="eth0", **ids)
-        listener = self.serve_floods()
+        container = self.node.container_on_new_bridge("victims", "172.22.0.0/20")
+        listener = self.published_listener(82)
         client, server = self.enterContext(container.connect("172.22.0.1", 8080)), self.enterContext(listener.accept()[0])
         self.to_uplink(segment(client.getsockname(), client.getpeername(), RST))
-        server.send(b"!")
-        self.assertEqual(client.recv(1), b"!")
+        self.assert_delivers(server, client)
 
     def test_18_no_container_gets_an_answer_that_is_too_large_for_the_uplink(self):
         containers_address = self.near.place("bridge")["address"]
