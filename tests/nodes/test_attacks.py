@@ -21,6 +21,7 @@ import struct
 import pytest
 
 from harness import PREFIX, eventually, node1, node2, node_numbers, run_in
+from lb_ebpf.packets import checksum, packet
 from traffic import LIBC, OUTSIDE, OUTSIDE_ADDRESS, address_of, converged, create, get, inside, namespace_of, socket_in
 
 pytestmark = pytest.mark.cluster(2)
@@ -57,16 +58,6 @@ class Link:
         """Tells `victim` by ARP that `address` has this link's MAC, or `mac`."""
         self.send(victim.mac, "0806", bytes.fromhex("0001080006040001") + (mac or self.mac) + socket.inet_aton(address) +
                   bytes(6) + socket.inet_aton(victim.address))
-
-
-def checksum(data):
-    return struct.pack("!H", -int.from_bytes(data, "big") % 0xffff)
-
-
-def packet(source, destination, protocol, payload, options=b"", number=0, fragment=0):
-    start = struct.pack("!2B3H2B", 0x45 + len(options) // 4, 0, 20 + len(options) + len(payload), number, fragment, 64, protocol)
-    rest = socket.inet_aton(source) + socket.inet_aton(destination) + options
-    return start + checksum(start + rest) + rest + payload
 
 
 def udp(port, text, source_port=4000):

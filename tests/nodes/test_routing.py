@@ -18,6 +18,7 @@ from pathlib import Path
 import pytest
 
 from harness import HTTPD, PREFIX, Node, container_id, containing, eventually, folder, node1, node2, node3, run_in
+from lb_ebpf.packets import checksum, datagram
 from traffic import (IMAGES, LIBC, OUTSIDE, Load, Replica, address_of, converged, get, inside, kernel_objects, lookup,
                      namespace_of, socket_in, virtual_ip)
 
@@ -51,18 +52,12 @@ def arrivals(server, send_forbidden, send_allowed):
     return got
 
 
-def checksum(data):
-    total = sum(struct.unpack(f"!{len(data) // 2}H", data))
-    return struct.pack("!H", ~(total % 0xffff or 0xffff) & 0xffff)
-
-
 def tunnelled(overlay_id, address, message):
     """A VXLAN packet with a datagram for port 7 of a task."""
     target = socket.inet_aton(address)
-    addresses = target[:3] + b"\xfe" + target
-    header = struct.pack("!BBHIBB", 0x45, 0, 28 + len(message), 0, 64, socket.IPPROTO_UDP)
-    return (struct.pack("!II", 1 << 27, overlay_id << 8) + b"\x02\x42" + target + b"\x02\x42" + addresses[:4] + b"\x08\x00"
-            + header + checksum(header + addresses) + addresses + struct.pack("!4H", 7, 7, 8 + len(message), 0) + message)
+    source = target[:3] + b"\xfe"
+    return (struct.pack("!II", 1 << 27, overlay_id << 8) + b"\x02\x42" + target + b"\x02\x42" + source + b"\x08\x00"
+            + datagram((socket.inet_ntoa(source), 7), (address, 7), message))
 
 
 def test_containers_stay_out_of_the_tunnels():

@@ -17,10 +17,11 @@ def checksum(data):
     return struct.pack("!H", -int.from_bytes(data + bytes(len(data) % 2), "big") % 0xffff)
 
 
-def packet(source, destination, protocol, payload, identity=0, fragment=0):
-    addresses = socket.inet_aton(source) + socket.inet_aton(destination)
-    start = struct.pack("!BBHHHBB", 0x45, 0, 20 + len(payload), identity, fragment, 64, protocol)
-    return start + checksum(start + addresses) + addresses + payload
+def packet(source, destination, protocol, payload, options=b"", number=0, fragment=0):
+    header_size = 20 + len(options)
+    start = struct.pack("!2B3H2B", 0x40 + header_size // 4, 0, header_size + len(payload), number, fragment, 64, protocol)
+    rest = socket.inet_aton(source) + socket.inet_aton(destination) + options
+    return start + checksum(start + rest) + rest + payload
 
 
 def datagram(source, destination, text):
@@ -29,10 +30,10 @@ def datagram(source, destination, text):
     return packet(source[0], destination[0], socket.IPPROTO_UDP, header + text)
 
 
-def fragments(whole, identity):
+def fragments(whole, number):
     """Splits a packet into fragments with 8 bytes of payload."""
     ends, payload = (socket.inet_ntoa(whole[12:16]), socket.inet_ntoa(whole[16:20])), whole[20:]
-    return [packet(*ends, whole[9], payload[at:at + 8], identity, at // 8 | MORE_FRAGMENTS * (at + 8 < len(payload)))
+    return [packet(*ends, whole[9], payload[at:at + 8], b"", number, at // 8 | MORE_FRAGMENTS * (at + 8 < len(payload)))
             for at in range(0, len(payload), 8)]
 
 
