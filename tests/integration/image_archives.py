@@ -4,29 +4,15 @@ Each image has busybox and a file /build that holds the archive's name. The imag
 SPDX-License-Identifier: Apache-2.0
 """
 import gzip
-import io
 import json
 import pathlib
 import shutil
 import sys
 import tarfile
 
-from conformance.registry import architecture, digest_of
+from conformance.registry import architecture, digest_of, tar
 
 OCI = "application/vnd.oci.image."
-
-
-def tar(*files):
-    """Each file is (name, bytes), or (name, a dict of TarInfo's fields)."""
-    raw = io.BytesIO()
-    with tarfile.open(fileobj=raw, mode="w") as out:
-        for name, content in files:
-            entry = tarfile.TarInfo(name)
-            data = content if isinstance(content, bytes) else b""
-            for field, value in {"size": len(data), "mode": 0o755, **({} if content is data else content)}.items():
-                setattr(entry, field, value)
-            out.addfile(entry, io.BytesIO(data))
-    return raw.getvalue()
 
 
 def link(target):

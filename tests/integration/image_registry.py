@@ -21,7 +21,7 @@ import threading
 import time
 from urllib.parse import unquote
 
-from conformance.registry import MANIFEST, Server, Store, architecture, digest_of
+from conformance.registry import MANIFEST, Store, architecture, digest_of
 
 INDEX = "application/vnd.oci.image.index.v1+json"
 LOGIN = "Basic " + base64.b64encode(b"user:right").decode()
@@ -122,7 +122,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
         self.answer(404)  # no OAuth: a client then asks for its token with GET
 
 
-servers = [Server((address, port), Handler) for port in (5001, 5002, 5003)]
+servers = [http.server.ThreadingHTTPServer((address, port), Handler) for port in (5001, 5002, 5003)]
 tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
 tls.load_cert_chain(folder / "ca.crt", folder / "ca.key")
 servers[2].socket = tls.wrap_socket(servers[2].socket, server_side=True)

@@ -2,13 +2,13 @@
 
 SPDX-License-Identifier: Apache-2.0
 """
-import io
 import os
 import subprocess
 import tarfile
 
 import pytest
 
+from conformance import registry
 from harness import HTTPD, PREFIX, Node, eventually, needs, node1, node2
 from traffic import converged
 from volume_files import (ARCHIVE, TAR, contents, described, ends, fill, new_volume, path_of, refused, runs_on, serve, start,
@@ -51,13 +51,7 @@ def compressed(data):
 
 def tar_of(*entries):
     """Each entry is a name, a type and a link's target."""
-    data = io.BytesIO()
-    with tarfile.open(fileobj=data, mode="w") as tar:
-        for entry in entries:
-            info = tarfile.TarInfo()
-            info.name, info.type, info.linkname = entry
-            tar.addfile(info)
-    return data.getvalue()
+    return registry.tar(*((name, {"type": kind, "linkname": target, "mode": 0o644}) for name, kind, target in entries))
 
 
 def test_a_bad_archive_leaves_the_volume_as_it_was():

@@ -4,18 +4,15 @@ SPDX-License-Identifier: Apache-2.0
 """
 import contextlib
 import fcntl
-import hashlib
-import io
 import json
 import os
 import pathlib
-import platform
 import re
 import signal
-import tarfile
 
 import pytest
 
+from conformance.registry import architecture, digest_of, tar
 from harness import BUSYBOX, HTTPD, eventually, service_spec
 
 
@@ -199,27 +196,17 @@ def test_a_service_with_thousands_of_ports_takes_neither_the_source_ports_nor_th
     eventually(lambda: node.docker(f"run --rm {BUSYBOX} wget -qO- http://{node.address}:8080/who"))
 
 
-def tar_of(files):
-    out = io.BytesIO()
-    with tarfile.open(fileobj=out, mode="w") as archive:
-        for name, data in files.items():
-            entry = tarfile.TarInfo(name)
-            entry.size = len(data)
-            archive.addfile(entry, io.BytesIO(data))
-    return out.getvalue()
-
-
 def load_images(node, folder, configs, content):
     """`configs` is by tag, `content` by path."""
-    files, manifest = {"layer.tar": tar_of(content)}, []
+    files, manifest = {"layer.tar": tar(*content.items())}, []
     for number, (tag, config) in enumerate(configs.items()):
         files[f"{number}.json"] = json.dumps({
-            "os": "linux", "architecture": {"x86_64": "amd64", "aarch64": "arm64"}[platform.machine()],
-            "rootfs": {"type": "layers", "diff_ids": ["sha256:" + hashlib.sha256(files["layer.tar"]).hexdigest()]},
+            "os": "linux", "architecture": architecture(),
+            "rootfs": {"type": "layers", "diff_ids": [digest_of(files["layer.tar"])]},
             "config": config}).encode()
         manifest.append({"Config": f"{number}.json", "RepoTags": [tag], "Layers": ["layer.tar"]})
     files["manifest.json"] = json.dumps(manifest).encode()
-    (folder / "images.tar").write_bytes(tar_of(files))
+    (folder / "images.tar").write_bytes(tar(*files.items()))
     node.docker("load -i", folder / "images.tar")
 
 

@@ -12,7 +12,6 @@ import io
 import json
 import os
 import signal
-import socketserver
 import sys
 import tarfile
 import threading
@@ -30,6 +29,19 @@ def architecture():
     return {"x86_64": "amd64", "aarch64": "arm64"}.get(os.uname().machine, os.uname().machine)
 
 
+def tar(*files):
+    """Each file is (name, bytes), or (name, a dict of TarInfo's fields)."""
+    raw = io.BytesIO()
+    with tarfile.open(fileobj=raw, mode="w") as out:
+        for name, content in files:
+            entry = tarfile.TarInfo(name)
+            data = content if isinstance(content, bytes) else b""
+            for field, value in {"size": len(data), "mode": 0o755, **({} if content is data else content)}.items():
+                setattr(entry, field, value)
+            out.addfile(entry, io.BytesIO(data))
+    return raw.getvalue()
+
+
 class Store:
     """Blobs by digest, and the manifest of each requested name."""
 
@@ -43,14 +55,8 @@ class Store:
         return {"digest": digest_of(data), "size": len(data)}
 
     def layer(self, number, files, size):
-        raw = io.BytesIO()
-        with tarfile.open(fileobj=raw, mode="w") as tar:
-            for file in range(files):
-                about = tarfile.TarInfo(f"file-{number}-{file}")
-                about.size = size
-                tar.addfile(about, io.BytesIO(os.urandom(size)))
-        packed = self.put(gzip.compress(raw.getvalue(), 1))
-        return digest_of(raw.getvalue()), packed
+        raw = tar(*((f"file-{number}-{file}", os.urandom(size)) for file in range(files)))
+        return digest_of(raw), self.put(gzip.compress(raw, 1))
 
     def manifest(self, name):
         """Returns None (no such image) if the name has another form."""
@@ -82,12 +88,6 @@ def handler_of(store, rate):
         def log_message(self, *_):
             pass
 
-        def do_HEAD(self):
-            self.answer(body=False)
-
-        def do_GET(self):
-            self.answer(body=True)
-
         def found(self):
             path = self.path.split("?")[0]
             if path == "/v2/":
@@ -99,7 +99,7 @@ def handler_of(store, rate):
                 return store.manifest(name), MANIFEST
             return store.blobs.get(path.rsplit("/", 1)[-1]), "application/octet-stream"
 
-        def answer(self, body):
+        def do_GET(self):
             data, kind = self.found()
             self.send_response(404 if data is None else 200)
             data = data or b""
@@ -107,7 +107,7 @@ def handler_of(store, rate):
             self.send_header("Content-Length", str(len(data)))
             self.send_header("Docker-Content-Digest", digest_of(data))
             self.end_headers()
-            if not body:
+            if self.command == "HEAD":
                 return
             try:
                 for at in range(0, len(data), CHUNK):
@@ -117,16 +117,14 @@ def handler_of(store, rate):
             except OSError:
                 self.close_connection = True  # the client was killed
 
+        do_HEAD = do_GET
+
     return Handler
-
-
-class Server(socketserver.ThreadingMixIn, http.server.HTTPServer):
-    daemon_threads = True
 
 
 def start(rate):
     """Serves from background threads. Returns the port."""
-    server = Server(("127.0.0.1", 0), handler_of(Store(), rate))
+    server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), handler_of(Store(), rate))
     threading.Thread(target=server.serve_forever, daemon=True).start()
     return server.server_address[1]
 
