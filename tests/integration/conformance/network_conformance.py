@@ -3,7 +3,7 @@
 The kit gives each case its own network and checks it for leaks. This program checks the network that the kit starts
 in: its links, addresses, routes and rules must not change. That network is a populated namespace, so a bug in the
 kit can't disconnect the machine.
-Usage: network_conformance.py KIT HOST DRIVER [process|in-process [MORE OF THE KIT'S OPTIONS]]
+Usage: network_conformance.py KIT HOST DRIVER process|in-process [MORE OF THE KIT'S OPTIONS]
 SPDX-License-Identifier: Apache-2.0
 """
 import json
@@ -28,25 +28,11 @@ LOOKS = {
 
 
 def state():
-    seen = {}
-    for kind, command in LOOKS.items():
-        done = subprocess.run(command.split(), text=True, stdout=subprocess.PIPE, check=True)
-        seen[kind] = sorted(done.stdout.splitlines())
-    return seen
+    return {f"{kind}: {line}" for kind, command in LOOKS.items()
+            for line in subprocess.check_output(command.split(), text=True).splitlines()}
 
 
-def run_kit(words, mode, more, folder):
-    kit, host, driver = words
-    scratch = f"{folder}/{mode}"
-    os.makedirs(scratch)
-    profile = f"{folder}/profile.json"
-    pathlib.Path(profile).write_text(json.dumps(PROFILES[pathlib.Path(driver).stem]))
-    command = [kit, driver, "--kind", "network", "--host", host, "--profile", profile,
-               "--scratch", scratch] + (["--in-process"] if mode == "in-process" else []) + more
-    return subprocess.run(command).returncode
-
-
-def main(words):
+def main(kit, host, driver, mode, *options):
     if os.geteuid() != 0:
         print("SKIP: needs root, for network namespaces")
         return SKIPPED
@@ -63,22 +49,18 @@ def main(words):
                     "ip address add 10.99.0.2/24 dev machine0", "ip route add default via 10.99.0.1",
                     "nft add table ip machine"):
         subprocess.run(command.split(), check=True)
-    folder = tempfile.mkdtemp(prefix="skep-conformance-")
-    failed = False
-    try:
-        before = state()
-        for mode in words[3:4] or ["process", "in-process"]:
-            print(f"== {mode}", flush=True)
-            failed |= run_kit(words[:3], mode, words[4:], folder) != 0
-            now = state()
-            for kind in LOOKS:
-                for line in sorted(set(now[kind]) ^ set(before[kind])):
-                    print(f"changed where the kit was started: {kind}: {line}", flush=True)
-                    failed = True
-    finally:
-        shutil.rmtree(folder, ignore_errors=True)
-    return 1 if failed else 0
+    before = state()
+    with tempfile.TemporaryDirectory(prefix="skep-conformance-", ignore_cleanup_errors=True) as folder:
+        scratch, profile = pathlib.Path(folder, mode), pathlib.Path(folder, "profile.json")
+        scratch.mkdir()
+        profile.write_text(json.dumps(PROFILES[pathlib.Path(driver).stem]))
+        status = subprocess.call([kit, driver, "--kind", "network", "--host", host, "--profile", profile, "--scratch", scratch,
+                                  *(["--in-process"] if mode == "in-process" else []), *options])
+        changes = sorted(state() ^ before)
+    for line in changes:
+        print(f"changed where the kit was started: {line}")
+    return 1 if status or changes else 0
 
 
 if __name__ == "__main__":
-    sys.exit(main(sys.argv[1:]))
+    sys.exit(main(*sys.argv[1:]))

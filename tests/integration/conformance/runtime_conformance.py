@@ -14,14 +14,17 @@ import json
 import os
 import pathlib
 import random
+import re
 import shutil
 import signal
 import subprocess
 import sys
 import tempfile
-import time
 
 import registry
+
+sys.path.append(str(pathlib.Path(__file__).resolve().parents[2] / "nodes"))
+from harness import eventually, run
 
 SKIPPED = 77
 IMAGE = "docker.io/library/tiny:1"
@@ -29,14 +32,6 @@ PULL_RATE = 12e6  # bytes a second: a pull takes about a second
 SETTLE_S = 20     # how long containerd may take to collect unreferenced data
 SPACE = "k8s.io"
 TRIALS = 8        # moments at which the driver is killed, of each operation
-
-
-def shell(command):
-    done = subprocess.run(command, shell=True, text=True, stdout=subprocess.PIPE,
-                          stderr=subprocess.STDOUT)
-    if done.returncode != 0:
-        raise RuntimeError(f"{command}: {done.stdout}")
-    return done.stdout
 
 
 class Containerd:
@@ -58,47 +53,42 @@ class Containerd:
         with open(f"{self.folder}/containerd.log", "a") as log:
             self.process = subprocess.Popen(["containerd", "--config", f"{self.folder}/config.toml"],
                                             stdout=log, stderr=log)
-        until = time.monotonic() + 30
-        while subprocess.run(["ctr", "-a", self.socket, "version"], stdout=subprocess.DEVNULL,
-                             stderr=subprocess.DEVNULL).returncode != 0:
-            if time.monotonic() > until:
-                raise RuntimeError("containerd does not answer")
-            time.sleep(0.05)
+        eventually(lambda: self.ctr("version"), within_s=30)
         script = pathlib.Path(__file__).parent.parent / "runtime_plugin" / "make_image.sh"
         os.makedirs(f"{self.folder}/image")
-        shell(f"{script} {self.folder}/image {IMAGE}")
+        run(script, f"{self.folder}/image", IMAGE)
         self.ctr(f"images import {self.folder}/image/image.tar")
         # Nothing refers to the archive's index. Collect it now, or it vanishes during the test.
         self.ctr("leases create --id collect")
         self.ctr("leases delete --sync collect")
 
-    def ctr(self, words):
-        return shell(f"ctr -a {self.socket} -n {SPACE} {words}")
+    def ctr(self, command):
+        return run("ctr", "-a", self.socket, "-n", SPACE, *command.split())
 
     def processes(self, name):
         """The command lines of processes with that name that mention this folder."""
         found = []
         for entry in pathlib.Path("/proc").glob("[0-9]*"):
             try:
-                words = (entry / "cmdline").read_bytes().split(b"\0")
+                arguments = (entry / "cmdline").read_bytes().split(b"\0")
             except OSError:
                 continue  # it exited
-            if name in os.path.basename(words[0]).decode() and self.folder.encode() in b" ".join(words):
-                found.append(f"{entry.name} " + b" ".join(words).decode())
+            if name in os.path.basename(arguments[0]).decode() and self.folder.encode() in b" ".join(arguments):
+                found.append(f"{entry.name} " + b" ".join(arguments).decode())
         return found
 
     def state(self, known_ids):
         """Everything a container, an exec or a pull may leave behind, by kind."""
-        lines = lambda words: self.ctr(words).splitlines()[1:]
-        first = lambda rows: sorted(row.split()[0] for row in rows if row.strip())
+        def names(command):
+            return [row.split()[0] for row in self.ctr(command).splitlines()[1:] if row.strip()]
         return {
-            "containers": first(lines("containers ls")),
-            "tasks": first(lines("tasks ls")),
-            "snapshots": first(lines("snapshots ls")),
-            "leases": first(lines("leases ls")),
-            "unfinished downloads": first(lines("content active")),
-            "blobs": first(lines("content ls")),
-            "images": first(lines("images ls")),
+            "containers": names("containers ls"),
+            "tasks": names("tasks ls"),
+            "snapshots": names("snapshots ls"),
+            "leases": names("leases ls"),
+            "unfinished downloads": names("content active"),
+            "blobs": names("content ls"),
+            "images": names("images ls"),
             "shims": self.processes("containerd-shim"),
             "loggers": self.processes("skep-log"),
             "helpers": self.processes("skep-plugin-host"),
@@ -140,12 +130,7 @@ def listed(folder):
 
 def ids_in(folder):
     """The ids of all containers that shims were started for, from containerd's own log."""
-    found = set()
-    for line in open(f"{folder}/containerd.log"):
-        for word in line.replace("=", " ").replace("/", " ").split():
-            if len(word) == 64 and all(letter in "0123456789abcdef" for letter in word):
-                found.add(word)
-    return found
+    return set(re.findall(r"\b[0-9a-f]{64}\b", pathlib.Path(folder, "containerd.log").read_text()))
 
 
 def run_test(containerd, command, port, seed):
@@ -166,16 +151,7 @@ def differences(containerd, before):
     return found
 
 
-def settled(containerd, before):
-    until = time.monotonic() + SETTLE_S
-    while True:
-        found = differences(containerd, before)
-        if not found or time.monotonic() > until:
-            return found
-        time.sleep(0.2)
-
-
-def main(words):
+def main(command):
     if os.geteuid() != 0:
         print("SKIP: needs root, for containers")
         return SKIPPED
@@ -185,20 +161,19 @@ def main(words):
     if "SKEP_OWN_NETWORK" not in os.environ:
         os.environ["SKEP_OWN_NETWORK"] = "1"
         os.execvp("unshare", ["unshare", "-n", sys.executable, *sys.argv])
-    shell("ip link set lo up")
+    run("ip", "link", "set", "lo", "up")
     seed = int(os.environ.get("SKEP_SEED", random.randrange(1 << 32)))
     print(f"seed {seed}", flush=True)
     folder = tempfile.mkdtemp(prefix="skep-conformance-")
     containerd = Containerd(folder)
-    failed = False
+    failed = True
     try:
         containerd.start()
         port = registry.start(PULL_RATE)
         before = containerd.state(set())
-        failed = run_test(containerd, words, port, seed) != 0
-        for line in settled(containerd, before):
-            print(line, flush=True)
-            failed = True
+        status = run_test(containerd, command, port, seed)
+        eventually(lambda: differences(containerd, before), [], within_s=SETTLE_S)
+        failed = status != 0
     finally:
         containerd.end()
         if failed and os.environ.get("SKEP_KEEP"):
