@@ -45,7 +45,7 @@ def routed(cluster):
     a, b = cluster.nodes
     container = cluster.tasks[1].place("bridge")["address"]
     for node, peer, own, other, beyond in ((a, b, 1, 2, container), (b, a, 2, 1, CLIENT)):
-        # These two forbid this path.
+        # The chains `forward` and `forgers` would drop this path's packets.
         node.run("set -- $(nft list tables | grep skep_bridge); nft delete chain $2 $3 forward; nft flush chain $2 $3 forgers")
         # Like the ingress tunnel, this tunnel has no UDP checksum and is not tracked.
         node.run(f"""ip link add routed up mtu 1450 type vxlan id 1 dstport 4800 remote {peer.address} noudpcsum

@@ -82,7 +82,7 @@ mkdir "${place}1/share" "${place}2/backups"
 dockerd 1 volume create -o type=none -o o=bind -o "device=${place}1/share" share >/dev/null
 small sharer 'echo start >>/data/starts; sleep 1d' --mount src=share,dst=/data --constraint "node.id==$(dockerd 1 info -f '{{.Swarm.NodeID}}')"
 small once 'echo run >>/data/runs' --restart-condition none --mount "type=bind,src=${place}1/share,dst=/data"
-# It fails in skep until `sharer` runs there. That must not roll it back to its stopped spec.
+# `needy` fails in skep until `sharer` runs there, and must not be rolled back to its stopped spec.
 small needy 'test $(grep -c upperdir=.*/snapshots/ /proc/mounts) = 0 -o $(wc -l </data/starts) = 2 && sleep 1d' --update-failure-action rollback -p mode=host,target=80 \
   --constraint node.hostname==node1 --mount "type=bind,src=${place}1/share,dst=/data,ro"
 dockerd 1 network create -d overlay --opt encrypted --attachable vault >/dev/null

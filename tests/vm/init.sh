@@ -20,7 +20,7 @@ ${kernel// /\\040}/lib/modules /lib/modules none bind,X-mount.mkdir
 run /run tmpfs mode=755
 scratch /var/tmp tmpfs size=80%
 TABLE
-# That would hide the source tree or the caller's directory if they are below it.
+# The mount on /var/tmp would hide the source tree or the caller's directory if they are below it.
 mount --bind -o X-mount.mkdir / /.uncovered
 for path in "${needed[@]}"; do
   [[ $path != /var/tmp/?* ]] || echo "/.uncovered${path// /\\040} ${path// /\\040} none bind,X-mount.mkdir"

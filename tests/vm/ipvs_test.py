@@ -22,7 +22,7 @@ from packets import SYN, segment
 
 cluster.TIMEOUT_S = 30  # the guest is emulated
 HALF_OPEN_MAX = 8192
-STRANGER = "198.51.100.1"  # answers nothing
+STRANGER = "198.51.100.1"  # an address that never answers
 
 
 def send_syns(namespace, source, destination, source_ports, sequence=1):
@@ -47,12 +47,12 @@ class Ipvs:
         return found
 
     def fill_half_open(self, run):
-        """An emulated processor can't send SYNs faster than their places expire."""
+        """An emulated processor can't send SYNs faster than their half-open entries expire."""
         elements = ",".join(f"{STRANGER} . {port} . 1 timeout 1h" for port in range(HALF_OPEN_MAX))
         pathlib.Path("/run/elements").write_text(f"add element ip skep_ipvs half_open {{ {elements} }}\n")
         self.addCleanup(run, "nft flush set ip skep_ipvs half_open")
         run("nft flush set ip skep_ipvs half_open")
-        # The kernel frees the places of completed handshakes a moment later.
+        # The kernel frees the entries of completed handshakes a moment later.
         eventually(lambda: run("nft -f /run/elements 2>/dev/null || echo full") == "")
         self.assertEqual(self.table("half-open")["used"], HALF_OPEN_MAX)
 
@@ -136,10 +136,10 @@ class PublishedPorts(Ipvs, published_ports_test.PublishedPorts):
         self.assertLessEqual(max(seconds_left()), 5)
 
     def test_no_sequence_of_syns_establishes_a_flow_in_ipvs(self):
-        """The backend answers the second one with a bare ACK."""
+        """The backend answers the second SYN with a bare ACK."""
         self.send_syns([1002])
         self.send_syns([1002], sequence=1 << 30)
-        who(self.connect(TCP))  # takes the same way, behind them
+        who(self.connect(TCP))  # this connection follows the SYNs on the same path
         self.assertEqual(self.states_in_ipvs(1002), ["SYN_RECV"])
 
     def test_without_a_free_place_syns_cost_nothing_and_clients_still_connect(self):
@@ -230,10 +230,10 @@ class PublishedPorts(Ipvs, published_ports_test.PublishedPorts):
 class Strangers(strangers_test.Strangers):
     balancers = ("lb-ipvs",)
     test_18_the_answer_leaves_by_the_interface_of_the_request = None  # the node's routes decide (decision 0061)
-    test_5_a_closed_flow_does_not_wait_behind_a_new_one = None  # it has no table of closed flows
+    test_5_a_closed_flow_does_not_wait_behind_a_new_one = None  # lb-ipvs has no table of closed flows
 
     def expect_the_flood_in_the_counters(self):
-        """This flood fits. The other two suites test what happens when one doesn't."""
+        """This flood fits into the tables. The other two suites test full tables."""
         for scope in ("ingress", "overlay"):
             self.assertGreater(self.table(scope, "half-open")["used"], 0)
             self.assertGreater(self.table(scope, "IPVS flows")["used"], 0)

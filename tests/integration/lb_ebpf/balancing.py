@@ -1,4 +1,4 @@
-"""What must hold for published ports and virtual IPs alike, and the servers that both suites talk to.
+"""The tests and echo servers that the suites of published ports and virtual IPs share.
 
 Checksum offload is switched off, because a veth would otherwise accept packets with wrong checksums.
 SPDX-License-Identifier: Apache-2.0

@@ -79,9 +79,9 @@ class Overlays(unittest.TestCase):
         self.assertEqual(self.inside("ip link").count("skv"), 1)
 
     def test_only_nodes_send_into_a_tunnel(self):
-        protocol = 0x88b5  # for experiments
+        protocol = 0x88b5  # the EtherType for experiments
         with self.near.entered():
-            listener = socket.socket(socket.AF_PACKET, socket.SOCK_DGRAM, socket.htons(3))  # all, before any filter
+            listener = socket.socket(socket.AF_PACKET, socket.SOCK_DGRAM, socket.htons(3))  # ETH_P_ALL, unfiltered
         listener.settimeout(5)
         head = bytes.fromhex(f"08000000 {4097:06x}00 ffffffffffff 020000000001 {protocol:x}")
         for sender in (self.cluster.client, self.near, self.far, self.far.node):

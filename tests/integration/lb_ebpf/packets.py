@@ -1,4 +1,4 @@
-"""Forged IPv4 packets, and ways to send them that pass by the sender's own stack.
+"""Forged IPv4 packets, and ways to send them that bypass the sender's own stack.
 
 SPDX-License-Identifier: Apache-2.0
 """
@@ -10,7 +10,7 @@ import time
 
 FIN, SYN, RST, ACK = 1, 2, 4, 16
 MORE_FRAGMENTS = 0x2000
-REPLY = 0xffffff  # as a tunnel id
+REPLY = 0xffffff  # the tunnel id that marks a reply
 
 
 def checksum(data):

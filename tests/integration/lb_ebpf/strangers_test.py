@@ -21,7 +21,7 @@ KINDS = (TCP, UDP)
 IP_MTU_DISCOVER = 10
 TCP_REPAIR, TCP_REPAIR_QUEUE, TCP_QUEUE_SEQ, TCP_SEND_QUEUE = 19, 20, 21, 2
 RESERVED_MARK, NOBODY = 0x736b6570, 65534
-FLOWS = 1024  # the least that the driver accepts
+FLOWS = 1024  # the smallest table size that the driver accepts
 AS_A_ROUTER = "echo 2 > /proc/sys/net/ipv4/conf/all/arp_announce"  # its ARP requests don't name the client
 
 
@@ -220,7 +220,7 @@ class Strangers(unittest.TestCase):
                 client.send(b"!")  # the table prefers to keep an entry that was used
                 server.recv(1)
                 for end in (client, server):
-                    end.setsockopt(socket.IPPROTO_TCP, TCP_REPAIR, 1)  # so it vanishes without a packet
+                    end.setsockopt(socket.IPPROTO_TCP, TCP_REPAIR, 1)  # the socket then closes without a packet
 
     def test_5_no_flood_of_complete_handshakes_evicts_an_earlier_connection_or_another_clients(self):
         listener = self.published_listener(82)
@@ -261,7 +261,7 @@ class Strangers(unittest.TestCase):
         self.expect_no_takeover(61_002)
 
     def test_5_a_closed_flow_does_not_wait_behind_a_new_one(self):
-        """It would get the new connection's replies, once a flood has evicted that."""
+        """The closed flow would get the new connection's replies after a flood evicts the new flow."""
         listener = self.published_listener(82)
 
         def connect():
@@ -299,7 +299,7 @@ class Strangers(unittest.TestCase):
         self.near.connect(VIP, 80).close()
         vip_mac = bytes.fromhex(self.near.run(f"ip neighbour show {VIP} dev eth1").split()[2].replace(":", ""))
         before = self.table("overlay", "half-open")["used"]
-        for kind in (b"\x08\x00", b"\x08\x06"):  # the second is IPv4 only by the socket's word
+        for kind in (b"\x08\x00", b"\x08\x06"):  # the second frame says ARP, but is sent as IPv4
             with self.near.new_socket(socket.SOCK_RAW, family=socket.AF_PACKET) as raw, contextlib.suppress(OSError):
                 raw.sendto(vip_mac + mac_of(self.near, "eth1") + kind + segment(("10.0.1.98", 81), (VIP, 80), SYN), ("eth1", 0x0800))
         self.assertLessEqual(self.table("overlay", "half-open")["used"], before)
@@ -376,7 +376,7 @@ class Strangers(unittest.TestCase):
             self.assertEqual(received_before(client, b"end"), [])
 
     def test_nobody_opens_a_containers_port_by_a_flow_in_its_name(self):
-        """A neighbour begins it towards the broadcast address or the node, and a container of Docker towards a neighbour."""
+        """A neighbour forges flows to broadcast and the node; a Docker container, to a neighbour."""
         self.bridge_netfilter(1)
         victim, dockers = (self.near.place("bridge")["address"], 96), Namespace()
         receiver, witness = self.receiver(self.near, 96), self.receiver(self.client, 4014)
@@ -414,7 +414,7 @@ class Strangers(unittest.TestCase):
         self.assertEqual(received_before(receiver, b"end"), [])
 
     def reserve_and_publish(self, port, address=""):
-        """As skepd does."""
+        """Reserves the port with a marked socket, as skepd does, and publishes it."""
         reserving = self.enterContext(self.node.new_socket(UDP))
         reserving.setsockopt(socket.SOL_SOCKET, socket.SO_MARK, RESERVED_MARK)
         reserving.bind((address, port))
@@ -428,7 +428,7 @@ class Strangers(unittest.TestCase):
         def seen_from(port):
             with self.near.new_socket(UDP, port) as own:
                 seen = set()
-                for peer in peers:  # without a checksum, which must stay so
+                for peer in peers:  # the datagram has no checksum, and NAT must not add one
                     send(datagram((self.near.place("bridge")["address"], port), (CLIENT, peer.getsockname()[1]), b""))
                     seen.add(source := peer.recvfrom(1)[1])
                     peer.sendto(b"reply", source)
@@ -490,7 +490,7 @@ class Strangers(unittest.TestCase):
                 self.assertGreaterEqual(peer.recvfrom(1)[1][1], 32768)
 
     def test_a_container_has_no_low_number_as_a_published_ports_client_either(self):
-        """It would get what the backend sends to that port of the node."""
+        """The container would get what the backend sends to that port of the node."""
         second = Task(self.node)
         for task, first in ((self.near, 8300), (self.far, 8310)):
             server = self.published_receiver(task, 99)
@@ -503,7 +503,7 @@ class Strangers(unittest.TestCase):
                     self.assertEqual(flow.recv(1), b"!")
 
     def test_a_container_takes_no_connection_by_a_simultaneous_open(self):
-        """The second port gets a server of the node. The thief keeps that number, and repeats its SYN."""
+        """The node later listens on the second port, from which the thief repeats its SYN."""
         self.client.run("nft 'table ip mute { chain input { type filter hook input priority 0; "
                         "tcp flags == syn drop; }; }'")
         self.addCleanup(self.client.run, "nft delete table ip mute")
@@ -525,7 +525,7 @@ class Strangers(unittest.TestCase):
 
 
 class EbpfStrangers(Strangers):
-    """lb-ipvs leaves these to the node's routes and to conntrack (docs/limits.md)."""
+    """lb-ipvs leaves these cases to the node's routes and to conntrack (docs/limits.md)."""
 
     def test_a_containers_syn_that_overtakes_the_backends_answer_takes_no_client(self):
         for node in self.nodes:
@@ -557,7 +557,7 @@ class EbpfStrangers(Strangers):
 
         before = used()
         for end in (self.connect_with(1 << 29, port=5093), listener.accept()[0]):
-            end.setsockopt(socket.IPPROTO_TCP, TCP_REPAIR, 1)  # so it vanishes without a packet
+            end.setsockopt(socket.IPPROTO_TCP, TCP_REPAIR, 1)  # the socket then closes without a packet
             end.close()
         with self.connect_with(1 << 30, port=5093) as client, listener.accept()[0] as server:
             for _ in range(200):
