@@ -2,7 +2,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "core/base/time_text.hpp"
 
-#include <charconv>
 #include <chrono>
 
 #include "core/base/text.hpp"

@@ -30,7 +30,6 @@ namespace {
 
 using model::NetworkAddress;
 using model::Task;
-using model::TaskState;
 
 bool needs_addresses(const store::View& view, const Task& task) {
   if (task.node || task.ended() || !task.wanted()) return false;

@@ -9,7 +9,6 @@
 #include <map>
 #include <set>
 #include <utility>
-#include <vector>
 
 #include "core/planner/module.hpp"
 #include "core/requests/stack_requests.hpp"

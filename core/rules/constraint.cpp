@@ -7,7 +7,6 @@
 #include "core/rules/constraint.hpp"
 
 #include <algorithm>
-#include <array>
 #include <optional>
 
 #include "core/base/text.hpp"

@@ -6,7 +6,6 @@
 #include <algorithm>
 #include <compare>
 #include <functional>
-#include <map>
 #include <optional>
 #include <utility>
 

@@ -6,7 +6,6 @@
 #include <set>
 
 #include "core/base/text.hpp"
-#include "core/rules/validate.hpp"
 #include "core/store/tags.hpp"
 #include "core/store/volumes.hpp"
 

@@ -8,7 +8,6 @@
 #include <sys/prctl.h>
 #include <sys/socket.h>
 
-#include <fmt/core.h>
 #include <cerrno>
 #include <cstdio>
 #include <cstdlib>

@@ -13,7 +13,6 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include <fmt/core.h>
 #include <memory>
 
 #include "daemon/dns/control.hpp"

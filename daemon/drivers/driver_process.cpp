@@ -4,7 +4,6 @@
 
 #include <fmt/format.h>
 
-#include <fmt/core.h>
 #include <algorithm>
 #include <boost/asio/post.hpp>
 #include <utility>

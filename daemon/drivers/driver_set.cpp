@@ -6,7 +6,6 @@
 #include "daemon/drivers/driver_set.hpp"
 
 #include <algorithm>
-#include <array>
 #include <boost/asio/this_coro.hpp>
 #include <chrono>
 #include <nlohmann/json.hpp>

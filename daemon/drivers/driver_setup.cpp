@@ -4,7 +4,6 @@
 
 #include <fmt/format.h>
 
-#include <fmt/core.h>
 #include <chrono>
 #include <filesystem>
 #include <nlohmann/json.hpp>

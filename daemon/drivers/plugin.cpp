@@ -4,7 +4,6 @@
 
 #include <fmt/format.h>
 
-#include <fmt/core.h>
 #include <algorithm>
 #include <array>
 #include <boost/asio/this_coro.hpp>
@@ -12,7 +11,6 @@
 #include <utility>
 #include <vector>
 
-#include "daemon/base/clock.hpp"
 #include "daemon/drivers/driver_process.hpp"
 #include "daemon/drivers/driver_setup.hpp"
 #include "daemon/drivers/in_process.hpp"

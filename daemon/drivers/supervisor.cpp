@@ -7,7 +7,6 @@
 
 #include <fmt/format.h>
 
-#include <fmt/core.h>
 #include <algorithm>
 #include <boost/asio/as_tuple.hpp>
 #include <boost/asio/use_awaitable.hpp>

@@ -3,7 +3,6 @@
 #include "daemon/manager/manager.hpp"
 
 #include <algorithm>
-#include <set>
 
 #include "core/identity/expiry.hpp"
 #include "core/identity/rotation.hpp"

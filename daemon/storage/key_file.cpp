@@ -8,8 +8,6 @@
 #include <openssl/crypto.h>
 #include <zlib.h>
 
-#include <array>
-
 #include "core/base/base64.hpp"
 
 namespace skep::storage {

@@ -8,7 +8,6 @@
 #include <fcntl.h>
 #include <cerrno>
 #include <cstring>
-#include <limits>
 #include "sdk/os/descriptor.hpp"
 
 namespace skep::storage {

@@ -5,8 +5,6 @@
 
 #include <linux/if_link.h>
 
-#include <filesystem>
-
 #include "sdk/net/sysctl.hpp"
 
 namespace skep::net_vxlan {

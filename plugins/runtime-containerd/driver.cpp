@@ -7,7 +7,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include <atomic>
 #include <memory>
-#include <optional>
 
 #include "runtime-containerd/config.hpp"
 #include "runtime-containerd/containers.hpp"

@@ -3,8 +3,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "runtime-containerd/image_store.hpp"
 
-#include <algorithm>
-
 #include "github.com/containerd/containerd/api/services/content/v1/content.pb.h"
 #include "github.com/containerd/containerd/api/services/images/v1/images.pb.h"
 #include "runtime-containerd/image_documents.hpp"

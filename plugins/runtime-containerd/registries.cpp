@@ -2,8 +2,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "runtime-containerd/registries.hpp"
 
-#include <algorithm>
-
 #include "cri.pb.h"
 #include "runtime-containerd/record.hpp"
 #include "runtime-containerd/registry_client.hpp"

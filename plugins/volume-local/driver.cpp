@@ -13,7 +13,6 @@
 #include <sys/statvfs.h>
 
 #include <filesystem>
-#include <memory>
 #include <optional>
 
 #include "folders.hpp"

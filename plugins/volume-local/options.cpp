@@ -5,7 +5,6 @@
 #include <sys/mount.h>
 
 #include <array>
-#include <limits>
 #include <sstream>
 #include <string_view>
 

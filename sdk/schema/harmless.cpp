@@ -3,7 +3,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "sdk/schema/harmless.hpp"
 
-#include <array>
 #include <map>
 #include <nlohmann/json.hpp>
 #include <string>

@@ -18,7 +18,6 @@
 
 #include "core/planner/module.hpp"
 #include "core/rules/local_volumes.hpp"
-#include "core/rules/mounts.hpp"
 #include "core/store/volumes.hpp"
 
 namespace skep::planner {

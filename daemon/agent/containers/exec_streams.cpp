@@ -14,7 +14,6 @@
 #include <boost/asio/write.hpp>
 #include <cerrno>
 #include <cstring>
-#include <filesystem>
 #include <system_error>
 #include <utility>
 

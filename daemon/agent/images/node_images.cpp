@@ -9,7 +9,6 @@
 
 #include "core/base/time_text.hpp"
 #include "core/rules/image_reference.hpp"
-#include "daemon/base/async/signal.hpp"
 #include "daemon/base/async/sleep.hpp"
 #include "daemon/base/log.hpp"
 

@@ -1,7 +1,6 @@
 // Parses and prints Node and NodeSpec. A certificate's issuer is in base64. A node without labels
 // shows {}, because client libraries compare whole specs.
 // SPDX-License-Identifier: Apache-2.0
-#include <algorithm>
 
 #include "daemon/api/docker_json/tables.hpp"
 

@@ -8,7 +8,6 @@
 // plugins, which skep's drivers replace. Network attachment tasks aren't needed in skep. Besides,
 // SCTP ports and mounts of images are rare, and not planned.
 // SPDX-License-Identifier: Apache-2.0
-#include <algorithm>
 #include <array>
 
 #include "daemon/api/docker_json/tables.hpp"

@@ -1,6 +1,5 @@
 // The event stream: retained events first, then live ones.
 // SPDX-License-Identifier: Apache-2.0
-#include <charconv>
 #include <nlohmann/json.hpp>
 
 #include "core/base/time_text.hpp"

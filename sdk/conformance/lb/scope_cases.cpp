@@ -1,8 +1,6 @@
 // Conformance cases for a balancer's scopes: they are independent, and can be checked, released,
 // and adopted after a restart.
 // SPDX-License-Identifier: Apache-2.0
-#include <fmt/format.h>
-
 #include "sdk/conformance/lb/lb_kind.hpp"
 
 namespace skep::conformance {

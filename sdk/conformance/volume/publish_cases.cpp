@@ -4,8 +4,6 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <filesystem>
-#include <fstream>
 
 #include "sdk/conformance/child.hpp"
 #include "sdk/conformance/volume/volume_kind.hpp"

@@ -2,8 +2,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include <fmt/format.h>
 
-#include <algorithm>
-
 #include "sdk/conformance/child.hpp"
 #include "sdk/conformance/volume/volume_kind.hpp"
 
