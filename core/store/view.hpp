@@ -195,9 +195,6 @@ class View : public OfEachObjectType<AllTables, RowsOf> {
   }
 
   void walk_nodes(model::NodeId from, const Walk<model::Node>& visit) const { walk(from, visit); }
-  void walk_services(model::ServiceId from, const Walk<model::Service>& visit) const {
-    walk(from, visit);
-  }
   void walk_tasks(model::TaskId from, const Walk<model::Task>& visit) const { walk(from, visit); }
   void walk_networks(model::NetworkId from, const Walk<model::Network>& visit) const {
     walk(from, visit);
