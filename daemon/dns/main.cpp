@@ -1,6 +1,6 @@
 // skep-dns: answers the DNS queries of a node's tasks, even while skepd is down.
 //
-// skepd starts it (process_link.hpp) and sends it names and tasks (control.hpp). It has one thread,
+// skepd starts it (resolver.cpp) and sends it names and tasks (control.hpp). It has one thread,
 // no rights (root_process.hpp) and no state on disk. It never has to be stopped. It exits after a
 // few seconds without a connected skepd, if it has no tasks left or the control socket's path no
 // longer refers to it.

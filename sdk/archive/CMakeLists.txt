@@ -5,7 +5,7 @@ find_library(SKEP_ZSTD zstd REQUIRED)
 find_library(SKEP_XXHASH xxhash REQUIRED)
 set(SKEP_HEADERS json)
 
-add_executable(skep-archive container.cpp main.cpp read_tree.cpp sandbox.cpp staging.cpp streams.cpp tar.cpp volume.cpp
+add_executable(skep-archive container.cpp main.cpp read_tree.cpp sandbox.cpp staging.cpp tar.cpp volume.cpp
   write_tree.cpp)
 target_link_libraries(skep-archive PRIVATE skep_model LibArchive::LibArchive ${SKEP_ZSTD} ${SKEP_XXHASH})
 target_link_options(skep-archive PRIVATE -Wl,--as-needed)

@@ -9,11 +9,176 @@
 
 #include <algorithm>
 #include <array>
+#include <string>
+#include <utility>
+#include <vector>
 
-#include "sdk/conformance/walk.hpp"
+#include "sdk/conformance/case.hpp"
 
 namespace skep::conformance {
 namespace {
+
+// --- the walk
+//
+// Steps an object through its lifecycle and tracks it as a host would.
+//
+// The host persists its intent before the first step. After a crash it therefore restores the
+// object whether or not that step succeeded. A Walk keeps the same record.
+
+class Walk {
+ public:
+  // Creates object `number` of the run's kind. Requires a loaded driver.
+  static Result<Walk> begin(Run& run, Driver& driver, int number);
+
+  // The lifecycle's steps: up, read, down.
+  const std::vector<Step>& steps() const { return steps_; }
+  // Indices of the mutating steps, in order.
+  std::vector<size_t> changes() const;
+  size_t first_down() const;
+  Object& object() { return object_; }
+
+  json request(size_t step) const { return steps_[step].request(object_); }
+  // Runs the step and records it if it succeeds.
+  Outcome take(size_t step);
+  uint64_t begin_step(size_t step);
+  void remember(size_t step, const Outcome& outcome);
+  // Runs the mutating steps in [`from`, `to`) that aren't done yet.
+  Status take_changes(size_t from, size_t to);
+  // Runs the up steps, and checks the object.
+  Status bring_up();
+  // Runs all remaining steps.
+  Status finish(size_t from);
+
+  // Makes the host forget the object, as if its store predated the first step.
+  void forget() {
+    known_ = false;
+    done_.clear();
+    object_.handle = nullptr;
+  }
+
+  // The requests with which the host restores the object after a restart.
+  std::vector<json> restore_requests() const;
+
+  // Restarts the driver on the same directories: load, configure, restore (if the host knows this
+  // object), restore_done, ready.
+  Status restart();
+  // Checks that the object exists once and is intact, if the steps so far have made it.
+  Status check_there();
+  // Checks that the object is in no list, and that nothing of it is left on the node.
+  Status check_gone();
+
+ private:
+  Walk(Run& run, Driver& driver, Object object)
+      : run_(run), driver_(driver), steps_(run.kind().life(driver)), object_(std::move(object)) {}
+
+  Run& run_;
+  Driver& driver_;
+  std::vector<Step> steps_;
+  Object object_;
+  std::vector<std::string> done_;
+  bool known_ = false;
+};
+
+Result<Walk> Walk::begin(Run& run, Driver& driver, int number) {
+  SKEP_TRY_ASSIGN(Object object, run.kind().object(run, number));
+  return Walk(run, driver, std::move(object));
+}
+
+std::vector<size_t> Walk::changes() const {
+  std::vector<size_t> indices;
+  for (size_t i = 0; i < steps_.size(); ++i) {
+    if (steps_[i].place != Step::Place::read) indices.push_back(i);
+  }
+  return indices;
+}
+
+Outcome Walk::take(size_t step) {
+  Outcome outcome = driver_.wait(begin_step(step));
+  remember(step, outcome);
+  return outcome;
+}
+
+uint64_t Walk::begin_step(size_t step) {
+  if (steps_[step].place == Step::Place::up) known_ = true;
+  return driver_.begin(*steps_[step].operation, request(step));
+}
+
+void Walk::remember(size_t step, const Outcome& outcome) {
+  if (!outcome.ok()) return;
+  const std::string name(steps_[step].operation->name);
+  if (step == 0) object_.handle = outcome.field("handle");
+  object_.replies[name] = outcome.reply;
+  if (steps_[step].place == Step::Place::up) {
+    if (std::ranges::find(done_, name) == done_.end()) done_.push_back(name);
+  } else if (steps_[step].place == Step::Place::down) {
+    const std::string& undone = steps_[step].undoes;
+    if (!undone.empty()) {
+      std::erase(done_, undone);
+    } else if (!done_.empty()) {
+      done_.pop_back();
+    }
+    if (step + 1 == steps_.size()) {
+      done_.clear();
+      known_ = false;
+    }
+  }
+}
+
+Status Walk::take_changes(size_t from, size_t to) {
+  for (size_t i = from; i < to; ++i) {
+    if (steps_[i].place == Step::Place::read) continue;
+    SKEP_TRY(run_.ok(take(i)));
+  }
+  return {};
+}
+
+Status Walk::finish(size_t from) {
+  SKEP_TRY(take_changes(from, steps_.size()));
+  return check_gone();
+}
+
+size_t Walk::first_down() const {
+  const auto down = std::ranges::find(steps_, Step::Place::down, &Step::place);
+  return static_cast<size_t>(down - steps_.begin());
+}
+
+Status Walk::bring_up() {
+  SKEP_TRY(take_changes(0, first_down()));
+  return check_there();
+}
+
+std::vector<json> Walk::restore_requests() const {
+  return known_ ? run_.kind().restore_requests(object_, done_) : std::vector<json>();
+}
+
+Status Walk::restart() {
+  // The host may list an object whose first step never took effect, or whose last step already has.
+  SKEP_TRY(run_.restart(driver_, restore_requests(), {SKEP_OK, SKEP_E_NOTFOUND}));
+  if (!run_.kind().replayed_after_restart()) return {};
+  const std::vector<std::string> told = done_;
+  for (size_t i = 0; i < steps_.size(); ++i) {
+    if (std::ranges::find(told, steps_[i].operation->name) == told.end()) continue;
+    if (steps_[i].place == Step::Place::up) SKEP_TRY(run_.ok(take(i)));
+  }
+  return {};
+}
+
+Status Walk::check_there() {
+  if (!run_.kind().exists_after(done_)) return {};
+  SKEP_TRY_ASSIGN(const int64_t count, run_.kind().count(run_, driver_, object_.id));
+  SKEP_TRY(run_.that(count == 1, fmt::format("{} exists once", object_.id),
+                     fmt::format("it is listed {} times", count)));
+  return run_.none(run_.kind().wrong_with(run_, driver_, object_, done_),
+                   object_.id + " is as it was made");
+}
+
+Status Walk::check_gone() {
+  SKEP_TRY_ASSIGN(const int64_t count, run_.kind().count(run_, driver_, object_.id));
+  SKEP_TRY(run_.that(count == 0, fmt::format("{} is gone", object_.id), "it is still listed"));
+  return run_.none(run_.kind().left_over(run_, driver_), "nothing of it is left");
+}
+
+// --- the cases
 
 constexpr int kAtOnce = 16;
 constexpr size_t kNestingLevels = 20'000;
