@@ -6,7 +6,6 @@
 
 #include <fmt/core.h>
 #include <openssl/crypto.h>
-#include <zlib.h>
 
 #include "core/base/base64.hpp"
 
@@ -35,11 +34,6 @@ uint32_t take(std::string_view bytes) {
 std::optional<std::string> from_exact_base64(std::string_view text) {
   std::optional<std::string> bytes = model::from_base64(text);
   return bytes && model::to_base64(*bytes) == text ? bytes : std::nullopt;
-}
-
-uint32_t key_crc(std::string_view bytes) {
-  return static_cast<uint32_t>(
-      crc32_z(0, reinterpret_cast<const unsigned char*>(bytes.data()), bytes.size()));
 }
 
 tl::unexpected<Error> damaged_keys(const std::string& path) {
@@ -138,7 +132,7 @@ Result<KeyFile> KeyFile::decode(FileSystem& files, const std::string& path,
   const std::optional<std::string> body = from_exact_base64(encoded);
   if (!body || body->size() < 4) return damaged_keys(path);
   const std::string_view records(body->data(), body->size() - 4);
-  if (take(std::string_view(*body).substr(records.size())) != key_crc(records)) {
+  if (take(std::string_view(*body).substr(records.size())) != crc_of(records)) {
     return damaged_keys(path);
   }
   KeyFile keys(files, path);
@@ -188,10 +182,10 @@ Result<std::string> KeyFile::text(const std::map<uint32_t, Secret>& secrets,
   std::string content(kPlain);
   if (key) {
     SKEP_TRY_ASSIGN(std::string wrapped, wrap(*key, body));
-    put(key_crc(wrapped), &wrapped);
+    put(crc_of(wrapped), &wrapped);
     content = std::string(kSealed) + model::to_base64(wrapped);
   } else {
-    put(key_crc(body), &body);
+    put(crc_of(body), &body);
     content += model::to_base64(body);
   }
   OPENSSL_cleanse(body.data(), body.size());

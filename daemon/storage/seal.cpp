@@ -9,6 +9,7 @@
 #include <openssl/kdf.h>
 #include <openssl/params.h>
 #include <openssl/rand.h>
+#include <zlib.h>
 
 #include <algorithm>
 
@@ -93,6 +94,11 @@ Result<Secret> Secret::random() {
   const Secret secret(bytes);
   OPENSSL_cleanse(bytes.data(), bytes.size());
   return secret;
+}
+
+uint32_t crc_of(std::string_view bytes) {
+  return static_cast<uint32_t>(
+      crc32_z(0, reinterpret_cast<const unsigned char*>(bytes.data()), bytes.size()));
 }
 
 std::string about(RecordKind kind, std::initializer_list<uint64_t> numbers) {

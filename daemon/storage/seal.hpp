@@ -53,6 +53,9 @@ enum class RecordKind : char {
 };
 std::string about(RecordKind kind, std::initializer_list<uint64_t> numbers = {});
 
+// The CRC-32 of `bytes`. It needs no key, and detects damage but not forgery.
+uint32_t crc_of(std::string_view bytes);
+
 // One thread at a time.
 class Seal {
  public:

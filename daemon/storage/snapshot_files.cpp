@@ -4,7 +4,6 @@
 #include "daemon/storage/snapshot_files.hpp"
 
 #include <fmt/core.h>
-#include <zlib.h>
 
 #include <algorithm>
 #include <cstdio>
@@ -30,11 +29,6 @@ std::string temporary(const std::string& path) {
 
 std::string snapshot_path(const std::string& folder, const SnapshotFile& file) {
   return fmt::format("{}/{}-{:016x}.snapshot", folder, file.at.index.value, file.id);
-}
-
-uint32_t chunk_checksum(std::string_view bytes) {
-  return static_cast<uint32_t>(
-      crc32_z(0, reinterpret_cast<const unsigned char*>(bytes.data()), bytes.size()));
 }
 
 SnapshotWriter::SnapshotWriter(FileSystem& files, std::string folder, KeyFile& keys,

@@ -87,6 +87,4 @@ std::string snapshot_path(const std::string& folder, const SnapshotFile& file);
 // Removes every file but `keep`.
 Status sweep_snapshots(FileSystem& files, const std::string& folder, const SnapshotFile& keep);
 
-uint32_t chunk_checksum(std::string_view bytes);
-
 }  // namespace skep::storage

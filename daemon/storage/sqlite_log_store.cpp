@@ -367,7 +367,7 @@ Result<raft::ChunkRead> SqliteLogStore::read_chunk(const raft::ReadChunk& read) 
     SKEP_TRY_ASSIGN(reader_, SnapshotReader::open(files_, snapshots_, *keys_, snapshot_));
   }
   SKEP_TRY_ASSIGN(std::string bytes, reader_->read(read.offset));
-  answer.checksum = chunk_checksum(bytes);
+  answer.checksum = crc_of(bytes);
   answer.last = read.offset + bytes.size() == snapshot_.bytes;
   answer.bytes = std::make_shared<const std::string>(std::move(bytes));
   return answer;
@@ -395,8 +395,7 @@ Result<raft::ChunkStored> SqliteLogStore::store_chunk(const raft::StoreChunk& ch
     }
   }
   raft::ChunkStored answer{chunk.at.index, incoming_->bytes(), false};
-  if (chunk.offset != answer.received || !chunk.bytes ||
-      chunk.checksum != chunk_checksum(*chunk.bytes)) {
+  if (chunk.offset != answer.received || !chunk.bytes || chunk.checksum != crc_of(*chunk.bytes)) {
     return answer;
   }
   Status stored = incoming_->append(*chunk.bytes);

@@ -74,7 +74,7 @@ class SqliteDisk final : public Disk {
     if (!read) return {wanted.to, wanted.at.index, wanted.offset, nullptr, 0, false};
     if (!read->bytes || read->bytes->size() <= bytes_max) return *read;
     read->bytes = std::make_shared<const std::string>(read->bytes->substr(0, bytes_max));
-    read->checksum = storage::chunk_checksum(*read->bytes);
+    read->checksum = storage::crc_of(*read->bytes);
     read->last = false;
     return *read;
   }

@@ -59,7 +59,7 @@ Status install(storage::LogStore& log, const raft::SnapshotPointer& at, const st
     chunk.offset = offset;
     chunk.bytes =
         std::make_shared<const std::string>(all.substr(offset, raft::kSnapshotChunkBytes));
-    chunk.checksum = storage::chunk_checksum(*chunk.bytes);
+    chunk.checksum = storage::crc_of(*chunk.bytes);
     chunk.last = offset + chunk.bytes->size() == all.size();
     SKEP_TRY_ASSIGN(const raft::ChunkStored stored, log.store_chunk(chunk));
     SKEP_ASSERT(stored.received > offset || chunk.last, "a sound chunk is taken");

@@ -89,7 +89,7 @@ class MemoryLog final : public storage::LogStore {
     }
     chunk.bytes = std::make_shared<const std::string>(
         here.state.substr(read.offset, raft::kSnapshotChunkBytes));
-    chunk.checksum = storage::chunk_checksum(*chunk.bytes);
+    chunk.checksum = storage::crc_of(*chunk.bytes);
     chunk.last = read.offset + chunk.bytes->size() == here.state.size();
     return chunk;
   }

@@ -122,7 +122,7 @@ TEST_CASE("a header whose key derivation needs a terabyte is refused") {
   CHECK(refusal(file, kPhrase) == "the snapshot is damaged: its header fails the checksum");
   // Recompute the checksum, as an attacker would.
   const size_t end = file.find("scrypt-r 8\n") + 11;
-  uint32_t checksum = chunk_checksum(std::string_view(file).substr(0, end));
+  uint32_t checksum = crc_of(std::string_view(file).substr(0, end));
   for (size_t i = 0; i < 4; ++i, checksum >>= 8) file[end + i] = static_cast<char>(checksum);
   CHECK(refusal(file, kPhrase) ==
         "the snapshot is damaged: its key derivation parameters are out of range");

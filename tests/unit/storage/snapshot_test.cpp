@@ -42,7 +42,7 @@ TEST_CASE("a snapshot of any size is read in chunks as it was written") {
     CHECK(chunk.to == raft::RaftId{7});
     CHECK(chunk.snapshot == kAt.index);
     CHECK(chunk.offset == got.size());
-    CHECK(chunk.checksum == chunk_checksum(*chunk.bytes));
+    CHECK(chunk.checksum == crc_of(*chunk.bytes));
     CHECK(chunk.bytes->size() <= kChunk);
     got += *chunk.bytes;
     if (chunk.last) break;

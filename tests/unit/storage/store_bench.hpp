@@ -87,7 +87,7 @@ inline raft::StoreChunk chunk_of(const raft::SnapshotPointer& at, const std::str
   chunk.offset = offset;
   chunk.bytes = std::make_shared<const std::string>(
       std::string_view(state).substr(offset, raft::kSnapshotChunkBytes));
-  chunk.checksum = chunk_checksum(*chunk.bytes);
+  chunk.checksum = crc_of(*chunk.bytes);
   chunk.last = offset + chunk.bytes->size() == state.size();
   return chunk;
 }
