@@ -7,6 +7,7 @@ set(SKEP_HEADERS test)
 set(units ${SKEP_UNITS})
 add_compile_options(-O0)
 find_package(Catch2 REQUIRED)
+find_package(nlohmann_json REQUIRED)
 if(Catch2_VERSION VERSION_GREATER_EQUAL 3)
   include_directories(SYSTEM ${CMAKE_CURRENT_SOURCE_DIR}/catch3)
   if(TARGET skep_headers_test)
@@ -18,6 +19,29 @@ target_include_directories(skep_test_main PUBLIC ${CMAKE_SOURCE_DIR})
 target_link_libraries(skep_test_main PUBLIC Catch2::Catch2)
 add_custom_target(skep_unit_tests)
 pkg_check_modules(SKEP_LDNS REQUIRED IMPORTED_TARGET ldns)  # reads what skep-dns writes
+
+# skep_test_program(target sources... [LINK libraries...] [DEFINE macros...] [NEEDS targets...]
+# [TEST name]): NEEDS lists what the program runs or loads. TEST makes it the test of that name.
+function(skep_test_program target)
+  cmake_parse_arguments(ARG "" "TEST" "LINK;DEFINE;NEEDS" ${ARGN})
+  add_executable(${target} ${ARG_UNPARSED_ARGUMENTS})
+  target_include_directories(${target} PRIVATE ${CMAKE_SOURCE_DIR})
+  target_link_libraries(${target} PRIVATE ${ARG_LINK})
+  target_compile_definitions(${target} PRIVATE ${ARG_DEFINE})
+  skep_warnings(${target})
+  if(ARG_NEEDS)
+    add_dependencies(${target} ${ARG_NEEDS})
+  endif()
+  if(ARG_TEST)
+    add_test(NAME ${ARG_TEST} COMMAND ${target})
+  endif()
+endfunction()
+
+# skep_suite(target ...): a skep_test_program() of Catch2 cases.
+function(skep_suite target)
+  skep_test_program(${target} ${ARGN})
+  target_link_libraries(${target} PRIVATE skep_test_main nlohmann_json::nlohmann_json)
+endfunction()
 
 # skep_isolated_test(name timeout_s command...): a test that uses machine-wide names, and still runs beside others
 # (see isolated.sh). Exit status 77 means that it can't run here, and has printed why.

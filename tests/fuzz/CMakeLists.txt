@@ -5,7 +5,6 @@ if(NOT CMAKE_CXX_COMPILER_ID STREQUAL "Clang")
   return()
 endif()
 find_package(OpenSSL REQUIRED)
-find_package(PkgConfig REQUIRED)
 pkg_check_modules(SKEP_LIBELF REQUIRED IMPORTED_TARGET libelf)
 
 function(skep_fuzzer name file)

@@ -18,12 +18,9 @@ skep_warnings(skep_sim_updates)
 add_subdirectory(cluster)
 
 set(SKEP_HEADERS test)
-add_executable(test_sim journal_test.cpp linearizability_test.cpp)
-target_link_libraries(test_sim PRIVATE skep_sim_parts skep_test_main)
+skep_suite(test_sim journal_test.cpp linearizability_test.cpp LINK skep_sim_parts TEST sim_parts)
 target_compile_options(test_sim PRIVATE "SHELL:-O0")  # CMake would drop a repeated plain option
-skep_warnings(test_sim)
 
-add_test(NAME sim_parts COMMAND test_sim)
 add_test(NAME sim_updates COMMAND skep_sim_updates --seeds 2000)
 # Regression: a stop-first update followed by a start-first one put two replicas on a node limited to one.
 add_test(NAME sim_updates_order_changes COMMAND skep_sim_updates 868090953862)

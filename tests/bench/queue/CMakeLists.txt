@@ -1,4 +1,2 @@
 # Benchmark: services created per second through the queue, against the disk's flush rate.
-add_executable(bench_queue main.cpp)
-target_link_libraries(bench_queue PRIVATE skep_manager)
-skep_warnings(bench_queue)
+skep_test_program(bench_queue main.cpp LINK skep_manager)

@@ -1,4 +1,2 @@
 # Benchmark: memory per task, and how long copying the state blocks the apply thread.
-add_executable(bench_store_memory main.cpp)
-target_link_libraries(bench_store_memory PRIVATE skep_store_codec)
-skep_warnings(bench_store_memory)
+skep_test_program(bench_store_memory main.cpp LINK skep_store_codec)

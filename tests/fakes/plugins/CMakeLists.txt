@@ -3,10 +3,15 @@
 # Each uses the SDK's version script, but may deliberately lack something, so not all use the strict
 # linking of skep_add_plugin (-z defs).
 set(SKEP_PLUGIN_OUTPUT_DIRECTORY ${CMAKE_CURRENT_BINARY_DIR}/built)
-find_package(nlohmann_json REQUIRED)
 
-skep_add_plugin(fake-behaviour behaviour.c)
-target_link_libraries(fake-behaviour PRIVATE Threads::Threads)
+# fake_driver(name source definitions...)
+function(fake_driver name source)
+  skep_add_plugin(${name} ${source})
+  target_link_libraries(${name} PRIVATE Threads::Threads)
+  target_compile_definitions(${name} PRIVATE ${ARGN})
+endfunction()
+
+fake_driver(fake-behaviour behaviour.c)
 skep_add_plugin(fake-throws throws.cpp)
 skep_add_plugin(fake-crashes crashes.cpp)
 target_include_directories(fake-crashes PRIVATE ${CMAKE_SOURCE_DIR})
@@ -14,17 +19,10 @@ target_link_libraries(fake-crashes PRIVATE Threads::Threads)
 skep_add_plugin(fake-console console_runtime.cpp)
 skep_add_plugin(fake-sdk sdk_driver.cpp)
 target_link_libraries(fake-sdk PRIVATE nlohmann_json::nlohmann_json)
-skep_add_plugin(fake-old-abi identity.c)
-target_compile_definitions(fake-old-abi PRIVATE FAKE_MUST_NOT_LOAD
-  FAKE_ABI="9.0" FAKE_HOST="0" FAKE_ID="fake")
-skep_add_plugin(fake-new-host identity.c)
-target_compile_definitions(fake-new-host PRIVATE FAKE_MUST_NOT_LOAD
-  FAKE_ABI="1.7" FAKE_HOST="7" FAKE_ID="fake")
-skep_add_plugin(fake-differs identity.c)
-target_compile_definitions(fake-differs PRIVATE
-  FAKE_ABI="1.0" FAKE_HOST="0" FAKE_ID="other")
-skep_add_plugin(fake-no-note identity.c)
-target_compile_definitions(fake-no-note PRIVATE FAKE_MUST_NOT_LOAD)
+fake_driver(fake-old-abi identity.c FAKE_MUST_NOT_LOAD FAKE_ABI="9.0" FAKE_HOST="0" FAKE_ID="fake")
+fake_driver(fake-new-host identity.c FAKE_MUST_NOT_LOAD FAKE_ABI="1.7" FAKE_HOST="7" FAKE_ID="fake")
+fake_driver(fake-differs identity.c FAKE_ABI="1.0" FAKE_HOST="0" FAKE_ID="other")
+fake_driver(fake-no-note identity.c FAKE_MUST_NOT_LOAD)
 # Without the version script.
 add_library(fake-exports-much MODULE exports_much.c)
 set_target_properties(fake-exports-much PROPERTIES PREFIX ""
@@ -38,23 +36,13 @@ target_link_libraries(fake-undefined PRIVATE skep::sdk)
 target_link_options(fake-undefined PRIVATE -Wl,-z,lazy -Wl,--unresolved-symbols=ignore-all)
 target_compile_definitions(fake-undefined PRIVATE FAKE_UNDEFINED
   FAKE_ABI="1.0" FAKE_HOST="0" FAKE_ID="fake")
-skep_add_plugin(fake-keeper keeper.c)
-target_link_libraries(fake-keeper PRIVATE Threads::Threads)
-skep_add_plugin(fake-lb keeper.c)
-target_link_libraries(fake-lb PRIVATE Threads::Threads)
-target_compile_definitions(fake-lb PRIVATE KEEPER_ID="fake-lb"
-  KEEPER_INTERFACES="skep.base/1 skep.lb/1")
-skep_add_plugin(fake-slow-runtime keeper.c)
-target_link_libraries(fake-slow-runtime PRIVATE Threads::Threads)
-target_compile_definitions(fake-slow-runtime PRIVATE KEEPER_ID="fake-slow-runtime"
+fake_driver(fake-keeper keeper.c)
+fake_driver(fake-lb keeper.c KEEPER_ID="fake-lb" KEEPER_INTERFACES="skep.base/1 skep.lb/1")
+fake_driver(fake-slow-runtime keeper.c KEEPER_ID="fake-slow-runtime"
   KEEPER_INTERFACES="skep.base/1 skep.runtime/1")
-skep_add_plugin(fake-two-kinds keeper.c)
-target_link_libraries(fake-two-kinds PRIVATE Threads::Threads)
-target_compile_definitions(fake-two-kinds PRIVATE KEEPER_ID="fake-two-kinds"
+fake_driver(fake-two-kinds keeper.c KEEPER_ID="fake-two-kinds"
   KEEPER_INTERFACES="skep.base/1 skep.volume/1 skep.network/1")
-skep_add_plugin(fake-own-run-time keeper.c)
-target_link_libraries(fake-own-run-time PRIVATE Threads::Threads)
-target_compile_definitions(fake-own-run-time PRIVATE KEEPER_ID="fake-own-run-time"
+fake_driver(fake-own-run-time keeper.c KEEPER_ID="fake-own-run-time"
   KEEPER_FLAGS=SKEP_PLUGIN_PROCESS_ONLY)
 skep_add_plugin(fake-bad-schema keeper.c)
 target_link_libraries(fake-bad-schema PRIVATE Threads::Threads)

@@ -4,7 +4,6 @@
 # expected findings are in tests/release/conformance, and only those tests build the fakes.
 set_directory_properties(PROPERTIES EXCLUDE_FROM_ALL ON)
 set(SKEP_PLUGIN_OUTPUT_DIRECTORY ${CMAKE_CURRENT_BINARY_DIR}/built)
-find_package(nlohmann_json REQUIRED)
 
 add_library(wrong_entry OBJECT entry.cpp)
 add_library(wrong_volumes OBJECT volumes.cpp volumes_kept.cpp)

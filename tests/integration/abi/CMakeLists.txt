@@ -1,9 +1,7 @@
 # Old and new drivers on old and new hosts, built from the current contract and from the next minor
 # version, which next_minor.py derives from it.
-find_package(Python3 REQUIRED COMPONENTS Interpreter)
 find_package(OpenSSL REQUIRED)
 find_package(Boost 1.81 REQUIRED)
-find_package(nlohmann_json REQUIRED)
 set(SKEP_PLUGIN_OUTPUT_DIRECTORY ${CMAKE_CURRENT_BINARY_DIR}/built)
 
 set(next ${CMAKE_CURRENT_BINARY_DIR}/next)
@@ -71,15 +69,10 @@ target_link_libraries(skep-next-plugin-host PRIVATE skep_next_host_lib)
 skep_warnings(skep-next-plugin-host)
 
 function(pairing_test name minor library program)
-  add_executable(${name} pairing_test.cpp)
-  target_link_libraries(${name} PRIVATE ${library} skep_test_main)
-  target_include_directories(${name} PRIVATE ${CMAKE_SOURCE_DIR})
-  target_compile_definitions(${name} PRIVATE
-    SKEP_TEST_HOST_MINOR=${minor} SKEP_TEST_PLUGINS="${SKEP_PLUGIN_OUTPUT_DIRECTORY}"
+  skep_suite(${name} pairing_test.cpp LINK ${library} NEEDS ${program} ${plugins}
+    DEFINE SKEP_TEST_HOST_MINOR=${minor} SKEP_TEST_PLUGINS="${SKEP_PLUGIN_OUTPUT_DIRECTORY}"
     SKEP_TEST_RELEASED="${CMAKE_SOURCE_DIR}/sdk/abi/released"
     SKEP_TEST_PLUGIN_HOST="$<TARGET_FILE:${program}>")
-  add_dependencies(${name} ${program} ${plugins})
-  skep_warnings(${name})
 endfunction()
 pairing_test(abi_pairing_old_test 0 skep_plugin_host_lib skep-plugin-host)
 pairing_test(abi_pairing_new_test 1 skep_next_host_lib skep-next-plugin-host)
@@ -89,12 +82,9 @@ foreach(age old new)
   add_test(NAME abi.pairing_${age}_host COMMAND abi_pairing_${age}_test)
 endforeach()
 
-add_executable(abi_daemon_test daemon_test.cpp)
-target_link_libraries(abi_daemon_test PRIVATE skep_drivers skep_test_main)
-target_include_directories(abi_daemon_test PRIVATE ${CMAKE_SOURCE_DIR})
-target_compile_definitions(abi_daemon_test PRIVATE
-  SKEP_TEST_PLUGINS="${SKEP_PLUGIN_OUTPUT_DIRECTORY}"
-  SKEP_TEST_PLUGIN_HOST="$<TARGET_FILE:skep-plugin-host>")
-add_dependencies(abi_daemon_test skep-plugin-host ${plugins})
-skep_warnings(abi_daemon_test)
-add_test(NAME abi.daemon COMMAND abi_daemon_test)
+skep_suite(abi_daemon_test daemon_test.cpp
+  LINK skep_drivers
+  DEFINE SKEP_TEST_PLUGINS="${SKEP_PLUGIN_OUTPUT_DIRECTORY}"
+    SKEP_TEST_PLUGIN_HOST="$<TARGET_FILE:skep-plugin-host>"
+  NEEDS skep-plugin-host ${plugins}
+  TEST abi.daemon)

@@ -1,6 +1,5 @@
 # The agent on real drivers, with a private containerd, network namespace and mounts. Needs root.
 if(TARGET runtime-containerd AND TARGET net-bridge)
-  find_package(nlohmann_json REQUIRED)
   add_library(agent_test_node OBJECT main.cpp node.cpp)
   target_include_directories(agent_test_node PUBLIC ${CMAKE_SOURCE_DIR})
   target_link_libraries(agent_test_node PUBLIC skep_agent skep_dns_client skep_test_main nlohmann_json::nlohmann_json)

@@ -1,5 +1,4 @@
 # The driver ABI: runs the guard, tests the guard, and checks every built driver.
-find_package(Python3 REQUIRED COMPONENTS Interpreter)
 set(guard ${CMAKE_SOURCE_DIR}/sdk/abi/check.py)
 set(compiler ${CMAKE_COMMAND} -E env CC=${CMAKE_C_COMPILER} ${Python3_EXECUTABLE})
 

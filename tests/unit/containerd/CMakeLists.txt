@@ -1,8 +1,8 @@
 # The containerd driver's parts that need no containerd: unanswered calls, throwing callbacks and
 # volume population. Compiled from the driver's sources, because a driver exports only one symbol.
 pkg_check_modules(SKEP_GRPC REQUIRED IMPORTED_TARGET grpc++)
-add_executable(containerd_test rpc_test.cpp populate_test.cpp registry_hosts_test.cpp seccomp_test.cpp orphans_test.cpp
-  sweep_test.cpp user_test.cpp
+skep_suite(containerd_test rpc_test.cpp populate_test.cpp registry_hosts_test.cpp seccomp_test.cpp
+  orphans_test.cpp sweep_test.cpp user_test.cpp
   ${CMAKE_SOURCE_DIR}/plugins/runtime-containerd/populate.cpp
   ${CMAKE_SOURCE_DIR}/plugins/runtime-containerd/populate_record.cpp
   ${CMAKE_SOURCE_DIR}/plugins/runtime-containerd/child.cpp
@@ -14,13 +14,11 @@ add_executable(containerd_test rpc_test.cpp populate_test.cpp registry_hosts_tes
   ${CMAKE_SOURCE_DIR}/plugins/runtime-containerd/sweep.cpp
   ${CMAKE_SOURCE_DIR}/plugins/runtime-containerd/text.cpp
   ${CMAKE_SOURCE_DIR}/plugins/runtime-containerd/user.cpp
-  ${CMAKE_SOURCE_DIR}/sdk/archive/sandbox.cpp)
-target_compile_definitions(containerd_test PRIVATE SKEP_TEST_ARCHIVE="$<TARGET_FILE:skep-archive>")
-add_dependencies(containerd_test skep-archive)
+  ${CMAKE_SOURCE_DIR}/sdk/archive/sandbox.cpp
+  LINK skep_os skep_model skep::sdk skep_containerd_messages PkgConfig::SKEP_GRPC Threads::Threads
+  DEFINE SKEP_TEST_ARCHIVE="$<TARGET_FILE:skep-archive>"
+  NEEDS skep-archive)
 target_include_directories(containerd_test PRIVATE ${CMAKE_SOURCE_DIR}/plugins)
-target_link_libraries(containerd_test PRIVATE skep_os skep_test_main skep_model skep::sdk skep_containerd_messages
-  PkgConfig::SKEP_GRPC Threads::Threads)
-skep_warnings(containerd_test)
 if(CMAKE_CXX_FLAGS MATCHES "fsanitize=thread")
   # Debian's gRPC isn't built for ThreadSanitizer, which misses its locks and reports every
   # hand-over between threads as a race.

@@ -1,16 +1,14 @@
 # The loader and the typed clients, against the fake plugins of tests/fakes/plugins.
-add_executable(drivers_test plugin_note_test.cpp plugin_test.cpp driver_set_test.cpp
-  supervisor_test.cpp restart_policy_test.cpp plugin_metrics_test.cpp config_view_test.cpp plugin_log_test.cpp)
-target_link_libraries(drivers_test PRIVATE skep_drivers skep_test_main)
-target_include_directories(drivers_test PRIVATE ${CMAKE_CURRENT_SOURCE_DIR}/../../..)
-target_compile_definitions(drivers_test PRIVATE
-  SKEP_TEST_PLUGINS="$<TARGET_FILE_DIR:fake-behaviour>"
-  SKEP_TEST_PLUGIN_HOST="$<TARGET_FILE:skep-plugin-host>")
-add_dependencies(drivers_test skep-plugin-host fake-crashes fake-keeper fake-lb fake-slow-runtime fake-two-kinds
-  fake-own-run-time fake-bad-schema fake-behaviour fake-throws fake-sdk fake-old-abi fake-new-host
-  fake-differs fake-no-note fake-undefined)
-skep_warnings(drivers_test)
-add_test(NAME drivers COMMAND drivers_test)
+skep_suite(drivers_test plugin_note_test.cpp plugin_test.cpp driver_set_test.cpp
+  supervisor_test.cpp restart_policy_test.cpp plugin_metrics_test.cpp config_view_test.cpp
+  plugin_log_test.cpp
+  LINK skep_drivers
+  DEFINE SKEP_TEST_PLUGINS="$<TARGET_FILE_DIR:fake-behaviour>"
+    SKEP_TEST_PLUGIN_HOST="$<TARGET_FILE:skep-plugin-host>"
+  NEEDS skep-plugin-host fake-crashes fake-keeper fake-lb fake-slow-runtime fake-two-kinds
+    fake-own-run-time fake-bad-schema fake-behaviour fake-throws fake-sdk fake-old-abi
+    fake-new-host fake-differs fake-no-note fake-undefined
+  TEST drivers)
 set_tests_properties(drivers PROPERTIES COST 70)  # the longest suite starts first
 # Address space limits don't work with sanitizers, which reserve terabytes.
 if(CMAKE_CXX_FLAGS MATCHES "-fsanitize=")

@@ -1,9 +1,9 @@
-add_executable(planner_test addresses_test.cpp data_paths_test.cpp encryption_test.cpp network_requests_test.cpp
-  file_requests_test.cpp deadlines_test.cpp feature_level_test.cpp generic_resources_test.cpp
-  image_requests_test.cpp leases_test.cpp lock_test.cpp node_claims_test.cpp one_machine_test.cpp
-  modes_test.cpp placement_test.cpp planner_test.cpp recovery_test.cpp root_rotation_test.cpp stack_requests_test.cpp store_test.cpp
-  scale_test.cpp tunnels_test.cpp batches_test.cpp user_requests_test.cpp volume_claims_test.cpp weights_test.cpp world.cpp)
-target_link_libraries(planner_test PRIVATE skep_planner skep_test_main)
-skep_warnings(planner_test)
-target_sources(planner_test PRIVATE ${CMAKE_SOURCE_DIR}/tests/fakes/next_level.cpp)
-add_test(NAME unit.planner COMMAND planner_test)
+skep_suite(planner_test addresses_test.cpp data_paths_test.cpp encryption_test.cpp
+  network_requests_test.cpp file_requests_test.cpp deadlines_test.cpp feature_level_test.cpp
+  generic_resources_test.cpp image_requests_test.cpp leases_test.cpp lock_test.cpp
+  node_claims_test.cpp one_machine_test.cpp modes_test.cpp placement_test.cpp planner_test.cpp
+  recovery_test.cpp root_rotation_test.cpp stack_requests_test.cpp store_test.cpp scale_test.cpp
+  tunnels_test.cpp batches_test.cpp user_requests_test.cpp volume_claims_test.cpp weights_test.cpp
+  world.cpp ${CMAKE_SOURCE_DIR}/tests/fakes/next_level.cpp
+  LINK skep_planner
+  TEST unit.planner)

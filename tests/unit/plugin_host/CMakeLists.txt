@@ -1,22 +1,17 @@
 # Runs drivers in and out of process, without the daemon.
-add_executable(plugin_host_small small_host.cpp)
-target_link_libraries(plugin_host_small PRIVATE skep_plugin_host_lib)
-target_compile_definitions(plugin_host_small PRIVATE
-  SKEP_TEST_PLUGIN_HOST="$<TARGET_FILE:skep-plugin-host>")
-skep_warnings(plugin_host_small)
+skep_test_program(plugin_host_small small_host.cpp
+  LINK skep_plugin_host_lib
+  DEFINE SKEP_TEST_PLUGIN_HOST="$<TARGET_FILE:skep-plugin-host>")
 
-add_executable(plugin_host_test death_test.cpp fault_test.cpp helper_test.cpp instance_test.cpp
-  output_test.cpp refusal_words_test.cpp wire_test.cpp worker_pool_test.cpp)
-target_link_libraries(plugin_host_test PRIVATE skep_plugin_process skep_test_main)
-target_compile_definitions(plugin_host_test PRIVATE
-  SKEP_TEST_PLUGINS="$<TARGET_FILE_DIR:fake-behaviour>"
-  SKEP_TEST_PLUGIN_HOST="$<TARGET_FILE:skep-plugin-host>"
-  SKEP_TEST_SOURCES="${CMAKE_SOURCE_DIR}"
-  SKEP_TEST_SMALL_HOST="$<TARGET_FILE:plugin_host_small>")
-add_dependencies(plugin_host_test skep-plugin-host plugin_host_small fake-behaviour fake-crashes fake-differs
-  fake-undefined fake-new-host fake-sdk fake-throws)
-skep_warnings(plugin_host_test)
-add_test(NAME plugin_host COMMAND plugin_host_test)
+skep_suite(plugin_host_test death_test.cpp fault_test.cpp helper_test.cpp instance_test.cpp
+  output_test.cpp refusal_words_test.cpp wire_test.cpp worker_pool_test.cpp
+  LINK skep_plugin_process
+  DEFINE SKEP_TEST_PLUGINS="$<TARGET_FILE_DIR:fake-behaviour>"
+    SKEP_TEST_PLUGIN_HOST="$<TARGET_FILE:skep-plugin-host>" SKEP_TEST_SOURCES="${CMAKE_SOURCE_DIR}"
+    SKEP_TEST_SMALL_HOST="$<TARGET_FILE:plugin_host_small>"
+  NEEDS skep-plugin-host plugin_host_small fake-behaviour fake-crashes fake-differs fake-undefined
+    fake-new-host fake-sdk fake-throws
+  TEST plugin_host)
 set_tests_properties(plugin_host PROPERTIES TIMEOUT 180)
 # Short runs of the fuzzers for driver messages and files.
 foreach(fuzzer note wire)

@@ -1,8 +1,7 @@
 # The raft log on a real disk in a temporary folder, and on a faulty in-memory disk.
-add_executable(test_storage archive_test.cpp sqlite_log_store_test.cpp persister_test.cpp persister_long_test.cpp
-  crash_test.cpp disk_fault_test.cpp snapshot_test.cpp key_test.cpp)
-target_link_libraries(test_storage PRIVATE skep_test_main skep_persister skep_faulty_disk)
-skep_warnings(test_storage)
+skep_suite(test_storage archive_test.cpp sqlite_log_store_test.cpp persister_test.cpp
+  persister_long_test.cpp crash_test.cpp disk_fault_test.cpp snapshot_test.cpp key_test.cpp
+  LINK skep_persister skep_faulty_disk)
 add_test(NAME unit_storage COMMAND test_storage ~[sweep])
 # The sweeps over power cuts and flipped bits use one thread, and take most of the time.
 if(NOT CMAKE_CXX_FLAGS MATCHES "-fsanitize=thread")
