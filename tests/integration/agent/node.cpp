@@ -16,6 +16,7 @@
 #include <nlohmann/json.hpp>
 
 #include "daemon/base/async/signal.hpp"
+#include "tests/unit/until.hpp"
 
 namespace skep::agent::test {
 
@@ -158,13 +159,8 @@ void Node::stop_agent() {
 }
 
 bool Node::until(const std::function<bool()>& fact) {
-  const auto limit = std::chrono::steady_clock::now() + std::chrono::seconds(30);
-  while (!fact()) {
-    if (std::chrono::steady_clock::now() > limit) return false;
-    loop.restart();
-    if (loop.run_one_for(std::chrono::milliseconds(20)) == 0) usleep(1000);
-  }
-  return true;
+  const auto work = boost::asio::make_work_guard(loop);
+  return skep::testing::until(loop, fact, std::chrono::seconds(30));
 }
 
 AssignedTask Node::task(uint64_t number, const std::string& script) const {

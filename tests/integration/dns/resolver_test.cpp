@@ -25,6 +25,7 @@
 #include "daemon/base/sandbox.hpp"
 #include "tests/integration/net_bridge/namespaces.hpp"
 #include "tests/unit/dns/messages.hpp"
+#include "tests/unit/until.hpp"
 
 namespace skep::dns {
 namespace {
@@ -163,13 +164,8 @@ struct NodeWithTasks {
         {.zone = "z", .name = "net", .full = true, .upsert = {record(kWeb[0], {"web"})}});
   }
   void run_until(const std::function<bool()>& holds) {
-    const auto deadline = std::chrono::steady_clock::now() + 20s;
     const auto work = boost::asio::make_work_guard(loop);
-    loop.restart();
-    while (!holds()) {
-      if (std::chrono::steady_clock::now() > deadline) FAIL("not in time");
-      loop.run_one_for(5ms);
-    }
+    REQUIRE(skep::testing::until(loop, holds));
   }
   Status attach(const NamedNamespace& task, Texts zones = {"z"}, Texts upstreams = {}) {
     const Client client{

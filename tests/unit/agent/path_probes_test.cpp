@@ -20,6 +20,7 @@
 #include "daemon/agent/volumes/path_probes.hpp"
 #include "tests/unit/agent/silent_folder.hpp"
 #include "tests/unit/temporary_folder.hpp"
+#include "tests/unit/until.hpp"
 
 namespace skep::agent::test {
 namespace {
@@ -62,13 +63,7 @@ class Looking {
                           });
   }
   bool until(const std::function<bool()>& fact) {
-    const auto limit = std::chrono::steady_clock::now() + std::chrono::seconds(10);
-    while (!fact()) {
-      if (std::chrono::steady_clock::now() > limit) return false;
-      loop.restart();
-      loop.run_one_for(std::chrono::milliseconds(20));
-    }
-    return true;
+    return skep::testing::until(loop, fact, std::chrono::seconds(10));
   }
   Result<PathKind> kind_of(const std::string& path) {
     const size_t before = answers.size();

@@ -14,6 +14,7 @@
 
 #include "daemon/agent/identity_text.hpp"
 #include "tests/unit/skip.hpp"
+#include "tests/unit/until.hpp"
 
 namespace skep::agent::test {
 
@@ -380,13 +381,7 @@ void World::stop_agent() {
 }
 
 bool World::until(const std::function<bool()>& fact) {
-  const auto limit = std::chrono::steady_clock::now() + std::chrono::seconds(10);
-  while (!fact()) {
-    if (std::chrono::steady_clock::now() > limit) return false;
-    loop.restart();
-    loop.run_one_for(std::chrono::milliseconds(50));
-  }
-  return true;
+  return skep::testing::until(loop, fact, std::chrono::seconds(10));
 }
 
 AssignedTask World::task(uint64_t number, const std::string& image) {

@@ -8,6 +8,7 @@
 
 #include "tests/unit/api/api_world.hpp"
 #include "tests/unit/store/rows.hpp"
+#include "tests/unit/until.hpp"
 
 namespace skep::api::test {
 namespace {
@@ -35,12 +36,7 @@ struct BusyWorld : ManagerWorld {
   }
 
   void serve_until(const std::function<bool()>& done) {
-    const auto deadline = std::chrono::steady_clock::now() + std::chrono::seconds(60);
-    while (!done()) {
-      if (std::chrono::steady_clock::now() > deadline) FAIL("not within a minute");
-      loop().restart();
-      loop().run_one_for(std::chrono::milliseconds(20));
-    }
+    REQUIRE(::skep::testing::until(loop(), done, std::chrono::minutes(1)));
   }
 
   // Returns once the answer has begun. In HTTP/1.0 it has no chunks.

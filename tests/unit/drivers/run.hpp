@@ -14,13 +14,13 @@
 #include <chrono>
 #include <exception>
 #include <filesystem>
-#include <functional>
 #include <optional>
 #include <string>
 #include <utility>
 
 #include "daemon/drivers/plugin_config.hpp"
 #include "tests/unit/temporary_folder.hpp"
+#include "tests/unit/until.hpp"
 
 namespace skep::test {
 
@@ -28,16 +28,7 @@ inline std::string fake_plugin(const std::string& name) {
   return std::string(SKEP_TEST_PLUGINS) + "/" + name + ".so";
 }
 
-// Runs the loop until `there` returns true. Returns false after `limit`.
-inline bool until(boost::asio::io_context& loop, const std::function<bool()>& there,
-                  std::chrono::milliseconds limit = std::chrono::seconds(20)) {
-  const auto end = std::chrono::steady_clock::now() + limit;
-  while (!there() && std::chrono::steady_clock::now() < end) {
-    if (loop.stopped()) loop.restart();
-    loop.run_one_for(std::chrono::milliseconds(10));
-  }
-  return there();
-}
+using testing::until;
 
 // Requires: the coroutine ends within two minutes.
 template <class T>

@@ -19,6 +19,7 @@
 #include "daemon/base/random_ids.hpp"
 #include "daemon/manager/consensus/members.hpp"
 #include "tests/unit/manager/memory_log.hpp"
+#include "tests/unit/until.hpp"
 
 namespace skep::manager {
 
@@ -68,13 +69,8 @@ class Managers {
   // Checks `holds` after each event of the loop.
   template <class Condition>
   bool reaches(Condition holds, std::chrono::milliseconds within = std::chrono::seconds(20)) {
-    const auto deadline = std::chrono::steady_clock::now() + within;
-    loop.restart();
-    while (!holds()) {
-      if (std::chrono::steady_clock::now() > deadline) return false;
-      loop.run_one_for(std::chrono::milliseconds(20));
-    }
-    return true;
+    const auto reached = [&] { return static_cast<bool>(holds()); };
+    return skep::testing::until(loop, reached, within);
   }
   template <class Condition>
   void run_until(Condition holds, std::source_location at = std::source_location::current()) {

@@ -12,6 +12,7 @@
 #include "core/store/transaction_codec.hpp"
 #include "daemon/base/random_ids.hpp"
 #include "tests/unit/manager/memory_log.hpp"
+#include "tests/unit/until.hpp"
 
 using namespace skep;
 using manager::Disk;
@@ -77,15 +78,11 @@ class Bench {
 
   template <class Condition>
   void run_until(Condition done) {
-    // The largest decision takes over 20 s under a sanitizer on a busy machine.
-    const auto deadline = std::chrono::steady_clock::now() + std::chrono::seconds(90);
-    loop.restart();
-    // Without work the loop would stop and miss the storage thread's posts.
+    // Without work the loop would spin while it waits for the storage thread.
     const auto work = asio::make_work_guard(loop);
-    while (!done()) {
-      REQUIRE(std::chrono::steady_clock::now() < deadline);
-      loop.run_one_for(std::chrono::milliseconds(100));
-    }
+    const auto reached = [&] { return static_cast<bool>(done()); };
+    // The largest decision takes over 20 s under a sanitizer on a busy machine.
+    REQUIRE(skep::testing::until(loop, reached, std::chrono::seconds(90)));
   }
 
   // Starts `call` on the loop, and stores its result in `answer`.

@@ -5,6 +5,7 @@
 #include "core/store/state_codec.hpp"
 #include "core/store/transaction_codec.hpp"
 #include "tests/unit/manager/managers.hpp"
+#include "tests/unit/until.hpp"
 
 using namespace skep;
 using namespace skep::manager;
@@ -47,11 +48,7 @@ struct Restarted {
     }
     queue = std::move(*opened);
     queue->start();
-    const auto deadline = std::chrono::steady_clock::now() + std::chrono::seconds(20);
-    while (!why && std::chrono::steady_clock::now() < deadline) {
-      loop.restart();
-      loop.run_one_for(std::chrono::milliseconds(20));
-    }
+    skep::testing::until(loop, [&] { return static_cast<bool>(why); });
   }
   ~Restarted() {
     if (queue) queue->stop();

@@ -19,6 +19,7 @@
 
 #include "daemon/transport/rpc_client.hpp"
 #include "daemon/transport/rpc_server.hpp"
+#include "tests/unit/until.hpp"
 
 namespace skep::transport {
 
@@ -90,14 +91,7 @@ struct World {
   }
   // Runs the loop until `condition` holds. Returns false if that takes longer than `limit`.
   bool reaches(const std::function<bool()>& condition, std::chrono::milliseconds limit) {
-    const auto end = std::chrono::steady_clock::now() + limit;
-    loop.restart();
-    while (!condition()) {
-      if (std::chrono::steady_clock::now() >= end) return false;
-      loop.run_one_for(std::chrono::milliseconds(50));
-      if (loop.stopped()) loop.restart();
-    }
-    return true;
+    return skep::testing::until(loop, condition, limit);
   }
 
   void until(const std::function<bool()>& condition) {
