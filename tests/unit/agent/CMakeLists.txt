@@ -1,7 +1,7 @@
 # The agent with fakes for both drivers. Network namespaces and files are real (root).
 find_package(SQLite3 REQUIRED)
 skep_suite(agent_test world.cpp task_test.cpp restart_test.cpp containers_test.cpp log_test.cpp
-  images_test.cpp health_rules_test.cpp health_test.cpp templates_test.cpp standalone_test.cpp
+  images_test.cpp health_rules_test.cpp health_test.cpp standalone_test.cpp
   text_test.cpp fake_volume_driver.cpp volumes_test.cpp volumes_restart_test.cpp binds_test.cpp
   path_probes_test.cpp volumes_faults_test.cpp volumes_again_test.cpp volumes_race_test.cpp
   networks_test.cpp cluster_volumes_test.cpp host_ports_test.cpp

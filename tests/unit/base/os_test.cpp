@@ -4,8 +4,10 @@
 
 #include <catch2/catch.hpp>
 #include <filesystem>
+#include <nlohmann/json.hpp>
 
 #include "sdk/os/files.hpp"
+#include "sdk/os/json.hpp"
 #include "sdk/os/process.hpp"
 #include "sdk/os/sockets.hpp"
 #include "tests/unit/temporary_folder.hpp"
@@ -84,6 +86,27 @@ TEST_CASE("a Unix socket is private, and its path is never cut short") {
   CHECK(std::filesystem::status(path).permissions() == std::filesystem::perms(0600));
   CHECK(errno_of(connect_unix(path, SOCK_STREAM)) == 0);
   CHECK(errno_of(listen_unix(path + std::string(107, 's'), SOCK_STREAM)) == ENAMETOOLONG);
+}
+
+TEST_CASE("JSON is parsed up to its bounds, and what is inside a string doesn't count") {
+  const skep::JsonBounds bounds{.depth = 2, .values = 6, .members = 2};
+  const std::pair<std::string, std::string> rows[] = {
+      {"[[1],[2]]", ""},
+      {"[[[1]]]", "is nested too deeply"},
+      {R"(["\"[[[,,,,,,:::"])", ""},
+      {R"(["]]\\",[[1]]])", "is nested too deeply"},
+      {"[1,2,3,4,5]", ""},
+      {"[1,2,3,4,5,6]", "has more than 6 values"},
+      {R"({"a":{"a":1,"b":2},"b":3})", ""},
+      {R"({"a":{},"b":2,"c":3})", "has an object with more than 2 fields"},
+      {"]]:,[", "is not valid JSON"},
+      {"", "is not valid JSON"},
+  };
+  for (const auto& [text, wanted] : rows) {
+    INFO(text);
+    const bool discarded = skep::parse_json(text, bounds).is_discarded();
+    CHECK((discarded ? skep::why_discarded(text, bounds) : "") == wanted);
+  }
 }
 
 }  // namespace skep::os

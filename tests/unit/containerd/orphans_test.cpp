@@ -1,11 +1,14 @@
-// Tests cleanup of containerd's leftovers from an interrupted task creation.
+// Tests the removal of what an interrupted task creation or an outage leaves in containerd.
 // SPDX-License-Identifier: Apache-2.0
 #include "runtime-containerd/orphans.hpp"
 
 #include <unistd.h>
 
 #include <catch2/catch.hpp>
+#include <chrono>
 #include <fstream>
+#include <semaphore>
+#include "runtime-containerd/sweep.hpp"
 #include "tests/unit/skip.hpp"
 
 using namespace skep::containerd;
@@ -40,4 +43,16 @@ TEST_CASE("runc's state of one container is removed") {
   CHECK_FALSE(fs::exists(states / "left"));
   CHECK(fs::exists(states / "lives" / "state.json"));
   fs::remove_all(states);
+}
+
+// An outage of containerd leaves leases that the driver could not end.
+TEST_CASE("the sweep is repeated in the background after an outage") {
+  std::counting_semaphore<> in_background(0);
+  const auto clean_up = [&](bool may_wait) { in_background.release(may_wait ? 1 : 0); };
+  Sweep sweep(
+      clean_up, [] { return true; }, [](int, std::string) {});
+  sweep.run();
+  CHECK_FALSE(in_background.try_acquire());
+  sweep.repeat();
+  CHECK(in_background.try_acquire_for(std::chrono::seconds(10)));
 }

@@ -1,6 +1,7 @@
-// Tests the limits on joining, and who can use them up.
+// Tests the rate limits on joins and on status calls, and who can use them up.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/dispatcher/timing.hpp"
+#include "daemon/manager/dispatch/node_limits.hpp"
 #include "tests/unit/manager/manager_fixture.hpp"
 
 namespace skep::manager {
@@ -39,6 +40,20 @@ TEST_CASE_METHOD(ManagerFixture, "a full cluster refuses a join and names the li
   const Result<std::string> refused = call(client, Method::issue_certificate, request);
   REQUIRE(failed_with(ErrorKind::exhausted, refused));
   CHECK_THAT(refused.error().message, Catch::Contains("at most 15000 nodes"));
+}
+
+TEST_CASE("status calls sent one at a time are never refused; parallel ones are") {
+  const model::NodeId node{{0, 1}};
+  constexpr size_t kLargestCall = 4 << 20;
+  NodeLimits limits;
+  NodeLimits::TimePoint now(std::chrono::hours(1));
+  for (int i = 0; i < 500; ++i) REQUIRE(limits.status_delay(node, 300, now).value().count() == 0);
+  for (int i = 0; i < 10; ++i) {
+    const auto delay = limits.status_delay(node, kLargestCall, now);
+    REQUIRE(delay);
+    CHECK_FALSE(limits.status_delay(node, kLargestCall, now));
+    now += *delay;
+  }
 }
 
 }  // namespace skep::manager

@@ -1,4 +1,4 @@
-// Tests the file that lets a node find its cluster again. An operator may have edited it.
+// Tests the files in which a node keeps its cluster and its name. An operator may have edited them.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/membership/address_book.hpp"
 
@@ -8,6 +8,7 @@
 #include <cstdlib>
 #include <fstream>
 
+#include "daemon/membership/spare_file.hpp"
 #include "tests/unit/failure_of.hpp"
 #include "tests/unit/temporary_folder.hpp"
 
@@ -52,6 +53,14 @@ TEST_CASE("a file with wrongly typed fields is rejected by name") {
     CHECK(loaded.error().kind == ErrorKind::internal);
     CHECK_THAT(loaded.error().message, Catch::Contains("membership.json"));
   }
+}
+
+// A machine may be renamed, but its drivers' objects carry the old name.
+TEST_CASE("a node keeps its original name") {
+  const testing::TemporaryFolder folder;
+  CHECK(persistent_name(folder.file("node-name"), "first").value() == "first");
+  CHECK(persistent_name(folder.file("node-name"), "second").value() == "first");
+  CHECK_FALSE(persistent_name(folder.file("no/such/folder"), "first"));
 }
 
 }  // namespace
