@@ -17,7 +17,6 @@
 namespace {
 
 using skep::drivers::Isolation;
-using skep::drivers::Plugin;
 using skep::test::Place;
 using skep::test::plugin_config;
 using skep::test::run;

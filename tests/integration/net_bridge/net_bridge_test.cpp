@@ -41,7 +41,6 @@ namespace {
 namespace asio = boost::asio;
 using nlohmann::json;
 using skep::ErrorKind;
-using skep::Result;
 using skep::Status;
 using skep::drivers::NetworkDriver;
 using skep::drivers::Plugin;

@@ -4,7 +4,6 @@
 #include <filesystem>
 #include <future>
 #include <sstream>
-#include <thread>
 
 #include "tests/integration/runtime_plugin/world.hpp"
 

@@ -10,13 +10,10 @@
 #include <sys/mount.h>
 #include <unistd.h>
 
-#include <algorithm>
 #include <catch2/catch.hpp>
 #include <cstdlib>
 #include <filesystem>
 #include <fstream>
-#include <iostream>
-#include <memory>
 #include <optional>
 #include <sstream>
 #include <string>

@@ -14,7 +14,6 @@
 #include <set>
 #include <sstream>
 #include <string>
-#include <vector>
 
 #include "sdk/conformance/case.hpp"
 #include "sdk/conformance/kit.hpp"

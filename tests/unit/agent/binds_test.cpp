@@ -10,7 +10,6 @@ namespace skep::agent::test {
 namespace {
 
 namespace fs = std::filesystem;
-using model::TaskState;
 
 model::Mount bind_of(const std::string& source) {
   model::Mount bind;

@@ -8,7 +8,6 @@ namespace skep::agent::test {
 namespace {
 
 using model::AttachmentState;
-using model::TaskState;
 using model::VolumeAction;
 
 // A task that has been granted the volume "data", once send() is called.

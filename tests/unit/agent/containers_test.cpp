@@ -15,8 +15,6 @@
 namespace skep::agent::test {
 namespace {
 
-using model::TaskState;
-
 struct Running {
   Containers& containers() { return world.agent->resources().containers; }
   // Returns the id of a new exec in the task's container.

@@ -11,7 +11,6 @@ namespace skep::agent::test {
 namespace {
 
 using health::Condition;
-using model::TaskState;
 using namespace std::chrono_literals;
 
 // The image has a check that runs every 5 ms, and passes unless the test says otherwise.

@@ -10,8 +10,6 @@
 namespace skep::agent::test {
 namespace {
 
-using model::TaskState;
-
 model::PortConfig in_host_mode(uint16_t published) {
   return {.protocol = model::PortProtocol::udp,
           .target = 53,

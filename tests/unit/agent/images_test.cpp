@@ -10,8 +10,6 @@
 namespace skep::agent::test {
 namespace {
 
-using model::TaskState;
-
 const std::string kSha = "sha256:" + std::string(64, 'a');
 
 // Regression: a new build under the same tag was never deployed.

@@ -20,7 +20,6 @@ namespace {
 
 using Addresses = std::set<std::string>;
 using boost::asio::ip::tcp;
-using model::TaskState;
 
 TEST_CASE_METHOD(NetworkedNode,
                  "an overlay is created with its first task and removed with its last") {

@@ -12,8 +12,6 @@
 namespace skep::agent::test {
 namespace {
 
-using model::TaskState;
-
 TEST_CASE("a restarted agent adopts running containers without a manager or a report") {
   StartedWorld world;
   const AssignedTask task = world.with_state(TaskState::running, World::task(1));

@@ -8,8 +8,6 @@
 namespace skep::agent::test {
 namespace {
 
-using model::TaskState;
-
 TEST_CASE("a task runs, and its states are reported in order") {
   StartedWorld world;
   const AssignedTask task = world.with_state(TaskState::running, World::task(1));

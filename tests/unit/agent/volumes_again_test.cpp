@@ -8,8 +8,6 @@
 namespace skep::agent::test {
 namespace {
 
-using model::TaskState;
-
 const Error kAway{ErrorKind::unavailable, "the server does not answer"};
 
 TEST_CASE("a volume user released during a restore stays released") {

@@ -11,8 +11,6 @@
 namespace skep::agent::test {
 namespace {
 
-using model::TaskState;
-
 // Opens agent.db the same way as the running agent, or the two couldn't share the file.
 void alter_database(const World& world, const std::string& text) {
   sqlite3* connection = nullptr;

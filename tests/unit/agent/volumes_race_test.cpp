@@ -8,8 +8,6 @@
 namespace skep::agent::test {
 namespace {
 
-using model::TaskState;
-
 int64_t unpublish_count(const World& world) {
   return std::count_if(world.local.calls.begin(), world.local.calls.end(),
                        [](const std::string& call) { return call.starts_with("unpublish"); });

@@ -8,8 +8,6 @@
 namespace skep::agent::test {
 namespace {
 
-using model::TaskState;
-
 // Starts a create that hangs in the driver.
 void begin_create(World& world, const std::string& name) {
   boost::asio::co_spawn(world.loop, volumes(world).create({name}), boost::asio::detached);

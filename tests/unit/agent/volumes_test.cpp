@@ -10,8 +10,6 @@
 namespace skep::agent::test {
 namespace {
 
-using model::TaskState;
-
 TEST_CASE("a volume is created, reported, requested again, and removed with its data") {
   StartedWorld world;
   const Result<Volume> made = create(world, {"data", "", {{"k", "v"}}, {{"l", "m"}}});

@@ -10,7 +10,6 @@
 #include <catch2/catch.hpp>
 #include <chrono>
 #include <filesystem>
-#include <fstream>
 
 #include "daemon/agent/identity_text.hpp"
 #include "tests/unit/skip.hpp"

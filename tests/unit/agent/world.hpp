@@ -24,6 +24,8 @@
 
 namespace skep::agent::test {
 
+using model::TaskState;
+
 class FakeRuntime final : public drivers::RuntimeDriver {
  public:
   struct Made {

@@ -3,7 +3,6 @@
 #include <skep/abi.h>
 
 #include <catch2/catch.hpp>
-#include <set>
 
 #include "core/base/result.hpp"
 

@@ -8,8 +8,6 @@
 namespace skep::cli::test {
 namespace {
 
-using Strings = std::vector<std::string>;
-
 constexpr const char* kSpec =
     R"({"Name":"web","TaskTemplate":{"ContainerSpec":{"Image":"httpd:2.4"}},)"
     R"("Mode":{"Replicated":{"Replicas":1}},"UpdateConfig":{"Monitor":1}})";

@@ -9,7 +9,6 @@
 #include <boost/asio/steady_timer.hpp>
 #include <catch2/catch.hpp>
 #include <chrono>
-#include <filesystem>
 #include <memory>
 #include <vector>
 
@@ -29,7 +28,6 @@ using skep::drivers::Plugin;
 using skep::drivers::PluginConfig;
 using skep::host::Effect;
 using skep::host::Operation;
-using skep::test::fake_plugin;
 using skep::test::Place;
 using skep::test::plugin_config;
 using skep::test::run;

@@ -18,7 +18,6 @@ namespace {
 
 using storage::testing::FaultyDisk;
 using storage::testing::kIdentity;
-using storage::testing::kPath;
 using storage::testing::opened_on;
 using storage::testing::reloaded;
 

@@ -3,7 +3,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include <algorithm>
 #include <csignal>
-#include <iostream>
 
 #include "tests/unit/plugin_host/helper_driver.hpp"
 #include "tests/unit/skip.hpp"

@@ -3,13 +3,10 @@
 #include "sdk/schema/schemas.hpp"
 #include "sdk/os/files.hpp"
 
-#include <algorithm>
 #include <catch2/catch.hpp>
 #include <filesystem>
-#include <fstream>
 #include <nlohmann/json.hpp>
 #include <set>
-#include <sstream>
 #include <string>
 
 namespace {

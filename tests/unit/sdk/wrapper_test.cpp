@@ -1,7 +1,6 @@
 // Tests the C++ wrapper's common behaviour: exceptions to codes, bad requests, the base
 // operations, secrets, the identity.
 // SPDX-License-Identifier: Apache-2.0
-#include <filesystem>
 #include <functional>
 
 #include "skep/cpp/volume.hpp"

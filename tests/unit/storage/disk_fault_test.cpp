@@ -4,7 +4,6 @@
 // was seen to fail the test.
 // SPDX-License-Identifier: Apache-2.0
 #include <boost/asio/executor_work_guard.hpp>
-#include <thread>
 
 #include "daemon/storage/persister.hpp"
 #include "daemon/storage/sqlite_connection.hpp"
