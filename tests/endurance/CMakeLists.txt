@@ -10,7 +10,7 @@ set_tests_properties(endurance_monitoring PROPERTIES PROCESSORS 2)
 # This starts containers as fast as it can, which would starve another cluster.
 set_tests_properties(endurance_chaos PROPERTIES PROCESSORS 2)
 # This starts sixteen Ceph clients at once.
-set_tests_properties(endurance_volume_rbd_kit PROPERTIES PROCESSORS 2)
+set_tests_properties(endurance_volume_rbd PROPERTIES PROCESSORS 2 TIMEOUT 2400)
 
 skep_isolated_test(runtime_conformance 600 ${Python3_EXECUTABLE}
   ${CMAKE_SOURCE_DIR}/tests/integration/conformance/runtime_conformance.py $<TARGET_FILE:runtime_contract_test>)
