@@ -20,7 +20,7 @@ from measuring import isolate
 
 PAGES = 10
 
-# shown(text) resolves to the time at which the picture of the nodes was first painted with that text.
+# shown(text) resolves to the time at which the overview of the nodes was first painted with that text.
 SHOWN = """window.shown = (text) => new Promise((resolve) => new MutationObserver((_, observer) => {
   if (!document.querySelector(".hive")?.textContent.includes(text)) return;
   observer.disconnect();

@@ -44,7 +44,7 @@ def find_leader(cluster):
 
 
 def run_phase(cluster, phase, options, line):
-    """Fills `line` with the figures of the manager that leads afterwards."""
+    """Fills `line` with the results of the manager that leads afterwards."""
     fleet = cluster.fleet
     limit_s = options.deadline or 30 + cluster.nodes / (12 * options.managers if phase == "join" else 60)
     watched = cluster.followers() if phase == "failover" else [cluster.leader]

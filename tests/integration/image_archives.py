@@ -32,7 +32,7 @@ def config_of(layers, **changes):
 
 
 def old(name, extra=(), tags=None, config=None, **changes):
-    """As Docker before 25 writes it: the table of contents comes last, and a repeated layer is a link."""
+    """An archive as Docker before 25 writes it: the table of contents comes last, and a repeated layer is a link."""
     top = tar(("build", name.encode()))
     contents = [{"Config": "c.json", "RepoTags": [f"{name}:1"] if tags is None else tags,
                  "Layers": ["a/layer.tar", "b/layer.tar", "c/layer.tar"]}]

@@ -24,7 +24,7 @@ def link(*options):
 class Browser(webdriver.Chrome):
     def __init__(self, *arguments):
         options = webdriver.ChromeOptions()
-        # Its sandbox refuses to run as root.
+        # Chromium's sandbox refuses to run as root.
         for argument in ("--headless", "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage", "--no-proxy-server",
                          "--hide-scrollbars", "--window-size=1280,900", *arguments):
             options.add_argument(argument)

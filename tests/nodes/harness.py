@@ -37,7 +37,7 @@ LOG_LINES_SHOWN = 40
 POLL_S = 0.05
 # Each fault of `skep playground`, and the command that undoes it.
 UNDO = {"crash": "start", "cut": "heal", "kill": "start", "pause": "resume"}
-# For `needs`.
+# What a test with Ceph's volumes passes to `needs`.
 CEPH = ("ceph-mon", "ceph-osd", "rbd-fuse", "/dev/fuse", "/dev/loop-control")
 
 

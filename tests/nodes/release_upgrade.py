@@ -51,7 +51,7 @@ def greet_clients(server):
     server.settimeout(None)
     while server.type == socket.SOCK_DGRAM:
         server.sendto(b"!", server.recvfrom(1)[1])
-    server.setsockopt(socket.IPPROTO_TCP, socket.TCP_DEFER_ACCEPT, 60)  # a silent client holds up no other
+    server.setsockopt(socket.IPPROTO_TCP, socket.TCP_DEFER_ACCEPT, 60)  # a silent client delays no other
     server.listen(1024)
     while True:
         with contextlib.suppress(OSError), server.accept()[0] as client:

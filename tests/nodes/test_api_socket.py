@@ -77,7 +77,7 @@ def test_no_socket_is_left_without_a_mount(proxy):
 
 @pytest.mark.endurance
 def test_lists_leave_the_loop_free():
-    """Listing 20 000 tasks once held the event loop, which is the main thread, for so long that the leader was deposed."""
+    """Listing 20 000 tasks once blocked the event loop, which is the main thread, for so long that the leader was deposed."""
     def ticks(process):
         """Processor time, which a busy machine doesn't distort."""
         return sum(map(int, Path(f"/proc/{process}/stat").read_text().rpartition(") ")[2].split()[11:13]))

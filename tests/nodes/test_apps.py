@@ -170,7 +170,7 @@ def test_a_volume_is_backed_up_by_docker_run():
     assert node2.docker("ps -aq --filter is-task=false") == "", "what is left"
 
 
-def test_reports_about_docker_do_not_hold_here():
+def test_reports_about_docker_do_not_apply_here():
     """Each check failed once. Numbers name the public reports."""
     share = f"{VARIABLES['BACKUPS']}/share"
     os.mkdir(share)
@@ -229,7 +229,7 @@ def test_a_failing_update_rolls_back_and_loses_no_request():
 
 @pytest.mark.endurance
 def test_a_health_check_that_hangs_is_killed():
-    """With its children, and also across a restart of skepd (moby 41871)."""
+    """The check's children are killed too, also across a restart of skepd (moby 41871)."""
     def health(template):
         return node3.docker("inspect -f", f"{{{{with .State.Health}}}}{template}{{{{end}}}}", old.hostname)
 

@@ -91,7 +91,7 @@ def plainly(namespace, destination, source_port=0, user=0, device=b""):
 
 
 def set_checksum_offload(on):
-    """Without it the nodes write the checksums of what they send, as a real network card does."""
+    """Without offload the nodes write the checksums of what they send, as a real network card does."""
     command = array.array("I", [ETHTOOL_STXCSUM, on])
     for number in node_numbers():
         with socket_in(namespace_of(number), socket.SOCK_DGRAM) as handle:
@@ -139,7 +139,7 @@ def to_port(published, way):
 
 
 def tunnelled(way, victim):
-    """As a VXLAN packet for overlay a."""
+    """Returns a sender that wraps its datagram in a VXLAN packet for overlay a."""
     header = struct.pack("!2I", 0x08000000, tunnel_id << 8) + victim.mac + web.overlay.mac + b"\x08\x00"
     return lambda port, text: way(TUNNEL_PORT, header + datagram(web.overlay.address, victim.address, port, text))
 
@@ -392,7 +392,7 @@ def test_a_container_answers_no_client_of_another_port(bridge_netfilter):
 
 
 def test_a_container_sends_no_error_about_anothers_packet(bridge_netfilter):
-    """It would pass as a reply in that flow, also from an internal network."""
+    """Such an ICMP error would pass as a reply in the other's flow, also from an internal network."""
     with socket_in(OUTSIDE, socket.SOCK_DGRAM) as client, listener_in(web.namespace) as server, inside(OUTSIDE), \
             socket.socket(type=socket.SOCK_RAW, proto=socket.IPPROTO_ICMP) as errors:
         errors.settimeout(10)

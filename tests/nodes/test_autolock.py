@@ -145,7 +145,7 @@ def test_after_a_rotation_the_old_key_unlocks_nothing(key):
 
 @pytest.mark.endurance
 def test_a_manager_that_missed_a_rotation_opens_with_the_old_key_and_follows(key, unsealed):
-    """It also crashed between writing its two key files. Its log's key unlocks both."""
+    """The manager also crashed between writing its two key files. Its log's key unlocks both."""
     node3.playground("kill")
     eventually(lambda: node1.managers()[node3.name], "Unreachable")
     new_key = node1.docker("swarm unlock-key --rotate -q")

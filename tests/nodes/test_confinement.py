@@ -31,7 +31,7 @@ def serve(name, **container):
 
 
 def status(container, field):
-    """Of the main process and of an exec process."""
+    """A field of /proc/PID/status, of the main process and of an exec process."""
     return node1.exec(container, f"sed -n 's/^{field}://p' /proc/1/status /proc/self/status").split()
 
 
@@ -110,7 +110,7 @@ def test_a_read_only_root_includes_the_files_in_etc():
 
 
 def test_local_users_reach_no_file_of_a_container():
-    """They could run a container's /etc/hostname, which it had made a set-user-ID program, and so become root."""
+    """Regression: a container made its /etc/hostname a set-user-ID program, with which a local user became root."""
     def open_to_nobody():
         """Root lists the files, so that nobody needn't guess their names. Any right to one of them counts."""
         return node1.shell(f"""find {node1.folder}/data {node1.folder}/run -xdev -mindepth 1 ! -type d ! -type l -print0 |

@@ -105,7 +105,7 @@ def test_unsent_lines_are_taken_from_the_copy_that_logrotate_made(node):
 
 def test_the_lines_of_an_ended_task_wait_for_the_log_server_until_the_task_is_removed(node):
     def programs(task):
-        """Those that name the task's container. The brackets keep the search from finding itself."""
+        """The processes that name the task's container. The brackets keep the search from finding itself."""
         container = task["Status"]["ContainerStatus"]["ContainerID"]
         return node.shell(f"ps -eww -o comm,args | awk '/[{container[0]}]{container[1:]}/ {{print $1}}'").split()
 

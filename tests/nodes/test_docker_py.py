@@ -19,7 +19,7 @@ types = docker.types
 
 @pytest.fixture
 def clients(cluster):
-    """One for each node."""
+    """A client for each node."""
     made = [docker.DockerClient(base_url=node.host, version="auto") for node in cluster]
     yield made
     for client in made:

@@ -25,7 +25,7 @@ def driver_pid():
 
 
 def kill_driver(times):
-    """Only while it serves. A death during its start counts too, but can't be observed from here."""
+    """Kills the driver only while it serves. A death during its start counts too, but can't be observed from here."""
     for _ in range(times):
         eventually(lambda: runtime("state"), "serving")
         losses = runtime("recent_losses")

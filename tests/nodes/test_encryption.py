@@ -116,7 +116,7 @@ def test_a_node_without_wireguard_gets_no_task_of_an_encrypted_network():
                                             {"EncryptionConfig": {"EncryptNetworks": True}})
         assert status >= 400 and b"can't encrypt" in answer
         offer_wireguard(*node_numbers())
-        node1.skep("network create -d overlay news")  # nodes look again after any news, or after 10 s
+        node1.skep("network create -d overlay news")  # nodes look again after any change, or after 10 s
     eventually(lambda: wrong_overlay(web(), "secret"), "")
 
 

@@ -28,7 +28,7 @@ def use_small_disk(node, options):
     node.playground("start")
 
 
-def trouble(manager, node):
+def error_of(manager, node):
     return manager.get(f"/nodes/{node.name}")["Status"].get("Message", "")
 
 
@@ -76,7 +76,7 @@ def test_a_disk_without_inodes_counts_as_full_and_its_tasks_wait(new_cluster):
     node.stop_skepd()
     node.shell(f"cd {node.folder}/disk; ! seq 100 | xargs touch")
     node.playground("start")
-    eventually(lambda: "no space or inodes left" in trouble(node, node), within_s=30)
+    eventually(lambda: "no space or inodes left" in error_of(node, node), within_s=30)
     wait_until_full(node)
     node.docker(f"{CREATE} --name job --mode replicated-job --restart-condition none {BUSYBOX} true")
     assert node.tasks("job", "pending")
@@ -93,7 +93,7 @@ def test_a_nearly_full_node_restarts_its_database_and_runs_global_jobs_but_is_ch
     worker.stop_skepd()
     set_full_below(worker, "1000000g")
     worker.playground("start")
-    eventually(lambda: "is full" in trouble(manager, worker))
+    eventually(lambda: "is full" in error_of(manager, worker))
 
     worker.shell(f"kill -KILL {first['Status']['ContainerStatus']['PID']}")
     eventually(lambda: [task["ID"] != first["ID"] for task in manager.tasks("db", "running")], [True], within_s=30)

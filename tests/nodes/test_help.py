@@ -12,7 +12,7 @@ import pytest
 
 from harness import SKEP, node1, run
 
-# They need no daemon, need this machine's Docker, or don't end.
+# These commands need no daemon, need this machine's Docker, or don't end.
 NOT_RUN = ("playground", "import", "plugin new", "plugin run", "plugin test", "events")
 # A value that gets as far as the daemon, by the option's name or else its kind.
 VALUES = {

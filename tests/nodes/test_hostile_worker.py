@@ -34,7 +34,7 @@ def worker(pair):
     fake.close()
 
 
-def test_a_worker_that_stalls_does_not_hold_back_the_logs_of_other_nodes(pair, worker):
+def test_a_worker_that_stalls_does_not_delay_the_logs_of_other_nodes(pair, worker):
     worker.body = None
     with subprocess.Popen([DOCKER, "-H", pair[1].host, "service", "logs", "--raw", "greeter"], stdout=subprocess.PIPE) as logs:
         select.select([logs.stdout], [], [], 40)

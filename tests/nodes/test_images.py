@@ -18,7 +18,7 @@ pytestmark = pytest.mark.cluster(1)
 WORK = node1.folder / "registries"  # tests/integration/image_registry.py explains its files
 CERTS = node1.folder / "certs.d"
 OPEN, BASIC, TOKEN = (f"{OUTSIDE_ADDRESS}:{port}" for port in (5001, 5002, 5003))
-# With its digest this is longer than the id of a driver's object may be.
+# With its digest, this image's name is longer than the id of a driver's object may be.
 APP = f"{OPEN}/a-team-with-a-long-name/and-a-project-with-a-long-name/app:latest"
 BAD_ARCHIVES = {
     "empty": "no tar archive", "text": "no tar archive", "truncated": "is truncated", "truncated-gzip": "is truncated",

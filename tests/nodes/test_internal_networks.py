@@ -154,7 +154,7 @@ def test_all_subnets_reach_each_other_and_the_virtual_ips():
 
 
 def test_a_confined_task_has_no_way_out():
-    """Also with a published port (moby 34273)."""
+    """A published port opens no way out either (moby 34273)."""
     assert ways_out(on_node_2("s_app")) == {"outside", "node", "published port"}, "the ways out of app"
     for bridged in (0, 1):
         run_in(node2.namespace, f"sysctl -e net.bridge.bridge-nf-call-iptables={bridged}")

@@ -48,7 +48,7 @@ def test_published_containers_serve_after_a_reboot_without_a_manager(new_cluster
 
 
 @pytest.mark.endurance
-def test_an_overlay_driver_that_fails_at_the_start_holds_up_only_overlays(new_cluster):
+def test_an_overlay_driver_that_fails_at_the_start_delays_only_overlays(new_cluster):
     node = new_cluster(1)[1]
     node.docker("network create -d overlay net")
     node.stop_skepd()

@@ -79,7 +79,7 @@ def syslog_texts(stream, count):
 
 
 def unpack(stream):
-    """As much of MessagePack as fluentd's messages need."""
+    """Decodes as much of MessagePack as fluentd's messages need."""
     kind = stream.read(1)[0]
     number = lambda size: int.from_bytes(stream.read(size), "big")
     if kind >> 4 == 8:

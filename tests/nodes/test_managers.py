@@ -45,7 +45,7 @@ def test_a_write_through_a_follower_is_at_once_visible_on_the_other():
 
 @after(test_a_write_through_a_follower_is_at_once_visible_on_the_other)
 def test_a_dead_leader_costs_nobody_a_task():
-    """It returns before its new lease expires, rejoins and adopts its containers."""
+    """The old leader returns before its new lease expires, rejoins and adopts its containers."""
     leader, follower, other = leader_and_followers()
     before = tasks_and_containers()
     leader.playground("kill")

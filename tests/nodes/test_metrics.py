@@ -33,7 +33,7 @@ def port_status(path):
 
 
 def values(node, name, label=""):
-    """Of the series whose labels contain `label`."""
+    """The values of the metric's series whose labels contain `label`."""
     text = Node(node).api.text(PATHS[name.startswith("container_")])
     return [float(value) for labels, value in re.findall(rf"^{name}({{.*}})? (\S+)$", text, re.M) if label in labels]
 

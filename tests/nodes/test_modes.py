@@ -99,7 +99,7 @@ def test_only_a_change_runs_a_job_again():
 
 @pytest.mark.endurance
 @after(test_a_global_service_has_a_task_on_each_node)
-def test_a_drain_holds_up_no_client_and_completes_no_job():
+def test_a_drain_delays_no_client_and_completes_no_job():
     """The job's task exits with 0 when it is told to stop."""
     node1.docker(f"service create -d --name long --mode replicated-job --constraint node.role==worker {IDLE}")
     eventually(lambda: counts("long"), "replicated job 1/1 (0/1 completed)")

@@ -114,7 +114,7 @@ def test_each_query_of_the_dashboard_returns_data():
         for target in panel.get("targets", []):
             query = target["expr"].replace("$__rate_interval", "2m").replace("$service", "web")
             eventually(lambda: numbers(query), within_s=30)
-    # These two depend on the machine that runs the test.
+    # The two excluded alerts depend on the machine that runs the test.
     eventually(lambda: numbers('ALERTS{alertname!~"SkepEventLoopStalled|SkepDiskNearlyFull"}'), [], within_s=30)
 
 

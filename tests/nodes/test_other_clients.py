@@ -13,7 +13,7 @@ from harness import TREE, eventually, needs, run
 
 FILES = TREE / "tests/integration"
 COMPOSE = os.environ.get("SKEP_COMPOSE", TREE / "out/compose/bin/docker-compose")
-# It is written in Python, and connects each container anew to give it its aliases.
+# Compose 1 is written in Python, and connects each container anew to give it its aliases.
 COMPOSE_1 = "/usr/bin/docker-compose"
 
 

@@ -112,7 +112,7 @@ def test_the_logs_of_all_replicas_are_followed_and_searched(page):
         page.sees(f"There is no service {name}")
 
 
-def test_a_flood_of_lines_is_bounded_and_scrolling_up_holds_it(page):
+def test_a_flood_of_lines_is_bounded_and_scrolling_up_pauses_it(page):
     create("flood", "", "echo ready >/said; exec tail -f /said")
     page.go("services/flood/logs")
     page.sees("ready", ".line")
@@ -364,7 +364,7 @@ def test_the_manager_lends_a_file_neither_its_disk_nor_its_variables():
     assert "the variable PATH isn't set, so it is empty" in translate(BLOG + "    user: $PATH\n")[1]["Notes"]
     bomb = "x-0: &0 a\n" + "".join(f"x-{n + 1}: &{n + 1} [*{n}, *{n}, *{n}]\n" for n in range(30))
     assert translate(BLOG + bomb)[0] == 400
-    tags = "".join(f"%TAG !{n}! a\n" for n in range(60_000))  # they once held a thread for more than 10 s
+    tags = "".join(f"%TAG !{n}! a\n" for n in range(60_000))  # such tags once blocked a thread for more than 10 s
     assert translate(f"{tags}---\n{BLOG}")[0] == 400
     assert translate(BLOG + "#" * 2**20)[0] == 413
     for body in ([], {"File": 1}, {"File": BLOG, "Env": ""}):
@@ -510,7 +510,7 @@ def test_a_lost_connection_is_shown_and_comes_back(page):
         page.sees("live", ".top")
 
 
-def test_a_dead_node_holds_up_no_list_and_is_removed(page):
+def test_a_dead_node_delays_no_list_and_is_removed(page):
     node3.playground("crash")
     page.sees("node3 is down")
     page.go("drivers")

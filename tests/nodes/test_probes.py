@@ -154,7 +154,7 @@ def test_the_manager_and_a_task_die(service):
 
 @pytest.mark.endurance
 def test_udp_clients_leave_the_dead(service):
-    """They keep their ports, so their flows never end. busybox has no UDP server: the replicas' sockets are ours."""
+    """The clients keep their ports, so their flows never end. busybox has no UDP server: the replicas' sockets are ours."""
     web = Web()
     servers = {node: socket_in(namespace, socket.SOCK_DGRAM) for node, namespace in web.namespaces.items()}
     for server in servers.values():

@@ -56,7 +56,7 @@ def test_the_last_manager_forces_a_new_cluster_and_everything_keeps_running(new_
     assert node3.managers() == {node3.name: "Leader"}
     scale(node3, 6)
 
-    # They can become managers again, by promotion or by leaving and joining.
+    # The other nodes can become managers again, by promotion or by leaving and joining.
     node3.promote(node1)
     node2.skep("swarm leave --force")
     eventually(lambda: node3.state_of(node2), "down")

@@ -78,7 +78,7 @@ def ways_in(port, addresses=("0.0.0.0", NODE4, "127.0.0.1", "127.0.0.2", "::", "
 
 
 def unreserved(protocol, *ports):
-    """Those without an IPv6 socket, which is bound last. An attempt to bind could win a port that is still free."""
+    """The ports without an IPv6 socket, which is bound last. An attempt to bind could win a port that is still free."""
     listed = run_in(NODE, f"ss -Hln6 --{protocol}")
     return [port for port in ports if f"[::]:{port} " not in listed]
 

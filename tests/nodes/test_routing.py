@@ -196,7 +196,7 @@ def test_old_tasks_serve_on_their_old_port():
 
 
 @pytest.mark.endurance
-def test_ports_that_open_on_demand_hold_nothing_back():
+def test_ports_that_open_on_demand_delay_nothing():
     """moby 30560"""
     asker = client()
     for name, port, closed, state in (("ftp", 8021, "30000-30999:30000-30999", "running"),

@@ -83,7 +83,7 @@ def test_a_successor_reads_what_the_old_task_saved_while_it_stopped():
     node1.docker("service rm saver")
     node1.docker(command, script)
     eventually(lambda: in_task("saver", "cat /loaded"), "saved")
-    # So does the successor of a task that the managers reject, and therefore don't wait for.
+    # The successor also loads the saved state if the managers reject its predecessor, and so don't wait for it.
     in_task("saver", "rm /loaded /state/dump")
     node1.docker("node update --label-add closed=yes", node1.name)
     node1.docker("node update --label-rm closed", node1.name)

@@ -16,7 +16,7 @@ def start(name, options):
 
 
 def state(container):
-    """Its status, restarts and exit code."""
+    """The container's status, restarts and exit code."""
     return node1.docker("inspect -f '{{.State.Status}} {{.RestartCount}} {{.State.ExitCode}}'", container)
 
 

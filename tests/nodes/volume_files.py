@@ -14,7 +14,7 @@ from traffic import IMAGES, converged, replicas
 
 ARCHIVE = node1.folder / "scratch.tar.zst"
 TAR = "tar --zstd --numeric-owner --sparse --acls --xattrs --xattrs-include=* --warning=no-unknown-keyword".split()
-# As the kernel stores it: the owner, the user 4321, the group, the mask and the others.
+# An access control list as the kernel stores it: the owner, the user 4321, the group, the mask and the others.
 ACL = struct.pack("<I" + "HHi" * 5, 2, 1, 7, -1, 2, 6, 4321, 4, 4, -1, 16, 6, -1, 32, 0, -1)
 
 

@@ -1,4 +1,4 @@
-"""Draws the figures of bench_scale.py over the number of nodes, as SVG.
+"""Draws the results of bench_scale.py over the number of nodes, as SVG.
 
 Both axes are logarithmic, and all panels have the same scale. So a cost that is proportional to the cluster has the
 same slope everywhere, and one that doesn't depend on it is flat. A phase that has missed its deadline has no point.

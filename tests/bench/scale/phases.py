@@ -1,6 +1,6 @@
-"""What happens to the cluster in each phase of bench_scale.py. docs/scale.md describes the phases and their figures.
+"""What happens to the cluster in each phase of bench_scale.py. docs/scale.md describes the phases and their results.
 
-A phase is a method of `Cluster`. It acts, waits until the agents see the result, and puts its own figures into `notes`.
+A phase is a method of `Cluster`. It acts, waits until the agents see the result, and puts its own results into `notes`.
 It counts from what it finds, so it can follow a phase that has missed its deadline.
 
 SPDX-License-Identifier: Apache-2.0

@@ -21,7 +21,7 @@ Sample = collections.namedtuple("Sample", "at cpu stall own_stall")
 
 
 def cpu_s(pid):
-    """Of all threads. The clock's number is that of clock_getcpuclockid(3)."""
+    """The processor time of all threads. The clock's number is that of clock_getcpuclockid(3)."""
     return time.clock_gettime(~pid << 3 | 2)
 
 
