@@ -107,7 +107,7 @@ def measure_copies(rounds):
     for rate in RATES:
         for node in NODES if rate else ():
             Node(node).shell("tc qdisc replace dev eth0 root handle 1: htb default 1 && "
-                         f"tc class replace dev eth0 parent 1: classid 1:1 htb rate {rate} burst 512k cburst 512k quantum 65536")
+                             f"tc class replace dev eth0 parent 1: classid 1:1 htb rate {rate} burst 512k cburst 512k quantum 65536")
         for name, command, *target in cases:
             ways = (lambda: by_hand(source, *target), lambda: by_hand(source, *target, level=1), lambda: finish(start(command)))
             tar, level_1, skep = map(statistics.median, zip(*([*map(seconds, ways)] for _ in range(rounds))))

@@ -146,8 +146,8 @@ def deploy(node):
         node1.set_availability(one, "active" if one == node else "pause", within_s=LIMIT_S)
     node1.skep("volume create --driver rbd --scope single --sharing none --required-bytes 256M ledger")
     node1.skep("service create -d --name db --network host --label skep.node-loss-grace=1s --restart-delay 1s "
-         "-e POSTGRES_PASSWORD=unused -e PGDATABASE=postgres --mount type=cluster,source=ledger,target=/var/lib/postgresql/data "
-         "postgres postgres -c hba_file=/etc/hba.conf -c max_wal_size=64MB -c min_wal_size=32MB")
+               "-e POSTGRES_PASSWORD=unused -e PGDATABASE=postgres --mount type=cluster,source=ledger,target=/var/lib/postgresql/data "
+               "postgres postgres -c hba_file=/etc/hba.conf -c max_wal_size=64MB -c min_wal_size=32MB")
 
 
 def check_rows(clients, node):

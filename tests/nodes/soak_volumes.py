@@ -63,8 +63,8 @@ class Soak:
             node1.skep(f"service rm web{node}")
         else:
             node1.skep(f"service create -d --name web{node} --replicas {REPLICAS} --restart-delay 100ms"
-                 f" --constraint node.hostname=={PREFIX}{node}"
-                 f" --mount volume-driver=rexray,source={VOLUME},target={TARGET} {IMAGES[0]}")
+                       f" --constraint node.hostname=={PREFIX}{node}"
+                       f" --mount volume-driver=rexray,source={VOLUME},target={TARGET} {IMAGES[0]}")
         self.users ^= {node}
 
     def toggle_and_kill(self, node, victim):

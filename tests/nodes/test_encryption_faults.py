@@ -34,7 +34,7 @@ def web(marked_cluster):
         worker.join(node1)
     node1.skep("network create -d overlay --opt encrypted secret")
     node1.skep(f"service create -d --name web --replicas 3 --replicas-max-per-node 1 --network secret -p 8080:80 -p 9090:{PORT}/udp "
-         "--stop-signal KILL --restart-delay 0s httpd:2.4.34")
+               "--stop-signal KILL --restart-delay 0s httpd:2.4.34")
 
 
 @pytest.fixture

@@ -123,7 +123,7 @@ def test_services_break():
     with fires(ServiceBelowCount="nowhere", TasksKeepFailing="greedy", OutOfMemory="greedy", UpdatePaused="web"):
         create("nowhere", "--constraint node.labels.no==such")
         node1.skep("service create -d --name greedy --limit-memory 16m --restart-delay 3s busybox:1.28.3 "
-             "dd if=/dev/zero of=/dev/null bs=1G")
+                   "dd if=/dev/zero of=/dev/null bs=1G")
         node1.skep("service update -d --no-resolve-image --image no-such:1 web")
     for node in all_nodes():
         for path in PATHS:

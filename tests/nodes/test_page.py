@@ -30,7 +30,7 @@ def chromium():
         page.log_in(link())
         page.sees("There are no services yet")
         node1.skep("service create -q --name web --replicas 3 -e A=b --update-delay 1h --update-monitor 1s "
-             "--rollback-monitor 1s httpd:2.4.34")
+                   "--rollback-monitor 1s httpd:2.4.34")
         yield page
 
 

@@ -107,4 +107,4 @@ def runs_on(service, node):
 def users_become(volume, node, states):
     """Waits for the states of the containers that mount the volume and haven't ended."""
     eventually(lambda: [one["State"] for one in Node(node).get("/containers/json")
-         if any(mount.get("Name") == volume for mount in one["Mounts"])], states, within_s=90)
+                        if any(mount.get("Name") == volume for mount in one["Mounts"])], states, within_s=90)
