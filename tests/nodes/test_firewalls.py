@@ -102,7 +102,7 @@ def test_ipv6_clients_reach_a_published_port_and_no_other():
                 return request(client, "/hostname") if source_port else "connected"
 
     firewalls("give_ipv6 1")
-    node1.skep(f"run -d --hostname published -p 8080:80 {SERVER}")
+    node1.docker(f"run -d --hostname published -p 8080:80 {SERVER}")
     with inside(node1.namespace):
         proxy = socket.create_server(("::", 6000), family=socket.AF_INET6)
     with proxy:
