@@ -19,7 +19,7 @@ set(CMAKE_EXPORT_COMPILE_COMMANDS ON)
 # Line tables are enough for a backtrace and halve the object size. No NDEBUG: assertions stay on.
 set(CMAKE_C_FLAGS_RELWITHDEBINFO "-O2 -g1")
 set(CMAKE_CXX_FLAGS_RELWITHDEBINFO "-O2 -g1")
-# The optimiser takes much of the build time. The first demo and builds that only check the code disable it,
+# The optimiser takes much of the build time. The demo and the daily tests disable it,
 # overriding per-target flags.
 option(SKEP_OPTIMIZE "optimise C++" ON)
 if(NOT SKEP_OPTIMIZE)

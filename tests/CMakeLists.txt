@@ -2,7 +2,7 @@
 #
 # A test's label is its top folder, and `./dev` selects by label: `endurance` is for `./dev test --all`, `release` and
 # `vm` for `--release`, and the rest for `./dev test`. The target skep_unit_tests builds only the unit suites. Test code
-# is built without optimisation, which halves its compile time; the modules under test are built as shipped.
+# is built without optimisation, which halves its compile time.
 set(SKEP_HEADERS test)
 set(units ${SKEP_UNITS})
 add_compile_options(-O0)

@@ -4,8 +4,7 @@
 demo() {
   case ${1:-} in
     "")
-      # Most of a first demo is compiling, so it skips the optimiser. The other commands turn it on again.
-      grep -qsx SKEP_OPTIMIZE:BOOL=ON out/build/CMakeCache.txt || : "${SKEP_OPTIMIZE:=OFF}"
+      skip_optimiser
       install_missing "$build_packages$run_packages"
       SKEP_PAGE=ON build_programs
       fetch_docker_client

@@ -39,6 +39,7 @@ quick_tests() { run_ctest "${1:-unit}" "${2:-out/build}" -L "${3:-unit|script}" 
 run_tests() {
   [[ ${1:-} =~ ^(|--all|--release)$ ]] && (($# <= 1)) || die "test takes either --all or --release"
   build_in_units
+  [[ ${1:-} ]] || skip_optimiser
   if [[ ${1:-} == --release ]]; then release_tests; else usual_tests "${1:-}"; fi
   say "building and testing took $((SECONDS / 60)) min $((SECONDS % 60)) s"
   closing_line

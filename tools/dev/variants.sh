@@ -8,7 +8,7 @@ build_both_sanitized() {
 }
 
 build_with_other_compilers() {
-  on_other_debian ./dev build
+  on_other_debian ./dev build all tests/bench/all
   build_with_gcc
 }
 
@@ -101,6 +101,6 @@ on_other_debian() { as_root tools/debian_root.sh "$other_debian" env SKEP_UNITS=
 test_on_other_debian() {
   local place=out/debian-$other_debian outcome=passed
   say "building and testing on Debian's $other_debian in $place"
-  on_other_debian ./dev || outcome=failed
+  on_other_debian ./dev build all tests/bench/all && on_other_debian ./dev || outcome=failed
   python3 tools/count_tests.py --write "$results/$other_debian.xml" "unit tests on $other_debian" "$outcome"
 }
