@@ -101,9 +101,11 @@ install_missing() {
 }
 
 # Debian starts the services of containerd, docker-registry and Ceph on installation. The playground runs its own, so a
-# temporary policy-rc.d prevents that. An existing policy-rc.d is left in place.
+# temporary policy-rc.d prevents that. An existing policy-rc.d is left in place. The servers that this installation
+# has enabled for the next boot are disabled again.
 install_without_starting() {
-  local policy=/usr/sbin/policy-rc.d mark='# of ./dev, while it installs' ours=
+  local policy=/usr/sbin/policy-rc.d mark='# of ./dev, while it installs' ours='' enabled_before
+  enabled_before=$(enabled_servers)
   if [[ ! -e $policy ]] || grep -qxF "$mark" "$policy"; then
     ours=yes
     trap 'as_root rm -f /usr/sbin/policy-rc.d' EXIT  # also on interrupt, or no service would start again
@@ -117,15 +119,13 @@ install_without_starting() {
     as_root rm -f "$policy"
     trap - EXIT
   fi
+  enabled_servers | { grep -vxFf <(echo "$enabled_before") || true; } | as_root xargs -r rm -v >&2
   ((status == 0)) || die "apt-get ended with $status"
-  if [[ -d /run/systemd/system && " $* " == *" docker-registry "* ]]; then
-    echo "docker-registry was not started, but will be at the next boot unless you say" \
-      "\`systemctl disable docker-registry\`; skep uses only its program." >&2
-  fi
-  if [[ -d /run/systemd/system && " $* " == *" ceph-mon "* ]]; then
-    echo "Ceph's services were not started, but will be at the next boot unless you say" \
-      "\`systemctl disable ceph.target ceph-mon.target ceph-osd.target rbdmap\`." >&2
-  fi
+}
+
+# The links by which systemd would start, at each boot, the servers that only our tests run.
+enabled_servers() {
+  compgen -G '/etc/systemd/system/*.wants/*' | grep -E '/(ceph|rbdmap|docker-registry|lvm2|blk-avail|dm-event|nvm|smart)[^/]*$' || true
 }
 
 # unpack PACKAGE FOLDER: puts the package's files into out/FOLDER, without its dependencies. Installs nothing.
