@@ -88,9 +88,9 @@ constexpr const char* kVfs = "unix-excl";
 constexpr const char* kDbSettings =
     "PRAGMA busy_timeout=2000;"  // in ms; a dying daemon may still hold the file
     "PRAGMA journal_mode=WAL; PRAGMA synchronous=NORMAL; PRAGMA wal_autocheckpoint=0;";
-constexpr uint64_t kDbFormat = 2;
+constexpr uint64_t kDbFormat = 3;
 constexpr const char* kSchema =
-    "BEGIN; PRAGMA user_version=2;"
+    "BEGIN; PRAGMA user_version=3;"
     "CREATE TABLE IF NOT EXISTS task(id TEXT PRIMARY KEY, task BLOB NOT NULL, spec BLOB NOT NULL,"
     " status BLOB NOT NULL, more TEXT NOT NULL) WITHOUT ROWID;"
     "CREATE TABLE IF NOT EXISTS standalone(id TEXT PRIMARY KEY, spec BLOB NOT NULL, more TEXT NOT "
