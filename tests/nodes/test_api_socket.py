@@ -4,6 +4,7 @@ SPDX-License-Identifier: Apache-2.0
 """
 import os
 import signal
+import threading
 from pathlib import Path
 
 import pytest
@@ -53,6 +54,16 @@ def test_the_keeper_is_replaced_refuses_clients_without_skepd_and_pins_no_settin
     node1.playground("start")
     assert ping_from(proxy) == "OK"
     assert run("stat", "-c%G %a", node1.socket) == "daemon 660"
+
+
+@pytest.mark.endurance
+def test_skepd_waits_for_a_slow_keeper(proxy):
+    eventually(lambda: len(keepers()), 1)
+    (keeper,) = keepers()
+    os.kill(keeper, signal.SIGSTOP)
+    threading.Timer(9, os.kill, (keeper, signal.SIGCONT)).start()
+    node1.restart()
+    assert ping_from(proxy) == "OK"
 
 
 def test_tasks_show_no_mesh_ports(proxy):

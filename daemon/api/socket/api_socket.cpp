@@ -24,6 +24,8 @@ namespace skep::api {
 namespace {
 
 constexpr int kKeeperWaitSeconds = 2;
+// skep-socket first reads the mounts of all containers, which takes long on a busy node.
+constexpr int kHandoverWaitSeconds = 20;
 // The handover is retried, because skep-socket may be exiting, or may refuse a connection before it
 // has seen the request.
 constexpr int kHandoverAttempts = 3;
@@ -41,7 +43,7 @@ Descriptor ask_for_listener(const Descriptor& link) {
   if (!peer_is_same_user(link.get()) ||
       !base::send_on_link(link.get(), std::string(kHandoverRequest)))
     return Descriptor();
-  auto answer = base::receive_on_link(link.get(), kKeeperWaitSeconds * 1000);
+  auto answer = base::receive_on_link(link.get(), kHandoverWaitSeconds * 1000);
   return answer ? std::move(answer->socket) : Descriptor();
 }
 
