@@ -24,22 +24,29 @@ build() {
   mkdir -p out
   configure
   say "building ${*:-everything}"
-  if [[ ${SKEP_PAGE:-ON} != OFF && " ${*:-skepd} " == *" skepd "* ]]; then compile_with_page "$@"; else compile "$@"; fi
+  if [[ ${SKEP_PAGE:-ON} != OFF && " ${*:-skepd} " == *" skepd "* ]]; then
+    compile_with_page "$@"
+  else
+    install_missing "${later_packages:-}"
+    compile "$@"
+  fi
 }
 
 compile() { cmake --build out/build --parallel "$(nproc)" ${1:+--target "$@"}; }
 
 # Debian's npm brings over 300 packages, so it is installed while the compiler runs. The page then costs one more link.
+# A command adds what it needs after the build by setting later_packages.
 compile_with_page() {
-  local installer status=0
-  if ! is_present npm || ! is_present esbuild; then
-    echo "meanwhile installing what is missing for $page_packages (out/page-packages.log)" >&2
+  local installer status=0 packages=$page_packages${later_packages:-} missing
+  missing=$(missing_of "$packages")
+  if [[ $missing ]]; then
+    printf 'meanwhile installing (out/packages.log):\n%s\n' "$missing" >&2
     as_root true  # sudo asks for its password now
   fi
-  install_missing "$page_packages" >out/page-packages.log 2>&1 &
+  install_missing "$packages" >out/packages.log 2>&1 &
   installer=$!
   compile "$@" || status=$?
-  wait $installer || { cat out/page-packages.log >&2; die "can't install the packages for the web page"; }
+  wait $installer || { cat out/packages.log >&2; die "can't install the packages"; }
   ((status == 0)) || exit $status
   compile page || die "can't build the web page"
   compile skepd

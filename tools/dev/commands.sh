@@ -5,8 +5,7 @@ demo() {
   case ${1:-} in
     "")
       skip_optimiser
-      install_missing "$build_packages$run_packages"
-      SKEP_PAGE=ON build_programs
+      later_packages=$run_packages SKEP_PAGE=ON build_programs
       fetch_docker_client
       as_root tools/demo.sh
       ;;

@@ -80,19 +80,24 @@ is_present() {
   [[ $(dpkg-query -W -f='${db:Status-Status}' "$1" 2>/dev/null) == installed ]]
 }
 
-install_missing() {
-  local lines=$1 line package missing=() reasons=""
-  type -P apt-get >/dev/null || die "this needs Debian 12 or 13: there is no apt-get here"
+# missing_of LINES: prints the lines of a list above, with only the packages that aren't installed.
+missing_of() {
+  local line package missing
   while IFS= read -r line; do
-    local here=()
-    for package in ${line#*: }; do is_present "$package" || here+=("$package"); done
-    ((${#here[@]})) || continue
-    missing+=("${here[@]}")
-    reasons+="  ${line%%: *}: ${here[*]}"$'\n'
-  done < <(grep . <<<"$lines")
-  ((${#missing[@]})) || return 0
+    missing=
+    for package in ${line#*: }; do is_present "$package" || missing+=" $package"; done
+    [[ -z $missing ]] || echo "  ${line%%: *}:$missing"
+  done <<<"$1"
+}
+
+install_missing() {
+  local reasons missing
+  type -P apt-get >/dev/null || die "this needs Debian 12 or 13: there is no apt-get here"
+  reasons=$(missing_of "$1")
+  [[ $reasons ]] || return 0
+  read -ra missing < <(sed 's/.*: //' <<<"$reasons" | xargs)
   say "installing ${#missing[@]} Debian packages"
-  printf '%s' "$reasons" >&2
+  echo "$reasons" >&2
   if ((EUID != 0)); then
     type -P sudo >/dev/null || die "installing needs root or sudo; as root: apt-get install ${missing[*]}"
   fi

@@ -48,8 +48,7 @@ run_tests() {
 # usual_tests ALL
 usual_tests() {
   local all=$1
-  install_missing "$build_packages$unit_test_packages$node_test_packages$ceph_packages"
-  build
+  later_packages=$node_test_packages$ceph_packages build
   begin_tests
   fetch_docker_client
   fetch_peer traefik traefik=3.7
