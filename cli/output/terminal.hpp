@@ -14,6 +14,8 @@
 
 #include "core/base/result.hpp"
 
+struct termios;
+
 namespace skep::cli {
 
 struct TerminalSize {

@@ -35,7 +35,7 @@ std::string stack_filter(const std::string& stack) {
 
 // The stack's "services", "tasks", "networks", "configs" or "secrets" that pass the filters.
 Result<Json> stack_objects(const Daemon& daemon, const std::string& stack, const std::string& kind,
-                           Strings filters) {
+                           Strings filters = {}) {
   if (stack.empty()) return fail(ErrorKind::invalid, "a stack's name can't be empty");
   filters.push_back(stack_filter(stack));
   SKEP_TRY_ASSIGN(const std::string value, filters_value(filters));

@@ -42,7 +42,7 @@ using model::TaskState;
 constexpr std::array<std::string_view, 16> kAdjectives = {
     "amber", "brisk", "calm", "daring", "eager",  "fabled", "gentle",  "humming",
     "ivory", "jolly", "keen", "lively", "mellow", "nimble", "patient", "quiet"};
-constexpr std::array<std::string_view, 16> kObjectTypes = {
+constexpr std::array<std::string_view, 16> kNouns = {
     "apiary", "bramble", "clover", "drone",  "elder",  "forager", "garden", "heather",
     "hive",   "jasmine", "linden", "meadow", "nectar", "orchard", "pollen", "swarm"};
 
@@ -51,7 +51,7 @@ std::string made_up_name(const store::Draft& draft, model::IdSource& ids) {
     const model::IdBits bits = ids.next();
     std::string name(kAdjectives[bits.low % kAdjectives.size()]);
     name += "_";
-    name += kObjectTypes[(bits.low >> 8) % kObjectTypes.size()];
+    name += kNouns[(bits.low >> 8) % kNouns.size()];
     if (!draft.service_by_name(name)) return name;
     name += "_" + model::id_text(bits).substr(15);
     if (!draft.service_by_name(name)) return name;

@@ -42,7 +42,7 @@ const google::protobuf::FieldDescriptor* field_of() {
         return change->field(i);
       }
     }
-    assertion_failed("a Change has a field for each noun", "a noun without one", __FILE__,
+    assertion_failed("a Change has a field for each object type", "a type without one", __FILE__,
                      __LINE__);
   }();
   return found;

@@ -116,9 +116,15 @@ class World {
   Result<model::NetworkId> add_network(const std::string& name, std::string_view subnet = "") {
     return add_network({.name = name, .subnet = cidr(subnet)});
   }
-  Result<model::ServiceId> add_service(const model::ServiceSpec& spec) { return add_service(spec); }
-  Status update(model::ServiceId id, const model::ServiceSpec& spec) { return update(id, spec); }
-  Status roll_back(model::ServiceId id) { return roll_back(id); }
+  Result<model::ServiceId> add_service(const model::ServiceSpec& spec) {
+    return ask([&](store::Draft& draft) { return requests::create_service(draft, spec, ids()); });
+  }
+  Status update(model::ServiceId id, const model::ServiceSpec& spec) {
+    return ask(requests::update_service, id, store_.service(id)->meta.version, spec);
+  }
+  Status roll_back(model::ServiceId id) {
+    return ask(requests::rollback_service, id, store_.service(id)->meta.version);
+  }
   Status remove(model::NetworkId id) { return ask(requests::remove_network, id); }
   Status remove(model::ServiceId id) { return ask(requests::remove_service, id); }
   // Changes one row directly.
