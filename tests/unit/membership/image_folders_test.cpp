@@ -17,6 +17,8 @@
 namespace skep::membership {
 namespace {
 
+namespace asio = boost::asio;
+
 std::string digest_of(const std::string& bytes) {
   image_store::BlobHash hash;
   hash.add(bytes);

@@ -54,9 +54,9 @@ TEST_CASE("a config is found by name, and by the new name once it has one") {
   CHECK(store.by_name<model::Config>("SITE.conf")->id.bits.low == 1);
   apply(store, at(0), [](auto& draft) {
     draft.put(config(1, "other.conf"));
-    CHECK(draft.by_name<model::Config>("site.conf") == nullptr);
+    CHECK(draft.template by_name<model::Config>("site.conf") == nullptr);
     draft.put(config(2, "site.conf"));
-    CHECK(draft.by_name<model::Config>("site.conf")->id.bits.low == 2);
+    CHECK(draft.template by_name<model::Config>("site.conf")->id.bits.low == 2);
   });
   CHECK(store.by_name<model::Config>("site.conf")->id.bits.low == 2);
   CHECK(store.by_name<model::Config>("other.conf")->id.bits.low == 1);
