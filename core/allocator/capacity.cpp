@@ -11,7 +11,8 @@
 namespace skep::allocator {
 
 Status check_stored_bytes(const store::View& view, Storing storing) {
-  // A manager also has copies in its raft log, and three more while it restores a snapshot.
+  // The limit is a small share of a manager's memory, because the manager also keeps copies of the
+  // data in its raft log, and three more copies while it restores a snapshot.
   constexpr uint64_t kMemoryShare = 16, kLimitMin = 64 << 20, kLimitMax = 512 << 20;
   const uint64_t stored = view.totals().stored_bytes;
   if (stored <= kLimitMin) return {};
@@ -51,7 +52,7 @@ Status check_capacity(const store::View& view, const model::ServiceSpec* before,
                                         " too many tasks would share local volumes; use fewer "
                                         "replicas, or the label skep.volumes=pin");
   }
-  // The planner compares a changed node with all global services in one batch.
+  // Global services are limited because the planner checks a changed node against all at once.
   constexpr uint64_t kGlobalServicesMax = 4096;
   if (asked.global_services > std::max(kGlobalServicesMax, view.totals().global_services)) {
     return fail(ErrorKind::invalid,

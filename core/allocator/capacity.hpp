@@ -1,7 +1,7 @@
-// How many tasks and bytes a cluster can hold, so that a request for more is refused at once.
+// Limits the tasks and bytes that a cluster holds, so that a request for more is refused at once.
 //
-// Every manager keeps all rows in memory, so the smallest one sets the limit. What counts is what
-// the specs ask for, whether or not the tasks exist yet. Pure; any thread.
+// Every manager keeps all rows in memory, so the manager with the least memory sets the limit. The
+// checks count all tasks that the specs ask for, even those not yet created. Pure; any thread.
 //
 // The rules: docs/scale.md#limits
 // SPDX-License-Identifier: Apache-2.0
@@ -13,10 +13,10 @@
 namespace skep::allocator {
 
 inline constexpr uint64_t kSlotsMax = 2'000'000;
-// A manager's memory for a slot's task, five more as its history, and the indexes.
+// The memory that a manager needs per slot: the current task, five old tasks, and the indexes.
 inline constexpr uint64_t kManagerBytesPerSlot = 8 << 10;
-// The most mounts of shared local volumes. To place a task that has such a mount, the leader may
-// read all of them in one batch.
+// The cluster's limit on mounts of local volumes that tasks share. To place a task that has such a
+// mount, the leader may have to read all of them in one batch.
 inline constexpr uint64_t kSharedMountsMax = 50'000;
 
 // Checks the change of one service; `before` is null for a new one. A change that adds no slots
@@ -24,13 +24,15 @@ inline constexpr uint64_t kSharedMountsMax = 50'000;
 Status check_capacity(const store::View& view, const model::ServiceSpec* before,
                       const model::ServiceSpec& after);
 
-// A replacement adds bytes too, because tasks and revisions keep old specs. It passes up to twice
-// the limit, so a full cluster still takes new images and rollbacks.
+// Whether a request stores more data or replaces a spec. A replacement adds bytes too, because
+// tasks and revisions keep the old spec. It is allowed up to twice the byte limit, so that a full
+// cluster still accepts new images and rollbacks.
 enum class Storing : uint8_t { more, replacement };
 
 // Fails if Totals::stored_bytes is over its limit. Errors: invalid, with the limit.
 Status check_stored_bytes(const store::View& view, Storing storing);
-// The same for a service's update. An update that lowers the replicas or the weight always passes.
+// Checks the byte limit for a service update. One that lowers the replicas or the spec's weight
+// (its cost per task) passes even over the limit, unless it also makes the spec much larger.
 Status check_stored_bytes(const store::View& view, const model::ServiceSpec& before,
                           const model::ServiceSpec& after);
 

@@ -1,5 +1,5 @@
-// Allocates subnets, VXLAN ids and host addresses. Subnets in the pools are numbered by their
-// address without the host bits.
+// Allocates subnets, VXLAN ids and IP addresses for networks. To find a free subnet, it represents
+// each subnet as an integer: its address with the host bits shifted out.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/allocator/networks.hpp"
 
@@ -14,7 +14,7 @@ namespace {
 
 using model::Cidr;
 
-// Wider routes count as the default route: VPNs install 0.0.0.0/1 and 128.0.0.0/1.
+// A route with a shorter prefix counts as a default route: VPNs install 0.0.0.0/1 and 128.0.0.0/1.
 constexpr uint8_t kRoutePrefixMin = 8;
 
 // Addresses that a new subnet must avoid.
@@ -48,7 +48,7 @@ std::vector<UsedRange> used_ranges(const store::View& view) {
   return used;
 }
 
-// An invalid pool has no subnets.
+// Parses the cluster's address pools, and skips invalid ones.
 std::vector<Cidr> pools_of(const model::Cluster& cluster) {
   std::vector<Cidr> pools;
   for (const std::string& text : cluster.address_pools) {

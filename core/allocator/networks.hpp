@@ -18,21 +18,20 @@ namespace skep::allocator {
 inline constexpr uint32_t kVxlanIdMin = 4097;  // above the VLAN ids, as with Docker
 inline constexpr uint32_t kVxlanIdMax = (1 << 24) - 1;
 
-// Fills in `network` from its valid spec and advances the cluster's cursors; the caller puts the
-// row. Errors leave the draft unchanged: invalid (a requested subnet or VXLAN id is in use),
-// exhausted.
+// Fills in the subnet, gateway and VXLAN id of `network`, whose spec must be valid, and advances
+// the cluster's allocation cursors. The caller stores the network. Errors leave the draft
+// unchanged: invalid (a requested subnet or VXLAN id is in use), exhausted.
 Status allocate_network(store::Draft& draft, model::Network& network);
 
-// The same for the ingress network of a new cluster. It can't fail: no node configures this subnet,
-// so if every subnet overlaps a route, the first one is used.
+// Like allocate_network(), for the ingress network of a new cluster. It can't fail: if every subnet
+// overlaps a route, it takes the first, which is harmless because no node configures this subnet.
 void allocate_ingress(store::Draft& draft, model::Network& ingress);
 
 // All of the network's addresses that tasks and virtual IPs may use.
 NumberPool host_addresses(const model::Network& network);
 
-// The next address to allocate, with its subnet's prefix length. It comes from the first subnet
-// that has a free one, and within it follows `last`. Requires: `free` is a part of
-// host_addresses(), and not empty.
+// Returns the next address to allocate, with its prefix length: the first free address after `last`
+// in the first subnet that isn't full. Requires: `free` is a non-empty subset of host_addresses().
 model::Cidr next_host(const model::Network& network, const NumberPool& free, model::Ipv4 last);
 
 // The cluster's ingress network; null if it was removed.

@@ -1,5 +1,5 @@
-// Allocates a service's ports in three passes: requested numbers, numbers kept from before, and
-// newly chosen numbers.
+// Allocates a service's published ports: first the port numbers that the spec names, then those
+// that were chosen for the service earlier, and then free ones for the remaining ports.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/allocator/ports.hpp"
 
@@ -23,7 +23,7 @@ struct PortOwner {
   model::ServiceId service;  // none: the cluster itself
   model::PublishMode mode = model::PublishMode::ingress;
 };
-// Finds the owner of a port, ignoring the service `self`. `view` must outlive this object.
+// Finds which service other than `self` uses a port. `view` must outlive this object.
 class PortOwners {
  public:
   PortOwners(const store::View& view, model::ServiceId self) : view_(view), self_(self) {
@@ -40,12 +40,12 @@ class PortOwners {
     }
   }
 
-  // Gives the port to `self`.
+  // Records that the service being allocated (`self_`) now uses the port.
   void take(const PortConfig& port) {
     known_.try_emplace(port.on_node(), PortOwner{self_, port.mode});
   }
 
-  // The owner that keeps `self` from having this port. Host-mode ports don't exclude each other.
+  // Returns the owner of a port that conflicts with `wanted`. Two host-mode ports don't conflict.
   std::optional<PortOwner> rival(const PortConfig& wanted) {
     const Port port = wanted.on_node();
     const bool of_host = wanted.mode == model::PublishMode::host;
@@ -62,8 +62,8 @@ class PortOwners {
   }
 
  private:
-  // Whether the port is in the range from which nodes choose. Reports of other numbers are ignored,
-  // or a node could block them for the whole cluster.
+  // Whether the port is in the range from which nodes choose host-mode ports. A port that a node
+  // reports outside this range is ignored, or the node could block any port for the whole cluster.
   static bool is_chosen_by_nodes(const PortConfig& port) {
     return port.published >= model::kHostPortChosenMin &&
            port.published <= model::kHostPortChosenMax;
@@ -142,9 +142,9 @@ Status choose_numbers(store::Draft& draft, PortList& ports, PortOwners& owners) 
   return {};
 }
 
-// Limits the published ports of all services together. Nodes take the source ports of their own
-// connections from 32768 on, and a balancer's table is finite. Older specs count too, because their
-// tasks keep their ports.
+// Checks the cluster-wide limits on published ports. They exist because a balancer's table is
+// finite, and because nodes need ephemeral ports (32768 and up) for their own connections. Older
+// specs count too, because their tasks keep their ports.
 Status leaves_enough_ports(const store::View& view, const model::ServiceSpec& spec) {
   constexpr uint16_t kEphemeralMin = 32'768;
   constexpr size_t kEphemeralPortsMax = 8192, kAllPortsMax = 24'576, kFewPorts = 16;

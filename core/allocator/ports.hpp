@@ -1,12 +1,12 @@
 // Allocates a service's published ports.
 //
 // Ports are allocated in the request that changes the spec, so the client gets an error on a
-// conflict and a stored service always has its ports. An automatically chosen number is kept while
-// the port's name, protocol and target are unchanged. A port's owner is found by its tag
-// (core/store/tags.hpp).
+// conflict and a stored service always has its ports. An automatically chosen port number is kept
+// while the port's name, protocol and target are unchanged. The service that uses a port is looked
+// up by a tag (core/store/tags.hpp).
 //
-// Host-mode ports get no number here. Services may share one, since the scheduler keeps their tasks
-// apart, but an ingress port is on every node and so excludes it.
+// Host-mode ports are only checked for conflicts. Services may share one, since the scheduler keeps
+// their tasks apart. But it can't also be an ingress port, because that is open on every node.
 //
 // The rules: docs/semantics.md#published-ports
 // SPDX-License-Identifier: Apache-2.0
@@ -17,7 +17,7 @@
 
 namespace skep::allocator {
 
-// Docker's range, which ends below the kernel's ephemeral ports.
+// The range for automatically chosen ports. As in Docker, it ends below the ephemeral ports.
 inline constexpr uint16_t kChosenPortMin = 30000;
 inline constexpr uint16_t kChosenPortMax = 32767;
 

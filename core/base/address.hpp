@@ -1,7 +1,6 @@
-// IPv4 addresses and subnets as numbers, so the allocator can do arithmetic on them.
+// IPv4 addresses and subnets, stored as integers so that the allocator can do arithmetic on them.
 //
-// They are parsed and formatted at the edges. The address 0.0.0.0 means "none", like the all-zero
-// id.
+// They are text only in input and output. The address 0.0.0.0 means "none", like the all-zero id.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -34,7 +33,7 @@ struct Cidr {
   explicit operator bool() const { return static_cast<bool>(address); }
   auto operator<=>(const Cidr&) const = default;
 
-  // Includes the network address (the first) and the broadcast address (the last).
+  // The number of addresses in the subnet, including its network and broadcast addresses.
   uint64_t size() const { return uint64_t{1} << (32 - prefix); }
   Ipv4 first() const { return {address.bits & ~static_cast<uint32_t>(size() - 1)}; }
   Ipv4 last() const { return {address.bits | static_cast<uint32_t>(size() - 1)}; }

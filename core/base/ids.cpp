@@ -1,4 +1,4 @@
-// Base 36 of 128 bits, most significant digit first, padded to 25 characters.
+// Converts 128-bit ids to and from base 36: most significant digit first, padded to 25 characters.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/base/ids.hpp"
 

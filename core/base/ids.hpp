@@ -1,10 +1,10 @@
 // Strongly typed ids.
 //
 // A cluster object is identified by 128 random bits, written as 25 base 36 characters (the form
-// Docker's clients expect). In memory an id is two words, so a task row holds its five ids without
-// a heap allocation; ids become text only at the edges. The tag makes NodeId and TaskId different
-// types. The all-zero id is "none". The leader creates ids with an injected generator; nothing here
-// uses randomness.
+// Docker's clients expect). In memory an id is two 64-bit integers, so a task row holds its five
+// ids without a heap allocation; ids are text only in input and output. A template parameter makes
+// NodeId and TaskId different types. The all-zero id is "none". The leader creates ids with an
+// injected generator; nothing here uses randomness.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -1,4 +1,4 @@
-// The ErrorKind table and the assertion failure handler.
+// Maps each ErrorKind to its HTTP status, exit code and ABI code, and reports failed assertions.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/base/result.hpp"
 

@@ -47,7 +47,7 @@ struct ErrorKindInfo {
   int32_t abi_code;  // SKEP_E_* of sdk/include/skep/abi.h
 };
 
-// Looks up a kind's external representations.
+// Returns the name, HTTP status, exit code and plugin ABI code of an error kind.
 const ErrorKindInfo& info(ErrorKind kind);
 
 // The kind for a code that a plugin returned; an unknown code is `internal`.
@@ -92,14 +92,14 @@ inline tl::unexpected<Error> fail(Error error) {
     if (!skep_try_) return ::skep::fail(std::move(skep_try_).error()); \
   } while (false)
 
-// SKEP_TRY_ASSIGN(auto x, expr): the same, and binds the value on success.
+// SKEP_TRY_ASSIGN(auto x, expr): like SKEP_TRY, but on success assigns the Result's value to x.
 #define SKEP_TRY_ASSIGN_(tmp, decl, expr)                \
   auto&& tmp = (expr);                                   \
   if (!tmp) return ::skep::fail(std::move(tmp).error()); \
   decl = std::move(*tmp)
 #define SKEP_TRY_ASSIGN(decl, expr) SKEP_TRY_ASSIGN_(SKEP_CONCAT(skep_try_, __LINE__), decl, expr)
 
-// The same two macros for coroutines, which need co_return.
+// SKEP_TRY and SKEP_TRY_ASSIGN for coroutines, which need co_return.
 #define SKEP_CO_TRY(expr)                                                 \
   do {                                                                    \
     auto&& skep_try_ = (expr);                                            \

@@ -1,4 +1,4 @@
-// Functions on text. A typo is a Levenshtein distance of at most two.
+// String functions. nearest_word() takes a Levenshtein distance of at most two for a typo.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/base/text.hpp"
 

@@ -24,7 +24,7 @@ std::optional<Number> take_number(std::string_view& text, auto... format) {
   return number;
 }
 
-// The same for a number that is all of `text`.
+// Parses all of `text` as a number, as take_number() does. Nullopt if any text is left over.
 template <class Number>
 std::optional<Number> parse_number(std::string_view text, auto... format) {
   const std::optional<Number> number = take_number<Number>(text, format...);

@@ -1,4 +1,4 @@
-// RFC 3339 using the std::chrono calendar, without locales or a time zone database.
+// Parses and prints RFC 3339 times with std::chrono, without locales or a time zone database.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/base/time_text.hpp"
 
@@ -11,13 +11,13 @@ namespace {
 
 constexpr int64_t kNanosPerSecond = 1'000'000'000;
 
-// Writes `value` over the zeros of `text` that end before index `end`. With snprintf, times took a
-// twelfth of a list of tasks.
+// Writes `value` in decimal into the zero-filled field of `text` that ends before index `end`.
+// snprintf is too slow: with it, timestamps were a twelfth of the cost of listing tasks.
 void put_digits(std::string& text, size_t end, int64_t value) {
   for (; value > 0; value /= 10) text[--end] = static_cast<char>('0' + value % 10);
 }
 
-// A WallTime lies between the years 1677 and 2262, so each number fits its zeros.
+// Formats `time` as RFC 3339. A WallTime's year is from 1677 to 2262, so it fits four digits.
 std::string print(WallTime time, bool trim) {
   using namespace std::chrono;
   if (!time) return "0001-01-01T00:00:00Z";
@@ -69,7 +69,7 @@ std::optional<int64_t> take_fraction(std::string_view& text) {
   return any ? std::optional<int64_t>(value) : std::nullopt;
 }
 
-// Seconds east of UTC.
+// Consumes a time zone ("Z", "+02:00") and returns its offset in seconds east of UTC.
 std::optional<int64_t> take_zone(std::string_view& text) {
   if (take(text, 'Z')) return 0;
   const bool east = take(text, '+');

@@ -20,7 +20,7 @@ std::string time_text_nine(WallTime time);
 // Returns nullopt unless the text is RFC 3339 with a year from 1678 to 2261, or year 1 (the zero
 // time).
 std::optional<WallTime> parse_time(std::string_view text);
-// The same, but "not set" for text that is empty or malformed.
+// Like parse_time(), but returns the zero time ("not set") for empty or malformed text.
 WallTime time_or_unset(std::string_view text);
 
 }  // namespace skep::model

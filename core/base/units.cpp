@@ -1,4 +1,4 @@
-// Parses and prints durations, which are pairs of a number and a unit, and parses sizes.
+// Parses and prints durations such as "1m30s", and parses sizes such as "512m".
 // SPDX-License-Identifier: Apache-2.0
 #include "core/base/units.hpp"
 
@@ -20,7 +20,7 @@ struct Unit {
   std::string_view name;
   int64_t nanoseconds;
 };
-// "µ" has two code points.
+// "µs" is listed twice, because "µ" may be typed as the micro sign or as the Greek letter mu.
 constexpr std::array<Unit, 8> kUnits = {{{"ns", 1},
                                          {"us", 1'000},
                                          {"\u00b5s", 1'000},
@@ -34,7 +34,7 @@ bool belongs_to_number(char c) {
   return (c >= '0' && c <= '9') || c == '.';
 }
 
-// Includes the fraction, without trailing zeros.
+// Formats `nanoseconds` as a decimal multiple of `unit`, without trailing zeros: "1.5ms".
 std::string in_units_of(int64_t unit, const char* name, int64_t nanoseconds) {
   std::array<char, 64> buffer;
   std::snprintf(buffer.data(), buffer.size(), "%lld.%09lld",

@@ -1,5 +1,5 @@
-// The nodes' leases, indexed by node and by expiry. They are checked ten times per heartbeat, so a
-// check reads only the leases of silent nodes.
+// Stores the nodes' leases, indexed by node and by expiry time. Expiry is checked ten times per
+// heartbeat, so a check must be cheap: it reads only the leases of silent nodes.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/dispatcher/leases.hpp"
 
@@ -53,7 +53,7 @@ void Leases::resume(model::NodeId node, Instant now) {
 
 void Leases::renew(model::NodeId node, Instant now, std::chrono::nanoseconds keep) {
   const Instant until = attentive_time(now) + std::max(timing_.lease(), keep);
-  // A heartbeat that was in flight must not shorten the lease granted by an `away`.
+  // A late heartbeat must not shorten the long lease of a node that has announced downtime.
   if (extended_.erase(node) != 0 || until > expires_[node]) set_expiry(node, until);
 }
 
@@ -62,7 +62,7 @@ void Leases::forget(model::NodeId node) {
   extended_.erase(node);
 }
 
-// A node whose lease is longer than a normal one isn't sending heartbeats either.
+// Nodes with a longer lease than normal count as silent too: they aren't sending heartbeats.
 bool Leases::most_are_silent(Instant time, std::chrono::nanoseconds silence) const {
   const Instant fresh = time + timing_.lease();
   size_t count = extended_.size();
@@ -73,8 +73,8 @@ bool Leases::most_are_silent(Instant time, std::chrono::nanoseconds silence) con
   return count >= 2 && 2 * count > expires_.size();
 }
 
-// Heartbeats are spread over one period, so leases that were cut off together end within one period
-// too.
+// If most nodes are silent, extends the leases that end within one heartbeat period, and returns
+// their nodes. The leases of nodes that were cut off together end at most one period apart.
 std::vector<model::NodeId> Leases::extend_if_most_are_silent(Instant time) {
   if (!most_are_silent(time, timing_.lease() - timing_.beat)) return {};
   std::vector<model::NodeId> silent;

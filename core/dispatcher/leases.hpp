@@ -4,14 +4,14 @@
 // a node is dead (the daemon may be restarting while its containers run), so this class knows
 // nothing about connections.
 //
-// The leader doesn't blame nodes for its own trouble:
-//   - It calls this class at least ten times per heartbeat. A longer gap is lag (a paused machine,
-//     a busy event loop), during which it read no heartbeats. Leases don't run down during lag.
-//   - If most nodes fall silent together, its own link is the likelier cause. Their leases are
-//     extended, once. If nearly all stay silent, that is reported as a *wide outage*. If most
-//     return before their leases end, the others still get the time to reconnect.
-//   - While a crowd of nodes opens sessions, a silent one may be waiting for its turn. No lease
-//     expires until the crowd has passed. A cluster without a spread (timing.hpp) has no crowds.
+// Three rules keep the leader from marking nodes down because of a problem of its own:
+//  - It calls this class at least ten times per heartbeat. A longer gap is *lag* (a paused machine,
+//    a busy event loop), during which it read no heartbeats. Leases don't run down during lag.
+//  - If most nodes fall silent together, the leader's network is the likelier cause, so their
+//    leases are extended once. If nearly all stay silent, that is reported as a *wide outage*. If
+//    most return before their leases end, the others still get time to reconnect.
+//  - During a burst of new sessions (a *crowd*), a silent node may be waiting for its turn. No
+//    lease expires until the burst is over. This applies only to large clusters (timing.hpp).
 //
 // The rules: docs/semantics.md#node-failure
 // SPDX-License-Identifier: Apache-2.0
@@ -32,32 +32,34 @@ namespace skep::dispatcher {
 // A point on the monotonic clock, supplied by the daemon.
 using Instant = std::chrono::nanoseconds;
 
-// How often the leader checks its own lag. Lag shorter than one such period goes unnoticed.
+// How often per heartbeat the leader checks whether it has stalled. Shorter stalls go unnoticed.
 inline constexpr int kChecksPerBeat = 10;
-// The extension when most nodes are silent. With the lease it makes Docker's usual 13 s.
+// If most nodes are silent, their leases are extended by this many heartbeats. Together with the
+// normal lease, that makes Docker's usual 13 s.
 inline constexpr int kBeatsOfSuspicion = 10;
-// A heartbeat is late after this share of its period.
+// A heartbeat counts as late once this percentage of the heartbeat period has passed.
 inline constexpr int kLateBeatPercent = 125;
-// After most heartbeats were late, the slowest node has this long to dial again.
+// After most nodes' heartbeats were late, nodes get this many heartbeat periods to reconnect.
 inline constexpr int kBeatsToReconnect = 2;
-// A wide outage takes at least this many nodes, and more than this share of all.
+// An outage is *wide* if at least this many nodes, and more than this share of all, are silent.
 inline constexpr size_t kWideOutageNodesMin = 10;
 inline constexpr size_t kWideOutagePercent = 75;
-// How long the tasks wait, in a wide outage, for their nodes. Machines can boot in that time.
+// How long eviction is put off when nearly all nodes fail together. Machines can boot in that time.
 inline constexpr std::chrono::minutes kWideOutageGrace{5};
-// Sessions that begin closer together than this, on average, are a crowd.
+// If sessions begin less than this apart on average, they are a *crowd*, which delays lease expiry.
 inline constexpr std::chrono::milliseconds kCrowdGap{50};
-// A node that a busy manager turns away pauses longer each time, up to this many spreads.
+// The longest backoff of a node that a busy manager refuses, in multiples of Timing::spread.
 inline constexpr int kSpreadsPerPauseMax = 3;
-// A crowd has passed at most this many spreads after its last session. A refused node has dialled
-// again by then.
+// A burst of new sessions delays lease expiry for at most this multiple of Timing::spread after its
+// last session. By then, every node that was refused has dialled again.
 inline constexpr int kSpreadsAfterCrowd = kSpreadsPerPauseMax + 1;
-// The longest that crowds delay an expiry, so that nodes that keep reconnecting can't hide a death.
+// The longest that bursts of new sessions can delay a lease's expiry, in multiples of
+// Timing::spread. Without it, nodes that keep reconnecting could hide another node's failure.
 inline constexpr int kSpreadsOverdueMax = 20;
 // The most leases that expire in one check. If more are due, the next check is due at once.
 inline constexpr size_t kExpiriesMax = 128;
 
-// The result of one check. Both lists are in id order.
+// The result of Leases::expire(). Both vectors are sorted by node id.
 struct Expiry {
   std::vector<model::NodeId> expired;      // their leases are removed
   std::vector<model::NodeId> extended;     // most nodes are silent, so these got more time
@@ -66,17 +68,17 @@ struct Expiry {
 
 class Leases {
  public:
-  // Applies to leases granted from now on. No lease gets shorter, so a node that still beats at a
-  // longer period has the time to learn the new one.
+  // Sets the timing for leases granted from now on. Existing leases aren't shortened, so a node
+  // that still uses a longer heartbeat period has time to learn the new one.
   void set_timing(Timing timing) { timing_ = timing; }
 
-  // Call around each request for a session, during which the node sends no heartbeat. Its lease
-  // lasts until all its requests are answered, and then for at least the normal length. A longer
-  // lease is kept, because the answer may not reach the node.
+  // Call these before and after handling a node's request for a session, since it sends no
+  // heartbeats meanwhile. Its lease lasts until all such requests are answered, and then at least
+  // the normal length. A longer lease from before is kept, because the answer may get lost.
   void suspend(model::NodeId node, Instant now);
   void resume(model::NodeId node, Instant now);
-  // Counts a node's connection towards a crowd. resume() calls it; call it also for a connection
-  // that was turned away.
+  // Records that a node has connected; a burst of connections delays lease expiry. resume() calls
+  // this. Call it also for a connection that was refused.
   void note_arrival(Instant now);
   // Restarts the lease at `now`. It lasts for `keep` if that is longer than a normal lease (for a
   // daemon that announces downtime for an upgrade).
@@ -85,7 +87,8 @@ class Leases {
 
   // Finds the leases that have run out.
   Expiry expire(Instant now);
-  // When expire() must be called next; nullopt while there is no lease. A later call counts as lag.
+  // When expire() must be called next; nullopt while there is no lease. If the call comes later,
+  // the leader counts as stalled, and the delay isn't charged to the leases.
   std::optional<Instant> next_check() const;
 
  private:
@@ -94,9 +97,10 @@ class Leases {
     Instant expiry{};  // the lease's end before the first of these calls
   };
 
-  // Measures lag, and returns `now` without all lag so far. Expiry times are on that scale.
+  // Returns `now` minus all the time that the leader has been stalled. Expiry times use this clock.
   Instant attentive_time(Instant now);
-  // When the earliest lease ends, or later because of a crowd. Requires: there is a lease.
+  // When the earliest lease ends, including any delay for a burst of new sessions. Requires: there
+  // is a lease.
   Instant end_after_crowd() const;
   // Like end_after_crowd(), or later because the lease's node may be reconnecting.
   Instant next_expiry() const;

@@ -1,13 +1,13 @@
-// How heartbeats, leases and the search for a leader grow with the number of nodes.
+// Scales the heartbeat period, the lease and the reconnection times with the number of nodes.
 //
-// Everything follows from the *spread*: the time in which all nodes can call the leader once, at
-// 1 000 calls a second. The heartbeat period is at least that long. A node adds it to its timeouts,
-// and a random part of it to its pauses between dials. A small cluster has no spread.
+// All are derived from the *spread*: the time that it takes all nodes to call the leader once, at 1
+// 000 calls a second. The heartbeat period is at least that long. A node adds the spread to its
+// timeouts, and a random fraction of it to its reconnection delays. In a small cluster it is zero.
 //
-//   nodes          spread   heartbeat   lease   first lease at a new leader
-//   up to 200       0        1 s         3 s     4 s
-//   up to 1 200     1 s      1 s         3 s     8 s
-//   10 000         10 s     10 s        30 s    62 s
+//  nodes          spread   heartbeat   lease   first lease at a new leader
+//  up to 200       0        1 s         3 s     4 s
+//  up to 1 200     1 s      1 s         3 s     8 s
+//  10 000         10 s     10 s        30 s    62 s
 //
 // The leader computes the timing and sends it with each answer to a heartbeat.
 // SPDX-License-Identifier: Apache-2.0
@@ -28,13 +28,14 @@ inline constexpr std::chrono::milliseconds kSpreadPerNode{1};
 
 // Lease length in heartbeats, so two may be lost.
 inline constexpr int kBeatsPerLease = 3;
-// A node gives up on a leader that doesn't answer a heartbeat within one period, or within this.
+// A node waits one heartbeat period for the leader to answer a heartbeat, but at least this long.
 inline constexpr std::chrono::milliseconds kBeatDeadlineMin{1'000};
-// The node then takes at most this long to dial a manager that knows the next leader.
+// After losing its leader, a node takes at most this long to reach a manager that knows the next.
 inline constexpr std::chrono::milliseconds kSearchMax{1'500};
-// In a large cluster, the search takes this many spreads more: one for each dial that fails.
+// In a large cluster, finding the new leader takes longer: Timing::spread for each of this many
+// failed connection attempts.
 inline constexpr int kSpreadsPerSearch = 4;
-// The allowance for the handshakes with that manager and with the leader.
+// The time allowed for a reconnecting node's two handshakes: with any manager, then the leader.
 inline constexpr std::chrono::milliseconds kHandshakeAllowance{500};
 
 // The lease of a node whose daemon restarts. It is long enough to upgrade skepd, and short enough
@@ -53,8 +54,8 @@ struct Timing {
   std::chrono::milliseconds spread{};
 
   std::chrono::nanoseconds lease() const { return beat * kBeatsPerLease; }
-  // The shortest lease that a new leader grants each node. A node may have had an answer from the
-  // old leader just now: it waits for its next heartbeat, then for the answer, and then searches.
+  // The shortest lease that a new leader grants each node. It covers the worst case: the node waits
+  // a full period, sends a heartbeat to the old leader, times out, and then looks for the new one.
   std::chrono::nanoseconds first_lease() const {
     return beat + std::max<std::chrono::nanoseconds>(beat, kBeatDeadlineMin) + kSearchMax +
            spread * kSpreadsPerSearch + kHandshakeAllowance;

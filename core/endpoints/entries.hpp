@@ -27,21 +27,22 @@ struct NodeEntry {
   model::NodeId id;
   model::Ipv4 address;             // its tunnel endpoint
   model::Ipv4 inner_address = {};  // in encrypted networks; none: it never had a key
-  // These two are in the directory only.
+  // The node's WireGuard key and its generation. Set only in entries of the topic kDirectory.
   std::string public_key = {};
   uint64_t key_generation = 0;  // from the cluster's spec; the node makes a new key when it changes
-  // The node isn't down, and answers probes through that tunnel. In the directory only.
+  // Whether the node is up and answers probes through the unencrypted or the encrypted tunnel. Set
+  // only in entries of the topic kDirectory.
   bool probed_clear = false;
   bool probed_encrypted = false;
   std::string name = {};  // its host name, if it is probed
   bool operator==(const NodeEntry&) const = default;
 };
 
-// A network's row, without the members that change.
+// A network as it is sent to nodes: its row, with the fields that change over time cleared.
 struct NetworkEntry : model::Network {
   uint16_t tunnel_port = 0;  // UDP
   bool encrypted = false;    // by its own option or the cluster's setting
-  // Whether this entry takes the place of a removed ingress network, and is never shown.
+  // Whether this entry is the placeholder for a removed ingress network, which users never see.
   bool stands_in() const { return spec.driver.empty(); }
   bool operator==(const NetworkEntry&) const = default;
 };
@@ -56,8 +57,9 @@ struct ServiceEntry {
   bool operator==(const ServiceEntry&) const = default;
 };
 
-// A task's entry. It exists from a task's placement until it has ended and its node has removed its
-// interfaces. While that node is down, only a service's last backends have an entry.
+// A task as it is sent to a network's nodes. The entry exists from placement until the task has
+// ended and its interfaces are removed. While the task's node is down, the entry is withdrawn,
+// unless the service has no backends on live nodes.
 struct TaskEntry {
   model::TaskId id;
   model::ServiceId service;  // the service's entry may be gone
@@ -66,11 +68,11 @@ struct TaskEntry {
   model::Ipv4 address;  // on this network; in `ingress`, on its node's bridge
   bool serves = false;  // it takes new connections
   // The task was started, has no health check, and isn't known to listen yet. It gets connections
-  // while no task of its service serves.
+  // only while no task of its service has `serves` set.
   bool starting = false;
   std::string hostname = {};  // from its spec, expanded; not in `ingress`
-  // An update has changed the service, and this task is from before it. These are the service's
-  // names on this network in the task's spec, if the present spec lacks them.
+  // For a task that predates a service update: the service's DNS names on this network that are in
+  // the task's spec but no longer in the current spec.
   std::vector<std::string> former_names = {};
   // The ports in the spec of a task from before an update, if they differ from the service's. In
   // `ingress` only. A port whose number the allocator chose has `published` 0.

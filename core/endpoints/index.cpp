@@ -1,5 +1,5 @@
-// Keeps the endpoint entries up to date, by deriving those of each changed row again. A service's
-// entries depend on its tasks, so they come last.
+// Keeps the network state for nodes (entries.hpp) up to date, by recomputing the entries of each
+// changed row. Services are recomputed last, because their entries depend on their tasks.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/endpoints/index.hpp"
 
@@ -50,8 +50,8 @@ const std::vector<model::PortConfig>& ports_of(const model::ServiceSpec& spec) {
   return spec.endpoint ? spec.endpoint->ports : none;
 }
 
-// The ports that a task of the spec `own` keeps; nullopt if it serves the service's present ports.
-// A change of ports alone applies to running tasks, but not if it comes with a new template.
+// The ingress ports that a task with the spec `own` keeps; nullopt if it uses those of the current
+// spec. Running tasks adopt new ports at once, unless the same update also replaces the tasks.
 std::optional<std::vector<model::PortConfig>> own_ports(const model::ServiceSpec& own,
                                                         const model::ServiceSpec& present) {
   if (ports_of(own) == ports_of(present) || !update::replaces_tasks(own.task, present.task))
@@ -92,7 +92,7 @@ std::string hostname_of(const model::Task& task, const model::ServiceSpec& spec,
       .value_or("");
 }
 
-// Whether a template sees the same node in both.
+// Whether both nodes agree in the fields that templates such as {{.Node.Hostname}} can read.
 bool same_for_templates(const store::Row<model::Node>& a, const store::Row<model::Node>& b) {
   return a && b && a->description.hostname == b->description.hostname &&
          a->description.platform == b->description.platform;
@@ -130,8 +130,8 @@ bool affects_tasks(const store::Replaced<model::Node>& change) {
          has_balancer(before) != has_balancer(after) || !same_for_templates(before, after);
 }
 
-// The present spec shows in a task's entries only if the task's own spec has other ports or
-// networks.
+// Whether a service's change requires recomputing its tasks' entries. A new spec matters only if
+// the service's spec versions differ in their ports or networks.
 bool affects_tasks(const store::Replaced<model::Service>& change, const store::View& view) {
   const auto& [before, after] = change;
   if (!before) return false;
@@ -288,9 +288,9 @@ void Index::refresh_tasks() {
   }
 }
 
-// Decides whether the service's backends on down nodes keep their entries. Withdrawing a service's
-// last backends would only turn a short loss of a link into refused connections and failed name
-// lookups.
+// Decides whether the service's backends on down nodes keep their entries. They do if it has no
+// others: withdrawing them would only turn a short network outage into refused connections and
+// failed DNS lookups.
 void Index::settle(model::ServiceId service) {
   Tally& tally = tallies_.at(service);
   const bool serve = !tally.silent.empty() && tally.backends <= tally.silent.size();
@@ -310,8 +310,9 @@ void Index::refresh_directory() {
   view_.each_node([this](const auto& node) { due_nodes_.try_emplace(node->id); });
 }
 
-// A standalone container's overlay endpoint is listed as a task without a service, which nodes of
-// any version understand. It never `serves`, so it can't take a name away from a service that does.
+// Updates the entries of a node's standalone containers. Each is listed as a task without a
+// service, which nodes of any version understand. Its `serves` is false, so it can't take a DNS
+// name away from a running service.
 void Index::refresh_overlay_endpoints(const store::Row<model::Node>& before,
                                       const store::Row<model::Node>& after) {
   std::map<model::IdBits, Entries> all;
@@ -332,8 +333,8 @@ void Index::refresh_overlay_endpoints(const store::Row<model::Node>& before,
   for (auto& [key, entries] : all) replace(key, std::move(entries));
 }
 
-// Nodes serve host-mode ports through the ingress topic too, so a placeholder exists without an
-// ingress network.
+// Sets ingress_ to the ingress network. If there is none, it publishes a placeholder network,
+// because nodes need one for host-mode ports too.
 void Index::find_ingress() {
   const Topic before = std::exchange(ingress_, {});
   for (const auto& network : view_.tagged<model::Network>(store::kIngressTag))
@@ -350,9 +351,9 @@ void Index::find_ingress() {
   replace(ingress_.bits, entries_of(stand_in));
 }
 
-// A node that is down stays listed: its tunnels must work the moment it is back. Nothing keeps the
-// containers of a node without an overlay driver out of the tunnels, so the others must not trust
-// it.
+// A node that is down keeps its entry: tunnels to it must work the moment it is back. A node
+// without an overlay driver gets none, so that other nodes don't trust its packets: nothing there
+// stops containers from sending into the tunnels.
 Index::Entries Index::entries_of(const model::Node& node) const {
   const model::Ipv4 address = tunnel_address(node);
   if (!address || lacks_overlay_driver(node.description)) return {};
@@ -373,7 +374,8 @@ Index::Entries Index::entries_of(const model::Network& network) const {
   entry.meta = {.created_at = network.meta.created_at};
   entry.last_address = {};
   entry.encrypted = model::is_encrypted(network.spec, view_.cluster()->spec);
-  // The kernel requires a separate UDP port for a VXLAN device whose ids are chosen per packet.
+  // Ingress uses the next UDP port: its VXLAN device chooses the id per packet, and the kernel
+  // doesn't let such a device share a port.
   entry.tunnel_port =
       static_cast<uint16_t>(view_.cluster()->data_path_port + (network.ingress ? 1 : 0));
   return {{kDirectory, std::move(entry)}};
@@ -405,7 +407,7 @@ Index::Entries Index::entries_of(const model::Service& service) const {
 }
 
 Index::Entries Index::entries_of(const model::Task& task) const {
-  // The sockets of a task that has ended may still be sending.
+  // An ended task keeps its entries while it reserves addresses: its sockets may still be sending.
   if (!task.node || (task.ended() && !task.status.reserves_addresses)) return {};
   if (!task.status.local_address && task.addresses.empty()) return {};
   const store::Row<model::Service> service = view_.service(task.service);

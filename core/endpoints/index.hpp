@@ -1,11 +1,12 @@
-// Derives the entries of all topics from the store's rows, as a stream of changes.
+// Turns changes of the store's rows into changes of the network state that is sent to nodes: the
+// *entries* for nodes, networks, services and tasks (entries.hpp).
 //
 // Invariant: once the index isn't busy(), its changes add up to the entries of a Snapshot of the
-// same rows. So every manager arrives at the same entries. The index keeps no entries. A change may
-// therefore repeat an entry, or remove one that doesn't exist.
+// same rows. So every manager arrives at the same entries. The index doesn't store entries, so a
+// change may repeat an entry, or remove one that doesn't exist.
 //
-// A transaction's cost is linear in the rows it touched. Some work is larger: the rows that exist
-// at the start, and the tasks of a changed node or service. It is done in steps of kStepRows.
+// A transaction's cost is linear in the rows it touched. Larger jobs are done kStepRows rows at a
+// time: reading all rows at startup, and rereading the tasks of a changed node or service.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -22,17 +23,17 @@ namespace skep::endpoints {
 
 class Index {
  public:
-  // A few milliseconds of work. A step always finishes the node or the slot that it has begun.
+  // The rows that one follow() reads: a few milliseconds. It always finishes a node or a slot.
   static constexpr size_t kStepRows = 1'000;
 
   // `view` must outlive the index, and every change to it must be passed to follow().
   explicit Index(const store::View& view);
 
-  // Takes in `changes` and does one step. Returns one Change for each topic that may be affected.
-  // Requires: the view already reflects `changes`.
+  // Records `changes`, and processes about `step_rows` rows of pending work. Returns one Change for
+  // each topic that may be affected. Requires: the view already reflects `changes`.
   std::vector<Change> follow(const std::vector<store::RowChange>& changes,
                              size_t step_rows = kStepRows);
-  // Whether steps remain. If so, call follow() again soon, even with an empty list.
+  // Whether work is pending. If so, call follow() again soon, even with an empty list.
   bool busy() const;
   // Whether the rows that existed at the start have all been read.
   bool loaded() const { return loaded_; }
@@ -42,13 +43,13 @@ class Index {
  private:
   using Entries = std::map<Topic, Entry>;  // of one row
 
-  // What the entries of a service and of its tasks need to know about the other tasks.
+  // A summary of one service's tasks, so that deriving an entry doesn't have to read them all.
   struct Tally {
     size_t backends = 0;
     std::set<model::TaskId> silent;  // backends on a node that is down, during their grace period
     bool silent_serve = false;  // the silent tasks are the last backends, and so keep their entries
-    // Old tasks with ports of their own. They keep their service in `ingress` even if it publishes
-    // nothing any more.
+    // Tasks that still publish the ports of an older spec. While there are any, the service keeps
+    // its entry in the ingress network, even if its current spec publishes nothing.
     std::set<model::TaskId> with_own_ports;
   };
 
@@ -97,7 +98,7 @@ class Index {
   std::map<Topic, std::map<model::IdBits, std::unique_ptr<Entry>>> changes_;  // null: removed
 };
 
-// All entries at one moment. It reads all rows in one go.
+// The network state for nodes (entries.hpp) at one moment. The constructor reads all rows at once.
 class Snapshot {
  public:
   explicit Snapshot(const store::View& view);

@@ -1,5 +1,5 @@
-// Chooses a node's subset of each service's backends. Tasks are ranked in groups, so a few serving
-// tasks are found at once among many that don't serve.
+// Chooses a node's subset of each service's backends. Local, serving, starting and idle tasks are
+// kept in separate sorted sets, so the serving tasks are found without scanning the others.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/endpoints/subsets.hpp"
 
@@ -8,7 +8,7 @@
 namespace skep::endpoints {
 namespace {
 
-// Displaced tasks fill a subset up to this size, which fits one message to a balancer.
+// The limit on a subset including its draining backends. This many fit one message to a balancer.
 constexpr size_t kSubsetWithDisplacedMax = 4'096;
 
 size_t subset_limit_for(const Table& table) {
@@ -77,7 +77,8 @@ bool Subsets::place(const Table& table, const TaskEntry& task) {
   return task.node.id == self_ || rank <= service.rank_max || service.subset.contains(task.id);
 }
 
-// Idle tasks are listed too: a task that is stopping may have connections from before a restart.
+// Recomputes the service's subset. It includes tasks that take no new connections, because a
+// stopping task may still have connections from before the daemon restarted.
 void Subsets::choose(const Table& table, Service& service) const {
   Subset next;
   for (const auto& [rank, id] : service.ranked[own]) next.try_emplace(id);

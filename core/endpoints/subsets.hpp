@@ -1,11 +1,11 @@
-// Chooses the backends that one node's balancer gets of each service of a network (decision 0080).
+// Limits the backends per service in one node's balancer, by choosing a subset (decision 0080).
 //
-// A service within the limit has all of its tasks. Of a larger one, the node takes its own tasks
-// and the serving ones with the lowest ranks. A rank is a hash of node and task. So each task is
-// chosen by about as many nodes as any other, and one task's change replaces at most one backend.
+// A small service's subset is all its tasks. For a large service, it is the node's own tasks plus
+// the serving tasks with the lowest *rank*, which is a hash of the node and task ids. So each task
+// is chosen by about equally many nodes, and one task's change replaces at most one backend.
 //
-// A task that may have connections and is displaced by a better rank stays as a draining backend.
-// That is the only memory here: the rest follows from the table, and is the same after a restart.
+// A task that is pushed out of the subset stays as a draining backend if it may have connections.
+// Apart from that, a subset depends only on the current tasks, and is the same after a restart.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -16,14 +16,14 @@
 
 namespace skep::endpoints {
 
-// A service's limit starts at kSubsetMax. It is halved until the network has at most
-// kNetworkBackendsMax backends, but not below kSubsetMin. The node's own tasks and draining
+// The limit on backends per service starts at kSubsetMax. It is halved until the network has at
+// most kNetworkBackendsMax backends, but not below kSubsetMin. The node's own tasks and draining
 // backends don't count.
 inline constexpr size_t kSubsetMax = 1'024;
 inline constexpr size_t kNetworkBackendsMax = 32'768;
 inline constexpr size_t kSubsetMin = 8;
 
-// A task that the balancer knows.
+// The state of a task that was chosen as a backend of this node's balancer.
 struct SubsetMember {
   bool displaced = false;  // it gets no new connections, even if it serves
   bool used = false;       // it may have connections
@@ -35,7 +35,8 @@ uint64_t rank_for(model::NodeId self, model::IdBits other);
 
 class Subsets {
  public:
-  // Call it with the result of each Table::apply(). Each task costs a few look-ups.
+  // Records changed entries; call it with the result of each Table::apply(). Each changed task
+  // costs a few lookups.
   void follow(const Table& table, const std::vector<Entry>& touched, model::NodeId self);
   // Brings the subsets up to date, and returns the services whose backends may differ now. A task
   // that is outside of its subset before and after causes no work.
@@ -51,7 +52,7 @@ class Subsets {
     Subset subset;
   };
 
-  // Returns whether the task matters for its service's subset.
+  // Updates the task's position in `ranked`. Returns whether its service's subset may change.
   bool place(const Table& table, const TaskEntry& task);
   void choose(const Table& table, Service& service) const;
 

@@ -1,4 +1,4 @@
-// Applies changes to a node's copy of a topic, and keeps the sums for each service up to date.
+// Applies changes to a node's copy of the network state, and keeps task totals for each service.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/endpoints/table.hpp"
 

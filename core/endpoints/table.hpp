@@ -1,7 +1,8 @@
-// A node's copy of one topic.
+// A node's copy of one topic of the network state: either one network's services and tasks, or the
+// list of all networks and nodes (entries.hpp).
 //
-// It reports only the entries that actually changed, so the full state sent with each new session
-// causes no driver work if the drivers are up to date.
+// apply() reports only the entries that actually changed, so the full state sent with each new
+// session causes no driver work if the drivers are up to date.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -15,11 +16,11 @@
 
 namespace skep::endpoints {
 
-// The tasks of one service, summed up, so that one task's change needs no look at the others.
+// Running totals over one service's tasks, so that a change to one task doesn't rescan the others.
 struct ServiceTasks {
   std::set<model::TaskId> ids;
   int serving = 0;
-  // Each name and port, with the number of tasks that have it.
+  // The DNS names and ports that tasks keep from older specs, each with the count of such tasks.
   std::map<std::string, int> former_names;  // of the serving tasks
   std::map<model::PortConfig, int> own_ports;
 };
@@ -51,9 +52,9 @@ class Table {
   }
   // In order of id.
   std::vector<const TaskEntry*> tasks_of(model::ServiceId service) const;
-  // The services that have tasks here. Their own entries may be gone.
+  // The task totals of each service that has tasks in this table, even if its ServiceEntry is gone.
   const std::map<model::ServiceId, ServiceTasks>& by_service() const { return by_service_; }
-  // Grows when a service's entry changes, or the set of its tasks' own ports.
+  // Incremented whenever a ServiceEntry changes, or the set of ports in ServiceTasks::own_ports.
   uint64_t ports_version() const { return ports_version_; }
   bool empty() const { return count<NodeEntry, NetworkEntry, ServiceEntry, TaskEntry>() == 0; }
 
@@ -66,7 +67,7 @@ class Table {
   // Adds or replaces an entry. Returns whether the table has changed.
   template <class Kind>
   bool upsert(const Kind& entry);
-  // Adds an entry to the sums if `sign` is 1, and takes it out if that is -1.
+  // Adds an entry to the totals in by_service_ if `sign` is 1, and subtracts it if `sign` is -1.
   void tally(const TaskEntry& task, int sign);
   void tally(const ServiceEntry&, int) { ++ports_version_; }
   void tally(const auto&, int) {}

@@ -21,7 +21,7 @@ constexpr Nanoseconds kIntervalDefault = std::chrono::seconds(30);
 constexpr Nanoseconds kTimeoutDefault = std::chrono::seconds(30);
 constexpr Nanoseconds kStartIntervalDefault = std::chrono::seconds(5);
 constexpr int64_t kRetriesDefault = 3;
-// A longer time in an image is cut to this, so that sums with it can't overflow.
+// Longer durations in an image's health check are clamped to this, so that sums can't overflow.
 constexpr Nanoseconds kTimeMax = std::chrono::hours(10 * 365 * 24);
 constexpr size_t kShownBytesMax = 200;  // of the output: it goes into a task's status
 
@@ -50,7 +50,7 @@ std::optional<HealthCheck> effective_check(const std::optional<HealthCheck>& own
   fill(&HealthCheck::interval, kIntervalDefault);
   fill(&HealthCheck::timeout, kTimeoutDefault);
   fill(&HealthCheck::start_period, Nanoseconds(0));
-  // A start period alone must not make a frequent check slower.
+  // The default is capped at `interval`, so that setting a start period never slows the check down.
   fill(&HealthCheck::start_interval, std::min(kStartIntervalDefault, check.interval));
   if (check.retries <= 0)
     check.retries = inherited.retries > 0 ? inherited.retries : kRetriesDefault;

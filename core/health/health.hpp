@@ -1,10 +1,11 @@
-// A container's health, as a function of the results of its check. One run of the check is a probe.
+// Computes a container's health from the results of its health check. One run is a *probe*.
 //
-//   starting -- a probe passes --> healthy -- `retries` probes fail in a row --> unhealthy
+//  starting -- a probe passes --> healthy -- `retries` probes fail in a row --> unhealthy
 //
-// `starting` also becomes `unhealthy`, but there a probe that began in the start period doesn't
-// count. The first probe that passes ends the start period. A probe that passes always means
-// `healthy`: what follows from `unhealthy` is for the container's owner to decide. Pure.
+// `starting` can also become `unhealthy`, but failed probes that began in the start period don't
+// count. The first probe that passes ends the start period. A passing probe always leads to
+// `healthy`, even from `unhealthy`. The caller decides what to do with an unhealthy container.
+// Pure.
 //
 // The rules: docs/semantics.md#health-checks
 // SPDX-License-Identifier: Apache-2.0
@@ -23,7 +24,7 @@ namespace skep::health {
 inline constexpr size_t kProbesKept = 5;         // as in Docker
 inline constexpr size_t kOutputBytesMax = 4096;  // of one probe, as in Docker
 inline constexpr int64_t kNoExitCode = -1;       // the probe timed out, or couldn't start
-// How the text of last_failure() begins, and so the output of a probe with kNoExitCode.
+// The prefix of the text of last_failure(), and of the output of a probe with kNoExitCode.
 inline constexpr const char* kFailureBegins = "the health check ";
 
 enum class Condition : uint8_t { starting, healthy, unhealthy };
@@ -44,14 +45,14 @@ struct State {
   std::vector<Probe> log{};  // the last probes, oldest first
 };
 
-// The check that a container gets, with a command and every default filled in. What `own` leaves
-// empty or zero comes from `image`, which need not be valid. nullopt: it is disabled, or there is
-// no command.
+// Merges a container's health check (`own`) with its image's, and fills in the defaults. Empty or
+// zero fields of `own` come from `image`, which need not be valid. Returns nullopt if the check is
+// disabled or has no command.
 std::optional<model::HealthCheck> effective_check(const std::optional<model::HealthCheck>& own,
                                                   const std::optional<model::HealthCheck>& image);
 
-// The program and its arguments. `shell` is the image's; empty: /bin/sh -c. Requires: an effective
-// check.
+// The command line of a health check. `shell` is the image's shell; if empty, /bin/sh -c is used.
+// Requires: `check` comes from effective_check().
 std::vector<std::string> probe_argv(const model::HealthCheck& check,
                                     std::vector<std::string> shell);
 

@@ -1,4 +1,5 @@
-// The method table, ordered by wire number.
+// The table of the RPC methods between nodes, with the access level and size limits of each. It is
+// ordered by method number.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/identity/access.hpp"
 
@@ -12,7 +13,7 @@ namespace {
 constexpr uint32_t kSmall = 4 * 1024;         // ids and numbers
 constexpr uint32_t kCertificate = 64 * 1024;  // PEM texts, with room for a bundle of roots
 constexpr uint32_t kLarge = 4 * 1024 * 1024;  // all of a node's data
-// A node's description (32 KiB) and its trust (64 KiB).
+// Room for a node's description (32 KiB) and its report on the certificates it trusts (64 KiB).
 constexpr uint32_t kSessionRequest = 128 * 1024;
 // A snapshot chunk plus its metadata, which includes the group's members.
 constexpr uint32_t kChunk = 256 * 1024 + 64 * 1024;

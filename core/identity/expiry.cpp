@@ -1,5 +1,5 @@
-// The rules for renewing an expired certificate. An approval is a label of the node, so it works
-// with any client and needs the role `admin`.
+// The rules for renewing an expired node certificate. An administrator approves a late renewal by
+// setting a label on the node, which works with any client and needs the role `admin`.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/identity/expiry.hpp"
 

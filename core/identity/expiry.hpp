@@ -1,11 +1,12 @@
 // Decides whether a node whose certificate has expired gets a new one.
 //
-// A cluster that was switched off for months must return by itself, but an old copy of a node's
-// key must stay worthless. So the node must have no live session, and must prove the last key that
-// was issued to it. An answer can be lost, so the key before counts too, until the node reports
-// that it has stored the new one. A year after the expiry, an administrator must also approve.
+// A cluster that was switched off for months must recover by itself, but an old copy of a node's
+// key must stay worthless. So the node must have no live session, and must hold the key of its
+// latest certificate. That certificate may have been lost in transit, so the previous key is
+// accepted too, until the node reports that it has stored the new one. More than a year after the
+// expiry, an administrator must also approve.
 //
-// The handshake has checked the root, and the caller has found the node's row.
+// Requires: the TLS handshake has verified the certificate's root, and the node has a row.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -17,9 +18,9 @@
 namespace skep::identity {
 
 // Whether a later certificate has replaced the one with this key and expiry. A replaced certificate
-// then counts as expired, and is never renewed. A certificate that expires after all that the row
-// knows is newer than the row, which may come from a snapshot or a lagging log. A row without a key
-// accepts any certificate.
+// counts as expired, and is never renewed. False if `node` records no key. Also false if the
+// certificate expires later than any that `node` records: the row is then out of date, as it may
+// come from a snapshot or a lagging log.
 bool is_replaced(const model::Node& node, const std::string& key_digest,
                  model::WallTime expires_at);
 
@@ -30,8 +31,9 @@ struct ExpiredCaller {
   bool node_has_session = false;
 };
 
-// Returns the node's row as it is to be stored with the renewal, which uses up an approval.
-// Errors: unauthenticated, with the way out; unavailable while the node has a session.
+// Checks that the node may renew its expired certificate. Returns the row to store, without the
+// administrator's approval label, which is valid only once. Errors: unauthenticated, with advice on
+// how to recover; unavailable while the node has a session.
 Result<model::Node> readmit(model::Node node, const ExpiredCaller& caller);
 
 // What an administrator can do about a node whose certificate expired this long ago, as one clause.

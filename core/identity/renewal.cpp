@@ -1,4 +1,4 @@
-// Computes renewal and retry times.
+// Computes when a node renews its certificate, and when it retries after a failure.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/identity/renewal.hpp"
 

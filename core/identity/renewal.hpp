@@ -47,7 +47,7 @@ class Renewal {
   void failed(model::WallTime now);
 
   model::WallTime due() const { return due_; }
-  // One clause for the log: "the node is to be a manager", "its time has come".
+  // The reason for the renewal, for the log: "the node is to be a manager", "renewal is due".
   const std::string& why() const { return why_; }
 
  private:

@@ -1,4 +1,4 @@
-// Reads and updates the rows during and after a root rotation.
+// Begins and finishes a rotation of the cluster's root certificate, by updating the cluster's row.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/identity/rotation.hpp"
 

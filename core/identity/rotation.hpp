@@ -42,10 +42,10 @@ std::string trusted_roots(const model::Cluster& cluster);
 const std::string& wanted_root(const model::Cluster& cluster);
 SigningRoot signing_root(const model::Cluster& cluster);
 
-// `cross_signed_by` is the root that signed rotation.cross_signed_pem. Returns a conflict ("update
-// out of sequence") if that is no longer the current root. Requesting the ongoing rotation's target
-// with the same key has no effect. Requesting the current root with its own key cancels the
-// rotation.
+// Starts a rotation to a new root certificate. `cross_signed_by` is the root that signed
+// rotation.cross_signed_pem; if it is no longer the current root, the result is a conflict ("update
+// out of sequence"). Requesting the ongoing rotation's target with the same key has no effect.
+// Requesting the current root with its own key cancels the rotation.
 Status begin_rotation(model::Cluster& cluster, model::RootRotation rotation,
                       const std::string& cross_signed_by);
 

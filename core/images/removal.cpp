@@ -1,4 +1,4 @@
-// Measures a disk's pressure, orders images for removal, and matches them with specs.
+// Rates how full a disk is, orders images for removal, and matches images with service specs.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/images/removal.hpp"
 

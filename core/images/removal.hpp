@@ -1,13 +1,13 @@
-// Which images a node removes when its disk fills, and when it is too full for new tasks.
+// Decides which images a node removes when its disk fills, and when it is too full for new tasks.
 //
-// Only an image that a pull can bring back is removed: it has a registry's digest, and nobody
-// loaded or named it by hand. It stays while a container has it, for a minute after anyone asked
-// for it, and while a service's present or previous spec names it, so that a rollback needs no
+// An image is removed only if it can be pulled again: it has a registry digest, and no user loaded
+// or tagged it. It is kept while a container uses it, and for a minute after a pull or lookup. It
+// is also kept while a service's current or previous spec names it, so a rollback needs no
 // registry.
 //
-// Each state is left at a lower mark than it is entered. So a node doesn't remove one image for
-// each that it pulls, and doesn't flap between full and not full. With the default limits, removal
-// begins at 85 % and goes on to 80 %. The node is full below 512 MiB, until 1 GiB is free again.
+// The thresholds have hysteresis, so a node doesn't remove one image for each that it pulls, or
+// flap between full and not full. By default, removal begins at 85 % disk usage and continues down
+// to 80 %. The node counts as full with less than 512 MiB free, until 1 GiB is free again.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -56,8 +56,8 @@ struct LocalImage {
 // first, and then the oldest.
 std::vector<LocalImage> removable(std::vector<LocalImage> all);
 
-// A service wants an image if the key of its spec's reference is one of the image's keys. A digest
-// counts under any name, and a tag beside it doesn't count.
+// Keys for matching images with specs: a spec uses an image if key_of() its reference is among
+// keys_of() the image. A reference with a digest matches by digest alone, whatever its name or tag.
 std::string key_of(std::string_view reference);
 std::vector<std::string> keys_of(const LocalImage& image);
 

@@ -1,8 +1,8 @@
-// The address ranges for user-defined bridges, unless a node's `bridge_pools` names others.
+// The default address ranges for user-defined bridges; a node's `bridge_pools` overrides them.
 //
-// A bridge hides all machines of its subnet from its node, so these leave out ranges that are often
-// in use: dockerd begins at 172.17.0.0, home networks at 192.168.0.0, and Amazon's default network
-// is 172.31.0.0/16.
+// A node can't reach outside machines whose addresses lie in one of its bridges' subnets. So the
+// defaults avoid ranges that are often in use: dockerd begins at 172.17.0.0, home networks at
+// 192.168.0.0, and Amazon's default network is 172.31.0.0/16.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -1,17 +1,16 @@
-// A *cluster volume* is storage that any node can reach, and that the managers hand out.
+// A *cluster volume* is storage that any node can reach, and that the managers assign to tasks.
 //
 // It has one *attachment* for each node that uses it or is about to. An attachment's *users* are
-// the tasks on that node. A node mounts the volume for a task only while the task's user is
-// *granted*. A grant ends in three ways: the node gives it back, the storage refuses the node, or
-// the operator says that the node is off. A node's silence ends nothing, and neither does its
-// task's state.
+// the tasks on that node. A node mounts the volume for a task only while that task is *granted*
+// access. A grant ends only when the node releases it, the node is fenced, or the operator declares
+// the node switched off. Missed heartbeats and task states never end it. An attachment's states:
 //
 //   waiting -> attaching -> staging -> attached -> releasing -> detaching -> waiting
 //   any of the middle four -> fencing -> breaking -> fenced -> dropped -> unfencing -> waiting
 //
-// The planner makes the transitions that are decisions (core/planner/volumes/attachments.cpp). The
-// others take a driver's call (volume_steps.hpp). All enumerators are stored by number: append
-// only.
+// Some transitions are the planner's decisions (core/planner/volumes/attachments.cpp). The others
+// happen when a driver call completes (volume_steps.hpp). All enumerators are stored by number:
+// append only.
 //
 // The rules: docs/cluster-volumes.md
 // SPDX-License-Identifier: Apache-2.0
@@ -24,15 +23,15 @@
 
 namespace skep::model {
 
-// On how many nodes a volume may be at once, and by which tasks it may be used at once. The names
-// are Docker's, in the order of the enumerators.
+// The scope says how many nodes may use a volume at once, and the sharing mode which tasks may. The
+// arrays hold Docker's names, in the order of the enumerators.
 enum class VolumeScope : uint32_t { single, multi };
 inline constexpr std::array<std::string_view, 2> kVolumeScopes = {"single", "multi"};
 enum class VolumeSharing : uint32_t { none, readonly, onewriter, all };
 inline constexpr std::array<std::string_view, 4> kVolumeSharings = {"none", "readonly", "onewriter",
                                                                     "all"};
 
-// A mount with this source takes any one volume of the group that follows.
+// A mount whose source is "group:NAME" gets any one volume of the volume group NAME.
 inline constexpr std::string_view kVolumeGroupPrefix = "group:";
 
 // Only `availability` and `required_bytes` can be changed.
@@ -49,13 +48,14 @@ struct ClusterVolumeSpec {
   int64_t limit_bytes = 0;                                   // 0: none
   bool operator==(const ClusterVolumeSpec&) const = default;
 
-  // Without sharing, a task on a second node would miss what the first has only cached.
+  // Whether only one node may attach the volume at a time. That includes unshared volumes: a task
+  // on a second node would miss writes that are still in the first node's cache.
   bool is_for_one_node() const {
     return scope == VolumeScope::single || sharing == VolumeSharing::none;
   }
 };
 
-// The failures so far of a driver call that is still due.
+// Records the failed attempts of a volume driver call that has yet to succeed.
 struct VolumeFailure {
   std::string error{};    // of the last failure; empty: the call hasn't failed
   uint32_t failures = 0;  // sets the pause before the next try
@@ -120,11 +120,11 @@ struct VolumeAttachment {
   bool has_access() const {
     return state > AttachmentState::waiting && state < AttachmentState::fenced;
   }
-  // Whether the volume is being taken, or was taken, without the node's consent.
+  // Whether the node is losing, or has lost, its access to the volume by force.
   bool is_revoked() const { return state >= AttachmentState::fencing; }
 };
 
-// The life of a volume, or of a snapshot, in the storage.
+// The lifecycle state of a volume or a volume snapshot in the storage system.
 enum class StorageState : uint32_t { creating, ready, removing };
 inline constexpr std::array<std::string_view, 3> kStorageStates = {"creating", "ready", "removing"};
 
@@ -144,16 +144,16 @@ struct ClusterVolume {
   std::string handle{};        // JSON from the driver's create
   int64_t capacity_bytes = 0;  // 0: unknown
   VolumeFailure failure{};     // failures of create, expand or remove
-  // The node that talks to the storage for the managers. None: no call is due, or no node can make
-  // it.
+  // The node that makes driver calls such as create and attach on the managers' behalf. None: no
+  // call is pending, or no node can make it.
   NodeId controller{};
-  // Grows with each transition of an attachment, so that the storage can refuse a late call. It is
-  // at least the time in microseconds, and so still grows after the cluster was restored.
+  // Grows with each state change of an attachment, so that the storage can refuse a stale call. It
+  // is at least the time in microseconds, so it keeps growing after a restore from a backup.
   uint64_t epoch = 0;
   std::vector<VolumeAttachment> attachments{};
   std::vector<VolumeSnapshot> snapshots{};
-  // The mounts that were given this volume from its group, as "SERVICE.SLOT:TARGET". Their next
-  // tasks get the same volume.
+  // The "group:NAME" mounts for which this volume was chosen, each as "SERVICE.SLOT:TARGET". Later
+  // tasks of those slots get the same volume.
   std::vector<std::string> owners{};
   bool operator==(const ClusterVolume&) const = default;
 };
@@ -164,7 +164,7 @@ auto* attachment_of(auto& volume, NodeId node) {
   return found == volume.attachments.end() ? nullptr : &*found;
 }
 
-// What a client asks of a cluster volume (core/requests/volume_requests.hpp).
+// A client's request to create or change a cluster volume (core/requests/volume_requests.hpp).
 struct VolumeChange {
   enum class Kind : uint32_t { create, update, remove, release, snapshot, remove_snapshot };
   Kind kind = Kind::create;
@@ -177,8 +177,8 @@ struct VolumeChange {
 
 using VolumeLeaseId = Id<struct VolumeLeaseTag>;
 
-// A volume lease: it reserves volumes of any kind for a backup, a restore or a move. If its client
-// dies, the lease expires and the tasks come back by themselves.
+// A volume lease reserves local or cluster volumes for a backup, a restore or a move. If its client
+// dies, the lease expires, and the tasks that it blocked start again automatically.
 struct VolumeLease {
   VolumeLeaseId id;
   Meta meta{};
@@ -194,9 +194,9 @@ struct VolumeLease {
   bool excludes_tasks() const { return stops_users || writes; }
 };
 
-// One call of a driver, or one confirmation by a node (volume_steps.hpp).
+// An operation on a cluster volume: a driver call, or a node's confirmation (volume_steps.hpp).
 enum class VolumeAction : uint32_t {
-  // By the volume's controller:
+  // Performed by ClusterVolume::controller, the node that acts for the managers:
   create,
   expand,
   remove,
@@ -206,7 +206,7 @@ enum class VolumeAction : uint32_t {
   detach,
   fence,
   force_detach,
-  // By the attachment's node:
+  // Performed by the node that the volume attachment belongs to:
   stage,
   confirm_unmount,
   unstage,
@@ -214,7 +214,8 @@ enum class VolumeAction : uint32_t {
   unfence,
 };
 
-// Equal steps are the same piece of work: once done, it is never due again.
+// One operation that a node must perform on a cluster volume. The fields identify it uniquely: once
+// it is done, no equal step is ever requested again.
 struct VolumeStep {
   VolumeId volume;
   VolumeAction action = VolumeAction::create;

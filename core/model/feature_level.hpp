@@ -25,7 +25,7 @@ enum class FeatureLevel : uint32_t {
   base = 10,  // 1.0
 };
 
-// A value in a service's spec that is newer than its field, such as a new label.
+// A value that was introduced later than the service spec field that holds it, such as a new label.
 struct NewSetting {
   enum class ReadBy : uint8_t { managers, all_nodes };
 
@@ -37,7 +37,7 @@ struct NewSetting {
 
 // The highest level that this binary supports, and a new cluster's initial level.
 extern const FeatureLevel kNewestFeatureLevel;
-// All values of NewSetting above the base level. New fields are marked in codec/tables.cpp instead.
+// Every NewSetting that needs more than the base level. New fields are marked in codec/tables.cpp.
 extern const std::span<const NewSetting> kNewSettings;
 
 // The first version of skep that reads the level. The text is static.

@@ -21,7 +21,7 @@ inline constexpr Nanoseconds kProgressDeadlineDefault = std::chrono::minutes(10)
 // Service label: how long before its stop signal a task stops getting new connections.
 inline constexpr std::string_view kDrainLabel = "skep.drain";
 inline constexpr Nanoseconds kDrainDefault = std::chrono::milliseconds(250);
-// Traefik asks for the tasks every 15 s, and may take 2 s more to apply what it has learnt.
+// The drain time behind Traefik, which polls the tasks every 15 s and may take 2 s more to react.
 inline constexpr Nanoseconds kDrainBehindTraefik = std::chrono::seconds(20);
 // Service label: how long after its node is declared down a task is replaced. The default applies
 // to tasks that keep data on the node; others are replaced at once.

@@ -1,7 +1,7 @@
-// What a container mounts, as the user wrote it. The members follow Docker's API.
+// A container's mounts, as the user specified them. The members follow Docker's API.
 //
-// A mount only names its volume. If the node has one of that name, the options here are ignored.
-// mounts.hpp validates these values.
+// A mount refers to its volume by name. If the node already has that volume, the options for
+// creating it are ignored. mounts.hpp validates these values.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -74,7 +74,7 @@ struct TaskVolume {
   bool operator==(const TaskVolume&) const = default;
 };
 
-// What a driver's fence takes from a node. The numbers are stored.
+// Which volumes a node loses access to when the driver fences it. The numeric values are persisted.
 enum class VolumeFence : uint32_t {
   none,    // the driver can't fence
   volume,  // that one volume

@@ -1,4 +1,4 @@
-// State names, and the only place that formats a task's name.
+// Converts task states to and from their names. Also the only place that formats a task's name.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/model/objects.hpp"
 

@@ -109,7 +109,8 @@ struct ClusterSpec {
   uint64_t force_rotate = 0;        // changing it requests a new root of trust
   bool auto_lock_managers = false;  // managers wait for the unlock key at startup
   std::map<std::string, std::string> default_log_options{};
-  // All traffic between nodes is encrypted (encryption.hpp). An update that omits it keeps it.
+  // Whether all traffic between nodes is encrypted (encryption.hpp). Absent in an update:
+  // unchanged.
   std::optional<bool> encrypt_networks{};
   uint64_t network_key_generation = 0;  // raising it gives every node a new key; it never falls
   bool operator==(const ClusterSpec&) const = default;
@@ -123,7 +124,7 @@ struct Issuer {
   bool operator==(const Issuer&) const = default;
 };
 
-// The root that will replace the current one (core/identity/rotation.hpp).
+// The root CA that will replace the cluster's current one (core/identity/rotation.hpp).
 struct RootRotation {
   std::string certificate_pem;
   std::string key_pem;           // as secret as the current root's
@@ -179,7 +180,7 @@ struct Cluster {
   // requests::bootstrap_cluster().
   FeatureLevel feature_level = FeatureLevel::base;
   std::vector<User> users{};  // oldest first
-  // Signs the users' and the TCP listeners' certificates. Empty if and only if there are no users.
+  // The CA for the users' and TCP listeners' certificates. Empty if and only if there are no users.
   std::string user_root_pem{};
   std::string user_root_key_pem{};    // secret
   std::vector<StoredImage> images{};  // oldest first
@@ -200,7 +201,8 @@ struct NodeSpec {
   bool operator==(const NodeSpec&) const = default;
 };
 
-// An amount of something that an administrator declared for a node (generic_resources.hpp).
+// A custom resource, such as GPUs, that an administrator declared for a node
+// (generic_resources.hpp).
 struct GenericResource {
   std::string kind;    // "gpu"
   int64_t count = 0;   // 1 if it has a name
@@ -228,11 +230,11 @@ struct EnginePlugin {
   bool operator==(const EnginePlugin&) const = default;
 };
 
-// What a node says about one of its tunnels to the other nodes (decisions/0064).
+// Whether a node's tunnelled packets reach other nodes, according to its probes (decisions/0064).
 //
-// A node has two tunnels: the clear one, for overlays and published ports, and the encrypted one.
-// It reports only on itself, so a node that lies can't make another node unfit.
-// The numbers are stored in rows: append only.
+// A node has two tunnels: an unencrypted one, for overlays and published ports, and an encrypted
+// one. It reports only on itself, so a node that lies can't get another node marked as cut off. The
+// numbers are stored in rows: append only.
 enum class TunnelState : uint32_t {
   unprobed,  // the node answers no probes, so its silence means nothing
   probed,
@@ -252,14 +254,14 @@ struct NodeDescription {
   bool takes_no_tasks = false;
   FeatureLevel feature_level = FeatureLevel::base;  // highest level its skepd can read
   std::vector<Cidr> routes;  // the machine's, sorted, without the default: new subnets avoid them
-  // Published, but held by a process or standalone container; sorted.
+  // The published ports that a process or standalone container occupies on this node; sorted.
   std::vector<Port> ports_in_use;
   Ipv4 data_path{};          // the address that it asks for its tunnels; none: the default
   std::string public_key{};  // for encrypted networks; empty: it can't encrypt at the moment
   TunnelState clear_tunnel{}, encrypted_tunnel{};
   std::vector<ClusterDriver> cluster_drivers{};  // healthy or not
   bool low_on_disk = false;  // the node gets only the tasks that no other node can take
-  // Of its standalone containers, sorted; host-mode tasks avoid them.
+  // The ports of the node's standalone containers, sorted. Tasks with host-mode ports avoid them.
   std::vector<Port> standalone_ports{};
   bool operator==(const NodeDescription&) const = default;
 };
@@ -268,8 +270,8 @@ struct NodeStatus {
   NodeState state = NodeState::unknown;
   std::string message;
   std::string address;  // as the managers see it
-  // The node is expected back by this time: its daemon shut down cleanly, or it went down in a wide
-  // outage. Zero: not set.
+  // The node is expected back by this time. Set if its daemon shut down cleanly, or if it went down
+  // together with nearly all other nodes. Zero: not set.
   WallTime away_until;
   // The leader's time when the node's lease ran out. Zero: it isn't down, or it left the cluster.
   WallTime down_since;
@@ -285,7 +287,7 @@ struct ManagerStatus {
   bool operator==(const ManagerStatus&) const = default;
 };
 
-// The trust state that a node reports. The strings are empty until its first report.
+// A node's report of its root CAs and its certificate. The strings are empty until it reports.
 struct NodeTrust {
   std::string roots_pem;     // the roots it trusts, as concatenated PEM
   Issuer issuer;             // of its own certificate
@@ -293,17 +295,17 @@ struct NodeTrust {
   bool operator==(const NodeTrust&) const = default;
 };
 
-// A standalone container's place in an attachable overlay.
+// A standalone container's endpoint in an attachable overlay.
 //
-// Its node asks for it, the leader gives it an address, and it is stored in the node's row. The
-// managers know nothing else about such a container (docs/decisions/0056).
+// The container's node requests it. The leader gives it an address and stores it in the node's row.
+// The managers know nothing else about such a container (docs/decisions/0056).
 struct OverlayEndpoint {
   std::string container;  // id
   NetworkId network;
   std::vector<std::string> names;  // in DNS; at least one
   Ipv4 asked = {};                 // the address that it needs; none: any
-  // Set by the leader. The leader chooses the id, so that a node can't replace another node's entry
-  // in the endpoint feed.
+  // Set by the leader. If nodes chose the id, one could overwrite another's entry in the list of
+  // endpoints that the leader sends to nodes.
   TaskId id = {};
   Cidr address = {};  // none: `asked` is taken, or the network is full
   bool operator==(const OverlayEndpoint&) const = default;
@@ -321,10 +323,11 @@ struct Node {
   std::optional<ManagerStatus> manager;
   WallTime certificate_expires_at;
   NodeTrust trust;
-  // Its standalone containers on overlays; empty while it is down.
+  // The endpoints of the node's standalone containers in overlays; empty while the node is down.
   std::vector<OverlayEndpoint> overlay_endpoints{};
   Ipv4 data_path{};  // description.data_path, if the leader has granted it
-  // For encrypted networks (core/planner/node_keys.cpp). Both are unset until it reports a key.
+  // The node's WireGuard key and its address inside the encrypted tunnel. Both are unset until the
+  // node reports a key (core/planner/node_keys.cpp).
   std::string public_key{};
   Ipv4 inner_address{};
   // The digest of the key in the node's last renewed certificate. `trust` has it too, once the node
@@ -413,8 +416,8 @@ struct NetworkAttachment {
   std::string target;
   std::vector<std::string> aliases;                 // extra names for the service on this network
   std::map<std::string, std::string> options = {};  // of the interface; see network_attachments.hpp
-  // Copied from the network when the spec is stored, and never shown. With it the spec alone says
-  // whether a task is confined.
+  // Whether the network is internal. Copied from the network when the spec is stored, so that the
+  // spec alone tells whether a task may connect to the outside. Not shown in the API.
   bool internal = false;
   Ipv4 address = {};  // standalone containers only: the user's choice; none: any
   bool operator==(const NetworkAttachment&) const = default;
@@ -435,12 +438,12 @@ struct TaskSpec {
   uint64_t force_update = 0;
   std::string runtime;        // "" or "container"
   std::string registry_auth;  // base64url JSON as the client sent it; never shown
-  // Binds of Docker's socket and data folder get the machine's own, not skep's (docker_paths.hpp).
-  // Set by the API, never shown.
+  // If set, binds of Docker's socket and data folder mount those very paths, instead of skep's
+  // equivalents (docker_paths.hpp). Set by the API, never shown to clients.
   bool binds_host_paths = false;
   bool reads_api_only = false;  // a bound API socket has the role `read`; also set by the API
-  // The service's host-mode ports, which are part of what a task runs. Set by the planner
-  // (host_ports_of() in networks.hpp), never shown.
+  // A copy of the service's host-mode ports, since they are part of a task's definition. Set by the
+  // planner (host_ports_of() in networks.hpp), never shown to clients.
   std::vector<PortConfig> host_ports = {};
   // The clients that may reach `host_ports` (allowed_clients.hpp); empty: all. Set by the planner,
   // never shown.
@@ -492,7 +495,8 @@ struct GlobalJob {
   bool operator==(const GlobalJob&) const = default;
 };
 
-// Says which slots a service has (core/orchestrator/modes.hpp). Only its numbers can be changed.
+// Decides which slots a service has (core/orchestrator/modes.hpp). An update may change the counts,
+// but not the mode.
 using Mode = std::variant<Replicated, Global, ReplicatedJob, GlobalJob>;
 
 struct ServiceSpec {
@@ -527,8 +531,8 @@ struct Service {
   // The last rollout. Absent if the last spec change replaced no task and had no rollout to
   // continue.
   std::optional<Rollout> rollout;
-  // Allocated for the spec: a number for each ingress port, and a virtual IP on each overlay unless
-  // the mode is dnsrr.
+  // What the leader has allocated: a port number for each ingress port, and a virtual IP on each
+  // overlay unless the endpoint mode is dnsrr.
   std::vector<PortConfig> ports;
   std::vector<NetworkAddress> virtual_ips;
   std::optional<JobStatus> job;          // present if and only if the mode is one of the two jobs
@@ -574,7 +578,7 @@ struct ContainerStatus {
   bool operator==(const ContainerStatus&) const = default;
 };
 
-// What a task's error is about. `skep status` adds the settings that matter for these causes.
+// The causes of a task's error. `skep status` uses them to show the service's relevant settings.
 struct ErrorCauses {
   bool exit_code = false;      // the program ended with a code other than 0
   bool out_of_memory = false;  // the kernel killed the program
@@ -593,8 +597,8 @@ struct TaskStatus {
   // The task's address on its node's local bridge, the target of published ports. None: they can't
   // reach the task.
   Ipv4 local_address;
-  // The node has, or may have, the task's interfaces. A terminated task keeps its addresses, its
-  // row and its endpoints until the node clears this flag.
+  // The task's network interfaces exist, or may exist, on its node. A terminated task keeps its
+  // addresses, its row and its endpoints until the node clears this flag.
   bool reserves_addresses = false;
   // The node found that the task's writable binds are all files or sockets, and none is a folder.
   bool binds_files_only = false;
@@ -602,19 +606,19 @@ struct TaskStatus {
   bool health_checked = false;
   // The task's health check has failed, and its node is stopping it. It gets no new connections.
   bool unhealthy = false;
-  // The host-mode ports that lead to the task, each with its number. Void once it has ended.
+  // The task's host-mode ports, with their actual port numbers. Stale once the task has ended.
   std::vector<PortConfig> host_ports = {};
-  // The task's volumes and binds that its node found not to be local (local_volumes.hpp). For a
-  // volume that was created beforehand, the mount alone doesn't tell.
+  // The task's volumes and binds whose data, as its node found, is not stored on the node
+  // (local_volumes.hpp). For a volume that already existed, the spec doesn't tell.
   std::vector<std::string> nonlocal_volumes = {};
   // The names of the task's local anonymous volumes, if its service keeps them (local_volumes.hpp).
   std::vector<std::string> anonymous_volumes = {};
-  // The error says that no node passes the filters, not that the task waits for something.
+  // The task's error says that no node passes the scheduler's filters, not that it merely waits.
   bool fits_no_node = false;
   ErrorCauses causes{};
   bool operator==(const TaskStatus&) const = default;
 
-  // Sets why the task has no node, or clears that.
+  // Sets the error that explains why the task is not scheduled yet. Empty `text` clears it.
   void set_pending_error(std::string text = {}) {
     error = std::move(text);
     causes = {};
@@ -622,11 +626,11 @@ struct TaskStatus {
   }
 };
 
-// The place in a service that a task fills, and its successors after it: a number or a node.
+// Identifies one replica of a service: by a number or, in the global modes, by a node.
 struct Slot {
   // Slots are numbered from 1, but from 0 in a job, as Docker's clients expect.
   Slot(uint64_t slot_number = 0) : number(slot_number) {}
-  // In the global modes. The slot's tasks are *pinned*: they can run on this node only.
+  // A slot of a global service or job. Its tasks are *pinned*: they can run on this node only.
   Slot(NodeId slot_node) : node(slot_node) {}
 
   uint64_t number = 0;
@@ -637,8 +641,8 @@ struct Slot {
   std::string str() const { return node ? node.str() : std::to_string(number); }
 };
 
-// Why a task was made. Neither is set for the first task of a new slot. Both are set for a move of
-// a rebalance, and for a restart that a rollout has adopted.
+// Why a task was created. Neither flag is set for the first task of a new slot. Both are set for a
+// task that a rebalance created, and for a restarted task that a rollout has adopted.
 struct MadeFor {
   // A rollout created or adopted the task, so its failure counts against that rollout.
   bool rollout = false;
@@ -648,13 +652,13 @@ struct MadeFor {
   bool operator==(const MadeFor&) const = default;
 };
 
-// Why the managers stop a task, or are about to. Each reason can be withdrawn while the others
-// stay.
+// Why the managers are stopping a task, or are about to. Each flag can be cleared independently.
 struct StopsFor {
-  // A rebalance chose the task, so it counts as outdated. Withdrawn if the rebalance ends first.
+  // A rebalance will move the task, so it counts as outdated. Cleared if the rebalance ends first.
   bool rebalance = false;
-  // The task stops once its successor is far enough. It keeps its reservation until it terminates,
-  // but doesn't count towards its node's load. Withdrawn if the service returns to its spec.
+  // The task stops once its replacement is ready to take over. It keeps its reservation until it
+  // terminates, but doesn't count towards its node's load. Cleared if the service reverts to the
+  // task's spec.
   bool successor = false;
   // The task's node is down. If the node returns before a replacement has taken over, the task is
   // wanted again.
@@ -674,9 +678,9 @@ struct Task {
   TaskStatus status;
   // While desired is READY: becomes RUNNING at this time (restart delay). Zero: not waiting.
   WallTime start_at;
-  // A READY task also waits until this other task has terminated or is long overdue (its grace
-  // period, at least a minute). There is no time limit while the other task is still wanted. None:
-  // nothing to wait for.
+  // A READY task doesn't start until the task with this id has terminated, or has failed to stop
+  // within its stop grace period (at least a minute). There is no time limit while the managers
+  // still want that task to run. None: nothing to wait for.
   TaskId start_after;
   MadeFor made_for;
   StopsFor stops_for;
@@ -687,8 +691,8 @@ struct Task {
   bool gave_up = false;                              // its restart policy allowed no successor
   // The task's local volumes whose current data the managers expect on its node; set at placement.
   std::vector<std::string> expected_volumes{};
-  // The task waits if an expected volume is missing. Set if its node has only the same host name as
-  // the node that had the volumes.
+  // The task waits if one of `expected_volumes` is missing. Set if its node is not the node that
+  // had the volumes, but has the same host name.
   bool awaits_expected_volumes = false;
   bool operator==(const Task&) const = default;
 
@@ -714,7 +718,7 @@ struct VolumeClaim {
   NodeId node;           // none: the machine has yet to join
   std::string hostname;  // of `node`, which may have been removed since
   // The slot's last move: the host name of the node that it left, and its first task on `node`.
-  // Both are unset if it never moved, and the task also if the data moved along.
+  // Both are unset if it never moved. `moved_task` is also unset if the data was moved too.
   std::string former_hostname{};
   TaskId moved_task{};
   bool operator==(const VolumeClaim&) const = default;

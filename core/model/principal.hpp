@@ -12,7 +12,7 @@
 
 namespace skep::model {
 
-// Zero is no role, so that a route whose permission was left out can be told from one for `read`.
+// Starts at 1, so that an API route that forgot to set its role (0) isn't mistaken for `read`.
 enum class Role : uint8_t { read = 1, deploy, admin };
 
 constexpr std::string_view role_name(Role role) {

@@ -1,4 +1,4 @@
-// The questions that other modules ask about a rollout, and the texts that clients get.
+// Predicates on a service's rollout, and the state names and messages that the API shows for it.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/model/rollout.hpp"
 
@@ -19,7 +19,7 @@ bool is_rollback(const Service& service) {
   return service.rollout && service.rollout->kind == Rollout::Kind::rollback;
 }
 
-// A rollback by hand keeps a previous spec, so that it can be undone.
+// Only an automatic rollback has no previous spec: a manual one keeps it, so that it can be undone.
 bool is_automatic_rollback(const Service& service) {
   return is_rollback(service) && service.previous_spec_version == 0;
 }

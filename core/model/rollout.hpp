@@ -1,12 +1,13 @@
 // The state of a service's rollout: the replacement of its tasks, a few slots at a time.
 //
 //   rolling --> completed
-//      |------> paused             too many new tasks failed; a change of the service starts anew
-//      |------> abandoned          the same for a rebalance
+//      |------> paused             too many new tasks failed; a spec change starts a new rollout
+//      |------> abandoned          too many new tasks of a rebalance failed
 //      '<-----> awaits_promotion   its canaries have been watched for the monitoring period
 //
-// A wait for a dependency is no phase: a new service and a job wait without a rollout. Docker's
-// state and message are printed from these structs, and no rule reads them. Pure; any thread.
+// Waiting for a dependency is not a phase, since new services and jobs wait without a rollout.
+// Docker's update state and message are derived from these structs for display only. Pure; any
+// thread.
 //
 // The rules: docs/semantics.md#updates
 // SPDX-License-Identifier: Apache-2.0
@@ -35,13 +36,13 @@ struct Rollout {
   // all slots if it continues an earlier one's work. 0: not counted yet.
   uint64_t slots = 0;
   uint64_t failures = 0;  // tasks made for this rollout that failed
-  // This spec is a valid rollback target. Either it ran for the monitoring period with no old task
-  // left, or it had run before this rollback or rebalance.
+  // The rollout's spec is a valid rollback target. Either it ran for the monitoring period with no
+  // old task left, or it had run before this rollback or rebalance.
   bool reached = false;
   // The rollout stops after this many slots, until it is promoted; 0: no limit.
   uint64_t canary = 0;
-  // Once the rollout is completed or awaits promotion: the slots that should run a new task, and
-  // how many don't.
+  // How many slots should run a new task, and how many of them don't. Set once the rollout is
+  // completed or awaits promotion.
   uint64_t slots_expected = 0;
   uint64_t slots_missing = 0;
   std::string note;  // shown instead of the phase's usual message, for example to name a failure
@@ -50,13 +51,14 @@ struct Rollout {
   bool is_active() const { return phase == Phase::rolling || phase == Phase::awaits_promotion; }
   // Whether the rollout has stopped with slots that lack their new task, although it isn't paused.
   bool is_incomplete() const { return slots_missing > 0 || phase == Phase::abandoned; }
-  // Changes the phase, and forgets what described the previous phase.
+  // Changes the phase, replaces the note, and resets completed_at, slots_expected and
+  // slots_missing.
   void enter(Phase next, std::string next_note = {});
 };
 
 // The first unmet dependency of a service's current spec.
 struct DependencyWait {
-  // The state of the other service. Only `not_ready` passes without a user's help.
+  // The state of the service depended on. Only `not_ready` resolves without a user's help.
   enum class Reason : uint32_t { not_ready, missing, failed, rolled_back };
 
   Dependency dependency;
@@ -66,7 +68,7 @@ struct DependencyWait {
 
 // Whether the service's last rollout is a rollback, in any phase.
 bool is_rollback(const Service& service);
-// Whether that rollback was the failure action of an update.
+// Whether the service's last rollout is a rollback that a failed update triggered.
 bool is_automatic_rollback(const Service& service);
 // Whether a rebalance is in progress.
 bool is_rebalancing(const Service& service);
@@ -74,21 +76,22 @@ bool is_rebalancing(const Service& service);
 bool is_paused(const Service& service);
 // Whether the service's update is limited to a few slots.
 bool has_canary(const Service& service);
-// Whether new tasks may get an old spec (core/orchestrator/versions.hpp).
+// Whether new tasks may get an old spec, because of a canary or an unmet dependency
+// (core/orchestrator/versions.hpp).
 bool keeps_old_version(const Service& service);
 // Whether the current spec is a valid rollback target for the next update (docs/decisions/0017).
 bool has_reached_spec(const Service& service);
 
 // Docker's name for the state: "updating", "rollback_paused", ...
 std::string_view update_state_name(const Rollout& rollout);
-// What Docker's "updating" doesn't tell clients: one of the three names below, or empty.
+// Refines Docker's state "updating" for clients. Returns one of the three names below, or "".
 std::string_view rollout_stage(const Service& service);
 inline constexpr std::string_view kAwaitsService = "awaits_service";
 inline constexpr std::string_view kAwaitsPromotion = "awaits_promotion";
 inline constexpr std::string_view kRebalancing = "rebalancing";
-// "update in progress". Empty if the service has no rollout.
+// The status message for clients, such as "update in progress". Empty if there is no rollout.
 std::string rollout_message(const Service& service);
-// "waiting for service db to be healthy"
+// Describes an unmet dependency: "waiting for service db to be healthy".
 std::string wait_message(const DependencyWait& wait);
 
 }  // namespace skep::model

@@ -1,5 +1,5 @@
-// The small structs inside ContainerSpec and TaskSpec (objects.hpp): confinement, DNS, files,
-// health check, devices and restart policy. Mounts are in mount_spec.hpp.
+// The small structs inside ContainerSpec and TaskSpec (objects.hpp): security options, DNS, configs
+// and secrets, health check, devices and restart policy. Mounts are in mount_spec.hpp.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -28,7 +28,7 @@ struct SelinuxContext {
   bool operator==(const SelinuxContext&) const = default;
 };
 
-// How a container's processes are confined.
+// A container's security options.
 struct Privileges {
   SeccompMode seccomp = SeccompMode::unset;
   std::string seccomp_profile;  // JSON in Docker's format; only with SeccompMode::custom
@@ -100,8 +100,8 @@ struct RestartPolicy {
   bool operator==(const RestartPolicy&) const = default;
 };
 
-// A slot's restarts are counted from its ended tasks, so a limit on them decides how many it keeps.
-// A limit such as 1 000 000, which users write to mean "for ever", would fill the managers' memory.
+// A max_attempts above this is treated as unlimited. Restarts are counted by keeping a slot's ended
+// tasks, so 1 000 000, which users write to mean "for ever", would fill the managers' memory.
 inline constexpr uint64_t kCountedAttemptsMax = 256;
 
 // The limit on restarts that is in force, or 0 for none. Pure; any thread.

@@ -1,4 +1,4 @@
-// A *stack* is the services that carry one value of Docker's namespace label.
+// A *stack* is the set of services that share a value of the label com.docker.stack.namespace.
 //
 // The label alone says what belongs to a stack, so Docker's clients and ours see the same stacks.
 // skep adds a history: each *revision* holds the specs of all services at one time.
@@ -15,15 +15,15 @@
 namespace skep::model {
 
 inline constexpr const char* kStackLabel = "com.docker.stack.namespace";
-// On a version of a stack's config or secret: the name that the deploy gave it.
+// Label of a stack's config or secret that is stored under a versioned name: its original name.
 inline constexpr const char* kStackFileLabel = "skep.stack.file";
 // Service label: whether its Compose file was written for one "machine" or for a "swarm".
 inline constexpr const char* kWrittenForLabel = "skep.written-for";
 
-// The mark of a service that `skep import` has created, and whose move from a swarm isn't finished.
+// The label of a service that `skep import` has created and is still migrating from Docker Swarm.
 //
-// cli/import/plan.hpp describes its value. The daemon only refuses to deploy over such a service.
-// This name is also the label of a copied volume, and the name of the config that lists the swarm's
+// cli/import/plan.hpp describes its value. The daemon uses it only to refuse a deploy over such a
+// service. The same string labels copied volumes, and names the config that lists the swarm's
 // machines.
 inline constexpr const char* kImportName = "swarm-import";
 

@@ -27,8 +27,8 @@ SlotState state_of(const store::View& view, const model::Service& service,
     return SlotState::completed;
   }
   if (any([](const Task& t) { return t.wanted(); })) return SlotState::active;
-  // A global service returns with its node, whatever the restart policy. A job doesn't, because its
-  // work may not be safe to begin twice.
+  // A global service's task that was told to stop runs again when its node is back, whatever the
+  // restart policy. A job's task doesn't, because its work may not be safe to begin twice.
   const Task& last = newest(tasks);
   if (!service.job && was_interrupted(last)) return SlotState::vacant;
   if (any([](const Task& t) { return t.gave_up; })) return SlotState::given_up;
@@ -102,7 +102,7 @@ std::optional<Slot> Census::next_to_fill(const model::Mode& mode) {
 std::optional<Slot> Census::next_to_remove(const model::Mode& mode) {
   const auto* service = std::get_if<model::Replicated>(&mode);
   if (!service || size() <= service->replicas) return std::nullopt;
-  // Slots with local volumes aren't alike: scaling up and down again must keep the first ones.
+  // With local volumes, remove the highest slot: scaling up and down must keep the original data.
   if (has_data_ || service->replicas == 0) return slots_.rbegin()->first;
   if (excess_.empty()) choose_excess(service->replicas);
   const Slot slot = excess_.back();
@@ -110,7 +110,8 @@ std::optional<Slot> Census::next_to_remove(const model::Mode& mode) {
   return slot;
 }
 
-// Keeps running slots, then the first replicas on each node, then low numbers.
+// Puts all but `keep` slots into excess_. It prefers to keep running slots, then an even spread
+// over the nodes, then low slot numbers.
 void Census::choose_excess(size_t keep) {
   std::vector<std::tuple<bool, size_t, uint64_t>> ranks;
   std::unordered_map<model::NodeId, size_t> copies;

@@ -1,14 +1,14 @@
-// Which slots a service should have. This is all that its mode decides.
+// Decides from a service's mode which slots it should have. The mode affects nothing else.
 //
-// A *slot* is the identity (service, number) or (service, node); it outlives its tasks.
-//   - Replicated: as many as the spec says. Missing slots are filled from the lowest free number.
-//     Excess slots are removed from the fullest nodes first, so the rest stay spread out.
-//   - Replicated job: the numbers from 0 up to the total, a few at a time. A finished slot makes
-//     room for the next one, whether it has completed or failed.
-//   - Global service and global job: one for each node that fits (core/rules/modes.hpp).
+// A *slot* is identified by (service, number) or (service, node); it outlives its tasks.
+//  - Replicated: as many as the spec says. Missing slots are filled from the lowest free number.
+//    Excess slots are removed from the fullest nodes first, so the rest stay spread out.
+//  - Replicated job: one slot per required completion, numbered from 0 and run a few at a time.
+//    When a slot completes or fails, the next one starts.
+//  - Global service and global job: one for each eligible node (core/rules/modes.hpp).
 //
-// No progress is stored: the task rows say what each slot has done. So a job's completed tasks are
-// never deleted as history.
+// A job's progress isn't stored, but derived from its task rows. So its completed tasks are never
+// deleted when the task history is trimmed.
 //
 // The rules: docs/semantics.md#slots, docs/semantics.md#global-services, docs/semantics.md#jobs
 // SPDX-License-Identifier: Apache-2.0
@@ -43,14 +43,14 @@ SlotRows read_slot(const store::View& view, const model::Service& service, model
 using Slots = std::map<model::Slot, SlotRows>;
 Slots slots_of(const store::View& view, const model::Service& service, model::WallTime now);
 
-// A summary of a service's slots, from which the numbered modes decide without reading a task.
+// A summary of a service's slots, so that replicated services and jobs scale without reading tasks.
 class Census {
  public:
   // Call for each slot, and again whenever it has changed.
   void record(const store::View& view, model::Slot slot, const SlotRows& rows);
 
   // The slot that should get a task next, or be removed next; nullopt if the mode asks for none.
-  // The first removal ranks all slots.
+  // The first next_to_remove() sorts all slots to choose the excess ones.
   std::optional<model::Slot> next_to_fill(const model::Mode& mode);
   std::optional<model::Slot> next_to_remove(const model::Mode& mode);
 

@@ -1,5 +1,5 @@
-// Creates and removes a service's tasks: first by the rules for one slot, then by those that count
-// all slots.
+// Creates and removes a service's tasks. It first reconciles each slot on its own, and then fills
+// or removes slots until the service has the right number.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/orchestrator/reconcile.hpp"
 
@@ -17,7 +17,7 @@ namespace {
 using model::Task;
 using model::TaskState;
 
-// Removes a slot's tasks of a job's earlier runs, or all of them if `service` is null.
+// Removes the slot's tasks that belong to a job's earlier runs, or all tasks if `service` is null.
 void remove_stale_tasks(store::Draft& draft, model::ServiceId id, model::Slot slot,
                         const model::Service* service) {
   for (const store::Row<Task>& task : draft.tasks_of_slot(id, slot)) {
@@ -36,7 +36,7 @@ SlotRows fill_slot(store::Draft& draft, const model::Service& service, model::Sl
   return {{draft.task(id)}, SlotState::active};
 }
 
-// Applies the rules that depend on no other slot, and returns what the slot has afterwards.
+// Creates, stops or removes the tasks of one slot, regardless of the others. Returns its new state.
 SlotRows reconcile_slot(store::Draft& draft, const model::Service& service, model::Slot slot,
                         model::WallTime now, model::IdSource& ids) {
   if (service.job) remove_stale_tasks(draft, service.id, slot, &service);
@@ -48,7 +48,8 @@ SlotRows reconcile_slot(store::Draft& draft, const model::Service& service, mode
   if (node && fit == model::NodeFit::run && rows.state == SlotState::vacant)
     return fill_slot(draft, service, slot, now, ids);
   const bool node_is_gone = slot.node && !node;
-  // A task that was replaced with its silent node may turn out to have done the work.
+  // A job's task that was replaced while its node was down may have completed after all. Its
+  // replacement is then stopped.
   const bool is_done = rows.state == SlotState::completed && rows.tasks.size() > 1;
   if (fit == model::NodeFit::run && !node_is_gone && !is_done) return rows;
   for (const store::Row<Task>& seen : rows.tasks) {

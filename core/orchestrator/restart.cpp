@@ -22,7 +22,7 @@ RestartPolicy policy_of(const store::View& view, const Task& task) {
   return spec && spec->task.restart ? *spec->task.restart : RestartPolicy{};
 }
 
-// Whether this task has done the work of a slot of a job's current run.
+// Whether the task belongs to a job's current run and has completed successfully.
 bool completes_slot(const store::View& view, const Task& task) {
   if (task.status.state != TaskState::complete) return false;
   const store::Row<model::Service> service = view.service(task.service);
@@ -33,8 +33,8 @@ bool node_gone(const store::View& view, const Task& task) {
   return task.node && store::is_silent(view, task.node);
 }
 
-// Every task of this slot and spec except the first was a restart. With a window, counts only those
-// within the window before `newest` terminated.
+// Counts the slot's restarts: all its tasks of this spec version except the first. If the policy
+// has a window, only tasks created within that window before `newest` terminated count.
 uint64_t restarts_so_far(const store::View& view, const Task& newest, const RestartPolicy& policy,
                          model::WallTime now) {
   uint64_t made = 0;
@@ -51,7 +51,7 @@ uint64_t restarts_so_far(const store::View& view, const Task& newest, const Rest
   return policy.window.count() > 0 ? std::min(restarts, young) : restarts;
 }
 
-// A rolling update or a drain may have created the successor before this task terminated.
+// Whether the slot already has a replacement for `task`, as after a rolling update or a drain.
 bool has_successor(const store::View& view, const Task& task) {
   const std::vector<store::Row<Task>> tasks = view.tasks_of_slot(task.service, task.slot);
   return std::ranges::any_of(tasks, [&](const store::Row<Task>& other) {
@@ -77,7 +77,7 @@ model::Nanoseconds longest_stop(const store::View& view, const Task& task) {
       spec ? spec->task.container.stop_grace_period.value_or(model::Nanoseconds(0))
            : model::Nanoseconds(0);
   const model::Nanoseconds drain = spec ? spec->settings.drain_time : model::kDrainDefault;
-  // The margin covers the default drain time.
+  // The default drain time is subtracted because the margin (kOldTaskWaitMax / 2) covers it.
   return std::max(kOldTaskWaitMax, drain - model::kDrainDefault + grace + kOldTaskWaitMax / 2);
 }
 
@@ -105,7 +105,8 @@ Task make_next_task(const store::View& view, const model::Service& service, mode
   const std::optional<uint64_t> version = version_for(view, service, slot, before);
   if (!version) return next;
   next.spec_version = *version;
-  // Until a task of this spec had its image, the slot is still being created or updated.
+  // The new task counts as a restart only if an earlier task of this spec got its image. Until
+  // then, the slot is still being created or updated.
   const bool had_image = before && (before->made_for.restart || before->status.container);
   next.made_for.restart = model::keeps_old_version(service) ||
                           (had_image && view.spec_of(*before)->task == view.spec_of(service)->task);
@@ -160,7 +161,7 @@ bool may_restart(const store::View& view, const Task& newest, model::WallTime no
          restarts_so_far(view, newest, policy, now) < policy.max_attempts;
 }
 
-// Tasks that an update stopped rank last, because they did not terminate on their own.
+// Prefers tasks that terminated on their own to those that an update stopped.
 const Task& newest(const std::vector<store::Row<Task>>& slot) {
   return **std::ranges::max_element(slot, {}, [](const store::Row<Task>& task) {
     return std::tuple(!task->stops_for.successor, task->gave_up, task->status.applied_at, task->id);
@@ -175,7 +176,7 @@ void stop(store::Draft& draft, const Task& task, model::WallTime now) {
   draft.put(std::move(stopped));
   for (const store::Row<Task>& other : draft.tasks_of_slot(task.service, task.slot)) {
     const bool waits = other->start_after == task.id && other->start_at < now;
-    // An update has given the slot another task since it gave up.
+    // The gave_up flag of `other` is stale: an update has given the slot another task since.
     const bool is_superseded = other->gave_up && !task.stops_for.successor;
     if (!waits && !is_superseded) continue;
     Task changed = *other;
@@ -260,9 +261,9 @@ void trim_history(store::Draft& draft, model::ServiceId service, model::Slot slo
   if (over.empty()) return;
   const RestartPolicy policy = policy_of(draft, *std::ranges::max(over, {}, &Task::spec_version));
   if (model::attempts_limit(policy) > 0) keep = static_cast<int64_t>(policy.max_attempts) + 1;
-  // The last task records that the slot has terminated permanently or, if an old task is still
-  // serving, that the update has tried this slot. Without it, the slot or the update would start
-  // over.
+  // Keep one ended task even with a history limit of 0, if it is the only record that the slot has
+  // ended for good, or that an update has tried this slot while the old task still serves. Without
+  // it, the slot or the update would start over.
   const bool needed =
       wanted_version == 0 || std::ranges::any_of(over, [&](const store::Row<Task>& task) {
         return task->spec_version > wanted_version;

@@ -7,8 +7,8 @@
 // waits 5 s after a node dies).
 //
 // A slot's restart count is not stored. It is derived from the task history, which therefore keeps
-// max_attempts + 1 tasks (trim_history). A refusal is stored (Task::gave_up), because the history
-// goes on changing: a node that returns reports the end of an earlier task last.
+// max_attempts + 1 tasks (trim_history). The decision not to restart is stored (Task::gave_up),
+// because the history can still change: a returning node may report an older task's end afterwards.
 //
 // The rules: docs/semantics.md#restarts
 // SPDX-License-Identifier: Apache-2.0
@@ -22,7 +22,7 @@
 
 namespace skep::orchestrator {
 
-// Docker's defaults and caps.
+// The default restart delay, and how long a new task waits for the old one to stop; as in Docker.
 inline constexpr model::Nanoseconds kRestartDelayDefault = std::chrono::seconds(5);
 inline constexpr model::Nanoseconds kOldTaskWaitMax = std::chrono::minutes(1);
 
@@ -37,40 +37,41 @@ enum class RestartCause : uint8_t {
 model::Task make_task(const model::Service& service, model::Slot slot, model::TaskId id,
                       model::WallTime now);
 
-// Like make_task(), but with the version that version_for() chooses, if any; otherwise the task is
-// blocked. The task replaces `before`, or fills a vacant slot if that is null. Both specs must be
-// in `view`.
+// Like make_task(), but with the spec version from version_for(); if that returns none, the task is
+// blocked. The task replaces `before`, or fills a vacant slot if `before` is null. Requires: `view`
+// has the specs of `service` and of `before`.
 model::Task make_next_task(const store::View& view, const model::Service& service, model::Slot slot,
                            const model::Task* before, model::TaskId id, model::WallTime now);
 
 // Makes `next`, a new task of the same slot, wait until `before` has ended.
 void wait_for(model::Task* next, const model::Task& before, model::WallTime now);
 
-// The task that determines the outcome of a slot with no wanted task. Requires: `slot` isn't empty.
+// The slot's latest task, which decides whether a slot with no task left to run may restart.
+// Requires: `slot` isn't empty.
 const model::Task& newest(const std::vector<store::Row<model::Task>>& slot);
 
 // Tells a task to stop. If another task is waiting for it, that task's timeout starts now.
 void stop(store::Draft& draft, const model::Task& task, model::WallTime now);
 
-// The same for a task that its successor replaces, so that it doesn't count as having ended by
-// itself.
+// Like stop(), but marks the task as replaced, so that it doesn't count as having ended by itself.
 void stop_for_successor(store::Draft& draft, model::Task task, model::WallTime now);
 
 // True if the policy allows a successor for `newest`, which has ended or must end.
 bool may_restart(const store::View& view, const model::Task& newest, model::WallTime now);
 
-// False for the slot of a node that gets no new tasks of the service's global mode at the moment.
+// Whether the slot may get a new task. False only in a global mode, while its node isn't eligible.
 bool is_open(const store::View& view, const model::Service& service, model::Slot slot);
 
 // Whether the task's node is drained, or is active and doesn't meet the constraints of the task's
-// own spec. The constraints of a pinned task are left to modes.hpp.
+// own spec. For a global service or job, modes.hpp checks the constraints instead.
 bool must_leave_node(const store::View& view, const model::Task& task);
 
-// Whether a pinned task was told to stop instead of ending by itself. It then uses up no attempt.
+// Whether a task of a global service or job was told to stop instead of ending by itself. Such a
+// task doesn't count as a restart attempt.
 bool was_interrupted(const model::Task& task);
 
-// Retires `task` and creates its successor, if the policy allows, the slot is open and a rolling
-// update has not already created one. Requires: task.desired <= RUNNING.
+// Stops `task`, and creates its successor if the restart policy and is_open() allow it and a
+// rolling update has not already created one. Requires: task.desired <= RUNNING.
 void restart(store::Draft& draft, const model::Task& task, RestartCause cause, model::WallTime now,
              model::IdSource& ids);
 

@@ -1,7 +1,7 @@
-// Keeps a summary of a service's slots current: each slot is read once, and again when it changes.
+// Iterates over a service's slots incrementally: visits each slot once, and again when it changes.
 //
-// The first reading goes on in steps, and the service may change between them. The owner keeps the
-// summary; this class only knows which slots it has yet to see.
+// Callers use it to keep their own summary of the slots up to date. The first scan may take several
+// batches, and the service may change in between. This class only tracks which slots are still due.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -18,8 +18,8 @@ class SlotScan {
     if (reached_end_ || (last_ && slot <= *last_)) changed_.insert(slot);
   }
 
-  // Calls `read(slot)` for the slots that are due; such a slot may have no task. Returns whether
-  // the summary is now complete.
+  // Calls `read(slot)` for each slot that is unread or has changed, even if it has no task left.
+  // Returns false if the budget ran out first.
   template <class Read>
   bool catch_up(const store::View& view, model::ServiceId service, store::Budget& budget,
                 const Read& read) {

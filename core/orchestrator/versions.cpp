@@ -1,4 +1,4 @@
-// The rules that choose a task's version. In each function, the first rule that applies decides.
+// Chooses the spec version for a new task. In each function, the first rule that applies decides.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/orchestrator/versions.hpp"
 
@@ -10,7 +10,8 @@
 namespace skep::orchestrator {
 namespace {
 
-// An old version may have lost a secret, a config or a network while none of its tasks was wanted.
+// Whether the spec's secrets, configs and networks still exist. Those of an old version may have
+// been removed while no task was using it.
 bool can_start(const store::View& view, const model::SpecKey& version) {
   const store::Row<model::ServiceSpec> spec = view.spec(version);
   return spec && store::files_exist(view, spec->task.container) &&
@@ -30,8 +31,8 @@ std::optional<uint64_t> version_for(const store::View& view, const model::Servic
   }
   const uint64_t previous = service.previous_spec_version;
   if (model::has_canary(service)) return previous;  // the current version would add a canary
-  // A new replica waits for the dependency. A node's slot doesn't: the node may be back from a
-  // failure.
+  // A new replica waits for the service's dependency. A replacement or a global service's task runs
+  // the previous version instead; the latter's node may just be back from a failure.
   if ((before || slot.node) && can_start(view, {service.id, previous})) return previous;
   return std::nullopt;
 }
@@ -46,7 +47,7 @@ bool is_canary(const model::Service& service, const model::Task& task) {
 
 bool may_adopt_spec(const model::Service& service, const model::Task& task) {
   if (service.job) return false;  // a changed job runs again instead
-  // Nothing would make the task wait for the dependency.
+  // Restarts aren't blocked by dependencies, so this task would start the new spec too early.
   if (service.wait && task.made_for.restart) return false;
   return !model::has_canary(service) || is_canary(service, task);
 }

@@ -1,7 +1,7 @@
-// Which version of its service's spec a task gets. Usually that is the current one.
+// Chooses which version of its service's spec a new task gets. Usually that is the current one.
 //
-// Two things limit it. While the service waits for a dependency, no slot may start the current
-// version. While it has canaries, only their slots may. All other slots keep an old version,
+// There are two exceptions. While the service waits for a dependency, no slot may start the current
+// version. While it has canaries, only the canary slots may. All other slots keep an old version,
 // through restarts, drains and scaling. Pure; any thread.
 //
 // The rules: docs/semantics.md#dependencies, docs/semantics.md#canaries
@@ -22,8 +22,8 @@ std::optional<uint64_t> version_for(const store::View& view, const model::Servic
 // Whether the task gets no node until the service's dependencies are met.
 bool is_blocked(const model::Service& service, const model::Task& task);
 
-// Whether the task's version awaits promotion: true for any version after the one that an abort
-// returns to.
+// Whether the task is a canary: the service awaits a promotion, and the task's spec version is
+// newer than the one that aborting the update would restore.
 bool is_canary(const model::Service& service, const model::Task& task);
 
 // Whether a task without a node may change to the current version.

@@ -5,11 +5,11 @@
 // It keeps them until it has terminated and its node has removed the interfaces. A service that
 // leaves a network keeps its virtual IP until its last task there is gone.
 //
-// A claim on a full network waits in that network's queue and costs nothing until an address is
-// freed. A freed address is not reused in the same decision: a large decision is committed in
-// parts, and a new leader might inherit only the part with the new holder. A standalone container
-// is served first then, since it may be restarting with a chosen address. Its node withdraws the
-// claim after a moment, because a user waits.
+// If a network is full, tasks and services wait in its queue, at no cost, until an address is
+// freed. A freed address is not reused in the same planner run: a large run is committed in parts,
+// and a new leader might inherit the allocation without the release. Standalone containers get
+// freed addresses first, since one may be restarting with a fixed address. They wait only briefly:
+// their node withdraws the request, because a user is waiting for the answer.
 //
 // The rules: docs/semantics.md#addresses
 // SPDX-License-Identifier: Apache-2.0
@@ -36,7 +36,8 @@ bool needs_addresses(const store::View& view, const Task& task) {
   return !model::has_addresses_for(task, view.spec_of(task)->task);
 }
 
-// A node that is only down may still run the task. A node that was removed never reports again.
+// Whether an ended task's addresses can be freed: its node has released them, or was removed. A
+// node that is merely down may still be running the task.
 bool returns_addresses(const store::View& view, const Task& task) {
   if (task.addresses.empty() || !task.ended()) return false;
   return !task.status.reserves_addresses || !view.node(task.node);
@@ -147,7 +148,7 @@ class Addresses final : public Module {
 
  private:
   using List = std::vector<model::NetworkAddress>;
-  // A task's or a service's need of an address. Virtual IPs are served first, then low slots.
+  // A task's or a service's request for an address. Services sort first, then tasks by slot.
   struct Claim {
     explicit Claim(const model::Task& task) : slot(task.slot), id(task.id.bits) {}
     explicit Claim(model::ServiceId service) : id(service.bits) {}
@@ -207,9 +208,9 @@ class Addresses final : public Module {
     }
   }
 
-  // A worker that never releases the addresses of its ended tasks would use up the subnet. An
-  // honest worker may just be slow to stop many tasks, so it loses no address while the network has
-  // free ones.
+  // In a full network, frees the addresses of a worker's oldest ended tasks beyond Pool::ended_max,
+  // or a worker that never releases them would use up the subnet. Nothing is taken while the
+  // network has free addresses, because an honest worker may just be slow to stop many tasks.
   void take_back(store::Draft& draft, Batch& batch) {
     for (const auto& [network, node_id] : over_limit_) {
       const Pool& pool = *pool_of(network);
@@ -236,7 +237,7 @@ class Addresses final : public Module {
     }
   }
 
-  // Returns the networks that have got addresses back.
+  // Puts freed addresses whose reuse delay has passed back into the pools. Returns their networks.
   std::set<model::NetworkId> reuse_freed(model::WallTime now) {
     std::set<model::NetworkId> refilled;
     for (; !delayed_.empty() && delayed_.front().first <= now; delayed_.pop_front()) {

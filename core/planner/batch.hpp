@@ -1,14 +1,13 @@
-// A *batch* is one run of the planner, and becomes one transaction. Each module has an allowance
-// for it.
+// Limits the work that each planner module does in a *batch*: one run of the planner, which becomes
+// one transaction.
 //
 // Only work that fans out is limited: all slots of a service, all pending tasks, all deadlines, all
-// rows after an election. What follows from one changed task or node is still decided in the same
-// batch, so the modules can rely on each other there. The queue bounds how many of such changes a
-// batch gets.
+// rows after an election. The consequences of one changed task or node are always decided in the
+// same batch, so modules can rely on that. The request queue limits such changes per batch.
 //
-// New work and the backlog have an allowance each. So a small service is created at once while a
-// thousand large ones wait, and the large ones advance however much new work arrives
-// (docs/decisions/0077).
+// New work and the backlog from earlier batches have separate budgets. So a small service is
+// created at once while a thousand large ones wait, and the large ones advance however much new
+// work arrives (docs/decisions/0077).
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -20,11 +19,11 @@
 
 namespace skep::planner {
 
-// A module's allowance for one batch, in reads (core/store/budget.hpp): about 600 new tasks, or ten
-// milliseconds.
+// A planner module's work budget for one batch, in row reads (core/store/budget.hpp): about 600 new
+// tasks, or ten milliseconds.
 inline constexpr size_t kBatchReads = 3000;
 
-// What one module may still do in this batch.
+// The work budget that one planner module has left in this batch.
 struct Batch {
   explicit Batch(size_t reads = kBatchReads)
       : fresh(reads), backlog(reads), deadlines(reads / store::kReadsPerWrite + 1) {}
@@ -35,11 +34,11 @@ struct Batch {
   bool unfinished = false;
 };
 
-// The things that a module has yet to check.
+// A planner module's work queue of keys, such as service ids. Unfinished keys go to a backlog.
 template <class Key>
 class DueSet {
  public:
-  // Has no effect on a key that waits in the backlog.
+  // Queues the key as new work, unless it is already in the backlog.
   void insert(const Key& key) {
     if (!deferred_.contains(key)) fresh_.insert(key);
   }
@@ -48,8 +47,8 @@ class DueSet {
     if (deferred_.insert(key).second) backlog_.push_back(key);
   }
 
-  // Calls `check(key, budget)` for the new keys in order, and then for the backlog in rotation.
-  // `check` returns whether it is done with the key, and must advance if the budget isn't spent.
+  // Calls `check(key, budget)` for the new keys in order, and then for the backlog round-robin.
+  // `check` returns whether it is done with the key, and must make progress if any budget is left.
   template <class Check>
   void work_off(const store::Draft& draft, Batch& batch, const Check& check) {
     const auto attempt = [&](Key key, size_t share, size_t& allowance) {

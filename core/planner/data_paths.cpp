@@ -1,5 +1,5 @@
-// The planner module that grants data path addresses.
-// All claimants of an address are checked together.
+// The planner module that grants nodes their data path addresses. When several nodes ask for the
+// same address, it compares them all to decide which one gets it.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/planner/data_paths.hpp"
 

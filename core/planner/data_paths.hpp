@@ -1,9 +1,9 @@
-// Grants the nodes the data path addresses that they claim (decision 0065).
+// Decides whether each node gets the data path address that it asks for (decision 0065).
 //
-// A worker is not trusted, so it doesn't get an address of another node. An address is a node's own
-// if it has connected from there, or if it is a manager and says so. That beats any mere claim, and
-// among those the first one stays. A node that is down keeps its addresses until it is removed; one
-// that has left doesn't. A refused claim is granted as soon as the address is free.
+// Workers aren't trusted, so a worker must not get another node's address. A node *owns* an address
+// if it has connected from there, or if it is a manager and reports it. An owner always wins; among
+// other nodes, the first to ask keeps the address. A node that is down keeps its addresses until it
+// is removed; one that has left loses them. A refused node gets the address as soon as it is free.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -12,8 +12,8 @@
 
 namespace skep::planner {
 
-// Whether a new worker would be granted `claimed`, which isn't its own address. Walks all nodes.
-// Errors: conflict, naming the node that has it.
+// Checks that a joining worker can have the data path address `claimed`, although it connects from
+// another address. Reads all nodes. Errors: conflict, naming the node that has the address.
 Status data_path_is_free(const store::View& view, model::Ipv4 claimed);
 
 }  // namespace skep::planner

@@ -1,4 +1,4 @@
-// Keeps the deadlines of tasks, indexed by task, by time and by the task it waits for.
+// Stores the deadlines of waiting tasks, with three indexes: by task, by time, and by awaited task.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/planner/deadlines.hpp"
 

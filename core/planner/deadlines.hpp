@@ -25,8 +25,8 @@ class Deadlines {
   // Marks the tasks waiting for `other` as due, because it has terminated or is about to.
   void over(model::TaskId other);
   // Returns the due tasks in id order. A task stays due until it is erased or set again, but tasks
-  // made due by over() are returned only once. Each passed time uses up its task's weight of
-  // `allowed`.
+  // made due by over() are returned only once. `allowed` limits how many expired deadlines are
+  // returned: each reduces it by the task's weight, which is 1 unless the spec is large.
   std::set<model::TaskId> due(const store::View& view, model::WallTime now, size_t& allowed);
   // The earliest deadline. Ignores tasks made due by over().
   std::optional<model::WallTime> next() const;

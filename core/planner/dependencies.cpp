@@ -1,9 +1,11 @@
-// Ends the waits of services whose dependencies are met (core/update/conditions.hpp).
+// The planner module that unblocks services once their dependencies are met
+// (core/update/conditions.hpp).
 //
-// The request that stores a new version sets Service::wait. This module keeps it current and
-// finally clears it. It never sets it again: a dependency that fails later blocks nothing. A
-// waiting service is checked when it, a dependency, a dependency's task or a node changes. A
-// service that is woken leaves the index, and its check enters it again if it still waits.
+// The request that stores a new spec version sets Service::wait. This module keeps that field
+// current and finally clears it. It never sets it again, so a dependency that fails later blocks
+// nothing. A waiting service is checked when it, a dependency, a dependency's task or a node
+// changes. It is then removed from the index of waiting services, and added back if it must still
+// wait.
 //
 // The rules: docs/semantics.md#dependencies
 // SPDX-License-Identifier: Apache-2.0
@@ -45,8 +47,8 @@ class Dependencies final : public Module {
     if (!same_spec || model::is_rebalancing(*before) != model::is_rebalancing(*after))
       awaited_.erase(before->id);
     if (!before->wait || (same_spec && after->wait)) return;
-    // This service's wait is over, so forget its dependencies. Other services that wait for them
-    // are woken, and register them again.
+    // This service no longer waits, so stop tracking its dependencies. Other services that wait for
+    // the same dependencies are checked again, which restores their tracking.
     for (const model::Dependency& dependency : view.spec_of(*before)->settings.dependencies) {
       wake(dependency.service);
       if (const auto other = view.service_by_name(dependency.service)) awaited_.erase(other->id);

@@ -1,17 +1,17 @@
-// Takes tasks off nodes that are down, drained or removed, or that no longer satisfy a service's
+// Evicts tasks from nodes that are down, drained or removed, or that no longer satisfy a service's
 // constraints or reservations.
 //
-// A task is not taken away sooner than it must be:
-//   - On a silent node, a task with data or of a job waits for a grace period. The node's row has
-//     the time of the loss, so a new leader continues the wait. In a wide outage all tasks wait.
-//   - A task that lost its node is wanted again if the node returns before a replacement has
-//     taken over. The node never learns that the task was given up.
-//   - On a node that is drained or against its constraints, a task of a start-first service serves
-//     until its replacement runs. A pinned task has no replacement, and stops at once.
+// A task is evicted as late as possible:
+//  - If its node is down, a task with local data or of a job gets a grace period. In an outage of
+//    nearly all nodes, every task does. The node's row has the start time, for the next leader.
+//  - The eviction is undone if the node returns before a replacement has taken over. The node
+//    never learns of it.
+//  - If its node is drained or violates its constraints, a task of a start-first service serves
+//    until its replacement runs. A global service's task has no replacement, and stops at once.
 //
-// The restart rules (core/orchestrator/restart.hpp) decide what happens to the slot. The
-// constraints of a *changed service* are enforced by its rolling update, not here.
-// Each check decides from the rows alone, so a task may be checked any number of times.
+// The restart rules (core/orchestrator/restart.hpp) decide what happens to the slot. When a
+// service's constraints change, its rolling update enforces them, not this module. Each check
+// depends only on the rows, so a task may be checked any number of times.
 //
 // The rules: docs/semantics.md#node-availability, docs/semantics.md#node-failure
 // SPDX-License-Identifier: Apache-2.0
@@ -40,7 +40,8 @@ using model::Task;
 using model::TaskState;
 using orchestrator::RestartCause;
 
-// Only the node knows whether a bind is a folder. Until it has said otherwise, assume that it is.
+// Whether the task may store data in a volume or a bind-mounted directory. A writable bind mount
+// counts as a directory until the node reports that the task binds only files.
 bool keeps_data(const Task& task, const model::ServiceSpec& spec) {
   if (!task.status.anonymous_volumes.empty()) return true;
   return std::ranges::any_of(spec.task.container.mounts, [&](const model::Mount& mount) {
@@ -50,13 +51,14 @@ bool keeps_data(const Task& task, const model::ServiceSpec& spec) {
   });
 }
 
-// The label is read from the service's current spec, so changing it affects a wait in progress.
+// When the grace period of a task on a down node ends. Its length comes from the service's current
+// spec, so changing it affects a wait in progress.
 model::WallTime end_of_grace(const store::View& view, const Task& task,
                              const model::NodeStatus& node) {
   const store::Row<model::Service> service = view.service(task.service);
   if (!service) return {};
   const auto label = view.spec_of(*service)->settings.node_loss_grace;
-  // A job's task waits as long as one with data: work such as a migration must not run twice.
+  // A job's task gets the grace period even without data: a migration, say, must not run twice.
   return scheduler::end_of_grace(node, label,
                                  service->job || keeps_data(task, *view.spec_of(task)));
 }
@@ -68,15 +70,15 @@ std::vector<store::Row<Task>> others_wanted(const store::View& view, const Task&
   return others;
 }
 
-// Whether `lost` must stop for `next`, even if its node returns. A start is reported late, so with
-// data the order to run decides: the replacement may have written already.
+// Whether `next` has replaced `lost` for good, even if the lost node returns. For a task with data,
+// it is enough that `next` was told to run: it may write before its start is reported.
 bool has_taken_over(const store::View& view, const Task& next, const Task& lost) {
   if (!next.node || next.desired != TaskState::running) return false;
   if (lost.status.state != TaskState::running || keeps_data(lost, *view.spec_of(lost))) return true;
   return next.status.state >= TaskState::starting && next.status.state != TaskState::rejected;
 }
 
-// A secret or config may have been removed while the task wasn't wanted.
+// Whether the task's secrets and configs still exist. They can be removed once it is told to stop.
 bool has_files(const store::View& view, const Task& task) {
   const store::Row<model::ServiceSpec> spec = view.spec_of(task);
   return std::ranges::all_of(model::kFileKinds, [&](const model::FileKind* kind) {
@@ -91,7 +93,7 @@ bool serves_until_replaced(const store::View& view, const Task& task, model::Wal
   const store::Row<model::Service> service = view.service(task.service);
   if (!service || task.slot.node || task.status.state != TaskState::running) return false;
   const store::Row<model::ServiceSpec> spec = view.spec_of(*service);
-  // A second task beside a canary would exceed their number.
+  // A canary stops first: running its replacement beside it would exceed the canary count.
   const bool starts_first = spec->update &&
                             spec->update->order == model::UpdateOrder::start_first &&
                             !orchestrator::is_canary(*service, task);
@@ -100,8 +102,8 @@ bool serves_until_replaced(const store::View& view, const Task& task, model::Wal
          orchestrator::may_restart(view, task, now);
 }
 
-// The present policy of a task that was placed away from its local volumes and has yet to start
-// there. Nullopt for any other task.
+// If the task was placed on a node other than its volume node and hasn't started yet, returns its
+// service's current volume policy. Otherwise nullopt.
 std::optional<model::VolumePolicy> policy_of_pending_move(const store::View& view,
                                                           const Task& task) {
   if (!task.node || !task.wanted() || task.status.state >= TaskState::starting ||
@@ -113,7 +115,7 @@ std::optional<model::VolumePolicy> policy_of_pending_move(const store::View& vie
   return volume_node->policy;
 }
 
-// Whether the task may be waiting for a volume that a replaced machine lacks.
+// Whether the task may be waiting for a local volume, because a new machine replaced its node.
 bool may_await_volumes(const Task& task) {
   return task.awaits_expected_volumes && task.wanted() && task.status.state < TaskState::ready;
 }
@@ -142,8 +144,8 @@ class Evictions final : public Module {
     view.each_node([&](const store::Row<model::Node>& node) { inherited_.defer(node->id); });
   }
 
-  // The last leader may have committed only the node's return. Its tasks must then be wanted again
-  // before the node gets its assignments.
+  // The previous leader may have recorded a node's return without undoing its tasks' eviction. That
+  // must be done before the node gets its assignments.
   void load_task(const store::View& view, const store::Row<Task>& task) override {
     if (task->stops_for.lost_node && !store::is_silent(view, task->node)) due_.insert(task->id);
   }
@@ -169,7 +171,7 @@ class Evictions final : public Module {
         before->status.down_since != after->status.down_since) {
       view.each_task_of_node(id, [&](const store::Row<Task>& task) { due_.insert(task->id); });
     }
-    // Constraints may have changed while the node was down and its tasks weren't wanted.
+    // Also recheck a node that was down: constraints weren't enforced on its evicted tasks.
     const bool changed =
         after && (!before || before->description != after->description ||
                   before->spec.availability != after->spec.availability || before->is_down() ||
@@ -182,8 +184,8 @@ class Evictions final : public Module {
     const model::VolumeClaim& claim = *change.after;
     if (const auto user = view.service_by_name(claim.service))
       due_.merge(wake(user->id, claim.slot));
-    // On a replaced machine, a service that shares a volume or was renamed may wait because of
-    // another slot's claim.
+    // If the claim has moved away from a replacement machine, recheck all tasks that wait for the
+    // volume there. They may be of another slot, if the volume is shared or the service renamed.
     const auto former = change.before ? scheduler::node_of(view, *change.before) : nullptr;
     if (!former || former->id == change.before->node || former == scheduler::node_of(view, claim))
       return;
@@ -258,7 +260,8 @@ class Evictions final : public Module {
     } else if (live && orchestrator::must_leave_node(draft, task)) {
       check_leaving(draft, task, now);
     } else if (may_await_volumes(task)) {
-      // The operator may give up the data, or send the slot to a copy on another node.
+      // The task waits for a missing volume. Replace it once the operator gives up the data (policy
+      // `move`), or points the slot to a copy on another node.
       const std::optional<scheduler::VolumeNode> volume_node =
           scheduler::volume_node_of(draft, task);
       const bool has_moved =
@@ -269,7 +272,8 @@ class Evictions final : public Module {
         return watch(task);
       orchestrator::restart(draft, task, RestartCause::volume_taken, now, ids_);
     } else if (const auto policy = policy_of_pending_move(draft, task)) {
-      // The service may go back to one replica, which must not start without its data.
+      // The task is about to start away from its data. Replace it if the policy no longer allows
+      // that, as when the service is scaled back to one replica.
       if (*policy == model::VolumePolicy::move) return watch(task);
       orchestrator::restart(draft, task, RestartCause::volume_taken, now, ids_);
     }
@@ -322,8 +326,8 @@ class Evictions final : public Module {
                                              model::TaskId{ids_.next()}, now));
       return watch(task);
     }
-    // A move must end. So the task also stops if its replacement fails, finds no node or is
-    // overdue.
+    // The old task must leave its node eventually, so it also stops if its replacement fails, finds
+    // no node or misses the progress deadline.
     const Task& next = *others.front();
     const model::WallTime deadline =
         (next.meta.created_at ? next.meta.created_at : now) + spec->settings.progress_deadline;

@@ -29,10 +29,10 @@ class Module {
 
   // Logged when the modules don't converge.
   virtual std::string_view name() const = 0;
-  // Called first. Builds the state from `view`, without reading its tasks and claims. They are
-  // many, so the planner reads them in steps and passes each one on. decide() then checks
-  // everything. By default each network, service and node is passed on as if it had just been
-  // created.
+  // Called first, to build the module's state from `view`; decide() then checks everything. It must
+  // not read tasks and volume claims: the planner passes those to load_task() and load_claim() in
+  // portions, since they are many. By default, start() calls on_network(), on_service() and
+  // on_node() for each row, as if the row had just been created.
   virtual void start(const store::View& view);
   virtual void load_task(const store::View&, const store::Row<model::Task>&) {}
   virtual void load_claim(const store::View&, const store::Row<model::VolumeClaim>&) {}
@@ -53,14 +53,14 @@ class Module {
   virtual std::optional<model::WallTime> next_deadline() const { return std::nullopt; }
 };
 
-// How long a freed address stays unused. Any positive delay separates two decisions. This value
-// also lets nodes learn of the first decision.
+// How long a freed IP address stays unused. Any positive delay puts its release and its reuse into
+// separate planner runs; this one also gives the nodes time to learn of the release.
 inline constexpr model::Nanoseconds kAddressReuseDelay = std::chrono::milliseconds(100);
-// How many volume claims that no task uses are kept: a few megabytes. The others are dropped each
-// time that this many have been added.
+// How many unused volume claims are kept: a few megabytes. Older unused claims are deleted each
+// time that this many new claims have been added.
 inline constexpr size_t kUnusedClaimsKept = 10'000;
 
-// Each module is explained in the file of its name. `ids` must outlive the module.
+// Factories for the planner modules; each module's source file explains it. `ids` must outlive it.
 std::unique_ptr<Module> make_addresses();
 std::unique_ptr<Module> make_volume_attachments(model::IdSource& ids);
 std::unique_ptr<Module> make_data_paths();

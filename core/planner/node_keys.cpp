@@ -1,10 +1,11 @@
-// Accepts the public keys that nodes report, and gives each such node an inner address.
+// The planner module that accepts the WireGuard public keys that nodes report. With its first key,
+// a node gets an *inner address*, its IP address inside WireGuard, and keeps it until it is
+// removed.
 //
-// The other nodes are told the key in the row, not the one in the description. A node reports none
-// for a moment after each restart, and that must not end its traffic. A key that is malformed, or
-// that another node has, is never accepted: a worker could otherwise cut that node off. A node
-// keeps its address until it is removed. A key waits while the cluster's level is too low, or
-// another node has it.
+// An accepted key is copied from the node's report to Node::public_key, which the other nodes use.
+// A node reports no key for a moment after each restart, and that must not interrupt its traffic. A
+// malformed key is never accepted. Neither is a key while another node has it: a worker could
+// otherwise cut that node off.
 // SPDX-License-Identifier: Apache-2.0
 #include <algorithm>
 #include <set>

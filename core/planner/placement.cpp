@@ -1,9 +1,9 @@
-// Finds a node for each task that has none.
+// The planner module that assigns pending tasks to nodes.
 //
-// Tasks with the same service and spec are placed as a group (core/scheduler/scheduler.hpp).
-// Pending tasks must not slow down anything else. So when a task ends, a group that fits nowhere is
-// tested on that task's node alone. When a node changes, it is retried only until no node is left:
-// the tasks behind the first hundred keep the reason that they were given earlier.
+// Tasks with the same service and spec are placed as a group (core/scheduler/scheduler.hpp). A
+// group that fits on no node must not slow down other work, so its retries are cheap. When a task
+// ends, only that task's node is tested. When a node changes, the retry stops as soon as no node
+// has room; only the group's first hundred tasks then get an updated error message.
 //
 // The rules: docs/semantics.md#placement
 // SPDX-License-Identifier: Apache-2.0
@@ -28,14 +28,15 @@ namespace {
 using model::Task;
 using model::TaskState;
 
-// The least number of tasks that each retry looks at, so that their reasons are current.
+// A placement retry covers at least this many tasks, to keep their error messages current.
 constexpr size_t kTasksRetriedMin = 100;
-// With more freed nodes than this, a retry costs no more than testing each node.
+// If more nodes than this have gained capacity, retrying on all nodes is as cheap as testing each.
 constexpr size_t kFreedNodesMax = 64;
-// With more groups than this, their retries would use up the allowance of new tasks.
+// With more pending task groups than this, retries go to the backlog, so as not to delay new tasks.
 constexpr size_t kUrgentRetriesMax = 16;
 
-// A task that lacks its addresses doesn't wait for a node yet; addresses.cpp gives it its reason.
+// Whether the task is ready to be placed. It needs its IP addresses first; until it has them,
+// addresses.cpp sets its error message.
 bool waits_for_a_node(const store::View& view, const store::Row<Task>& task) {
   return task && !task->node && task->status.state <= TaskState::pending && task->wanted() &&
          model::has_addresses_for(*task, view.spec_of(*task)->task);
@@ -49,8 +50,9 @@ bool frees_room(const Task& before, const store::Row<Task>& after) {
          (after->stops_for.successor && !before.stops_for.successor);
 }
 
-// Leaves out the tasks that a dependency blocks, and gives them that reason. Also leaves out
-// those that are about to adopt a newer spec: their own may never have been allowed to start.
+// Returns the tasks of `batch` that may be placed now. It skips tasks that a dependency blocks, and
+// sets their error. It also skips tasks that are about to adopt a newer spec, because their old
+// spec may never have been allowed to start.
 std::vector<store::Row<Task>> free_to_place(store::Draft& draft, const model::Service& service,
                                             const store::TasksBySlot& batch) {
   update::Match match(draft, service);
@@ -98,7 +100,7 @@ class Placement final : public Module {
     if (!before || !after) return;
     // Without ports the service's tasks no longer need a node with a balancer.
     retry_all_ |= !before->ports.empty() && after->ports.empty();
-    // A service's labels and its number of replicas say how long a task waits for its volume node.
+    // Retry after any spec change: labels and replicas affect the wait for a volume node.
     if (before->spec_version == after->spec_version && before->wait == after->wait) return;
     for (auto group = groups_.lower_bound({after->id, 0});
          group != groups_.end() && group->first.service == after->id; ++group) {
@@ -153,7 +155,7 @@ class Placement final : public Module {
     bool has_volumes = false;
     store::TasksBySlot tasks;    // low slots first, so that a partial placement fills 1..n
     store::TasksBySlot untried;  // the tasks that the scheduler hasn't tried yet
-    // Copied from scheduler::Placed.
+    // From the last attempt: whether no node had room, and whether another task's end may help.
     bool full = false;
     bool wants_room = false;
     std::set<model::NodeId> freed;  // nodes that have gained room since the group was full
@@ -223,7 +225,7 @@ class Placement final : public Module {
     due_.insert({group.goes_anywhere, key});
   }
 
-  // Returns whether the group has nothing left to try.
+  // Places pending tasks of one spec, within the budget. Returns whether none is left to try.
   bool place(store::Draft& draft, const model::SpecKey& key, model::WallTime now,
              store::Budget& budget) {
     const auto found = groups_.find(key);
@@ -252,13 +254,13 @@ class Placement final : public Module {
 
   scheduler::Indexes indexes_;
   std::map<model::SpecKey, Group> groups_;
-  // Groups that can go anywhere sort last, or they might take the room of tasks that have no choice
-  // of node.
+  // The task groups to place, keyed by (goes_anywhere, spec). Groups that can run on any node come
+  // last, so that they don't take the capacity of tasks that are tied to one node.
   DueSet<std::pair<bool, model::SpecKey>> due_;
   std::set<model::NodeId> freed_;            // nodes where a task has ended or is about to
   bool retry_all_ = false;                   // any node may take more than before
   std::optional<model::WallTime> retry_at_;  // a task may stop waiting for its volume node then
-  // Rows that the scheduler already counted while placing, in the order of the journal.
+  // Tasks that the scheduler has already added to the node loads, in the order it changed them.
   std::deque<store::Row<Task>> counted_;
 };
 

@@ -30,9 +30,9 @@ void Module::start(const store::View& view) {
   view.each_node([&](const auto& row) { on_node(view, {nullptr, row}); });
 }
 
-// The order is claims, evictions, restarts, slots, addresses, keys, placement. Updates come after
-// these, because an update may stop a serving task only if there is currently no room next to it.
-// Its new tasks are placed in the next round.
+// The modules run in this order. Updates must come after placement, because an update may stop a
+// serving task early only if placement found no room for its successor. The tasks that an update
+// creates are placed in the planner's next iteration.
 Modules standard_modules(model::IdSource& ids) {
   Modules modules;
   modules.push_back(make_volume_claims());  // first, while an ended task is still wanted

@@ -22,7 +22,7 @@
 
 namespace skep::planner {
 
-// More rounds than this for one draft mean that two modules undo each other's work: a bug.
+// The most times that one run() calls each module. More means that two undo each other's work.
 inline constexpr int kRoundsMax = 1000;
 
 using Modules = std::vector<std::unique_ptr<Module>>;
@@ -32,7 +32,7 @@ Modules standard_modules(model::IdSource& ids);
 
 class Planner {
  public:
-  // Tests lower `batch_reads`, to make small decisions in steps.
+  // `batch_reads` is each module's work budget. Tests lower it to split small changes into batches.
   explicit Planner(model::IdSource& ids, size_t batch_reads = kBatchReads)
       : Planner([&ids] { return standard_modules(ids); }, batch_reads) {}
   explicit Planner(std::function<Modules()> make_modules, size_t batch_reads = kBatchReads)
@@ -59,11 +59,11 @@ class Planner {
   std::optional<model::WallTime> next_deadline() const;
 
  private:
-  // Passes the draft's journal to every module. Returns false if it was empty.
+  // Passes the draft's new row changes to every module. Returns false if there were none.
   bool notify_modules(store::Draft& draft);
 
   struct Loading {
-    // Where the next step begins; nullopt: all were read.
+    // The first claim and the first task that the next load() reads; nullopt: all were read.
     std::optional<model::VolumeClaimId> claim = model::VolumeClaimId();
     std::optional<model::TaskId> task = model::TaskId();
   };

@@ -28,7 +28,8 @@ class Restarts final : public Module {
   std::string_view name() const override { return "restarts"; }
   std::optional<model::WallTime> next_deadline() const override { return waiting_.next(); }
 
-  // History is left alone, since it may be millions of rows. The slot's next task trims it.
+  // A new leader doesn't trim the task history, which may be millions of rows. A slot's history is
+  // trimmed when its next task ends.
   void load_task(const store::View& view, const store::Row<Task>& task) override {
     on_task(view, {nullptr, task});
     const bool is_history = task->desired == TaskState::shutdown && task->node;
@@ -41,7 +42,7 @@ class Restarts final : public Module {
     const model::NodeId id = change.row().id;
     view.each_task_of_node(id, [&](const store::Row<Task>& task) {
       waiting_.over(task->id);
-      // A node that is down can't report any more that it has removed the task's interface.
+      // Recheck whether the task can be erased: a down node won't report its interface removed.
       if (task->ended() && task->status.reserves_addresses && task->addresses.empty())
         stopped_.insert(task->id);
     });

@@ -47,9 +47,9 @@ class Updates final : public Module {
       wake(before->id);
   }
 
-  // A node that is usable again may have a task that is outdated, or that had begun to move away
-  // because of a drain or a constraint.
-  // An update also passes over the slot of a node that is paused or doesn't meet the constraints.
+  // Rechecks the slots on a node that is usable again. It may have an outdated task, because
+  // updates skip a node that is paused or doesn't meet the constraints. It may also have a task
+  // that had begun to move away because of a drain or a constraint.
   void on_node(const store::View& view, const Change<model::Node>& change) override {
     const auto& [before, after] = change;
     if (!before || (after && !model::fit_may_differ(*before, *after))) return;
@@ -88,12 +88,12 @@ class Updates final : public Module {
   }
 
   void decide(store::Draft& draft, model::WallTime now, Batch& batch) override {
-    // No command could remove the revisions of a stack without services.
+    // Delete the revisions of stacks that have no service left: no command could remove them.
     for (const std::string& stack : std::exchange(left_stacks_, {}))
       requests::forget_empty_stack(draft, stack);
     for (; !by_time_.empty() && by_time_.begin()->first <= now; by_time_.erase(by_time_.begin()))
       due_.insert(by_time_.begin()->second);
-    // Half of the backlog's allowance is kept for the updates, however many tasks end.
+    // Reserve half of the backlog budget for advancing updates, however many nodes are in freed_.
     const size_t kept = batch.backlog / 2;
     batch.backlog -= kept;
     freed_.work_off(draft, batch, [&](model::NodeId node, store::Budget& budget) {
@@ -113,14 +113,14 @@ class Updates final : public Module {
   }
 
  private:
-  // Makes the service due. Its updater is created if it has none.
+  // Queues the service for a check, and returns its Updater, which is created if needed.
   update::Updater& wake(model::ServiceId service) {
     due_.insert(service);
     return updaters_[service];
   }
 
-  // Retries the slots on `node` that lacked room. The freed room may be too little for a second
-  // task, but enough for a larger task in place of the old one.
+  // Called when `node` has gained capacity: retries its slots whose update lacked room. The room
+  // may be too little for a second task, but enough for a larger task in place of the old one.
   void offer_room(const store::View& view, model::NodeId node, store::Budget& budget) {
     view.each_task_of_node(node, [&](const store::Row<Task>& task) {
       budget.charge(1);

@@ -1,5 +1,5 @@
-// Chooses the nodes to probe, and evaluates their answers. A round's work is linear in the nodes
-// with faults or recent changes, not in the cluster.
+// Chooses which other nodes to probe through a tunnel, and evaluates their answers. The cost of a
+// probe round grows with the nodes that have faults or recent changes, not with the cluster's size.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/probes/survey.hpp"
 
@@ -12,19 +12,19 @@
 namespace skep::probes {
 namespace {
 
-// These two limits keep a note below 4096 bytes.
+// These two limits keep the text in the answer to a probe (Survey::note()) below 4096 bytes.
 constexpr size_t kLostTasksMax = 120;
 constexpr size_t kRumoursMax = 24;
-// For how many rounds a change is passed on as a rumour. It reaches 10 000 nodes in a third of that
-// time.
+// For how many probe rounds a node's change is gossiped to other nodes. It reaches 10 000 nodes in
+// a third of that time.
 constexpr uint64_t kRoundsOfChanges = 15;
-// Rounds without a manager before lost tasks are withdrawn. An election takes fewer, and so changes
-// no routing.
+// After this many probe rounds without a manager, a node stops routing to dead tasks by itself. A
+// leader election takes fewer, and so changes no routing.
 constexpr uint64_t kRoundsBeforeWithdrawing = 3;
-// In one round, about this many nodes probe a node whose fault they know already.
+// In each probe round, a node with a confirmed fault is probed again by about this many nodes.
 constexpr size_t kRechecksPerRound = 30;
 
-// Rumours spread fast only if the nodes' sweeps are unrelated.
+// The sort key for the probing order. It differs on each node, so that gossip spreads fast.
 auto place_in_sweep(model::NodeId self) {
   return [self](model::NodeId other) { return endpoints::rank_for(self, other.bits); };
 }
@@ -88,8 +88,8 @@ bool Survey::in_doubt(const Peer& peer) const {
   return peer.bad_rounds > 0 && (!peer.faulty() || (managed_ && !peer.lasting));
 }
 
-// Nodes that this node suspects itself are probed before rumoured ones, so a lying node can't delay
-// a verdict.
+// Nodes that failed this node's own probes go before nodes that others have reported, so a lying
+// node can't delay the detection of a fault.
 std::set<model::NodeId> Survey::begin_round() {
   ++round_;
   std::vector<std::tuple<int, uint64_t, model::NodeId>> waiting;
@@ -127,7 +127,7 @@ void Survey::end_round(const std::set<model::NodeId>& probed, const std::vector<
   if (round_ - switched_in_ >= delay) withdraws_ = !managed_;
 }
 
-// `answer` is null if the node was silent.
+// Records the result of one probe. `answer` is null if the node didn't answer.
 void Survey::record(Peer& peer, const Answer* answer) {
   const std::string before = peer.state();
   const bool healthy = answer != nullptr && answer->mtu == 0;
@@ -149,7 +149,7 @@ void Survey::record(Peer& peer, const Answer* answer) {
   if (peer.state() != before) peer.changes_until = round_ + kRoundsOfChanges;
 }
 
-// Reads another node's note. Skips the items that it can't parse, so a later version may add some.
+// Parses the text in a probe's answer. Unknown items are skipped, so a later version may add some.
 void Survey::read_note(Peer& from, std::string_view note) {
   if (!withdraws_) from.lost.clear();  // a skepd that has just started lists no tasks yet
   size_t rumours = 0;
@@ -210,7 +210,7 @@ bool Survey::cut_off() const {
 
 Losses Survey::losses() const {
   Losses all;
-  // The managers notice dead nodes and ended tasks, but not a closed tunnel between two live nodes.
+  // Lasting faults apply even with a manager, which can't see a blocked tunnel between live nodes.
   for (const auto& [id, peer] : peers_) {
     if (peer.faulty() && peer.silent() && (withdraws_ || peer.lasting)) all.silent.insert(id);
     if (managed_ && peer.lasting && peer.silent() && peer.changes_until <= round_)

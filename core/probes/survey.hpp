@@ -1,17 +1,17 @@
-// One node's knowledge of the others, from its probes through one tunnel (decisions/0064).
+// Tracks which other nodes this node can reach, by probing them through a tunnel (decisions/0064).
 //
-// The caller runs rounds: it probes the nodes that begin_round() names, and reports who answered.
-// A round has a few nodes of an endless sweep, and those about which there is doubt. Nothing here
-// knows the time, so a prober that is slow or stalled accuses nobody.
+// Probing goes in *rounds*: the caller probes the nodes that begin_round() returns, and reports who
+// answered. Each round takes the next few nodes in an endless cycle over all (the *sweep*), plus
+// the suspect ones. Only rounds are counted, not time, so a stalled prober blames no other node.
 //
-// An answer may carry a note, which is a list of words:
+// The answer to a probe may carry a *note*, which is a space-separated list of these items:
 //
-//   TASK          a task of the answering node has ended, or is unhealthy
-//   NODE:STATE    a rumour: that node's answers have changed lately; STATE is a digest of them
+//  TASK          this task of the answering node has ended, or is unhealthy
+//  NODE:STATE    a *rumour*: NODE's answers have changed lately; STATE is a digest of them
 //
-// Rumours spread only while there is no manager. They reach N nodes in about log(N) rounds. A node
-// whose own digest differs probes the named node, and repeats the rumour only if it finds a change
-// itself. So a lie costs one probe, and goes no further.
+// Rumours spread only while there is no manager, and reach N nodes in about log(N) rounds. A node
+// that has a different digest for NODE probes it, and repeats the rumour only if it finds a change
+// itself. So a false rumour costs one probe, and goes no further.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -28,17 +28,19 @@
 
 namespace skep::probes {
 
-// How many nodes of the sweep are probed in one round, with a manager and without.
+// How many nodes each probe round checks in rotation, while a manager is reachable and while not.
 inline constexpr size_t kSweptManaged = 3;
 inline constexpr size_t kSweptUnmanaged = 16;
-// The most nodes that one round probes in addition to the sweep.
+// The most suspect nodes that one round probes, on top of those that it checks in rotation.
 inline constexpr size_t kDoubtedPerRound = 128;
-// This many bad rounds in a row are a fault. WireGuard repeats a lost handshake after 5 s.
+// This many failed probe rounds in a row confirm a fault. That gives WireGuard time to repeat a
+// lost handshake, which it does after 5 s.
 inline constexpr uint32_t kRoundsToConfirm = 6;
-// Losses stay in force this long after a manager is back: it needs time to notice them too.
+// Backends that the probes found dead stay withdrawn for this many probe rounds after a manager is
+// back, because the manager needs time to notice them too.
 inline constexpr uint32_t kRoundsOfOverlap = 15;
-// A tunnel that has worked counts as cut off only after this many unanswered rounds: all other
-// nodes may have died together, and the leader then takes 13 s to mark them down.
+// A tunnel that has worked counts as cut off only after this many probe rounds without any answer:
+// all other nodes may have died together, and the leader then takes 13 s to mark them down.
 inline constexpr uint32_t kTimeoutRounds = 20;
 
 struct Answer {
@@ -50,7 +52,7 @@ struct Answer {
 struct Fault {
   model::NodeId node;
   uint32_t mtu = 0;  // the largest packet that passes, in bytes; 0: none does
-  // The fault was there while this node had a manager, so this node's own link is not the cause.
+  // Whether the fault was seen while a manager was reachable, which rules out this node's own link.
   bool lasting = false;
   bool operator==(const Fault&) const = default;
 };
@@ -59,16 +61,16 @@ struct Fault {
 struct Losses {
   std::set<model::NodeId> silent{};
   std::map<model::NodeId, std::set<model::TaskId>> tasks{};  // by the node that has listed them
-  // The nodes above whose losses haven't changed for 15 rounds. A silent node counts only while
-  // another node or a manager answers: otherwise the network may be out, and connections outlive
-  // that.
+  // The nodes in `silent` or `tasks` whose state hasn't changed for 15 probe rounds. A silent node
+  // is included only while another node or a manager answers. Otherwise the whole network may be
+  // down, and open connections can survive that.
   std::set<model::NodeId> settled{};
   bool operator==(const Losses&) const = default;
 };
 
 class Survey {
  public:
-  // `others` are the nodes that answer probes. All that is known of any other node is forgotten.
+  // Sets the nodes to probe (`others`), and forgets all results for any other node.
   void set_nodes(model::NodeId self, std::set<model::NodeId> others);
   // Adds one node to the nodes that answer probes, or removes it.
   void add_node(model::NodeId id);
@@ -77,31 +79,32 @@ class Survey {
   void set_managed(bool managed);
   // This node's tasks that have ended or are unhealthy.
   void set_own_losses(std::set<model::TaskId> tasks);
-  // Asks for a fresh verdict on these nodes; if empty, on the faulty ones and the next of the
-  // sweep. Takes at most kDoubtedPerRound nodes.
+  // Probes these nodes again, at most kDoubtedPerRound of them. If `nodes` is empty, takes the
+  // faulty nodes and then the next ones in rotation.
   void examine(const std::set<model::NodeId>& nodes);
 
   // Returns the nodes to probe.
   std::set<model::NodeId> begin_round();
-  // `probed` is empty if the probes couldn't be sent. Ignores answers of other nodes.
+  // Records a round's results. `probed` is empty if the probes couldn't be sent. Answers from nodes
+  // that aren't in `probed` are ignored.
   void end_round(const std::set<model::NodeId>& probed, const std::vector<Answer>& answers);
 
-  // The note for this node's answers: printable ASCII, at most 4096 bytes.
+  // The text that this node sends with its answers to probes: printable ASCII, at most 4096 bytes.
   std::string note() const;
   // Whether the next round should begin soon.
   bool urgent() const;
-  // Whether a verdict that examine() asked for is still missing.
+  // Whether any node chosen by examine() still has no probe result.
   bool examining() const;
   // The confirmed faults, in order of id.
   std::vector<Fault> faults() const;
-  // Whether this node has a lasting fault, and no node answers it.
+  // Whether no node answers this node's probes, and a fault was seen while a manager was reachable.
   bool cut_off() const;
-  // The current losses. While this node has a manager, they are only the silent nodes whose fault
-  // is lasting.
+  // The nodes and tasks that should get no new connections. While a manager is reachable, these are
+  // only the silent nodes with Fault::lasting set.
   Losses losses() const;
 
  private:
-  // Kept only for a node about which there is something to remember.
+  // The probe results for another node. Kept only while it has a problem or a recent change.
   struct Peer {
     uint32_t bad_rounds = 0;  // in a row, and of one kind
     uint32_t mtu = 0;         // as in Fault

@@ -1,5 +1,5 @@
-// Withdraws lost tasks from a node's table. Each change undoes all withdrawals, and then derives
-// them again.
+// Takes tasks that the probes have found dead out of service in a node's endpoint table. Each
+// change first restores the table as the managers sent it, and then withdraws the dead tasks again.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/probes/withdrawals.hpp"
 

@@ -1,10 +1,12 @@
-// Takes lost tasks out of service in a node's copy of a topic, until the managers decide again.
+// Stops routing to tasks that the tunnel probes have found dead, until the managers take over
+// again.
 //
-// A withdrawn task keeps its entry, and so its connections, but gets no new ones, and its service's
-// names no longer lead to it. A task is withdrawn if its own node has listed it. It is also
-// withdrawn if its node is silent, provided that another task of its service serves: as in the
-// managers' feed, a doubtful backend is better than none. Once the loss has settled the entry goes
-// too, or a UDP client that keeps its port would stay with the dead task.
+// It overrides entries in this node's copy of a network's state. A *withdrawn* task keeps its entry
+// and its connections, but gets no new connections and is left out of its service's DNS answers. A
+// task is withdrawn if its node reports it ended or unhealthy. It is also withdrawn if its node
+// doesn't answer, unless no other task of its service serves: a doubtful backend is better than
+// none. If the loss persists, the entry is removed too, or a UDP client that keeps its source port
+// would stay with the dead task.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -15,14 +17,14 @@
 
 namespace skep::probes {
 
-// Serves one table, and must make all changes to it.
+// Takes dead tasks out of service in one table. All changes to that table must go through apply().
 class Withdrawals {
  public:
-  // Like Table::apply(), but the tasks of `losses` end up withdrawn, and all others as the managers
-  // sent them. Scans the table unless `losses` is empty.
+  // Like Table::apply(), but takes the tasks in `losses` out of service, and restores all others to
+  // what the managers sent. Scans the table unless `losses` is empty.
   std::vector<endpoints::Entry> apply(endpoints::Table& table, const endpoints::Change& change,
                                       const Losses& losses);
-  // `table` without any withdrawal.
+  // Returns `table` as the managers sent it, with the withdrawn tasks restored.
   endpoints::Table as_sent(endpoints::Table table) const;
 
  private:

@@ -3,10 +3,10 @@
 // An acknowledgement reports how far this log is durable and matches the leader's. It is
 // cumulative, and is sent when the disk write completes, not when entries arrive. A heartbeat is
 // answered immediately with what is durable so far, so a slow disk is not mistaken for a dead
-// member. `matched` is the prefix known to match in this term, durable or not.
+// member. Follower::matched is the log prefix known to match in this term, durable or not.
 //
-// Entries at or below the commit index are known to match, whatever the request says. A `previous`
-// in that range or below the snapshot is not a conflict, and those entries are never truncated.
+// Entries at or below the commit index are known to match, and are never truncated. So a request
+// whose previous_index is in that range, or below the snapshot, is not treated as a conflict.
 // SPDX-License-Identifier: Apache-2.0
 #include <algorithm>
 
@@ -52,7 +52,7 @@ void Raft::receive(const Sender& from, AppendRequest& request, Tick now, Output&
       follower.reply_due || follower.matched <= log_.durable() || request.entries.empty();
 }
 
-// Requires: the log agrees with the request's `previous`.
+// Appends the request's entries. Requires: the log matches its previous_index and previous_term.
 void Raft::take_entries(AppendRequest& request) {
   Follower& follower = std::get<Follower>(role_);
   for (Entry& entry : request.entries) {

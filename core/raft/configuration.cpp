@@ -106,8 +106,8 @@ Incarnation Configuration::disk_of(RaftId id) const {
 }
 
 Status check(const Configuration& configuration) {
-  // The limit counts all lists together: each member may get a disk, and the list of disks has the
-  // same limit.
+  // Voters, learners and outgoing voters count together, because each may need an entry in `disks`,
+  // which is also limited to kMembersMax.
   if (const size_t count = configuration.members().size(); count > kMembersMax) {
     return fail(ErrorKind::invalid,
                 fmt::format("raft configuration: {} members are too many", count));

@@ -1,9 +1,9 @@
-// Group membership and its history in the log.
+// A raft configuration (the list of voters and learners), and its history in the log.
 //
 // A configuration takes effect when its entry is appended, not when it commits, so a truncation
 // must restore the earlier one. The history therefore keeps the snapshot's configuration and every
-// one in the log. A single "previous" is not enough, because two of them may look uncommitted after
-// a restart.
+// one in the log. Keeping only the previous configuration is not enough, because two configurations
+// may look uncommitted after a restart.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -40,15 +40,15 @@ struct MemberDisk {
   bool operator==(const MemberDisk&) const = default;
 };
 
-// Joint while `outgoing` is not empty: elections and commits then need a majority of both halves
-// (Ongaro's dissertation, 4.3).
+// The members of the raft group. The configuration is *joint* while `outgoing` is not empty: it
+// then needs majorities of both `voters` and `outgoing` (Ongaro's dissertation, 4.3).
 struct Configuration {
   std::vector<RaftId> voters;    // sorted, unique
   std::vector<RaftId> learners;  // as above, and disjoint from the voters
   std::vector<RaftId> outgoing;  // as above: the old voters; may overlap the other two
-  // Sorted by member, each at most once. A member is listed from the entry that makes it a voter
-  // until it leaves. Its votes and acknowledgements count only if they come from that disk, across
-  // leader changes and restarts (docs/decisions/0009).
+  // Each voter's disk, sorted by member, at most one each. A member is listed from the entry that
+  // makes it a voter until it leaves. Its votes and acknowledgements count only if they come from
+  // that disk, across leader changes and restarts (docs/decisions/0009).
   std::vector<MemberDisk> disks = {};
   bool operator==(const Configuration&) const = default;
 
@@ -73,8 +73,8 @@ Status check(const Configuration& configuration);
 std::string encode(const Configuration& configuration);
 // Decodes and fully validates. Errors: invalid, or unimplemented for an unknown version.
 Result<Configuration> decode_configuration(std::string_view bytes);
-// The same for a snapshot, where an empty configuration is allowed. A joining member has one on
-// disk, and in any snapshot it takes, until it receives the entry that added it.
+// Like decode_configuration(), but for snapshots: allows an empty configuration. A joining member
+// has an empty one, on disk and in its snapshots, until it receives the entry that added it.
 Result<Configuration> decode_first_configuration(std::string_view bytes);
 
 class ConfigurationHistory {

@@ -31,11 +31,11 @@ bool Raft::leader_is_alive(Tick now) const {
          now.value - follower->heard_at.value < kElectionTicksMin;
 }
 
-// A member can't campaign while it installs a snapshot or can't persist a vote. It must be a voter.
-// A voter whose removal may still be uncommitted counts too: it may be the only member with those
-// entries, and so the only one that can win, though it needs the others' votes (Ongaro's
-// dissertation, 4.2.2). If the log lists this id with another disk, this node is not that member:
-// it doesn't know the votes and acknowledgements stored on that disk.
+// Only a voter may campaign, and not while it installs a snapshot or can't persist a vote. A voter
+// whose removal may be uncommitted still may: it could be the only member with the latest entries,
+// and so the only one that can win, though it needs the others' votes (Ongaro's dissertation,
+// 4.2.2). If the log lists this node's id with another disk, the node may not: it has lost the
+// votes and acknowledgements stored on that disk.
 bool Raft::may_campaign(Tick now) const {
   const Incarnation known = log_.disk_of(options_.self);
   if (known && known != options_.incarnation) return false;
@@ -72,7 +72,8 @@ void Raft::election_timeout(Tick now, Output& out) {
   out.role_changes.push_back({RoleName::candidate, hard_state_.term, {}, "no leader is known"});
 }
 
-// A lone voter always wins its pre-vote, so it skips that state.
+// Starts an election in a new term. A lone voter comes here without a pre-vote: it would always
+// win.
 void Raft::campaign(bool transfer, Tick now, Output& out) {
   const char* reason = "no leader is known";
   if (transfer) reason = "the leader is handing over";
@@ -147,8 +148,8 @@ void Raft::receive(const Sender& from, VoteRequest& request, Tick now, Output& o
   const bool up_to_date = std::tie(request.last_term, request.last_index) >=
                           std::make_tuple(log_.last_term(), log_.last_index());
   if (request.pre_vote) {
-    // If the request is for the current term or an earlier one, the candidate learns that it is
-    // behind.
+    // Refuses a pre-vote for the current term or an earlier one. The reply's term then tells the
+    // candidate that it is behind.
     const bool granted = from.term > hard_state_.term && up_to_date;
     send(from.id, VoteReply{true, granted}, out);
     if (granted) out.messages.back().term = from.term;

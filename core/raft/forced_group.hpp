@@ -25,15 +25,15 @@ namespace skep::raft {
 inline uint64_t ordinal(Generation generation) {
   return (generation.value >> 32) + 1;
 }
-// Returns a generation with the next ordinal.
+// Returns a generation whose ordinal() is one higher, with `random` as its lower 32 bits.
 Generation next_generation(Generation present, uint32_t random);
 // For display: "3", or "2 (9f3a12bc)" for a forced group.
 std::string text(Generation generation);
 
-// Returns the write that makes `self` the only voter; `held` is its log. `after` holds state
-// machine entries from the same decision, which follow the configuration and commit with it.
-// Errors: as Raft::start; precondition if `held` has no group data, as on a joiner that never
-// received anything.
+// Returns the disk write that makes `self` the only voter. `held` is its state on disk. `after` has
+// state machine entries to append after the new configuration and commit with it. Errors: as
+// Raft::start; precondition if `held` has no group data, as on a joiner that never received
+// anything.
 Result<Persist> force_group_of_one(const Restored& held, MemberDisk self,
                                    std::vector<std::string> after);
 

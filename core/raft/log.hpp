@@ -1,13 +1,12 @@
-// The core's view of the log: an in-memory tail on top of a snapshot, and how much of it is
-// durable.
+// The raft log in memory: the entries on top of a snapshot, and how many of them are durable. Its
+// indexes, in rising order:
 //
-//   base .. snapshot .. durable .. handed out .. last
+//   base .. snapshot .. durable .. handed out (submitted to the disk) .. last
 //
 // Entries up to `base` are no longer in memory. Those between base and the snapshot are kept for
 // slow followers. Those above `durable` are not yet known to be on disk. At most one batch is being
-// written at a time. An entry (i, t1) that became (i, t2) and then (i, t1) again must not count as
-// durable because of the first write, so a truncation into the batch shortens it to the entries
-// that remain.
+// written at a time. Truncating the log also shortens that batch. Otherwise an entry that is
+// truncated and later appended again would count as durable when the old write completes.
 //
 // A received snapshot is written as a batch too. Once durable, it replaces the whole log, including
 // the configuration history. Until then the old log remains and accepts no entries.
@@ -22,7 +21,7 @@
 
 namespace skep::raft {
 
-// Limits the entries kept behind a snapshot for slow followers, whatever their number.
+// The most bytes of entries that are kept for slow followers although a snapshot covers them.
 inline constexpr size_t kKeptBytesMax = 16 << 20;
 
 class Log {
@@ -63,8 +62,8 @@ class Log {
   // The last index submitted to the disk, whether or not the write has completed.
   Index handed_out() const { return handed_out_; }
 
-  // Requires: entry.index == last_index() + 1; a configuration entry's bytes are valid; no
-  // installation is in flight.
+  // Requires: entry.index == last_index() + 1; a configuration entry's bytes are valid; no snapshot
+  // is being installed.
   void append(Entry entry);
   // Drops entries from `first` on and restores the preceding configuration. Requires: first is
   // above the snapshot.

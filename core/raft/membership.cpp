@@ -56,8 +56,8 @@ Status Raft::may_change_to(const Configuration& wanted, Tick now) const {
     return fail(ErrorKind::invalid, "raft: a joint configuration can't be the target of a change");
   const Leader& leader = std::get<Leader>(role_);
   const Configuration& present = log_.configuration();
-  // Otherwise an earlier leader's unfinished change could still take effect alongside this one,
-  // with no overlapping quorum.
+  // The leader must first commit an entry of its own term. Otherwise an earlier leader's unfinished
+  // change could still take effect alongside this one, with no overlapping quorum.
   if (commit_ < leader.first_index) {
     return fail(ErrorKind::precondition, "the leader has not committed anything in its term yet");
   }
@@ -84,8 +84,8 @@ Status Raft::may_change_to(const Configuration& wanted, Tick now) const {
   return {};
 }
 
-// A recorded disk is kept as long as its member stays. A new voter's disk is known, because it must
-// have replied in order to catch up.
+// Returns the disk ids (incarnations) to record in `wanted`. A member keeps its recorded disk. A
+// new voter's disk is known from its messages, since it must have replied in order to catch up.
 std::vector<MemberDisk> Raft::disks_for(const Configuration& wanted) const {
   std::vector<MemberDisk> disks;
   for (const RaftId id : wanted.members()) {
@@ -145,8 +145,8 @@ void Raft::on(const TransferLeadership& transfer, Tick now, Output&) {
   leader->handover = Leader::Handover{*to, {now.value + kElectionTicksMin}, false};
 }
 
-// Runs at the end of every step. Hands over once the successor has caught up, or when there is no
-// reason to keep leading.
+// Runs at the end of every step. Transfers leadership once the chosen successor has caught up, or
+// when this member is no longer a voter.
 void Raft::advance_handover(Tick now, Output& out) {
   Leader* leader = std::get_if<Leader>(&role_);
   if (leader == nullptr) return;

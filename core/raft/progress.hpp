@@ -1,8 +1,9 @@
-// The leader's view of one member: how far its log is known to match, and what is in flight.
+// The leader's replication state for one member: `match` is the last index known to be in its log,
+// and `next` is the next index to send. The states:
 //
-//   probe      The point of divergence is unknown. One append at a time; each rejection moves
-//              `next` back by whole terms.
-//   replicate  It is known. Appends are pipelined, bounded in number and bytes, and `next`
+//   probe      The point where the logs diverge is unknown. One append at a time; each rejection
+//              moves `next` back by whole terms.
+//   replicate  That point is known. Appends are pipelined, bounded in number and bytes, and `next`
 //              advances as they are sent. A rejection means that one was lost: back to probe.
 //   snapshot   The entries it needs have been compacted, so it is sent snapshot chunks instead.
 //   refused    It has lost entries that it had acknowledged. It is not counted and is sent nothing.
@@ -10,9 +11,9 @@
 // Two invariants hold in every state: `match` only grows, and `next` is above it. Otherwise a late
 // or duplicate rejection could push `next` below the acknowledged index permanently.
 //
-// Rounds distinguish data loss from a late reply. Every request has a round, and the leader records
-// the latest round when it learns `match`. If a later request is rejected at or below `match`, the
-// member has lost an entry that was on its disk.
+// Every request has a sequence number, its *round*, which tells data loss from a late reply. The
+// leader records the latest round when it learns `match`. If a later request is rejected at or
+// below `match`, the member has lost an entry that was on its disk.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -43,19 +44,19 @@ class Progress {
   Index next() const { return next_; }
   // Whether the member was heard from within the minimum election timeout.
   bool active(Tick now) const;
-  // The latest round that the member is known to have received.
+  // The highest round (an append's sequence number) that the member is known to have received.
   uint64_t round() const { return round_; }
 
   void heard(uint64_t round, Tick now);
   bool may_send_entries() const;
   // Records a sent append with entries up to `last` (last == next - 1 if it had none).
   void sent(Index last, size_t bytes);
-  // Records that the member's log is durable up to `match`. `rounds_sent` is the leader's last
-  // round.
+  // Records that the member's log is durable up to `match`. `rounds_sent` is the sequence number of
+  // the last append that the leader has sent.
   void acknowledged(Index match, uint64_t rounds_sent);
 
   enum class Refusal : uint8_t { late, backed_off, lost };
-  // `fallback` is where the logs may match, judging by the terms that the member reported.
+  // Handles a rejected append. `fallback` is where the logs may match, going by the reply's terms.
   Refusal refused_append(const AppendReply& reply, Index fallback);
 
   void probe_from_match();

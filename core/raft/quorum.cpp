@@ -1,4 +1,4 @@
-// Counts the majorities of simple and joint configurations.
+// Computes raft majorities, also for joint configurations, which have two sets of voters.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/raft/quorum.hpp"
 
@@ -12,7 +12,7 @@ bool half_says_yes(const std::vector<RaftId>& half, const std::function<bool(Raf
   return static_cast<size_t>(yes) > half.size() / 2;
 }
 
-// Requires: half is not empty.
+// The highest index that a majority of the voters in `half` has. Requires: `half` is not empty.
 Index half_index(const std::vector<RaftId>& half, const std::map<RaftId, Index>& match) {
   std::vector<Index> indices;
   indices.reserve(half.size());
@@ -20,7 +20,8 @@ Index half_index(const std::vector<RaftId>& half, const std::map<RaftId, Index>&
     const auto found = match.find(id);
     indices.push_back(found == match.end() ? Index{} : found->second);
   }
-  // In descending order, take the third of 5 or of 4: size / 2 + 1 members have that index.
+  // In descending order, the index at position size / 2 is held by size / 2 + 1 members: a
+  // majority.
   std::ranges::sort(indices, std::greater<>());
   return indices[half.size() / 2];
 }

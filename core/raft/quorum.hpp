@@ -1,8 +1,8 @@
-// Quorum calculations: pure functions on a configuration.
+// Quorum calculations: pure functions on a raft configuration.
 //
-// A joint configuration needs a majority in each half, so any two quorums of adjacent
-// configurations share a member. Learners never count, nor does any node that is in neither half,
-// even the leader. An empty configuration has no majority.
+// A joint configuration needs a majority in each half (the old voters and the new), so any two
+// quorums of consecutive configurations share a member. Learners never count, nor does any node
+// that is in neither half, even the leader. An empty configuration has no majority.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -13,10 +13,11 @@
 
 namespace skep::raft {
 
-// True if a majority of each half says yes. `says_yes` is called only for voters.
+// True if a majority of the voters, and of any outgoing voters, says yes. Asks no other members.
 bool has_majority(const Configuration& configuration, const std::function<bool(RaftId)>& says_yes);
 
-// The highest index that a majority of each half has. Members missing from `match` count as zero.
+// The highest index held by a majority of the voters, and of any outgoing voters. Members missing
+// from `match` count as zero.
 Index majority_index(const Configuration& configuration, const std::map<RaftId, Index>& match);
 
 }  // namespace skep::raft

@@ -1,6 +1,6 @@
-// One step of consensus; see the header for its rules. Every step ends the same way: advance the
-// commit index, deliver committed entries, advance members, reads and the election, request the
-// next persist, and send the replies whose state is durable.
+// Raft::step(), which handles one input; raft.hpp lists its invariants. Every step ends the same
+// way: advance the commit index, deliver committed entries, advance replication, reads and the
+// election, request the next disk write, and send the replies whose state is durable.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/raft/raft.hpp"
 
@@ -15,7 +15,7 @@
 namespace skep::raft {
 namespace {
 
-// The limit on remembered incarnations of current, former and prospective members.
+// The most disk ids (incarnations) to remember for current, former and prospective members.
 constexpr size_t kIncarnationsMax = 2 * kMembersMax;
 
 std::string member(RaftId id) {
@@ -198,8 +198,8 @@ Status Raft::admit(const Message& message) {
   }
   SKEP_TRY(check_shape(message));
   SKEP_TRY(check_term(message));
-  // The log records the incarnations of voters, including outgoing ones. Others are kept in memory,
-  // so they can be logged on promotion and a learner can't change its disk before then.
+  // Rejects a sender whose disk id (incarnation) has changed. The log records the ids of voters,
+  // including outgoing ones. A learner's is kept in memory until its promotion logs it.
   const Incarnation logged = log_.disk_of(message.from);
   const auto heard = incarnations_.find(message.from);
   if (!logged && heard == incarnations_.end()) {
@@ -213,14 +213,14 @@ Status Raft::admit(const Message& message) {
                                        " came back with another disk; it has to join again, under "
                                        "an id of its own");
   }
-  // A departing member keeps sending for a while, so remember its incarnation.
+  // A departing member keeps sending for a while, so remember its disk id beyond the log's record.
   if (heard == incarnations_.end() && incarnations_.size() < kIncarnationsMax) {
     incarnations_.emplace(message.from, logged);
   }
   return {};
 }
 
-// A term has one leader. hear_leader() relies on this check.
+// Rejects an implausible term, and a second leader in one term. hear_leader() relies on the latter.
 Status Raft::check_term(const Message& message) const {
   // The limit equals decades of elections. A jump to the highest term would make any further
   // election impossible.
@@ -234,15 +234,15 @@ Status Raft::check_term(const Message& message) const {
                                              message.term.value, member(leader())));
 }
 
-// Applies the term rules. Returns false if the message needs no further handling.
+// Handles a message whose term differs from ours. Returns false if it needs no further handling.
 bool Raft::settle_term(const Message& message, Tick now, Output& out) {
   const VoteRequest* vote = std::get_if<VoteRequest>(&message.body);
   const bool from_leader = only_leaders_send(message.body);
   if (message.term < hard_state_.term) {
     // Tell a stale leader or candidate the current term. Otherwise it could stay isolated forever,
-    // since we ignore its messages and it may ignore ours. The reply carries no round: if that
-    // member leads this term when the reply arrives, it would mistake an old round for a new one,
-    // and wrongly conclude that a read was confirmed or entries were lost.
+    // since we ignore its messages and it may ignore ours. The reply omits the request's sequence
+    // number (`round`): if that member leads this term by then, it would take the number for a new
+    // one, and wrongly conclude that a read was confirmed or entries were lost.
     if (from_leader) {
       AppendReply reply;
       reply.rejected = true;
@@ -285,7 +285,7 @@ void Raft::become_follower(Term term, RaftId leader, const std::string& reason, 
   out.role_changes.push_back({RoleName::follower, hard_state_.term, leader, reason});
 }
 
-// Requires: the message is from the current term.
+// Follows `leader` and resets the election timer. Requires: its message is from the current term.
 void Raft::hear_leader(RaftId leader, Tick now, Output& out) {
   SKEP_ASSERT(!is_leader(), "one leader in a term: this node leads and hears another");
   Follower* follower = std::get_if<Follower>(&role_);
@@ -374,8 +374,8 @@ void Raft::ask_to_persist(Tick now, Output& out) {
     hard_state_.commit = arrival_->at.index;
   } else {
     log_.take_batch(epoch_, &persist);
-    // Must not exceed what this batch makes durable, or it would look like data loss after a
-    // restart.
+    // The stored commit index must not exceed what this batch makes durable, or it would look like
+    // data loss after a restart.
     hard_state_.commit = std::max(hard_state_.commit, std::min(commit_, log_.handed_out()));
   }
   persist.hard_state = hard_state_;

@@ -73,7 +73,7 @@ class Raft {
   Index last_index() const { return log_.last_index(); }
   Index snapshot_index() const { return log_.snapshot_index(); }
   const Configuration& configuration() const { return log_.configuration(); }
-  // The in-memory log and hard state, for checkers.
+  // The in-memory log and hard state, for the invariant checks in tests.
   const Log& log() const { return log_; }
   const HardState& hard_state() const { return hard_state_; }
   // Set permanently once a persist has failed.
@@ -188,7 +188,7 @@ class Raft {
   Tick persist_asked_at_;
   std::optional<RaftId> granted_to_;  // a vote whose reply waits for the disk
   std::optional<Arrival> arrival_;
-  // The members' disks that are not recorded in the log.
+  // The disk ids (incarnations) seen in members' messages; used if the log records none.
   std::map<RaftId, Incarnation> incarnations_;
   // The id for read requests to the leader. It starts at a random value, so a reply meant for an
   // earlier run of this process can't match a request from this run.

@@ -2,13 +2,13 @@
 //
 // The leader records its commit index and waits for a majority to answer an append sent after the
 // read arrived. This proves that no other leader committed more before the read began. Every append
-// has its own round, so a late reply is always matched to the right request. Reads are batched
-// while a heartbeat round for earlier ones is in flight. One round confirms the whole batch, and so
-// does any other answered append.
+// has a sequence number (`round`), so a late reply is always matched to the right request. Reads
+// are batched while heartbeats for earlier reads are in flight. One set of heartbeats, or of any
+// other answered appends, confirms the whole batch.
 //
 // Reads wait for the current term's no-op to commit; until then the leader does not know how much
 // of its log is committed. A follower sends the leader one request at a time for all its queued
-// reads, and retries on a timeout. The core assigns the ids of those requests, never its callers.
+// reads, and retries on a timeout. Raft itself, not its caller, assigns the ids of those requests.
 // SPDX-License-Identifier: Apache-2.0
 #include <algorithm>
 
@@ -55,7 +55,7 @@ void Raft::receive(const Sender& from, ReadIndexRequest& request, Tick, Output& 
   leader->reads_to_start.push_back({from.id, request.read, {}, 0});
 }
 
-// The leader's part, at the end of every step.
+// On the leader, answers the reads that a majority has confirmed. Runs at the end of every step.
 void Raft::serve_reads(Output& out) {
   Leader* leader = std::get_if<Leader>(&role_);
   if (leader == nullptr || commit_ < leader->first_index) return;
@@ -81,7 +81,7 @@ void Raft::serve_reads(Output& out) {
     leader->reads.pop_front();
   }
   if (leader->reads.empty()) return;
-  // Start a round unless one already covers the first queued read.
+  // Send heartbeats to confirm the reads, unless those in flight already cover the first one.
   if (leader->read_round_after && leader->reads.front().after <= *leader->read_round_after) return;
   leader->read_round_after = leader->round;
   for (auto& [id, member] : leader->others) {
@@ -89,7 +89,7 @@ void Raft::serve_reads(Output& out) {
   }
 }
 
-// The follower's part, at the end of every step.
+// On a follower, asks the leader for the queued reads' index. Runs at the end of every step.
 void Raft::ask_leader(Tick now, Output& out) {
   Follower* follower = std::get_if<Follower>(&role_);
   if (follower == nullptr || !follower->leader) return;

@@ -82,8 +82,8 @@ void Raft::send_append(RaftId id, Progress& member, Index previous, std::vector<
   send(id, std::move(request), out);
 }
 
-// Sends the index at which the member's log should end by now or, if that is compacted here, one
-// that it is known to have.
+// Sends an empty append. Its previous_index is where the member's log should end by now or, if the
+// leader has compacted that entry, an index that the member is known to have.
 void Raft::send_heartbeat(RaftId id, Progress& member, Output& out) {
   if (member.state() == ProgressState::refused) return;
   Index previous = member.next().previous();
@@ -126,8 +126,8 @@ void Raft::replicate_to(RaftId id, Progress& member, Tick now, Output& out) {
   }
 }
 
-// A snapshot transfer continues unless the log is now sufficient: the member may have received a
-// snapshot from an earlier leader.
+// Records a member's acknowledgement. Cancels its snapshot transfer if the log now suffices to
+// catch it up: the member may have received a snapshot from an earlier leader.
 void Raft::acknowledged(Progress& member, Index match) {
   member.acknowledged(match, std::get<Leader>(role_).round);
   if (member.state() != ProgressState::snapshot) return;

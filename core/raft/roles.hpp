@@ -26,8 +26,8 @@ struct Follower {
   uint64_t round = 0;  // the highest round from this leader
   bool reply_due = false;
 
-  // One in-flight request to the leader covers all reads in `asking`; later reads queue for the
-  // next. This process chooses the wire id, see Raft::wire_read_.
+  // One in-flight request to the leader covers all reads in `asking`; later reads wait in
+  // `gathering`. `wire` is that request's id, taken from Raft::wire_read_.
   ReadId wire;
   std::vector<ReadId> asking;
   std::vector<ReadId> gathering;

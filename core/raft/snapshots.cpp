@@ -85,7 +85,7 @@ bool Raft::holds(const SnapshotPointer& at) const {
 
 void Raft::receive(const Sender& from, SnapshotChunk& chunk, Tick now, Output& out) {
   hear_leader(from.id, now, out);
-  // Busy: the leader will retry later.
+  // Drop the chunk while another is being stored or a snapshot installed. The leader will retry.
   if (arrival_ && (arrival_->complete || arrival_->storing)) return;
   if (holds(chunk.at)) {
     overtake(chunk.at);
@@ -95,7 +95,7 @@ void Raft::receive(const Sender& from, SnapshotChunk& chunk, Tick now, Output& o
   out.store_chunk = StoreChunk{chunk.at, chunk.offset, chunk.bytes, chunk.checksum, chunk.last};
 }
 
-// The log already has the snapshot's entries, and the snapshot proves that they are committed.
+// Skips a received snapshot whose entries the log already has. It proves that they are committed.
 void Raft::overtake(const SnapshotPointer& at) {
   commit_ = std::max(commit_, at.index);
   arrival_.reset();
@@ -110,7 +110,8 @@ void Raft::on(const ChunkStored& chunk, Tick, Output& out) {
   arrival_->storing = false;
   if (holds(arrival_->at)) return overtake(arrival_->at);
   const Follower* follower = std::get_if<Follower>(&role_);
-  // A candidate's log must keep matching its vote requests. The chunks are kept to resume later.
+  // A candidate installs no snapshot: its log must keep matching its vote requests. The chunks are
+  // kept to resume later.
   if (follower == nullptr) return arrival_.reset();
   if (chunk.complete) {
     arrival_->complete = true;

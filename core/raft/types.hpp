@@ -30,14 +30,14 @@ using ReadId = Number<struct ReadTag>;            // chosen by the reader, uniqu
 
 // --- bounds --------------------------------------------------------------------------------
 
-// The proposer must split larger decisions, so that one entry can't stall a heartbeat.
+// The largest entry. Proposers must split larger changes, so that no entry stalls a heartbeat.
 inline constexpr size_t kEntryBytesMax = 1 << 20;
 // The limit on uncommitted data in the leader's memory; beyond it, proposals are rejected.
 inline constexpr size_t kUncommittedBytesMax = 64 << 20;
-// One persist: large enough to amortise the flush, small enough to finish in a few tens of ms.
+// Limits for one disk write: large enough to amortise the flush, small enough to take tens of ms.
 inline constexpr size_t kPersistBytesMax = 4 << 20;
 inline constexpr size_t kPersistEntriesMax = 4096;
-// The most reads that wait for a first commit, or for a majority to confirm the leader.
+// The most reads that may wait for a new leader's first commit, or for a majority's confirmation.
 inline constexpr size_t kPendingReadsMax = 10'000;
 // A follower campaigns after a random number of silent ticks in this range. A leader that has not
 // heard from a majority for kElectionTicksMin steps down, and a member that has heard from a leader
@@ -199,14 +199,14 @@ struct TransferLeadership {
 struct ReadRequest {
   ReadId id;
 };
-// This epoch's persist is written and flushed. The other fields echo the request.
+// The Persist request identified by `epoch` is written and flushed. The other fields echo it.
 struct PersistDone {
   Epoch epoch;
   Term term;         // of the last entry; zero if the batch had none
   Index last_index;  // of the last entry; zero if the batch had none
   HardState hard_state;
 };
-// The persist failed, or may have. Final: this node acknowledges nothing any more.
+// A Persist request failed, or may have. This is final: the node acknowledges nothing any more.
 struct PersistFailed {
   Epoch epoch;
   std::string reason;
@@ -240,8 +240,8 @@ using Input =
 
 // --- outputs -------------------------------------------------------------------------------
 
-// To be written in ONE transaction with one flush, then answered with PersistDone or
-// PersistFailed. The next one comes only after that answer.
+// A request to write to disk, in ONE transaction with one flush. The caller answers with
+// PersistDone or PersistFailed, and gets no further Persist until then.
 struct Persist {
   Epoch epoch;
   HardState hard_state;
@@ -257,15 +257,15 @@ struct Persist {
   }
 };
 
-// An entry to apply, in index order, each exactly once in a run. `proposal` is set if it was
-// proposed on this node in this run.
+// An entry to apply. Entries come in index order, each exactly once per process. `proposal` is set
+// if this process proposed the entry.
 struct Committed {
   Entry entry;
   std::optional<ProposalId> proposal;
 };
 
-// The final result of a proposal. With kind unknown_outcome its entry may still commit; with any
-// other kind it never will.
+// Reports that a proposal has failed. If the error is unknown_outcome, its entry may still commit;
+// otherwise it never will.
 struct Dropped {
   ProposalId proposal;
   Error why;

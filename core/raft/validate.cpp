@@ -5,7 +5,7 @@
 namespace skep::raft {
 namespace {
 
-// No real group reaches this value. Above it, sums could overflow.
+// The highest index or term accepted from a peer. No real group reaches it; more could overflow.
 constexpr uint64_t kCountMax = uint64_t{1} << 62;
 
 Status wrong(const std::string& what) {

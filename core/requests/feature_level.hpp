@@ -12,7 +12,7 @@
 
 namespace skep::requests {
 
-// Whether the node's own level limits that of the cluster.
+// Whether the node is, or is about to be, a manager. Such nodes limit the cluster's feature level.
 bool is_or_becomes_manager(const model::Node& node);
 
 // Guards requests whose changes only managers at `level` can read. `what` names the change

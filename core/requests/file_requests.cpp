@@ -40,8 +40,9 @@ Result<File> stored_file(const store::View& view, store::IdOf<File> id) {
               std::string(model::kKindOf<File>.noun) + " " + id.str() + " not found");
 }
 
-// Whether the service may still start a task with the file: from its spec, from that of a task that
-// an update hasn't replaced yet, or from the one that a failing update would return to.
+// Whether the service may still start a task with this config or secret. Checks the current spec,
+// the specs of tasks that an update hasn't replaced yet, and the spec that a rollback would
+// restore.
 bool uses_file(const store::View& view, const model::Service& service, const model::FileKind& kind,
                const std::string& id) {
   const auto has_file = [&](const store::Row<model::ServiceSpec>& spec) {
@@ -54,7 +55,7 @@ bool uses_file(const store::View& view, const model::Service& service, const mod
   if (named_in(service.spec_version)) return true;
   if (std::ranges::none_of(view.specs_of(service.id), has_file)) return false;
   const bool is_changing = service.rollout && !service.rollout->completed_at;
-  // A global service's update completes without the tasks of paused and silent nodes.
+  // Even after its update, a global service may have old tasks on paused or unreachable nodes.
   if (!is_changing && !model::is_global(view.spec_of(service)->mode)) return false;
   const std::optional<model::UpdateConfig>& update = view.spec_of(service)->update;
   const bool may_roll_back = is_changing && service.rollout->is_active() &&

@@ -14,7 +14,7 @@
 
 namespace skep::requests {
 
-// A config's data can nearly fill a raft entry (1 MiB); its labels must fit in the rest.
+// The size limit for a config's or secret's row: data plus labels must fit a raft entry (1 MiB).
 inline constexpr size_t kFileRowBytesMax = model::kConfigs.data_bytes_max + 16 * 1024;
 
 // Errors: conflict (the name is taken), invalid or too_large (the spec can't be stored).

@@ -13,7 +13,7 @@
 namespace skep::requests {
 namespace {
 
-// Maps each stored image that is in use, as its spec writes it, to the name of one such service.
+// The stored images in use. Maps each image reference, as a spec has it, to one service using it.
 std::map<std::string, std::string> used_images(const store::View& view, ImageUse use) {
   std::map<std::string, std::string> used;
   view.each_service([&](const store::Row<model::Service>& service) {
@@ -41,7 +41,7 @@ std::map<std::string, std::string> used_images(const store::View& view, ImageUse
   return used;
 }
 
-// Whether the list has this build under the name in `reference`.
+// Whether one of `images` has both the name and the digest of `reference` (NAME@DIGEST).
 bool has_under_its_name(const std::vector<model::StoredImage>& images,
                         const std::string& reference) {
   const size_t at = reference.find('@');
@@ -122,8 +122,8 @@ Status remove_stored_image(store::Draft& draft, const std::string& reference, Im
     for (const auto& [image, service] : used_images(draft, use)) {
       const bool loses_build =
           find_stored_image(before->images, image) && !find_stored_image(cluster.images, image);
-      // Even if the build stays under another name, the next deploy would ask a registry for this
-      // name.
+      // The name that a service uses must stay too. Otherwise its next deploy would ask a registry,
+      // even if the same build is still stored under another name.
       const bool loses_name =
           has_under_its_name(before->images, image) && !has_under_its_name(cluster.images, image);
       if (!loses_build && !loses_name) continue;

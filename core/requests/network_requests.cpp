@@ -1,4 +1,4 @@
-// Network requests. Each is fully validated before any row is written.
+// Creates and removes networks. Each request is fully validated before any row is written.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/requests/network_requests.hpp"
 
@@ -18,9 +18,9 @@
 namespace skep::requests {
 namespace {
 
-// A network's row is sent to every node, and written again whenever an address is allocated.
+// Kept small: a network's row is sent to every node, and rewritten for each allocated address.
 constexpr size_t kNetworkRowBytesMax = 64 * 1024;
-// Every node has all networks, and each new network is compared with them.
+// Limited because every node receives all networks, and a new subnet is compared with all others.
 constexpr uint64_t kClusterSubnetsMax = 16'384;
 constexpr size_t kContainerIdBytes = 64;
 
@@ -52,7 +52,7 @@ bool uses_network(const store::View& view, const model::Service& service, model:
   for (const model::NetworkAttachment& attachment : spec->task.networks) {
     if (model::network_of(attachment) == id) return true;
   }
-  // Only an update leaves wanted tasks on a network that the spec doesn't name.
+  // Live tasks can be on a network that the current spec lacks only if there has been a rollout.
   const auto names_it = [id](const store::Row<model::ServiceSpec>& one) {
     return std::ranges::count(model::overlays_of(one->task), id) > 0;
   };

@@ -15,9 +15,8 @@ namespace skep::requests {
 
 enum class NetworkRole : uint8_t { overlay, ingress };
 
-// Gives an update of the cluster's spec the present settings for encryption where it has none.
-// Requires: the cluster exists. Errors: precondition (it turns encryption on, and a node can't
-// encrypt).
+// Fills in the encryption settings that a new cluster spec omits from the current spec. Requires:
+// the cluster exists. Errors: precondition (it turns encryption on, and a node can't encrypt).
 Status settle_encryption(const store::View& view, model::ClusterSpec& spec);
 
 // Errors: invalid (the spec, or a subnet that overlaps a network or a node's route), denied (a
@@ -40,8 +39,8 @@ Status set_overlay_endpoints(store::Draft& draft, model::NodeId id,
                              std::vector<model::OverlayEndpoint> overlay_endpoints,
                              model::IdSource& ids);
 
-// Replaces each network's name or id prefix in `task` with the id, and copies what its nodes must
-// know of the network. Errors: not_found, denied (the network none), invalid (ingress, an ambiguous
+// Replaces each network's name or id prefix in `task` with the id, and copies the network's
+// `internal` flag. Errors: not_found, denied (the network "none"), invalid (ingress, an ambiguous
 // prefix, a network given twice).
 Status resolve_networks(const store::View& view, model::TaskSpec& task);
 

@@ -13,10 +13,11 @@ namespace skep::requests {
 namespace {
 
 constexpr const char* kHostnameLabel = "skep.hostname";
-// Shorter host names are too often the start of some id by chance.
+// A host name of this length or more must not be a prefix of another node's id. Shorter names match
+// by chance too often.
 constexpr size_t kProtectedIdPrefixMin = 4;
-// Names are copied into the rows of tasks and volumes. With its suffix, a host name has at most 255
-// bytes.
+// Names are limited because they are copied into the rows of tasks and volumes. With
+// store::hostname_suffix(), a host name has at most 255 bytes.
 constexpr size_t kClaimedNameBytesMax = 248;
 
 // Drops the claimed names that are too long. Returns whether anything was left out. A node without
@@ -39,11 +40,11 @@ bool drop_long_names(const model::Node& node, model::NodeDescription& claimed) {
   return true;
 }
 
-// Another node that a command would mean by this name; null if there is none.
+// Another node that has `name` as its name, host name or id prefix; null if there is none.
 store::Row<model::Node> hostname_owner(const store::View& view, const model::Node& node,
                                        const std::string& name) {
   for (const store::Row<model::Node>& other : view.nodes_by_name(name)) {
-    // The same machine has joined again.
+    // Ignore the old row of this same machine, which has joined the cluster again.
     const bool is_former_self = other->status.address == node.status.address &&
                                 (other->has_left() || node.role == model::NodeRole::manager);
     if (other->id != node.id && !is_former_self) return other;
@@ -63,12 +64,12 @@ bool is_in_a_constraint(const store::View& view, const std::string& hostname) {
   return !view.tagged<model::Service>(store::constrained_host_tag(hostname)).empty();
 }
 
-// Why the node can't take this new host name by itself; empty if it can.
+// Why the node's claim to this new host name is refused; empty if it is accepted.
 std::string hostname_refusal(const store::View& view, const model::Node& node,
                              const std::string& name) {
   const std::string& present = node.description.hostname;
   if (const store::Row<model::Node> holder = hostname_owner(view, node, name)) {
-    // pass_on_hostname() finds a node by its suffix.
+    // Only a node that is, or will be, named `name` plus its suffix can inherit `name` later.
     const bool may_inherit = present.empty() || present == name + store::hostname_suffix(node.id);
     return "node " + holder->id.str() + " has it;" +
            (may_inherit ? " remove that node if this one replaces it, or" : "");
@@ -98,8 +99,8 @@ std::string granted_hostname(const store::View& view, const model::Node& node,
   return hostname_owner(view, node, suffixed) ? node.id.str() : suffixed;
 }
 
-// Another node that a fence of this name would hit; null if there is none, or if the name is the
-// node's own.
+// Another node that the storage system knows as `name`, and that fencing `name` would lock out.
+// Null if there is none, or if the name belongs to `node`.
 store::Row<model::Node> storage_name_owner(const store::View& view, const model::Node& node,
                                            const std::string& name) {
   if (name.empty() || name == node.status.address || name == node.id.str()) return nullptr;
@@ -115,8 +116,8 @@ store::Row<model::Node> storage_name_owner(const store::View& view, const model:
   return nullptr;
 }
 
-// Also clears all refusals from the node's message. Those that still apply return with its next
-// description.
+// Sets the node's host name, and clears all refusals of names from its status message. Those that
+// still apply come back when the node next sends its description.
 void give_hostname(model::Node& node, const std::string& name) {
   node.description.hostname = name;
   if (node.is_ready()) node.status.message = node.description.error;
@@ -186,8 +187,8 @@ store::Row<model::Node> replaced_by_restore(const store::View& view, const model
   return has_joined ? nullptr : newest;
 }
 
-// A worker that joined from another address while the old node was alive may be another machine. It
-// gets the name only as it would by a rename.
+// A worker that joined from another address while the removed node was alive may be a different
+// machine. It gets the host name only if an ordinary rename would be allowed.
 void pass_on_hostname(store::Draft& draft, const model::Node& removed) {
   const std::string& name = removed.description.hostname;
   const model::WallTime gone_at =

@@ -1,10 +1,10 @@
-// Decides which of a node's claims about itself are stored in its row.
+// Validates the names that a node claims for itself, before they are stored in its row.
 //
-// A host name attracts tasks with their secrets, and a fence cuts off the machine that has a name
-// at the storage. So a node gets neither name while another node has it. The row holds only what
-// was granted, and no reader needs a check of its own. A refusal never ends the node's session,
-// because honest machines often share a host name: the node gets another name, and its status
-// message says why.
+// With another node's host name, a node could receive that node's tasks and secrets. With another
+// node's name in a storage system, it could get that node fenced. So neither name is granted while
+// another node has it. The row holds only granted names, so readers need no checks of their own. A
+// refusal never ends the node's session, because honest machines often share a host name: the node
+// gets another name, and its status message says why.
 //
 // The rules: docs/semantics.md#host-names
 // SPDX-License-Identifier: Apache-2.0
@@ -25,13 +25,13 @@ void accept_description(const store::View& view, model::Node& node, model::NodeD
 // Errors: invalid; conflict if another node has that name.
 Status accept_node_spec(const store::View& view, model::Node& node, model::NodeSpec spec);
 
-// The node that this machine was before it restored a snapshot, by its address and the host name
-// that it claims. Null unless `node` is the only manager and has no description yet.
+// After a restore from a snapshot, finds this machine's old node row, by address and claimed host
+// name. Null unless `node` is the only manager and has no description yet.
 store::Row<model::Node> replaced_by_restore(const store::View& view, const model::Node& node,
                                             const std::string& hostname);
 
-// Gives the host name of a node that was just erased to the machine that has replaced it, if
-// exactly one has. The others that ask for the name get the present reason in their status message.
+// Gives a just-removed node's host name to the node that has replaced it, if exactly one has. Other
+// nodes that claim the name get an updated reason for the refusal in their status message.
 void pass_on_hostname(store::Draft& draft, const model::Node& removed);
 
 }  // namespace skep::requests

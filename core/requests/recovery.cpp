@@ -21,8 +21,8 @@ Status recover_as_sole_manager(store::Draft& draft, model::Node survivor) {
       cluster.last_raft_id = std::max(cluster.last_raft_id, node->manager->raft_id);
     const bool was_manager =
         node->manager || node->spec.role == NodeRole::manager || node->role == NodeRole::manager;
-    // After a wrong clock or a shortened lifetime, a renewed certificate may expire before the
-    // recorded one. It would count as replaced, so the recorded key is forgotten.
+    // After a wrong clock or a shortened lifetime, a node's newer certificate may expire before the
+    // one recorded here, and be rejected as superseded. Forgetting the recorded key prevents that.
     const bool hides_renewals =
         node->certificate_expires_at > node->meta.updated_at + cluster.spec.node_cert_expiry;
     if (node->id == survivor.id || !(was_manager || hides_renewals)) return;

@@ -12,8 +12,8 @@
 
 namespace skep::requests {
 
-// `survivor.manager` gives the raft id; no id at or below it is assigned again. Unblocks the
-// survivor's certificate. Errors: precondition if there is no cluster.
+// Makes `survivor` the only manager and unblocks its certificate. Raft ids up to its own are never
+// assigned again. Errors: precondition if there is no cluster.
 Status recover_as_sole_manager(store::Draft& draft, model::Node survivor);
 
 }  // namespace skep::requests

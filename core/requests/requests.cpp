@@ -71,8 +71,8 @@ Status fits_an_entry(store::Change change, std::string_view what) {
 
 // Validates a client's spec, and fills in the members that follow from the others.
 Status accept_spec(model::ServiceSpec& spec) {
-  // A task's node serves its host-mode ports from the template alone. A wrong label is refused
-  // below.
+  // Copy the host-mode ports into the task template, which is all that the node uses to publish
+  // them. An invalid address label is rejected below.
   spec.task.host_ports = model::addressed_host_ports(spec).value_or(model::host_ports_of(spec));
   spec.task.allowed_clients.clear();
   if (!spec.task.host_ports.empty())
@@ -92,7 +92,7 @@ std::string cut(std::string text, size_t end = kReportTextMax) {
 }
 
 Status check_reported_trust(const model::NodeTrust& trust) {
-  // Docker's client prints the roots as they are.
+  // Reject control characters, because Docker's client prints the root certificates unescaped.
   const auto is_text = [](char byte) { return byte == '\n' || (byte >= ' ' && byte <= '~'); };
   if (!std::ranges::all_of(trust.roots_pem, is_text))
     return fail(ErrorKind::invalid, "the root certificates that a node reports aren't PEM text");
@@ -102,7 +102,7 @@ Status check_reported_trust(const model::NodeTrust& trust) {
   return fail(ErrorKind::too_large, "the TLS information that a node reports is over 64 KiB");
 }
 
-// A node can only confirm the key that was issued to it.
+// Stores a node's trust report. Ignores its key digest unless that is the key last issued to it.
 void take_trust(model::Node& node, model::NodeTrust trust) {
   if (trust.key_digest.empty() || trust.key_digest != node.issued_key_digest)
     trust.key_digest = node.trust.key_digest;
@@ -122,8 +122,8 @@ Status may_be_worker(const store::Draft& draft, const model::Node& node) {
   return fail(ErrorKind::invalid, "attempting to demote the last manager of the swarm");
 }
 
-// Blocks a removed node's certificate. Also checks a few other blocks, and drops the expired ones.
-// Ids are random, so every block is checked eventually.
+// Adds a removed node's certificate to the blocklist. Also checks the next few entries, and drops
+// the expired ones. Ids are random, so every entry is checked eventually.
 void block_certificate(store::Draft& draft, const model::Node& node, model::WallTime now) {
   constexpr size_t kOthersChecked = 8;
   const model::RemovedNodeId id{node.id.bits};
@@ -133,7 +133,7 @@ void block_certificate(store::Draft& draft, const model::Node& node, model::Wall
     return others.size() < kOthersChecked;
   });
   for (const store::Row<model::RemovedNode>& other : others) {
-    // A slow clock accepts a certificate for longer.
+    // Wait kBackdate beyond the expiry: a node whose clock is behind still accepts the certificate.
     if (other->until + identity::kBackdate < now) draft.erase(other->id);
   }
   draft.put(model::RemovedNode{id, {}, node.certificate_expires_at});
@@ -145,14 +145,15 @@ std::set<std::string> dependency_names(const model::ServiceSpec& spec) {
   return names;
 }
 
-// Blocks a new version until its dependencies are met. The planner ends the wait in the same
-// decision if it is needless.
+// Blocks the new spec's tasks until its dependencies are met. If they already are, the planner ends
+// the wait before it is committed.
 void begin_wait(model::Service& service, const model::ServiceSpec& spec) {
   const std::vector<model::Dependency>& dependencies = spec.settings.dependencies;
   if (!dependencies.empty()) service.wait = model::DependencyWait{dependencies.front()};
 }
 
-// A node may name only volumes of the task's own slot, and only once. `reported` is hostile input.
+// Filters the untrusted anonymous volume names in `reported` down to those of the task's own slot.
+// Only the first report counts.
 std::vector<std::string> anonymous_volumes_of(const store::View& view, const model::Task& task,
                                               std::vector<std::string> reported) {
   if (reported.empty() || !task.status.anonymous_volumes.empty())
@@ -164,15 +165,15 @@ std::vector<std::string> anonymous_volumes_of(const store::View& view, const mod
   return model::anonymous_volumes_among(task, *view.spec_of(task), std::move(reported));
 }
 
-// When a node is lost, drained or removed, one decision rewrites all of its tasks that haven't
-// ended. That must fit the raft log, so their reports have an allowance together. Small reports
-// always pass.
+// Limits the total size of the statuses of a node's live tasks. When the node is lost, drained or
+// removed, all those tasks are rewritten at once, and that must fit the raft log. Small statuses
+// are always accepted.
 class ReportAllowance {
  public:
   ReportAllowance(const store::View& view, model::NodeId node) : view_(view), node_(node) {}
 
-  // Once the allowance is used up, `status` loses most of its texts, and keeps the lists of
-  // `before`.
+  // If the node is over its limit, truncates the texts in `status`, and resets its port and volume
+  // lists to those of `before`.
   void fit(model::TaskStatus& status, const model::TaskStatus& before) {
     if (status.state > TaskState::running || bytes_of(status) <= 4 * kShortTextBytes) return;
     if (!used_) {
@@ -296,7 +297,8 @@ void begin_update(model::Service& service, const model::ServiceSpec& before,
   }
 }
 
-// A third template would carry the canary's changes to all slots without a promotion.
+// During a canary, allows only the current or the previous task template. Any other would spread
+// the canary's changes to all slots without a promotion.
 Status canary_allows(const store::View& view, const model::Service& service,
                      const model::TaskSpec& task) {
   if (!model::has_canary(service)) return {};
@@ -542,8 +544,8 @@ void report_status(store::Draft& draft, model::NodeId node,
     }
     model::TaskStatus status = report.status;
     if (status.state < task->status.state) {
-      // The managers rejected the task and its node reports another final state. Record only the
-      // release.
+      // The managers rejected the task, and its node reports another final state. Record only that
+      // the node has released the task's addresses.
       if (status.state <= TaskState::running || status.reserves_addresses) continue;
       status = task->status;
       status.reserves_addresses = false;

@@ -18,8 +18,8 @@
 
 namespace skep::requests {
 
-// A row can't be split across entries. Together with whatever must accompany it, it has to stay
-// well below the raft entry limit (1 MiB).
+// The size limit for a row. A row can't be split across raft entries, so together with the rows
+// that must accompany it, it has to stay well below the entry limit (1 MiB).
 inline constexpr size_t kRowBytesMax = 512 * 1024;
 // The limit for each message that a node reports; longer text is truncated.
 inline constexpr size_t kReportTextMax = 4096;

@@ -52,7 +52,7 @@ Status begin_canary(store::Draft& draft, model::ServiceId id, uint64_t version,
   const bool had_canary = model::has_canary(service);
   SKEP_TRY(update_service(draft, id, version, std::move(spec)));
   service = *draft.service(id);
-  // The service returns to the old template.
+  // If the update has reverted to the old task template, it has ended the canary: don't start one.
   if (had_canary && !model::has_canary(service)) return {};
   service.rollout->canary = slots;
   draft.put(std::move(service));
@@ -64,7 +64,7 @@ Status promote_canary(store::Draft& draft, model::ServiceId id) {
   if (!model::has_canary(service)) return not_now(service, "has no canary");
   if (model::is_paused(service))
     return not_now(service, "has a canary that failed; abort the update, or repeat it");
-  // The slots and failures are counted again.
+  // Start a fresh Rollout without the canary limit, so that slots and failures are counted anew.
   service.rollout = model::Rollout{.started_at = service.rollout->started_at};
   draft.put(std::move(service));
   return {};
@@ -84,7 +84,8 @@ Result<size_t> rebalance_service(store::Draft& draft, model::ServiceId id, model
     task.stops_for.rebalance = true;
     draft.put(std::move(task));
   }
-  // The new rollout won't say that the previous spec was rejected, so nothing may fall back to it.
+  // After a rollback, the previous spec is the rejected one. Forget it, because the rebalance
+  // overwrites the record of the rollback.
   if (model::is_rollback(service)) service.previous_spec_version = service.spec_version;
   service.rollout = model::Rollout{.kind = model::Rollout::Kind::rebalance,
                                    .started_at = now,

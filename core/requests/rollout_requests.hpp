@@ -1,4 +1,4 @@
-// Requests that steer a rolling update: canaries, and moves that even out a service.
+// Requests that start or promote a canary, or rebalance a service's tasks across the nodes.
 //
 // Each applies its change, or returns an error with the draft unchanged. Pure; any thread.
 // SPDX-License-Identifier: Apache-2.0
@@ -16,7 +16,7 @@ Status begin_canary(store::Draft& draft, model::ServiceId id, uint64_t version,
 // Lets a canary's update go on to all slots. Errors: not_found; precondition (the service has no
 // canary).
 Status promote_canary(store::Draft& draft, model::ServiceId id);
-// Begins the moves that even out the service, and returns their number.
+// Starts spreading the service's tasks evenly over the nodes, and returns how many will move.
 // Errors: not_found, invalid, precondition.
 Result<size_t> rebalance_service(store::Draft& draft, model::ServiceId id, model::WallTime now);
 

@@ -18,7 +18,7 @@ namespace {
 
 constexpr size_t kStackNameLengthMax = 61;  // a service's name, STACK_x, has at most 63
 
-// Adds the stack's label. Errors: invalid.
+// Adds the stack's label to each spec. Errors: invalid (a missing or duplicate name).
 template <class Spec>
 Status adopt(std::vector<Spec>& specs, const std::string& noun, const std::string& stack) {
   std::set<std::string> names;
@@ -31,7 +31,7 @@ Status adopt(std::vector<Spec>& specs, const std::string& noun, const std::strin
   return {};
 }
 
-// The setting for which `present` can't stand in for `wanted`; empty if it can.
+// Names the setting that makes the existing network incompatible with `wanted`; empty if none does.
 std::string_view unfit_setting(const model::Network& present, const model::NetworkSpec& wanted) {
   if (wanted.internal != present.spec.internal) return "internal";
   if (wanted.subnet && wanted.subnet != present.subnet) return "its subnet";
@@ -39,7 +39,7 @@ std::string_view unfit_setting(const model::Network& present, const model::Netwo
   return {};
 }
 
-// Any subnet and gateway will do where none is asked for.
+// Compares two network specs. An unset subnet or gateway in `wanted` matches any value.
 bool has_same_settings(const model::NetworkSpec& present, model::NetworkSpec wanted) {
   if (!wanted.subnet) wanted.subnet = present.subnet;
   if (!wanted.gateway) wanted.gateway = present.gateway;
@@ -66,7 +66,7 @@ Status drop_existing_networks(const store::View& view, model::StackChange& chang
   return {};
 }
 
-// The name of the file's next version. `versions` is how many it has now.
+// A free name, NAME-vN, for a config's or secret's next version. `versions` is how many it has.
 template <class File>
 std::string version_name(const store::View& view, const std::string& name, size_t versions,
                          const std::set<std::string>& taken) {
@@ -77,7 +77,8 @@ std::string version_name(const store::View& view, const std::string& name, size_
   }
 }
 
-// Leaves the new versions in `files`, and points the services at the right ones.
+// Drops the configs or secrets in `files` that already exist unchanged, and names the others' new
+// versions. Points the services' references at the right versions.
 template <class File>
 void version_files(const store::View& view, model::StackChange& change,
                    std::vector<model::FileSpec>& files) {
@@ -105,8 +106,8 @@ void version_files(const store::View& view, model::StackChange& change,
       if (same && !in_use.contains(name)) name = version->spec.name;
     }
     if (!name.empty()) continue;
-    // Other stacks may refer to a name that the user chose. The default name, STACK_NAME, stays
-    // free for Docker's client, which fails if a file of that name has other data.
+    // Keep a user-chosen name if it is free, since other stacks may refer to it. A default name
+    // (STACK_NAME) always gets a suffix: Docker's client fails if it exists with other data.
     const bool plain =
         !wanted.name.starts_with(change.stack + "_") && !view.by_name<File>(wanted.name);
     name = plain ? wanted.name
@@ -141,8 +142,8 @@ bool was_edited(const store::View& view, const Stack& stack) {
   });
 }
 
-// A rollback stands for the revision that it restored. So the next one goes further back, and never
-// to the deploy that was undone.
+// The default target of a rollback. A revision made by a rollback counts as the one it restored, so
+// repeated rollbacks go further back, and never return to the deploy that was undone.
 uint64_t revision_before(const Stack& stack) {
   uint64_t number = stack.newest();
   for (auto next = stack.revisions.rbegin(); next != stack.revisions.rend(); ++next) {

@@ -1,5 +1,5 @@
-// A change is a series of ordinary requests. It is tried on a scratch draft first, because one of
-// them may fail after others have written their rows.
+// Applies a stack's deploy or rollback as a series of ordinary requests. They are tried on a
+// scratch draft first, because one of them may fail after others have written their rows.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/requests/stack_requests.hpp"
 
@@ -23,7 +23,7 @@ store::Draft scratch_on(const store::View& view) {
   return store::Draft(view);
 }
 
-// Erases the oldest revision, and the versions of files that only it needed.
+// Erases the oldest revision, and the config and secret versions that no other revision uses.
 void drop_oldest(store::Draft& draft, const Stack& stack) {
   draft.erase(stack.revisions.front()->id);
   model::each_file_type([&]<class File>() {
@@ -58,7 +58,7 @@ class StackSwitch {
       return fail(ErrorKind::conflict,
                   "stack " + change_.stack + " was changed in the meantime; try again");
     }
-    // A revision would have the canary's spec, and a rollback would give that to all replicas.
+    // Refuse during a canary: its spec would enter a revision, and a rollback apply it everywhere.
     for (const auto& [name, service] : before_.services) {
       if (model::has_canary(*service))
         return fail(
@@ -125,8 +125,8 @@ class StackSwitch {
     draft_.put(std::move(freed));
   }
 
-  // A spec may be valid only after another one has changed, as when a dependency is reversed. So
-  // those that fail are tried again while any succeeds.
+  // Creates or updates the services. A spec may be valid only after another has changed, as when a
+  // dependency is reversed. So failed specs are retried as long as there is progress.
   Status put_services() {
     constexpr size_t kRetriesMax = 256;  // each validates a spec on the leader's event loop
     constexpr size_t kStepsMax = 100'000;
@@ -152,10 +152,10 @@ class StackSwitch {
   }
 
   Status put_service(model::ServiceSpec spec) {
-    // Only counts the steps; an error is reported below.
+    // Run the templates only to add their cost to template_steps_. Errors are reported below.
     if (model::has_templates(spec.task.container))
       std::ignore = model::try_templates(spec, &template_steps_);
-    // A log's tag may run only briefly, but it is parsed several times.
+    // Charge a log tag's template by its length: it runs only briefly, but is parsed several times.
     if (const auto& log = spec.task.log_driver; log && log->options.contains("tag"))
       template_steps_ += log->options.at("tag").size() / 2;
     SKEP_TRY(find_files<model::Config>(spec));
@@ -180,7 +180,8 @@ class StackSwitch {
     return {};
   }
 
-  // Gives ids to the references to files that didn't exist when the change was planned.
+  // Fills in the ids of referenced configs or secrets that didn't exist when the change was
+  // planned.
   template <class File>
   Status find_files(model::ServiceSpec& spec) const {
     const model::FileKind& kind = model::kKindOf<File>;

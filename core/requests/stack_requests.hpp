@@ -1,11 +1,11 @@
 // Deploys and rollbacks of whole stacks.
 //
-// Any manager *plans* a change on its own copy of the state, which leaves only what has to be
-// created. The leader then applies all of it or nothing, provided that the stack is still as the
-// plan saw it. A dry run is change_stack() on a draft that is dropped.
+// Any manager can *plan* a change on its own copy of the state; planning drops the networks,
+// configs and secrets that already exist. The leader then applies the plan atomically, provided
+// that the stack hasn't changed since. A dry run is change_stack() on a draft that is discarded.
 //
-// Configs and secrets are immutable, so an edited one becomes a new version: app_conf-v2. Versions
-// are told apart by their data. A hash in the name would let the role `read` guess a password.
+// Configs and secrets are immutable, so an edited one becomes a new version: app_conf-v2. Edits are
+// detected by comparing data. A hash in the name would let read-only users guess a password.
 //
 // Each function walks all services once or more. Pure; any thread.
 //
@@ -46,8 +46,8 @@ Stack read_stack(const store::View& view, const std::string& name);
 // Checks the name and the numbers of objects, before any work is done. Errors: invalid, too_large.
 Status check_stack_bounds(const model::StackChange& wanted);
 
-// Turns all that a stack should have into a change: adds the stack's label, drops the networks and
-// files that exist, gives edited files their versions, and sets the base. Returns warnings.
+// Turns a stack's full desired contents into a change: adds the stack's label, drops the networks,
+// configs and secrets that exist, versions the edited ones, and sets `base`. Returns warnings.
 // Errors: invalid; conflict (a network has other settings); too_large.
 Result<std::vector<std::string>> plan_deploy(const store::View& view, model::StackChange& wanted);
 
@@ -57,8 +57,8 @@ Result<model::StackChange> plan_rollback(const store::View& view, const std::str
                                          uint64_t to);
 
 // Applies the change and records a revision, or leaves the draft as it was. It doesn't touch a
-// service whose spec is the same, unless its update or its job has failed.
-// Errors: conflict (the base is outdated), too_large, and those of the single requests.
+// service whose spec is the same, unless its update or its job has failed. Errors: conflict (the
+// stack changed since planning), too_large, and those of the individual requests.
 Status change_stack(store::Draft& draft, const model::StackChange& change, model::IdSource& ids);
 
 // Erases the revisions of a stack that has no service left.

@@ -1,8 +1,8 @@
-// Requests for the users of the API's TLS listener, implemented as changes to a draft.
+// Requests that add and remove the users of the API's TLS listener, as changes to a draft.
 //
-// The users have a root certificate of their own, which has nothing to do with the nodes' root. It
-// comes with the first user and goes with the last
-// (docs/decisions/0051-users-have-their-own-root.md). An error leaves the draft unchanged.
+// Users' certificates have their own root CA, separate from the nodes' root. It is created with the
+// first user and deleted with the last (docs/decisions/0051-users-have-their-own-root.md). An error
+// leaves the draft unchanged.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

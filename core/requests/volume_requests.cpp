@@ -21,7 +21,7 @@ using model::ClusterVolume;
 using model::StorageState;
 using model::VolumeAttachment;
 
-// The size limit for a new volume's row, which is written again with each step.
+// The size limit for a new volume's row. It is small, since every driver call rewrites the row.
 constexpr size_t kNewVolumeBytesMax = 16 * 1024;
 constexpr size_t kSnapshotsMax = 128;
 
@@ -108,7 +108,7 @@ Status begin_removal(const store::View& view, ClusterVolume& volume) {
   return {};
 }
 
-// A service whose task has a volume that a fence of the whole node would take too; else empty.
+// The name of a service whose task would lose its volume if all of `node` were fenced; else empty.
 std::string bystander_on(const store::View& view, model::NodeId node) {
   std::string service;
   view.each_task_of_node(node, [&](const store::Row<model::Task>& task) {
@@ -202,10 +202,11 @@ Status edit_volume(const store::View& view, ClusterVolume& volume,
   return fail(ErrorKind::unimplemented, "the leader does not know this change");
 }
 
-// Whether a removal leaves the storage alone. A creation may have been about to adopt older data.
+// Whether a removal only erases the row, and deletes nothing in the storage. That holds for a
+// volume still being created, because its name may refer to data that existed before.
 bool is_only_forgotten(const ClusterVolume& volume, bool force) {
   if (volume.state == StorageState::creating) return true;
-  // A node that may still write must not be forgotten: the name could be used again.
+  // Keep the row while a node may still write to the volume, or its name could be reused meanwhile.
   const bool may_be_mounted =
       std::ranges::any_of(volume.attachments, [](const VolumeAttachment& one) {
         return one.has_access() && one.state != AttachmentState::detaching &&
@@ -237,8 +238,8 @@ void report_volume(store::Draft& draft, model::NodeId node, const model::VolumeR
                    model::WallTime now) {
   const store::Row<ClusterVolume> row = draft.get(report.step.volume);
   if (!row) return;
-  // Name the controller in the error: the fault may be on that node, which the operator wouldn't
-  // guess.
+  // If the call was made by the volume's controller node, name that node in the error: the fault
+  // may be there, which the operator wouldn't guess.
   model::VolumeReport named = report;
   if (const auto worker = draft.node(node);
       worker && report.outcome == model::StepOutcome::failed && node != report.step.node)

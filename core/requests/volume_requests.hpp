@@ -1,7 +1,8 @@
-// What clients and nodes ask of cluster volumes, and the request that claims a local one.
+// Requests and node reports that change cluster volumes, and the request that claims a local
+// volume.
 //
-// A request only records what is wanted. The storage follows later, step by step, and the row shows
-// how far it is (core/rules/volume_steps.hpp). On an error the draft is unchanged.
+// A request only records the desired state. Nodes make the driver calls later, and the volume's row
+// shows their progress (core/rules/volume_steps.hpp). On an error the draft is unchanged.
 //
 // The rules: docs/cluster-volumes.md
 // SPDX-License-Identifier: Apache-2.0
@@ -14,15 +15,16 @@
 namespace skep::requests {
 
 // Returns the volume's id. Creating a volume again with the same spec changes nothing. Errors:
-// invalid; not_found, also for the driver; conflict for a name, a version or a volume in use.
+// invalid; not_found (volume or driver); conflict (name taken, stale version, or volume in use).
 Result<model::VolumeId> change_volume(store::Draft& draft, const model::VolumeChange& change,
                                       model::IdSource& ids, model::WallTime now);
 
-// Applies the result of a step. A report that is late, or not that node's to make, is ignored.
+// Applies the result of a node's volume operation. Ignores a stale report, or one from a wrong
+// node.
 void report_volume(store::Draft& draft, model::NodeId node, const model::VolumeReport& report,
                    model::WallTime now);
 
-// Records where a slot's local volume is before the slot has run, as an import needs it.
+// For `skep import`: records which machine has a slot's local volume, before the slot has run.
 // Stores the claim's service, slot, volume and host name. That machine need not be a node yet.
 // Errors: invalid, conflict.
 Status claim_volume(store::Draft& draft, model::VolumeClaim claim);

@@ -1,5 +1,5 @@
-// Parses the label skep.publish.allow. An address with bits beyond its prefix is refused: its
-// writer may have meant that address alone.
+// Parses the label skep.publish.allow, which lists the clients that may reach published ports. A
+// range with host bits (192.0.2.7/24) is refused: the user may have meant that address alone.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/rules/allowed_clients.hpp"
 

@@ -28,14 +28,14 @@ Status validate_allowed_clients(const Labels& labels, const TaskSpec& task);
 // client is allowed.
 std::vector<std::string> stored_allowed_clients(const Labels& labels);
 
-// Whether a list from these functions admits the client.
+// Whether `allowed`, a result of allowed_clients(), admits the client. An empty list admits all.
 bool is_allowed(const std::vector<std::string>& allowed, Ipv4 client);
 
-// The relay of IPv6 clients connects to the IPv4 port from here, 127.0.0.6.
+// 127.0.0.6: the source address of the relay that forwards IPv6 clients to a published IPv4 port.
 inline constexpr Ipv4 kRelaySource{0x7f000006};
 
-// The list for a balancer, which knows only IPv4. It is empty only if `allowed` is. It includes the
-// relay's address if any IPv6 client is allowed.
+// The IPv4 ranges of `allowed`, for a balancer, which knows only IPv4. Includes kRelaySource if any
+// IPv6 client is allowed. The result is empty only if `allowed` is.
 std::vector<std::string> allowed_ipv4(const std::vector<std::string>& allowed);
 // The list for the IPv6 relay; an empty list admits no client. It has ::1 if 127.0.0.1 is allowed,
 // because `localhost` means both addresses.

@@ -1,8 +1,8 @@
-// Parsing and matching of constraints, and the small address arithmetic that node.ip needs.
-// The keys are the table kPlainKeys.
+// Parses placement constraints and matches them against nodes. kPlainKeys lists the supported keys
+// other than labels.
 //
-// Addresses are compared as bits. IPv4 and IPv6 are parsed here rather than by the system's
-// resolver functions, because the core never calls the operating system.
+// For node.ip, addresses are compared as bits. IPv4 and IPv6 are parsed here rather than by the
+// system's resolver functions, because the core never calls the operating system.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/rules/constraint.hpp"
 
@@ -43,7 +43,7 @@ std::optional<AddressBytes> parse_ipv4(std::string_view text) {
   return bytes;
 }
 
-// One side of "::": groups of up to four hex digits.
+// Parses the part of an IPv6 address on one side of "::": groups of up to four hex digits.
 std::optional<AddressBytes> parse_groups(std::string_view text) {
   AddressBytes bytes;
   while (!text.empty()) {

@@ -1,5 +1,5 @@
-// Maps binds of Docker's paths to skep's. Paths are compared after cleaning, and without following
-// links.
+// Redirects binds of Docker's socket and data folder to skep's equivalents. Paths are normalised
+// before they are compared, but symlinks are not followed.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/rules/docker_paths.hpp"
 
@@ -30,7 +30,7 @@ bool is_within(std::string_view path, std::string_view folder) {
   return path.starts_with(folder) && (path.size() == folder.size() || path[folder.size()] == '/');
 }
 
-// Empty unless the mount is a bind of an absolute path.
+// The normalised source path of a bind. Empty for other mounts, and for a relative path.
 std::string bound_path(const Mount& mount) {
   const bool is_path = mount.type == MountType::bind && mount.source.starts_with('/');
   return is_path ? clean_path(mount.source) : "";

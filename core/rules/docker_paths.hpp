@@ -1,12 +1,12 @@
-// Binds of Docker's socket and data folder, which stack files for Swarm are full of.
+// Redirects binds of Docker's socket and data folder, common in Swarm stack files, to skep's own:
 //
 //   /var/run/docker.sock, /run/docker.sock   the node's skep API
 //   /var/lib/docker/containers               the logs: ID/ID-json.log
 //   /var/lib/docker/volumes                  the local volumes: NAME/_data
-//   /var/lib/docker                          those two, each below the bind's target
+//   /var/lib/docker                          logs and volumes, each below the bind's target
 //
-// Any other path below /var/lib/docker is the machine's own. So are all of them with the service
-// label `skep.api=host` (docs/decisions/0040-dockers-paths-lead-to-skep.md). Pure; any thread.
+// Other paths below /var/lib/docker are not redirected. With the service label `skep.api=host`,
+// nothing is (docs/decisions/0040-dockers-paths-lead-to-skep.md). Pure; any thread.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -17,21 +17,21 @@
 
 namespace skep::model {
 
-// Where a node has skep's counterparts. All are absolute.
+// The absolute paths on a node that replace Docker's socket, log folder and volume folder.
 struct NodePaths {
   std::string api_socket;
   std::string logs;
   std::string volumes;
 };
 
-// The value of `binds_host_paths` for a spec that is about to be stored. It is false without such a
-// bind, so that the label alone replaces no task.
+// Computes TaskSpec::binds_host_paths: the spec has the label skep.api=host and binds one of
+// Docker's paths. Without such a bind it is false, so that the label alone replaces no task.
 bool wants_host_paths(const ServiceSpec& spec);
 
-// The value of `reads_api_only` for a spec that is about to be stored.
+// Computes TaskSpec::reads_api_only: whether the spec has the label skep.api=read.
 bool wants_read_api(const ServiceSpec& spec);
 
-// The task's mounts as the node makes them.
+// The task's mounts, with binds of Docker's paths redirected to `paths`.
 std::vector<Mount> node_mounts(const TaskSpec& task, const NodePaths& paths);
 
 // The bind of /run or /var/run in which the API's socket is to be mounted as docker.sock, or null.
@@ -43,7 +43,7 @@ const Mount* bind_around_socket(const std::vector<Mount>& mounts, const NodePath
 // then be made without writing to the node.
 std::vector<Mount> split_bind(const Mount& folder, const std::vector<std::string>& names);
 
-// One sentence about a bind that doesn't get what it would from Docker; empty if there is none.
+// A warning about a bind whose contents differ from what Docker provides; empty if there is none.
 std::string docker_paths_warning(const TaskSpec& task);
 
 }  // namespace skep::model

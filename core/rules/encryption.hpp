@@ -12,7 +12,7 @@ namespace skep::model {
 // The UDP port of the encrypted tunnel. Swarm gossips on this port, so firewalls made for Swarm let
 // it through.
 inline constexpr uint16_t kEncryptionPort = 7946;
-// 241.0.0.0/16. It is reserved (RFC 1112), so no machine or network has these addresses.
+// 241.0.0.0/16, for the nodes' addresses inside WireGuard. It is reserved (RFC 1112), so unused.
 inline constexpr Cidr kInnerSubnet{{0xf1000000}, 16};
 
 // As in Docker, the option counts whatever its value is.

@@ -46,7 +46,7 @@ std::string target_path(const FileKind& kind, const FileReference& reference) {
 std::optional<uint32_t> owner_number(std::string_view text) {
   if (text.empty()) return 0;
   const std::optional<uint32_t> number = parse_number<uint32_t>(text);
-  // To chown, the highest number means "leave it unchanged".
+  // Reject UINT32_MAX, which chown() takes to mean "leave the owner unchanged".
   return number == UINT32_MAX ? std::nullopt : number;
 }
 

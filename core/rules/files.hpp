@@ -1,6 +1,6 @@
 // Configs and secrets: the two kinds of file that the cluster keeps for its services.
 //
-// All code for them is written once, and takes what differs from the FileKind. Pure; any thread.
+// The same code handles both; a FileKind describes their differences. Pure; any thread.
 //
 // The rules: docs/secrets.md
 // SPDX-License-Identifier: Apache-2.0
@@ -30,7 +30,7 @@ inline constexpr FileKind kConfigs = {"config",    "Configs", "/",
 inline constexpr FileKind kSecrets = {"secret",   "Secrets", "/run/secrets",
                                       500 * 1024, true,      &ContainerSpec::secrets};
 
-// All kinds, as X(row type, name) and as values. A new kind is also added to kKindOf.
+// All file kinds, as an X macro (row type, name) and as an array. Add a new one to kKindOf too.
 #define SKEP_FILE_KINDS(X) X(Config, "config") X(Secret, "secret")
 inline constexpr const FileKind* kFileKinds[] = {&kConfigs, &kSecrets};
 
@@ -38,7 +38,7 @@ inline constexpr const FileKind* kFileKinds[] = {&kConfigs, &kSecrets};
 template <class File>
 inline constexpr const FileKind& kKindOf = std::is_same_v<File, Secret> ? kSecrets : kConfigs;
 
-// each_file_type([&]<class File>() { ... }) runs once for the row type of each kind.
+// each_file_type([&]<class File>() { ... }) runs the lambda once for Config and once for Secret.
 template <class Visit>
 void each_file_type(Visit visit) {
 #define SKEP_VISIT_FILE(Type, noun) visit.template operator()<Type>();
@@ -54,8 +54,8 @@ std::string target_path(const FileKind& kind, const FileReference& reference);
 // A reference's uid or gid as a number; "" is 0. nullopt if it is no number, such as a user's name.
 std::optional<uint32_t> owner_number(std::string_view text);
 
-// Checks a container's references, but not that the files exist. Errors: invalid, starting with
-// the API's name of the field.
+// Checks a container's references to configs and secrets, but not that these exist. Errors:
+// invalid, starting with the API's name of the field.
 Status validate_file_references(const ContainerSpec& container);
 
 }  // namespace skep::model

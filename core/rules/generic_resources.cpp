@@ -1,5 +1,5 @@
-// Parses, validates and allocates generic resources. A named unit counts as an amount of 1, so the
-// same code handles names and numbers.
+// Parses, validates and allocates generic resources, such as GPUs. A named unit ("gpu=a") counts as
+// an amount of 1, so the same code handles named and counted ("licence=3") resources.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/rules/generic_resources.hpp"
 
@@ -12,7 +12,8 @@
 namespace skep::model {
 namespace {
 
-// Kinds and names end up in an environment variable, where a comma separates names.
+// Whether `text` may be a resource's kind or name. Both end up in an environment variable, where a
+// comma separates names.
 bool is_resource_word(const std::string& text) {
   constexpr size_t kBytesMax = 255;
   return !text.empty() && text.size() <= kBytesMax && std::ranges::all_of(text, [](char c) {
@@ -83,7 +84,7 @@ std::vector<std::string> resource_variables(const GenericResources& given) {
 void GenericClaims::count(const GenericResources& given, int64_t by) {
   for (const GenericResource& one : given) {
     const auto entry = counts_.try_emplace({one.kind, one.name}, 0).first;
-    // Unsigned, because a task and its waiting successor may each hold the largest number.
+    // Add unsigned, as the sum can overflow: a task and its replacement may each hold INT64_MAX.
     entry->second = static_cast<int64_t>(static_cast<uint64_t>(entry->second) +
                                          static_cast<uint64_t>(by * one.count));
     if (entry->second == 0) counts_.erase(entry);
@@ -105,7 +106,7 @@ std::optional<GenericResources> GenericClaims::choose(const GenericResources& de
     for (const GenericResource& one : declared) {
       if (one.kind != want.kind) continue;
       has_kind = true;
-      // A unit that is wanted by its name doesn't also count towards a number.
+      // A unit that is requested by name can't also satisfy a request for a count.
       const bool is_named = !one.name.empty() && std::ranges::count(wanted, one) > 0;
       if (want.name.empty() ? is_named : want.name != one.name) continue;
       const int64_t taken = std::min(missing, free_of(one));

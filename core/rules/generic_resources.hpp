@@ -1,8 +1,8 @@
-// Generic resources: things of a node that skep only counts, such as GPUs or licences.
+// Generic resources: user-defined node resources that skep only counts, such as GPUs or licences.
 //
-// A node declares either a number of a kind ("licence=3") or its units by name ("gpu=a", "gpu=b").
-// A service reserves a number of a kind. Each of its tasks gets that many, and finds their names or
-// their number in DOCKER_RESOURCE_<KIND>. Nothing keeps a task from using others. Pure; any thread.
+// A node declares either a count ("licence=3") or named units ("gpu=a", "gpu=b"). A service
+// reserves a count per task. A task finds its units' names, or their count, in the variable
+// DOCKER_RESOURCE_<KIND>. Nothing keeps a task from using other units. Pure; any thread.
 //
 // The rules: docs/semantics.md#placement
 // SPDX-License-Identifier: Apache-2.0
@@ -25,13 +25,13 @@ using GenericResources = std::vector<GenericResource>;
 // value, and a name otherwise. Errors: invalid.
 Result<GenericResources> parse_node_resources(const std::vector<std::string>& entries);
 
-// Errors: invalid, unless each entry is a count of a different kind.
+// Checks that each reservation is a count, and that no resource appears twice. Errors: invalid.
 Status validate_generic_reservations(const GenericResources& wanted);
 
-// "DOCKER_RESOURCE_GPU=a,b" for each kind that a task was given.
+// The environment variables for a task's generic resources, such as "DOCKER_RESOURCE_GPU=a,b".
 std::vector<std::string> resource_variables(const GenericResources& given);
 
-// What the tasks of one node were given.
+// Tracks which of a node's generic resources are allocated to its tasks.
 class GenericClaims {
  public:
   // Adds a task's share if `by` is 1, and removes it if `by` is -1.
@@ -40,7 +40,7 @@ class GenericClaims {
   // only requires that the node has the kind.
   std::optional<GenericResources> choose(const GenericResources& declared,
                                          const GenericResources& wanted) const;
-  // Whether exactly this share is declared and still free.
+  // Whether all the resources in `given` are in `declared` and not yet allocated.
   bool has_free(const GenericResources& declared, const GenericResources& given) const;
 
  private:

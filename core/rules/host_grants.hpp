@@ -1,14 +1,14 @@
-// Devices, `privileged` and the host's PID namespace for services, which Docker's API doesn't
-// offer.
+// Service labels for devices, `privileged` and the host's PID namespace, which Docker's service API
+// lacks. A node must *grant* each of them in its setting `services_may_use`:
 //
-//   label                                          the node's `services_may_use` must name
+//   label                                          required grant
 //   skep.device=/dev/fuse,/dev/sda:/dev/xvda:r     devices
 //   skep.privileged=true                           privileged
 //   skep.pid=host                                  host-pid
-//   skep.router=true                               nothing
+//   skep.router=true                               none
 //
-// A node reports its grants among its plugins, so that the scheduler can pick one that has them. It
-// also checks each task itself. Standalone containers need no grant. Pure; any thread.
+// A node reports its grants in its plugin list, so that the scheduler can pick a suitable node. The
+// node checks each task again. Standalone containers need no grant. Pure; any thread.
 //
 // The rules: docs/run.md#services
 // SPDX-License-Identifier: Apache-2.0
@@ -36,7 +36,7 @@ inline constexpr const char* kGrantPluginType = "Grant";  // of an EnginePlugin
 // Sets the container's devices, `privileged`, `host_pid` and `router` from a service's labels.
 // Errors: invalid.
 Status apply_host_labels(const Labels& service_labels, ContainerSpec& container);
-// Sets `router` alone. Errors: invalid.
+// Sets only `container.router`, from the label skep.router. Errors: invalid.
 Status apply_router_label(const Labels& labels, ContainerSpec& container);
 
 // The entries of kHostGrants that a task with this container needs.

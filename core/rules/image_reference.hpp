@@ -1,10 +1,10 @@
-// How an image is named: "httpd", as people write it, "docker.io/library/httpd:latest", as a
-// runtime stores it, either with a digest, or by its id.
+// Parses image references: the short form "httpd", the full form "docker.io/library/httpd:latest",
+// either of them with a digest, or an image id.
 //
 // Invalid references are rejected with Docker's error messages, because clients display them. The
 // first component is a registry only if it can't be a path (it has a dot, a colon or a capital, or
-// is "localhost"), so "team/web" is docker.io/team/web. Where a reference has both a tag and a
-// digest, the digest decides and the tag is for people.
+// is "localhost"), so "team/web" is docker.io/team/web. If a reference has both a tag and a digest,
+// the digest selects the image and the tag is only informative.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

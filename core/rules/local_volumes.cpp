@@ -1,5 +1,5 @@
-// Finds and names the local volumes of a slot. A templated name belongs to the slot if it expands
-// to the same text for two made-up tasks on two made-up nodes.
+// Finds and names the local volumes of a slot. A templated volume name counts only if all the
+// slot's tasks get the same name, which is tested with two dummy tasks on two dummy nodes.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/rules/local_volumes.hpp"
 
@@ -142,7 +142,7 @@ std::vector<std::string> anonymous_volumes_among(const Task& task, const Service
                                                  std::vector<std::string> names) {
   if (!keeps_anonymous_volumes(spec.labels)) return {};
   const std::string prefix = anonymous_volume_prefix(task);
-  // The dots keep out the volumes of a service whose own name begins with this prefix.
+  // A dot after the prefix means that the volume is another service's, named like this prefix.
   std::erase_if(names, [&](const std::string& name) {
     return !name.starts_with(prefix + "-") || name.find('.', prefix.size()) != name.npos;
   });

@@ -1,8 +1,8 @@
-// Which of a slot's volumes tie it to a node.
+// Determines which of a slot's volumes tie it to a node.
 //
 // A volume is *local* if it has a name, and its data is a folder that the local driver made. On any
-// other node the same name is another volume. A volume whose options name a device (NFS, CIFS, a
-// bind, a tmpfs) isn't local. Pure; any thread.
+// other node the same name refers to a different volume. A volume whose options name a device (NFS,
+// CIFS, a bind, a tmpfs) isn't local. Pure; any thread.
 //
 // The rules: docs/semantics.md#local-volumes
 // SPDX-License-Identifier: Apache-2.0
@@ -28,42 +28,42 @@ bool may_be_local(const Mount& mount);
 
 // Whether a writable bind of this path may hold a service's data, unlike /run or a socket.
 bool is_data_path(const std::string& path);
-// The paths of the writable binds that may hold data, if the service was written for one machine.
+// The paths of the writable binds that may hold data, if the service has skep.written-for=machine.
 // Each counts as a local volume whose name is its path (docs/decisions/0098).
 std::vector<std::string> data_binds(const TaskSpec& task, const Labels& service_labels);
 inline bool names_a_bind(std::string_view volume) {
   return volume.starts_with('/');
 }
 
-// A text of one of the task's mounts, with its template expanded. `node` is the task's, or null if
-// it has none yet. The result is then empty if it depends on the task or the node.
+// Expands the template in `text`, a field of one of the task's mounts. `node` is null if the task
+// has none yet; the result is then empty if it depends on the task or the node.
 std::string mount_text(const std::string& text, const Task& task, const ServiceSpec& spec,
                        const Node* node);
 
-// The names of the local volumes that any task of `spec` in the slot of `task` mounts, with
-// templates expanded. Leaves out a name that depends on the task or the node. Empty in a global
-// mode. Of the kept anonymous volumes it has those that `task` has reported; store::slot_volumes()
-// has all.
+// The names of the local volumes that every task of `spec` in the slot of `task` mounts, with
+// templates expanded. Omits names that depend on the task or the node. Empty in a global mode.
+// Includes only the anonymous volumes that `task` has reported; store::slot_volumes() also has
+// those of the slot's earlier tasks.
 std::vector<std::string> slot_volumes(const Task& task, const ServiceSpec& spec);
 
 // The id of the claim that the slot of `task` has, or would have, on `volume`. All claims of a slot
 // share the high word, so they are neighbours in the store. Ids are stored: never change this.
 VolumeClaimId claim_id(const Task& task, std::string_view volume);
 
-// The sentence that tells the operator of the claim's last move. Requires: it has moved.
+// A warning that the claim's slot has moved to another node. Requires: it has moved.
 std::string move_warning(const VolumeClaim& claim);
 
-// Local volumes as a Compose file for one machine expects them: one folder, for all that mount it.
+// Shared local volumes: all services that mount one see the same folder, as under Docker Compose.
 //
-// core/scheduler/sharing.hpp keeps their users together. Pure; any thread.
+// core/scheduler/sharing.hpp keeps those services on one node. Pure; any thread.
 
-// Volume label: the folder of a Compose project that the volume stands in for.
+// Label of a volume that replaces a bind of a Compose project's folder: the path of that folder.
 inline constexpr const char* kStackFolderLabel = "skep.stack.folder";
 
 // Whether the service has the label `skep.volumes=share`, which implies `pin`.
 bool shares_volumes(const ServiceSpec& spec);
 
-// The mounted volumes that may be local and whose name is no template. Ignores the label.
+// The mounted volumes that may be local and have no templated name, even if not shares_volumes().
 std::vector<std::string> shareable_volumes(const ServiceSpec& spec);
 
 // Anonymous volumes that pass from a task to the next one of its slot, as they do under Compose.
@@ -85,15 +85,15 @@ inline constexpr std::string_view kAnonymousVolumesLabel = "skep.anonymous-volum
 // Whether a service with these labels keeps its anonymous volumes.
 bool keeps_anonymous_volumes(const Labels& service_labels);
 
-// What the names of the kept volumes begin with, for all tasks in the slot of `task`.
+// The name prefix of the anonymous volumes that the slot of `task` keeps between its tasks.
 std::string anonymous_volume_prefix(const Task& task);
 
-// The name of the kept volume at the path `target`. Never change the result: existing volumes have
-// these names.
+// The name of the anonymous volume that a slot keeps for the path `target`. Never change the
+// result: existing volumes have these names.
 std::string anonymous_volume_name(const std::string& prefix, const std::string& target);
 
-// Filters `names` down to the possible kept volumes of `task`, whose spec is `spec`. A volume is
-// left out if the spec mounts something else at its path.
+// Filters `names` down to those that can be anonymous volumes kept by the slot of `task`. A volume
+// is left out if `spec`, the task's spec, mounts something else at its path.
 std::vector<std::string> anonymous_volumes_among(const Task& task, const ServiceSpec& spec,
                                                  std::vector<std::string> names);
 

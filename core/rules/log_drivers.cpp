@@ -30,7 +30,7 @@ constexpr std::array<std::string_view, 24> kFacilities = {
 
 using OptionText = const std::string&;
 
-// Completes "NAME is 'VALUE', which ...".
+// Returns the error "is not WHAT". The caller prefixes it with "NAME is 'VALUE', which ".
 Status is_not(std::string_view what) {
   return fail(ErrorKind::invalid, "is not " + std::string(what));
 }
@@ -78,7 +78,7 @@ Status read_names(std::string_view text, LogAttributes& into) {
   return {};
 }
 
-// "tcp://HOST[:PORT]" or "unix://PATH". fluentd's may lack the scheme.
+// Parses a log server's address: "tcp://HOST[:PORT]" or "unix://PATH". fluentd needs no scheme.
 Status read_server_address(OptionText text, LogSettings& settings) {
   LogServer& server = *settings.server;
   const bool is_syslog = server.protocol == "syslog";
@@ -116,7 +116,8 @@ Status read_log_mode(OptionText text, LogSettings& settings) {
                                                      : is_not("blocking or non-blocking");
 }
 
-// Sending is always asynchronous. service_warnings() says so.
+// Validates the option but ignores it: logs are always sent asynchronously (see
+// service_warnings()).
 Status read_async(OptionText text, LogSettings&) {
   bool is_async = false;
   return read_switch(text, is_async);
@@ -148,7 +149,7 @@ struct LogOption {
   Status (*read)(OptionText, LogSettings&);
 };
 
-// A row's function, for an option that sets one member.
+// Makes the LogOption::read function for an option that sets one member of LogSettings.
 #define SKEP_SETS(read, member) [](OptionText text, LogSettings& s) { return read(text, s.member); }
 
 constexpr LogOption kLogOptionTable[] = {
@@ -221,7 +222,7 @@ Status read_log_option(const std::string& driver, const std::string& name, Optio
   return fail(ErrorKind::invalid, name + " is '" + text + "', which " + read.error().message);
 }
 
-// The rules that concern several options.
+// Checks that the log options are consistent with each other.
 Status check_log_options(const LogDriver& driver, const LogSettings& settings) {
   if (driver.options.contains("max-buffer-size") && !settings.non_blocking) {
     return fail(ErrorKind::invalid, "max-buffer-size needs mode=non-blocking");

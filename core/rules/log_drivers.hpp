@@ -1,4 +1,4 @@
-// Docker's log drivers: which there are, what their options mean, and the template of a tag.
+// Parses the names and options of Docker's log drivers, and expands the `tag` option's template.
 //
 // One parser serves the managers, which validate with it, and the nodes, which act on its result.
 // An option that skep would not honour is an error. Pure; any thread.
@@ -21,7 +21,7 @@ inline constexpr const char* kDefaultLogDriver = "json-file";
 inline constexpr std::array kLogDrivers = {"fluentd", "journald", "json-file",
                                            "local",   "none",     "syslog"};
 
-// Where lines are sent. The members are those of "log.forward" in sdk/schema/runtime.json.
+// The server that log lines are sent to. Mirrors "log.forward" in sdk/schema/runtime.json.
 struct LogServer {
   std::string protocol{}, transport{}, host{};
   int64_t port = 0;
@@ -34,7 +34,7 @@ struct LogServer {
   bool operator==(const LogServer&) const = default;
 };
 
-// Chooses labels, or variables of the environment, to go with each line.
+// Selects the labels or environment variables that are attached to each log line.
 struct LogAttributes {
   std::vector<std::string> names;
   std::string pattern;  // RE2's syntax, which isn't checked here; empty: none
@@ -52,15 +52,16 @@ struct LogSettings {
   std::optional<LogServer> server;
 };
 
-// Errors: invalid, starting with "Name" or "Options". The tag is tried on a made-up container.
+// Parses the options, and tries the `tag` template on a dummy container. Errors: invalid, starting
+// with "Name" or "Options".
 Result<LogSettings> log_settings(const LogDriver& driver);
 
 // Whether the setting names a driver or has an option.
 bool is_chosen(const std::optional<LogDriver>& driver);
-// The task's own driver, or else the cluster's default, or else json-file. It has a name.
+// The task's log driver, or else the cluster's default, or else json-file. Its name is never empty.
 LogDriver log_driver_of(const TaskSpec& task);
 
-// What a tag can name.
+// The container's properties that the template in the log option `tag` can refer to.
 struct LogTagFacts {
   std::string id, name, image, image_id, hostname;  // the node's host name
   Labels labels;

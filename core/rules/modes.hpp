@@ -22,7 +22,7 @@ bool is_job(const Mode& mode);
 // "replicated", "global", "replicated-job" or "global-job".
 std::string_view mode_name(const Mode& mode);
 
-// What a global mode does with a node's slot.
+// Whether a global service or job should run a task on a given node.
 enum class NodeFit : uint8_t {
   run,   // the slot gets tasks
   hold,  // the node is paused or not ready: the slot keeps what it has, and gets nothing new
@@ -40,7 +40,7 @@ struct TaskCounts {
   bool operator==(const TaskCounts&) const = default;
 };
 
-// False only for a task of a job's earlier run.
+// Whether the task belongs to its job's current run. Always true if the service is not a job.
 bool of_current_run(const Service& service, const Task& task);
 
 }  // namespace skep::model

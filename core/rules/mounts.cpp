@@ -1,4 +1,4 @@
-// Validates each mount, then checks the targets against each other.
+// Validates a container's mounts: first each one alone, then their target paths against each other.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/rules/mounts.hpp"
 
@@ -34,7 +34,7 @@ Status validate_bind(const Mount& mount) {
   }
   if (!mount.bind) return {};
   const std::string& propagation = mount.bind->propagation;
-  // Mounts that propagate into the container later are writable.
+  // With propagation, mounts that appear later are writable, so read-only can't be guaranteed.
   const bool may_gain_mounts = !propagation.empty() && propagation != "rprivate";
   if (mount.bind->read_only_force_recursive &&
       (mount.bind->read_only_non_recursive || may_gain_mounts)) {

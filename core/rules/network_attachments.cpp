@@ -23,7 +23,7 @@ bool is_plain_word(std::string_view text) {
   return !text.empty() && is_alphanumeric(text, "_-");
 }
 
-// Adds "net.ipv4.conf.IFNAME.forwarding=1". Docker's client sends the placeholder in lower case.
+// Adds a sysctl such as "net.ipv4.conf.IFNAME.forwarding=1". Docker's client lower-cases IFNAME.
 Status add_interface_sysctl(const std::string& text, TaskInterface& interface) {
   const size_t equals = std::min(text.find('='), text.size());
   const std::vector<std::string> key = split(text.substr(0, equals), '.');
@@ -43,8 +43,8 @@ Status add_interface_sysctl(const std::string& text, TaskInterface& interface) {
 
 Status add_interface_sysctls(const NetworkAttachment& network, TaskInterface& interface) {
   if (network.internal) {
-    // Otherwise a confined task could make this task forward its packets, or reflect them to a
-    // forged source outside.
+    // Otherwise a task that has only internal networks could reach the outside, by making this task
+    // forward its packets or reply to a forged source address.
     interface.sysctls["ipv4/conf/" + interface.name + "/forwarding"] = "0";
     interface.sysctls["ipv4/conf/" + interface.name + "/rp_filter"] = "1";
   }
@@ -209,7 +209,7 @@ TaskInterface standalone_interface(const TaskSpec& container, const std::string&
     own.name = chosen_interface_name(network);
     if (own.name == "eth0") has_eth0 = false;
     if (network.target != target || own.name.empty()) continue;
-    // Validated by add_standalone_network().
+    // This call can't fail: add_standalone_network() has validated the sysctls.
     static_cast<void>(add_interface_sysctls(network, own));
     return own;
   }

@@ -1,6 +1,6 @@
-// What a task's network attachments mean for its interfaces: names, kernel settings, confinement.
+// Derives a task's interface names, sysctls and outside access from its network attachments.
 //
-// Docker gives two options of an attachment a meaning on an overlay, and so does skep:
+// Like Docker, skep interprets two options of an attachment to an overlay:
 //
 //   com.docker.network.endpoint.ifname    the interface's name
 //   com.docker.network.endpoint.sysctls   "net.ipv4.conf.IFNAME.log_martians=1,..."
@@ -29,8 +29,8 @@ struct TaskInterface {
 // Errors: invalid; unimplemented for a sysctl that turns IPv6 on.
 Status validate_attachment_options(const std::vector<NetworkAttachment>& networks);
 
-// The interface on the node's bridge, then one for each overlay of the valid `networks`. An
-// interface without a chosen name gets the first of eth0, eth1, ... that is free.
+// A task's interfaces: one on the node's bridge, then one for each overlay. Unnamed ones get the
+// first free name of eth0, eth1, ... Requires: `networks` is valid.
 std::vector<TaskInterface> task_interfaces(const std::vector<NetworkAttachment>& networks);
 
 // Whether a task is on internal networks only. It may then answer through the node's bridge, but
@@ -47,7 +47,7 @@ inline constexpr const char* kGatewayInterface = "gw0";
 
 // The option that holds `--link`: "NAME:ALIAS,NAME:ALIAS". Only this container knows these aliases.
 inline constexpr const char* kLinksOption = "skep.links";
-// The container's links on this network, each as "NAME:ALIAS".
+// The container's `--link` entries on this network, each as "NAME:ALIAS".
 std::vector<std::string> links_of(const NetworkAttachment& network);
 
 // The option that holds `--mac-address`, in lower case.
@@ -55,8 +55,8 @@ inline constexpr const char* kMacOption = "skep.mac";
 // The MAC that the user chose for the network `target`; empty if none was chosen.
 std::string chosen_mac(const TaskSpec& container, const std::string& target);
 
-// Adds a network, or replaces the settings for it. Errors: invalid; unimplemented for links on the
-// node's bridge. Then `networks` is unchanged.
+// Adds a network, or replaces its settings. Errors: invalid; unimplemented for `--link` on the
+// node's bridge. On error, `networks` is unchanged.
 Status add_standalone_network(std::vector<NetworkAttachment>& networks, NetworkAttachment added);
 // Removes the network `target` from the list. Returns whether the container was on that network.
 bool remove_standalone_network(std::vector<NetworkAttachment>& networks, const std::string& target);

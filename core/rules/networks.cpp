@@ -16,7 +16,7 @@
 namespace skep::model {
 namespace {
 
-// "This network", loopback, and everything from multicast upwards.
+// Ranges that no subnet may use: 0.0.0.0/8, loopback, and everything from multicast upwards.
 constexpr std::array<Cidr, 3> kSpecialRanges = {{{{0}, 8}, {{0x7f000000}, 8}, {{0xe0000000}, 3}}};
 constexpr uint32_t kPoolPrefixMax = 29;   // Docker's limit
 constexpr uint8_t kSubnetPrefixMax = 30;  // a gateway and one task

@@ -13,7 +13,7 @@ namespace skep::model {
 inline constexpr uint16_t kManagerPortDefault = 2377;
 inline constexpr size_t kPortsMax = 4096;     // per service: its row and spec fit one log entry
 inline constexpr size_t kHostPortsMax = 256;  // per service: each is in every task's status
-// Per service: each is an interface in every task.
+// The most networks per service. Each adds an interface to every task.
 inline constexpr size_t kNetworkAttachmentsMax = 256;
 inline constexpr size_t kAliasesMax = 256;  // per attachment: each is sent to the nodes
 inline constexpr std::string_view kMtuOption = "com.docker.network.driver.mtu";
@@ -23,18 +23,18 @@ inline constexpr size_t kSubnetsMax = 32;  // per network: each is a route in ev
 
 // The limits for standalone containers on overlays. With them a node's row fits one log entry.
 inline constexpr size_t kOverlayEndpointsMax = 256;  // per node
-// All names of one container on one network.
+// The limit for the total length of one container's DNS names on one network.
 inline constexpr size_t kOverlayEndpointNameBytesMax = 1024;
 
-// The numbers that a node chooses for host-mode ports. They are below those of the allocator, and
-// below the kernel's ephemeral ports, which not every balancer can publish.
+// The range from which a node chooses host-mode ports. It is below the leader's range for ingress
+// ports, and below the kernel's ephemeral ports, which not every balancer can publish.
 inline constexpr uint16_t kHostPortChosenMin = 29000;
 inline constexpr uint16_t kHostPortChosenMax = 29999;
 
-// The networks of a node that a service can name. They have no rows, and these names are their ids.
+// The node-local networks that a service can join. They have no rows; their names serve as ids.
 inline constexpr const char* kHostNetwork = "host";
 inline constexpr const char* kBridgeNetwork = "bridge";
-// A standalone container can also have only its loopback interface.
+// The network mode in which a standalone container has only a loopback interface.
 inline constexpr const char* kNoNetwork = "none";
 
 // The address from which the node has connected, and the address that a manager advertises. None if
@@ -78,31 +78,31 @@ bool has_balancer(const Node& node);
 bool is_node_network(std::string_view name);
 // Errors: denied for "none", Docker's third predefined network, which a service can't have.
 Status refuse_local_network(std::string_view name);
-// Whether the spec names this network of the node.
+// Whether the spec joins `node_network`, such as kHostNetwork or kBridgeNetwork.
 bool joins(const TaskSpec& spec, std::string_view node_network);
 // The cluster's networks in a stored spec, in order.
 std::vector<NetworkId> overlays_of(const TaskSpec& spec);
 
 // The ports of the spec that all nodes publish, in order.
 std::vector<PortConfig> ingress_ports_of(const ServiceSpec& spec);
-// The value of TaskSpec::host_ports. They are sorted and have no names, because a change replaces
-// tasks. On the host network nothing is translated, so each is published as its target.
+// Computes TaskSpec::host_ports. The ports are sorted and unnamed, so that reordering or renaming
+// them replaces no task. The host network has no NAT, so there `published` equals `target`.
 std::vector<PortConfig> host_ports_of(const ServiceSpec& spec);
 
-// The network that an attachment in a stored spec refers to; none for a network of the node.
+// The id of the network that a stored attachment refers to; none for "host" and "bridge".
 NetworkId network_of(const NetworkAttachment& attachment);
 // Whether the task has exactly one address for each overlay of `spec`.
 bool has_addresses_for(const Task& task, const TaskSpec& spec);
 // Null if none of `addresses` is on that network.
 const NetworkAddress* address_on(const std::vector<NetworkAddress>& addresses, NetworkId network);
 
-// Ties a service's host-mode ports to one address of their node, which Docker's API can't express.
+// This label binds a service's host-mode ports to one node address, which Docker's API can't do.
 //
 //   skep.publish.address=127.0.0.1:5432/tcp,10.0.0.5:53/udp
 //
-// The number is the published one; 0 stands for the ports whose number the node chooses. An entry
-// that matches no host-mode port is an error, so a changed port never opens on all addresses. Pure;
-// any thread.
+// Each entry names a published port; 0 stands for the ports whose number the node chooses. An entry
+// that matches no host-mode port is an error, so a renumbered port never opens on all addresses by
+// accident. Pure; any thread.
 //
 // The rules: docs/networks.md#ports-on-one-address
 inline constexpr std::string_view kAddressLabel = "skep.publish.address";

@@ -1,5 +1,5 @@
-// Finds the settings that only the role `admin` may use. Where it is practical, the rules name what
-// is harmless, so that a new setting starts out refused.
+// Finds the settings that only the role `admin` may use. Where practical, the checks use
+// allowlists, so that a newly added setting is refused by default.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/rules/roles.hpp"
 
@@ -20,8 +20,8 @@ namespace skep::model {
 namespace {
 
 constexpr size_t kUserNameMax = 64;  // the limit of a certificate's common name
-// The skep labels that the role `deploy` may set. skep.api only says what binds get, and binds are
-// refused anyway.
+// The skep labels that the role `deploy` may set. skep.api is harmless because it only affects
+// binds, which that role can't use anyway.
 constexpr std::array kHarmlessLabels = {kProgressDeadlineLabel,
                                         kDrainLabel,
                                         kNodeLossGraceLabel,
@@ -66,7 +66,7 @@ std::string_view access_of_kernel_settings(const ContainerSpec& container) {
     if (std::ranges::none_of(kHarmlessSysctlPrefixes, allows))
       return "a sysctl that may be the node's";
   }
-  // These limits do what CAP_SYS_NICE does. The runtime also takes the spelling RLIMIT_NICE.
+  // The ulimits rtprio and nice grant what CAP_SYS_NICE does. They may also be spelt "RLIMIT_...".
   for (Ulimit limit : container.ulimits) {
     limit.name = lower_case(limit.name);
     if (limit.hard != 0 && (limit.name.ends_with("rtprio") || limit.name.ends_with("nice")))
@@ -85,8 +85,8 @@ void hide_from(Role role, ContainerSpec& container) {
   }
 }
 
-// Every option counts, not only `device`: each driver has its own way to name a path of the
-// machine.
+// Any volume option counts as host access, not only `device`: each driver has its own way to name a
+// path on the host.
 std::string_view host_access(const std::map<std::string, std::string>& volume_options) {
   return volume_options.empty() ? "" : "an option of a volume's driver";
 }

@@ -1,9 +1,9 @@
-// What the roles `read` and `deploy` may not see or ask for within a request that their role
-// allows.
+// Field-level access control: which parts of a spec the API roles `read` and `deploy` may not see
+// or set.
 //
-// A route's permission isn't enough: a service with a bind of "/" is root on every node, and an
-// environment holds passwords. So handlers pass what they show through hide_from(), and what they
-// store through a check. Pure; any thread.
+// Permissions per API route aren't enough: a service with a bind of "/" is root on every node, and
+// environment variables hold passwords. So handlers filter what they show with hide_from(), and
+// check what they store with host_access(). Pure; any thread.
 //
 // The rules: docs/access.md#roles
 // SPDX-License-Identifier: Apache-2.0
@@ -22,19 +22,19 @@ namespace skep::model {
 // For `read`, removes the environment and the options of volumes, which often hold passwords.
 void hide_from(Role role, ContainerSpec& container);
 
-// The first setting that reaches beyond the container, as a noun: "a bind". Empty if there is none.
+// Names the first setting that gives access to the host, such as "a bind". Empty if there is none.
 std::string_view host_access(const ContainerSpec& container);
-// The same for a task, including its networks, its host-mode ports and its log driver.
+// Finds host access in a task, including its networks, its host-mode ports and its log driver.
 std::string_view host_access(const TaskSpec& task);
-// The same for all of a service, including its labels.
+// Finds host access in a whole service, including its labels.
 std::string_view host_access(const ServiceSpec& service);
-// The same for the options of a volume's driver.
+// Finds host access in a volume driver's options.
 std::string_view host_access(const std::map<std::string, std::string>& volume_options);
-// The same for publishing any port from `first` to the number `last`.
+// Finds a port of the node's own servers, such as ssh, among the ports from `first` to `last`.
 std::string_view host_access(Port first, uint16_t last);
 
-// Whether the principal may change a service that has this spec now. A harmless new spec isn't
-// enough, because the old tasks go on running under its labels and ports. Errors: denied.
+// Whether the principal may change a service whose current spec is `present`. A harmless new spec
+// isn't enough, because the old tasks go on running with the new labels and ports. Errors: denied.
 Status may_change(const Principal& principal, const ServiceSpec& present);
 
 // Returns `denied`, naming `what`, unless `what` is empty or the principal is an administrator.

@@ -1,6 +1,6 @@
-// What a user should hear about a valid spec: it will run, but not as they probably expect.
+// Warnings about a service spec that is valid, but probably won't behave as the user expects.
 //
-// The API returns these with its answer to a create or an update, and clients print them. Pure; any
+// The API returns them when a service is created or updated, and clients print them. Pure; any
 // thread.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
@@ -15,8 +15,8 @@ namespace skep::model {
 // Returns one sentence for each warning. `spec` is as it will be stored.
 std::vector<std::string> service_warnings(const ServiceSpec& spec);
 
-// The sentence for a service or standalone container whose label skep.router has no effect, or "".
-// It is no error, because a network can be added later.
+// The warning for a service or standalone container whose label skep.router has no effect, or "".
+// This is not an error, because a network on which it has an effect can be added later.
 std::string router_warning(const TaskSpec& task);
 
 }  // namespace skep::model

@@ -14,7 +14,7 @@ using templates::Value;
 
 constexpr std::string_view kContainerField = "TaskTemplate.ContainerSpec.";
 // The budgets are small, because a node expands all its new tasks at once, and keeps the results.
-// The output is in addition to the templates' own length, for which the spec's weight pays.
+// `output_bytes` is allowed on top of the templates' own length, which spec_weight() accounts for.
 constexpr templates::Budget kContainerBudget{.steps = 3000, .output_bytes = 16 * 1024};
 constexpr templates::Budget kHostnameBudget{.steps = 500, .output_bytes = 1024};
 constexpr size_t kHostnameTemplateBytesMax = 1024;
@@ -40,7 +40,8 @@ Value context_of(const Task& task, const std::string& slot, const Labels& servic
   });
 }
 
-// Calls `visit(field, text, from)` for each text but the host name. The template begins at `from`.
+// Calls `visit(field name, text, offset)` for each string that may hold a template, except the host
+// name. The template begins at `offset` in the text.
 template <class Container, class Visit>
 void each_template_text(Container& container, Visit visit) {
   for (auto& entry : container.env) {
@@ -117,8 +118,8 @@ Result<ContainerSpec> expand_within(ContainerSpec container, const Value& contex
     if (!all || !templates::is_template(text)) return;
     budget.output_bytes += text.size();
     Result<std::string> made = templates::expand(text.substr(from), context, functions, budget);
-    // With an empty result, the task would get an anonymous volume, which is removed with it, or
-    // the whole of a volume.
+    // Reject empty results. An empty Source would mean an anonymous volume, which is removed with
+    // the task, and an empty Subpath would mount the whole volume.
     if (made && made->empty() && (field == "Mounts: Source" || field == "Mounts: Subpath")) {
       made = fail(ErrorKind::invalid, "the template expands to nothing");
     }
@@ -149,7 +150,7 @@ Status try_templates(const ServiceSpec& spec, size_t* steps) {
       *steps += kContainerBudget.steps - left.steps + spec.task.container.hostname.size() / 2;
     return made;
   };
-  // A template may need a long name to cut from, or a short one to stay within a limit.
+  // Try a long and a short host name: a template may slice the name, or may exceed a length limit.
   const Result<ContainerSpec> tried = on_node("node-with-a-long-name");
   if (tried || on_node("n1")) return {};
   return fail(tried.error());

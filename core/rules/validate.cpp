@@ -182,7 +182,7 @@ Status validate_privileges(const Privileges& privileges) {
   if (custom && profile.empty()) return refuse(kField, "is required with the mode custom");
   if (!custom && !profile.empty()) return refuse(kField, "needs the mode custom");
   if (profile.size() > kProfileBytesMax) return refuse(kField, "must be at most 64 KiB");
-  // The level also becomes part of a mount option.
+  // Restrict the SELinux label's characters. Its level also becomes part of a mount option.
   const SelinuxContext& label = privileges.selinux;
   if (!is_alphanumeric(label.user + label.role + label.type, "_.-") ||
       !is_alphanumeric(label.level, "_.-:,")) {
@@ -192,14 +192,14 @@ Status validate_privileges(const Privileges& privileges) {
   return {};
 }
 
-// Only the form of an IPv6 address is checked; it may have a zone.
+// Whether `text` is an IPv4 address, or roughly looks like an IPv6 address with an optional %zone.
 bool is_ip_address(std::string_view text) {
   const std::string_view address = text.substr(0, text.find('%'));
   return Ipv4::parse(text) || (std::ranges::count(address, ':') >= 2 &&
                                address.find_first_not_of("0123456789abcdefABCDEF:.") == text.npos);
 }
 
-// What goes into /etc/hostname, /etc/hosts and /etc/resolv.conf.
+// Validates the settings that are written to /etc/hostname, /etc/hosts and /etc/resolv.conf.
 Status validate_names(const ContainerSpec& container) {
   constexpr size_t kHostnameBytesMax = 64;  // the kernel's limit
   const std::string field = "TaskTemplate.ContainerSpec.";
@@ -257,8 +257,8 @@ Status validate_log_driver(const LogDriver& driver) {
   return fail(ErrorKind::invalid, "TaskTemplate.LogDriver." + settings.error().message);
 }
 
-// The leader goes through these lists for each node or each task, on its event loop. For
-// preferences, its memory grows with the square of their number.
+// Limits the lengths of the lists that the leader scans for each node or task, on its event loop.
+// For placement preferences, its memory use grows with the square of their number.
 Status validate_scheduling_cost(const TaskSpec& task) {
   const Placement placement = task.placement.value_or(Placement());
   const auto is_templated = [](const Mount& mount) {
@@ -466,9 +466,10 @@ Status validate_container_spec(const ContainerSpec& container) {
 
 Status validate_standalone_task(const TaskSpec& task) {
   const ContainerSpec& container = task.container;
-  // A service has no links or MACs; add_standalone_network() has checked them.
+  // Validate it as a service's task, without `--link` and MACs: add_standalone_network() checks
+  // those.
   TaskSpec as_service = task;
-  // A service has these labels on itself, not on its container.
+  // Drop these labels, which a service's container may not have (they go on the service itself).
   for (const std::string_view own : {kRouterLabel, kAllowLabel})
     as_service.container.labels.erase(std::string(own));
   SKEP_TRY(validate_allowed_clients(container.labels, task));
@@ -604,7 +605,7 @@ constexpr std::array<std::string_view, 34> kSignalNames = {
     "CONT", "STOP", "TSTP", "TTIN",   "TTOU", "URG",   "XCPU",  "XFSZ", "PROF",
     "IO",   "POLL", "PWR",  "STKFLT", "SYS",  "WINCH", "VTALRM"};
 
-// "RTMIN", "RTMIN+3", "RTMAX-1".
+// Whether `name` is a real-time signal, such as "RTMIN", "RTMIN+3" or "RTMAX-1".
 bool is_realtime(std::string_view name) {
   const bool from_min = name.starts_with("RTMIN");
   if (!from_min && !name.starts_with("RTMAX")) return false;

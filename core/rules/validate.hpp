@@ -23,10 +23,10 @@ inline constexpr int64_t kMemoryBytesMin = 4 * 1024 * 1024;  // the kernel refus
 inline constexpr uint64_t kReplicasMax = 1'000'000;          // of one service
 inline constexpr size_t kLabelsMax = 1024;
 inline constexpr Nanoseconds kHealthTimeMin = std::chrono::milliseconds(1);  // as in Docker
-// Service label: with "host", binds of Docker's paths are the machine's own. With "read", its
-// socket is skep's with the role `read`.
+// Service label. With "host", binds of Docker's socket and data folder aren't redirected to skep's.
+// With "read", a bind of Docker's socket gets skep's API with the role `read`.
 inline constexpr std::string_view kApiLabel = "skep.api";
-// The labels by which a container is known as a task's.
+// The prefix of the labels that mark a container as belonging to a task.
 inline constexpr std::string_view kTaskLabelPrefix = "com.docker.swarm.";
 
 // The node label with which an administrator approves the renewal of a certificate that expired
@@ -42,14 +42,14 @@ Status validate_image_reference(std::string_view field, std::string_view referen
 // Whether a health check's test is CMD or CMD-SHELL, followed by something to run.
 bool is_health_command(const std::vector<std::string>& test);
 
-// A container's spec that has no templates, or whose templates were expanded.
+// Validates a container's spec. Its templates, if any, must already be expanded.
 Status validate_container_spec(const ContainerSpec& container);
-// Validates everything that a standalone container is made from. Errors start with the field's last
-// name only.
+// Validates a standalone container's spec. Errors start with the field's name, without prefixes
+// such as "TaskTemplate.".
 Status validate_standalone_task(const TaskSpec& task);
 // An empty name is accepted: the manager generates one.
 Status validate_service_spec(const ServiceSpec& spec);
-// The settings that the spec's labels and mode stand for.
+// Parses the spec's `skep.*` labels into settings. The service's mode may affect the result.
 Result<LabelSettings> parse_label_settings(const ServiceSpec& spec);
 // Whether the labels have Traefik send requests straight to the tasks, and not to the virtual IP.
 bool traefik_routes_to_tasks(const Labels& service_labels);
@@ -64,7 +64,7 @@ Status validate_cluster_networking(const Cluster& cluster);
 
 Status validate_node_spec(const NodeSpec& spec);
 Status validate_cluster_spec(const ClusterSpec& spec);
-// A name of 1 to 64 letters, digits, '.', '-' and '_' that begins and ends with a letter or digit.
+// Validates a config or secret. Its name is 1 to 64 letters and digits, with '.', '-', '_' inside.
 Status validate_file_spec(const FileKind& kind, const FileSpec& spec);
 
 // Whether `text` names a Linux signal: "SIGTERM", "term", "15", "SIGRTMIN+3".

@@ -1,5 +1,5 @@
-// Derives a cluster volume's due steps from its row, and applies their results. kTransitions lists
-// the states of a volume attachment that need a step.
+// Derives a cluster volume's pending driver calls from its row, and applies their results.
+// kTransitions lists the states of a volume attachment that need such a call.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/rules/volume_steps.hpp"
 
@@ -33,7 +33,8 @@ constexpr Transition kTransitions[] = {
 void note_failure(VolumeFailure& failure, const VolumeReport& report) {
   failure.error = printable(report.text.substr(0, kStepErrorBytesMax));
   ++failure.failures;
-  // A step that only cleans up, or keeps a task waiting, is never given up.
+  // Only these three actions are ever given up. The others clean up, or have a task waiting for
+  // them.
   const VolumeAction action = report.step.action;
   failure.given_up = report.outcome == StepOutcome::invalid &&
                      (action == VolumeAction::create || action == VolumeAction::expand ||
@@ -43,8 +44,8 @@ void note_failure(VolumeFailure& failure, const VolumeReport& report) {
 void report_to_attachment(ClusterVolume& volume, const VolumeReport& report, WallTime now) {
   const VolumeStep& step = report.step;
   VolumeAttachment& attachment = *attachment_of(volume, step.node);
-  // A late call or an earlier membership has left a fence. The only safe way to lift it is to go
-  // through a whole fencing cycle.
+  // The node is still fenced, by a delayed call or from an earlier time in the cluster. The only
+  // safe way to lift that fence is to go through a whole fencing cycle.
   if (report.outcome == StepOutcome::refused && step.action == VolumeAction::stage &&
       attachment.driver.fence != VolumeFence::none) {
     ++attachment.refusals;
@@ -55,8 +56,8 @@ void report_to_attachment(ClusterVolume& volume, const VolumeReport& report, Wal
     return user.id == step.user ||
            (step.action == VolumeAction::discard && user.state != UserState::waiting);
   });
-  // The next node may have a mount without a disk. That node drops the mount as after a fence, and
-  // mounts again.
+  // A delayed `stage` call may have taken the disk from the node that has the volume now. Fence
+  // that node, so that it drops its dead mount and mounts again.
   if (step.action == VolumeAction::discard && report.staged_late) {
     for (VolumeAttachment& next : volume.attachments) {
       if (next.driver.single_node && next.driver.fence == VolumeFence::volume &&
@@ -133,7 +134,8 @@ std::vector<DueStep> due_steps(const ClusterVolume& volume) {
 std::optional<ClusterVolume> after_report(ClusterVolume volume, NodeId worker,
                                           const VolumeReport& report, WallTime now) {
   std::vector<DueStep> all = due_steps(volume);
-  // A node also stages before each mount. That is where it meets a fence that took effect late.
+  // Also accept a refused `stage` from an attached node. Nodes repeat that call before each mount,
+  // and so discover a fence that took effect late.
   const VolumeAttachment* own = attachment_of(volume, worker);
   if (report.outcome == StepOutcome::refused && own && own->state == AttachmentState::attached &&
       own->driver.fence != VolumeFence::none)
@@ -174,7 +176,7 @@ void enter(ClusterVolume& volume, VolumeAttachment& attachment, AttachmentState 
   attachment.epoch = volume.epoch;
   attachment.state = state;
   attachment.failure = {};
-  // Slows down the cycle of a fence that the node can't lift.
+  // Count repeated refusals as failures, so that retries back off if the node can't lift its fence.
   if (state == AttachmentState::staging && attachment.refusals > 1)
     attachment.failure = {"the storage refuses this node", attachment.refusals};
 }

@@ -1,7 +1,8 @@
-// The work that a cluster volume's row asks of nodes, and what each result does to the row.
+// Derives the pending *steps* (driver calls such as create or attach) from a cluster volume's row,
+// and applies their results to the row.
 //
 // Managers send rows, never commands. A node derives its steps from the row, and the leader accepts
-// a report only if the same step is still due from that node. So a message may be lost, repeated or
+// a result only if that step is still pending for that node. So a message may be lost, repeated or
 // late, and a new leader has nothing to resume. Pure; any thread.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
@@ -20,23 +21,24 @@ struct DueStep {
   bool is_for_controller() const { return step.action < VolumeAction::stage; }
 };
 
-// All steps that are due, the most urgent first. They may be done in any order.
+// The operations that nodes must now perform on the volume, most urgent first. Any order is safe.
 std::vector<DueStep> due_steps(const ClusterVolume& volume);
 
-// The row after `worker` has reported; nullopt if the volume no longer exists. A report of a step
-// that isn't due from that node changes nothing.
+// Applies the report of the node `worker`, and returns the new row; nullopt if the volume is now
+// deleted. Ignores a report on an operation that isn't pending for that node.
 std::optional<ClusterVolume> after_report(ClusterVolume volume, NodeId worker,
                                           const VolumeReport& report, WallTime now);
 
-// Moves `attachment`, which is one of the volume's, to `state` in a new epoch.
+// Moves `attachment`, which belongs to `volume`, to `state`, and advances the epoch of both.
 void enter(ClusterVolume& volume, VolumeAttachment& attachment, AttachmentState state,
            WallTime now);
 
-// Adds a waiting user on `node`, unless it is there already.
+// Adds a task or volume lease as a waiting user of the volume on `node`, unless it is already
+// listed.
 void add_user(ClusterVolume& volume, const Node& node, VolumeUser user);
 
-// Whether `node` may mount the volume for `user` now. Errors: busy, with what the user waits for.
-// The message is empty while all goes as usual.
+// Checks that `node` may now mount the volume for the task or lease `user`. Errors: busy, with the
+// reason for the wait; the message is empty during a normal attach.
 Status check_grant(const ClusterVolume& volume, NodeId node, TaskId user);
 
 // Whether the sharing mode forbids these two uses at the same time.

@@ -9,10 +9,10 @@
 namespace skep::scheduler {
 namespace {
 
-// The pools together have at most this many members: about 100 MB.
+// The limit on node entries in all cached pools together: about 100 MB.
 constexpr size_t kPoolMembersMax = 640'000;
 
-// `load` is null if the node was removed.
+// Updates a node's position in the pool. `load` is null if the node was removed.
 void refresh_member(NodePool& pool, const Demand& demand, model::NodeId node,
                     const NodeLoad* load) {
   NodePool::Member& member = pool.members[node];
@@ -80,7 +80,7 @@ const NodePool& NodePools::pool_for(const Demand& demand, NodeLoads& loads, stor
     }
     budget.charge(2 * behind / kNodesPerRead);
   }
-  // Read the last entry again next time: it also stands for further changes of that node.
+  // Read the last entry again next time: repeated changes of that node don't add a new entry.
   pool.changes_seen = changes.empty() ? 0 : changes.size() - 1;
   return pool;
 }

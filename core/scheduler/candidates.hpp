@@ -1,12 +1,12 @@
 // Finds the best node for a task without looking at all nodes.
 //
-// A *pool* is the available nodes that meet one set of constraints, by branch of the spread tree,
-// each branch in order of load. All services with the same constraints and preferences share one,
-// and it is kept between decisions.
+// A *pool* holds the available nodes that meet one set of constraints. It is split into *branches*
+// by the values of the node labels that the spread preferences name, and each branch is sorted by
+// load. Pools are cached, and shared by services with the same constraints and preferences.
 //
-// A node ranks by its failures of the service, its tasks of the service, and then its load. So the
-// emptiest node that has no failures and the fewest such tasks beats all that follow it, and the
-// search stops there. It reads the whole pool if none of those passes the filters.
+// Nodes are ranked by the service's recent failures there, then by its task count there, then by
+// load. The search goes in order of load, and stops at the first node that passes the filters and
+// has no failures and the minimum task count: no later node can beat it. At worst it reads all.
 //
 // The rules: docs/semantics.md#placement
 // SPDX-License-Identifier: Apache-2.0
@@ -26,12 +26,12 @@ namespace skep::scheduler {
 // Looking at this many nodes costs as much as reading one row.
 inline constexpr size_t kNodesPerRead = 8;
 
-// The service's replicas on the node, for its limit; 0 if it has no limit. Tasks count until they
-// terminate. A task that a rolling update will stop and the successor waiting for it count as one.
+// Counts the service's replicas on the node, for max_replicas_per_node; 0 if that isn't set. Tasks
+// count until they terminate. A task that an update will stop and its waiting successor count once.
 size_t copies_on(const store::View& view, const Demand& demand, model::NodeId node,
                  model::TaskId without = {});
-// The node as the filters see it. Reads its tasks only while an update is replacing a task of the
-// service.
+// Builds the scheduler filters' input for one node. Reads the node's tasks only while an update is
+// replacing a task of the service.
 Offer offer_of(const store::View& view, const NodeLoads& loads, const Demand& demand,
                const NodeLoad& load);
 
@@ -49,10 +49,10 @@ struct NodePool {
   size_t changes_seen = 0;           // of NodeLoads::changes()
 };
 
-// A cache of pools. It never affects a decision.
+// Caches the eligible nodes for each set of constraints. Placement is the same without the cache.
 class NodePools {
  public:
-  // The demand's pool, brought up to date. It stays as it is until the next call.
+  // Returns the nodes that now meet the constraints of `demand`. Valid until the next call.
   const NodePool& pool_for(const Demand& demand, NodeLoads& loads, store::Budget& budget);
 
  private:
@@ -61,13 +61,14 @@ class NodePools {
   std::map<Key, NodePool> pools_;
 };
 
-// The nodes that can take a task of one group, best first.
+// The nodes that can take a task of one spec, best first.
 //
-// Branches are compared by failures, then by their number of the service's tasks (outermost level
-// first), then by the rest of the rank. Without preferences there is one branch.
+// Spread preferences divide the nodes into branches by label values; without any there is one
+// branch. Branches are compared by failures, then by their count of the service's tasks (first
+// preference first), then by the rest of Rank.
 class Candidates {
  public:
-  // The references must outlive this object. Only the chosen nodes may change meanwhile.
+  // The references must outlive this object. Meanwhile only nodes returned by best() may change.
   Candidates(const store::View& view, const NodeLoads& loads, const NodePool& pool,
              const Demand& demand, model::WallTime now);
 
@@ -90,7 +91,8 @@ class Candidates {
 
   struct Branch {
     NodePool::ByLoad::const_iterator next, end;  // the nodes that aren't ranked yet
-    // The service's task count in each enclosing subtree, outermost first; shared with siblings.
+    // The service's task count at each level of the spread preferences, outermost first. Branches
+    // with the same label values up to a level share that counter.
     std::vector<size_t*> totals{};
     std::vector<Rank> ranked{};  // a heap, the best in front
     bool settled = false;        // the front is the branch's best node that passes the filters

@@ -31,7 +31,7 @@ bool has_few_enough_tasks(const Demand&, const Offer& offer) {
   return offer.load.active_tasks < kTasksPerNodeMax;
 }
 
-// Heavy tasks have a limit of their own, so that they keep no usual task off a node.
+// Tasks with large specs (weight above 1) have their own limit, so they don't crowd out others.
 bool has_little_enough_weight(const Demand& demand, const Offer& offer) {
   return demand.weight == 1 || offer.load.extra_weight < kTasksPerNodeMax;
 }
@@ -132,7 +132,8 @@ bool needs_encryption(const store::View& view, const Demand& demand) {
                              [&](model::NetworkId id) { return asks(view.network(id)); });
 }
 
-// A port on a node's own address ties its task to that node. The managers know no other addresses.
+// Adds a node.ip constraint for each host port that is bound to a node's address. Other bind
+// addresses are ignored, because the managers know only one address for each node.
 void constrain_by_ports(const store::View& view, Demand& demand) {
   std::set<std::string> addresses;
   for (const model::PortConfig& port : demand.spec->task.host_ports) {
@@ -146,7 +147,7 @@ void constrain_by_ports(const store::View& view, Demand& demand) {
   });
 }
 
-// A node that reports no level is taken to be at the lowest.
+// Whether the node's feature level is high enough for the spec. Reporting none counts as `base`.
 bool reads_spec(const Demand& demand, const Offer& offer) {
   return std::max(description_of(offer).feature_level, model::FeatureLevel::base) >= demand.level;
 }

@@ -1,8 +1,8 @@
-// The tests that a node must pass to get a task, and the sentence for a task that no node takes.
+// The filters that a node must pass to get a task, and the error message if no node passes.
 //
-// The filters are one table in filters.cpp, applied in order. Each row has a test and the words
-// that explain its refusal. A new filter is a row there, what it asks of a node in Demand, and, if
-// tasks use that up, a count in NodeLoad.
+// The filters are listed in a table in filters.cpp, each with its message, and applied in order. To
+// add one, add it to that table and put the task's requirement into Demand. If tasks use up the
+// required resource, also count it in NodeLoad.
 //
 // The rules: docs/semantics.md#placement
 // SPDX-License-Identifier: Apache-2.0
@@ -19,8 +19,8 @@
 
 namespace skep::scheduler {
 
-// The limit is far more than a machine can run. A node's tasks are evicted in one batch, which this
-// bounds.
+// Far more tasks than a machine can run. The limit bounds the size of the batch that evicts all of
+// a node's tasks at once.
 inline constexpr size_t kTasksPerNodeMax = 10'000;
 
 // Whether the node is ready and active.
@@ -45,11 +45,11 @@ struct Demand {
   size_t weight = 1;
 };
 
-// `spec` is the row `key` of `view`, and must outlive the result.
+// Collects a spec's requirements for a node. `spec` is view.spec(key), and must outlive the result.
 Demand demand_of(const store::View& view, const model::ServiceSpec& spec,
                  const model::SpecKey& key);
 
-// A node as the filters see it.
+// The facts about one node that the scheduler's filters check.
 struct Offer {
   const NodeLoad& load;
   size_t copies = 0;  // replicas of the service that it holds already
@@ -62,7 +62,7 @@ class Refusals {
   bool passes(const Demand& demand, const Offer& offer);
   // The filters' explanations, the most frequent first; empty if no node was refused.
   std::string reasons() const;
-  // "no suitable node (REASONS)".
+  // The error message for a task that no node takes: "no suitable node (REASONS)".
   std::string explain() const;
   // Whether any node was refused for its resources, or for the constraints.
   model::ErrorCauses causes() const;

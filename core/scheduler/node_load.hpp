@@ -1,12 +1,11 @@
 // Tracks each node's load incrementally.
 //
 // The scheduler needs task counts and reservations for thousands of nodes. Recounting for each
-// decision would cost O(all tasks), so the planner feeds every row change in here. The table is
-// derived state: following all rows of a View gives the same result, which is how it recovers from
-// a dropped draft.
+// decision would cost O(all tasks), so the planner feeds every row change in here. The loads are
+// derived state: after a draft is discarded, they are rebuilt by feeding in all rows.
 //
-// A task counts as active while it is wanted and no rolling update is about to stop it.
-// It holds its reservation and its host-mode ports until it has ended, wanted or not.
+// A task counts as *active* while it is meant to run and no rolling update is about to stop it. It
+// holds its reservation and its host-mode ports until it has ended, even after being told to stop.
 //
 // The rules: docs/semantics.md#placement
 // SPDX-License-Identifier: Apache-2.0
@@ -56,7 +55,7 @@ inline bool is_active(const model::Task& task) {
   return !task.ended() && task.wanted() && !task.stops_for.successor && !task.stops_for.rebalance;
 }
 
-// One service's tasks on one node, until they have ended.
+// Counts one service's tasks on one node, leaving out those that have ended.
 struct Presence {
   int32_t tasks = 0;
   int32_t active = 0;
@@ -66,19 +65,19 @@ struct Presence {
 // Where one service's tasks are.
 struct Footprint {
   std::unordered_map<model::NodeId, Presence> nodes;
-  // The number of nodes for each count of active tasks above 0.
+  // A histogram: maps N > 0 to the number of nodes that have N active tasks of the service.
   std::map<int32_t, size_t> nodes_by_active;
 };
 
 // The loads of all nodes. The order of the unordered maps must never affect a decision.
 class NodeLoads {
  public:
-  // Task specs are read from `view`. A node must be followed before its tasks.
+  // Apply a row change. Specs are read from `view`. A node must be added before its tasks.
   void on_task(const store::View& view, const store::Replaced<model::Task>& change);
   void on_node(const store::Replaced<model::Node>& change);
 
   const std::unordered_map<model::NodeId, NodeLoad>& all() const { return loads_; }
-  // Valid until the next change.
+  // The nodes that have tasks of the service. Valid until the next on_task() or on_node().
   const Footprint& footprint(model::ServiceId service) const;
   Presence presence(model::ServiceId service, model::NodeId node) const;
 

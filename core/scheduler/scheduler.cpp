@@ -1,5 +1,5 @@
-// Assigns a group's tasks: to their volume nodes, to the nodes of their cluster volumes, and then
-// to the best candidates.
+// Assigns the pending tasks of one spec to nodes. A task goes to its volume node if it has one, or
+// else to a node where its cluster volumes are attached, or else to the best-ranked node.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/scheduler/scheduler.hpp"
 
@@ -24,8 +24,8 @@ namespace {
 using model::Task;
 using model::TaskState;
 
-// A task whose predecessor is still wanted goes last. It can take over its predecessor's room, so
-// it shouldn't take the room of a slot that has no other task.
+// Orders tasks for placement. A task whose predecessor hasn't been told to stop goes last: it can
+// take over that task's capacity, so free capacity should go to slots that have no other task.
 std::vector<store::Row<Task>> by_urgency(const store::View& view,
                                          std::vector<store::Row<Task>> order) {
   std::ranges::stable_partition(order, [&](const store::Row<Task>& task) {
@@ -35,16 +35,16 @@ std::vector<store::Row<Task>> by_urgency(const store::View& view,
   return order;
 }
 
-// So many names of volumes take about as much of a raft entry as a task does.
+// This many volume names take about as much space in a raft entry as one task does.
 constexpr size_t kNamesPerWrite = 4;
 
-// Collects Task::expected_volumes and Task::awaits_expected_volumes.
+// The local volumes that a task should find on its node, and whether it must wait for missing ones.
 struct ExpectedVolumes {
   std::vector<std::string> names;
   bool are_awaited = false;
 
-  // Requires: the claim leads to `volume_node.node`. If it names another node, the machine was
-  // replaced.
+  // Adds the claim's volume. Requires: node_of(claim) is `volume_node.node`. If `claim.node`
+  // differs from that node, a new machine has replaced the claim's, and may lack the data.
   void add(const model::VolumeClaim& claim, const VolumeNode& volume_node) {
     if (std::ranges::count(names, claim.volume) == 0) names.push_back(claim.volume);
     are_awaited |= volume_node.policy == model::VolumePolicy::pin && claim.node &&
@@ -56,7 +56,7 @@ struct ExpectedVolumes {
   }
 };
 
-// An empty `node` leaves the task unplaced.
+// Returns a copy of the task that is assigned to `node`, or still pending if `node` is empty.
 Task at_node(const Task& before, model::NodeId node, model::WallTime now) {
   Task task = before;
   task.node = node;
@@ -84,8 +84,8 @@ bool fits_soon(const store::View& view, const Demand& demand, const Task& task,
   return Refusals().passes(demand, {load, siblings.size()});
 }
 
-// A task of a removed service that still has one of the task's local volumes on the node, or null.
-// It may be the same database under its former name, and still be saving.
+// Returns a task of a removed service that still mounts one of `task`'s local volumes on the node,
+// or null. It may be the same database under its former service name, still writing its data.
 store::Row<Task> removed_sharing_service(const store::View& view, const Task& task,
                                          model::NodeId node) {
   store::Row<Task> found;
@@ -156,7 +156,7 @@ class GroupPass {
       }
     }
     demand_.volumes = {};
-    // Tasks with volumes each wait for a reason of their own.
+    // `full` is never set for tasks with volumes: one may fit although another found no node.
     placed_.full =
         !spread(free) && model::data_binds(demand_.spec->task, demand_.spec->labels).empty() &&
         std::ranges::none_of(demand_.spec->task.container.mounts, &model::Mount::is_volume);
@@ -231,8 +231,8 @@ class GroupPass {
     return true;
   }
 
-  // Chooses the node for all services that share the task's volumes. Returns whether the task got
-  // one.
+  // Places the first task of the services that share volumes, which decides the node for them all.
+  // Returns whether the task was placed.
   bool place_first_of_group(const store::Row<Task>& task, const VolumeGroup& group) {
     if (!to_avoid_) to_avoid_ = nodes_to_avoid(draft_, group, loads_, demand_, unsuitable_);
     const Result<std::set<model::NodeId>>& nodes = *to_avoid_;
@@ -248,7 +248,7 @@ class GroupPass {
     return !draft_.task(task->id)->node.none();
   }
 
-  // Returns false if it ran out of nodes.
+  // Places each task on the best node that is left. Returns false if it ran out of nodes.
   bool spread(const std::vector<store::Row<Task>>& tasks) {
     const std::string& tied = demand_.volumes.why_only;
     const std::string prefix = tied.empty() ? "" : tied + ": ";
@@ -284,10 +284,10 @@ class GroupPass {
     return refused.explain();
   }
 
-  // Gives the task the reason why it has no node. `refused` has the nodes that were tried.
+  // Sets the task's error to `reason`. `refused` tells which filters rejected the nodes tried.
   void leave_pending(const store::Row<Task>& before, std::string_view reason,
                      const Refusals& refused = {}, bool fits_no_node = false) {
-    // A reason may quote the spec, and each task has a copy.
+    // Limit the message's size: it may quote the spec, and every pending task stores a copy.
     constexpr size_t kReasonBytesMax = 1024;
     const std::string error = model::printable(reason.substr(0, kReasonBytesMax));
     placed_.wants_room = true;
@@ -326,7 +326,7 @@ class GroupPass {
   store::Budget& budget_;
   Placed placed_;
   Refusals unsuitable_;  // from nodes_to_avoid()
-  // For the first task of services that share volumes.
+  // The cached result of nodes_to_avoid(), for placing the first task that uses a shared volume.
   std::optional<Result<std::set<model::NodeId>>> to_avoid_;
 };
 
@@ -422,7 +422,7 @@ void enforce(store::Draft& draft, model::NodeId node_id, model::WallTime now,
       demand.reserved = {};
       generic.clear();
     }
-    // A global service's constraints only decide whether the slot exists.
+    // Skip a global service's constraints: the orchestrator stops its tasks on excluded nodes.
     if (row->slot.node) demand.constraints.clear();
     left.nano_cpus -= demand.reserved.nano_cpus;
     left.memory_bytes -= demand.reserved.memory_bytes;

@@ -3,11 +3,12 @@
 // Tasks with the same service and spec are placed as a group. The nodes that pass every filter
 // (filters.hpp) are ranked by fewest recent failures of this service, fewest tasks of this service,
 // fewest tasks overall, then lowest id. There is no scoring or bin-packing, so users can predict
-// where a replica goes. Spread preferences, if any, first divide the group across the values of a
-// label. A pinned task has only its own node to choose from. A task whose slot has local volumes
-// goes to their node without any ranking, or waits for it (volume_nodes.hpp). A task with cluster
-// volumes goes where they can be used, and first where they are (volume_fit.hpp). Services that
-// share local volumes have one volume node together (sharing.hpp).
+// where a replica goes. Spread preferences, if any, first divide the group by a label's values.
+//
+// A global service's task can only go to its slot's node. A task whose slot has local volumes goes
+// to its volume node, or waits for it (volume_nodes.hpp); services that share local volumes have
+// the same volume node (sharing.hpp). A task with cluster volumes goes to a node that can attach
+// them, preferably one that already has (volume_fit.hpp).
 //
 // The rules: docs/semantics.md#placement
 // SPDX-License-Identifier: Apache-2.0
@@ -32,7 +33,7 @@ struct Indexes {
 
 struct Placed {
   std::vector<store::Row<model::Task>> changed;
-  // When the first task stops waiting for its volume node; zero: none does.
+  // The earliest time at which a task's wait for its volume node times out; zero if there is none.
   model::WallTime retry_at;
   store::TasksBySlot skipped;  // the budget ran out before they were tried
   bool full = false;           // no node takes any further task of this spec
@@ -52,16 +53,16 @@ bool may_fit(const store::View& view, const NodeLoads& loads, const model::SpecK
 
 // Marks tasks REJECTED if their node no longer meets their constraints, or its declared resources
 // no longer cover the reservations. Each task is checked against its own spec. If only a newer spec
-// excludes this node, the rolling update replaces the task at its own pace. The constraints of a
-// pinned task are left to core/orchestrator/modes.hpp. The constraints of a task for which
-// `is_moved` returns true are left to the caller.
+// excludes this node, the rolling update replaces the task at its own pace. Constraints aren't
+// checked for global services and jobs (core/orchestrator/modes.hpp does that), nor for tasks for
+// which `is_moved` returns true (the caller moves those).
 void enforce(store::Draft& draft, model::NodeId node, model::WallTime now,
              const std::function<bool(const model::Task&)>& is_moved);
 
 // Places `next`, which fits on no node, on the node of `old` if it would fit there without `old`.
 // It can be prepared there, but starts only after `old` has terminated. No other task gets that
-// capacity meanwhile. Returns false if it would not fit. Scans the node's tasks.
-// For a task that fits and shares volumes, also all services and claims.
+// capacity meanwhile. Returns false if it would not fit. Scans the node's tasks; if `next` fits and
+// has shared local volumes, it also scans all services and volume claims.
 bool share_place(store::Draft& draft, const model::Task& old, const model::Task& next,
                  model::WallTime now);
 

@@ -28,7 +28,7 @@ bool passes_all(const std::vector<Demand>& demands, const NodeLoad& load, Refusa
                              [&](const Demand& demand) { return refused.passes(demand, {load}); });
 }
 
-// What all replicas reserve together. A job counts as one replica.
+// The sum of one resource's reservations over all replicas. A job counts as one replica.
 int64_t total_reserved(const std::vector<Demand>& demands, int64_t model::Resources::*kind) {
   double total = 0;  // an integer could overflow
   for (const Demand& demand : demands) {
@@ -122,7 +122,7 @@ std::optional<SharedVolumes::Claims> SharedVolumes::locate(const store::View& vi
       if (std::ranges::count(task->status.nonlocal_volumes, volume) > 0) is_local = false;
       const store::Row<model::Node> node = view.node(task->node);
       if (!node || task->ended() || !store::mounts_volume(view, *task, volume)) return;
-      // A claim has led the task to this node, and a move may have changed that claim since.
+      // Ignore a task that still waits for the volume: it may have been moved since the placement.
       if (may_await_volume(*task, volume)) return;
       placed.push_back(
           std::make_shared<VolumeClaim>(VolumeClaim{.meta = node->meta,
@@ -222,7 +222,7 @@ bool suits_group(const store::View& view, const VolumeGroup& group,
   return passes_all(demands_of(view, group), {.node = node}, ignored);
 }
 
-// Free room is preferred but not required: the group's own tasks of an older spec may be using it.
+// Free capacity is only preferred: these services' own tasks of an older spec may be using it.
 Result<std::set<model::NodeId>> nodes_to_avoid(const store::View& view, const VolumeGroup& group,
                                                const NodeLoads& loads, Demand own,
                                                Refusals& refused) {

@@ -9,7 +9,7 @@
 namespace skep::scheduler {
 namespace {
 
-// Among volumes, only a network file system is known to have the same data on every node.
+// Whether the mount may keep data on the task's node. Any volume may, except on NFS or CIFS.
 bool may_have_data_there(const model::Task& task, const model::Mount& mount) {
   if (mount.type == model::MountType::bind)
     return !mount.read_only && !task.status.binds_files_only;

@@ -1,12 +1,12 @@
-// How evenly a service is spread, and which tasks must move to even it out.
+// Chooses the tasks that a rebalance must move to spread a service evenly.
 //
-// A node's *fullness* is the number of the service's tasks in each group that its spread
-// preferences put the node in, outermost first, and then on the node itself. A task of the fullest
-// node moves if a node that would accept it is emptier than its own node would be without it. So 4,
-// 4, 0 becomes 3, 3, 2 in two moves, and 2, 1, 1 is even.
+// Nodes are compared by their count of the service's tasks. With spread preferences, the counts per
+// label value (say, per zone and then per rack) are compared first. A task moves off the fullest
+// node if an eligible node has fewer tasks than the fullest would have after the move. So three
+// nodes with 4, 4 and 0 tasks get 3, 3 and 2 in two moves, and 2, 1, 1 is already even.
 //
-// Only the tasks are chosen here. Their successors are placed like any other task, by the same
-// measure. Pure; any thread.
+// The destinations aren't chosen here: the scheduler places the successors like any other task, by
+// the same comparison. Pure; any thread.
 //
 // The rules: docs/semantics.md#rebalancing
 // SPDX-License-Identifier: Apache-2.0
@@ -24,7 +24,7 @@ namespace skep::scheduler {
 inline constexpr size_t kMovesMax = 1000;
 inline constexpr size_t kMovesTimesNodesMax = 1'000'000;
 
-// The branch of the spread tree that a node is in: one label value per preference, outermost first.
+// The node's values of the labels that the service's spread preferences name, in their order.
 std::vector<std::string> branch_of(const Demand& demand, const model::Node& node);
 
 // The tasks that a rebalance should move; empty if the service is as even as it can be. Reads its

@@ -1,5 +1,5 @@
-// Finds the nodes whose tunnels don't work. The clear and the encrypted tunnel are judged
-// separately.
+// Finds the nodes whose network tunnels to other nodes don't work, so that the scheduler avoids
+// them. The unencrypted and the encrypted tunnel are judged separately.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/scheduler/tunnels.hpp"
 
@@ -12,7 +12,8 @@
 namespace skep::scheduler {
 namespace {
 
-// A node that is down or rebooting has no vote, so the other nodes aren't blamed for its silence.
+// Adds the nodes that report a broken tunnel to `blamed`, if they are a minority. Nodes that are
+// down or rebooting aren't counted, so no node is blamed for failing to reach them.
 void add_blamed(const store::View& view, bool encrypted, std::set<model::NodeId>& blamed) {
   const auto vote_of = [encrypted](const model::Node& node) {
     if (!node.is_ready() || node.status.away_until || (encrypted && node.public_key.empty()))

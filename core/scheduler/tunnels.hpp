@@ -1,9 +1,10 @@
-// Decides which nodes are unfit for tasks that need a tunnel (decisions/0064).
+// Finds the nodes that must get no tasks with overlays or ingress ports, because their tunnels to
+// the other nodes don't work (decisions/0064).
 //
-// Only a node that says of itself that it is cut off can be unfit, and only while fewer than half
-// of the nodes say so. More than that points to the network or to the probes, and leaving those
-// nodes out would take down what still works. A manager and a single worker can't outvote each
-// other: the worker is blamed, because the manager is the one that can be trusted.
+// A node is excluded only if it reports itself as cut off, and only while fewer than half of the
+// nodes do. If more do, the network or the probes are the likely cause, and excluding those nodes
+// would take down what still works. With one manager and one worker there is no majority, so the
+// worker is excluded: only the manager can be trusted.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -14,8 +15,8 @@
 
 namespace skep::scheduler {
 
-// The nodes whose tunnels don't work for this task of a service. Reads all nodes if the task has an
-// overlay, or the service an ingress port.
+// The nodes that can't run this task because a tunnel that it needs doesn't work there. Reads all
+// nodes if the task has an overlay, or the service has an ingress port.
 std::set<model::NodeId> cut_off_nodes(const store::View& view, model::ServiceId service,
                                       const model::TaskSpec& task);
 

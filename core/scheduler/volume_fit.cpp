@@ -59,7 +59,7 @@ Status check_usable(const ClusterVolume& volume, VolumeUse use) {
   return {};
 }
 
-// A slot that has had the volume may exceed the limit, or it could never be updated.
+// Checks kVolumeUsersMax. A slot that has used the volume is exempt, or it could never be updated.
 Status check_user_limit(const store::View& view, const Task& task, const ClusterVolume& volume) {
   bool allowed = count_users(volume) < kVolumeUsersMax;
   view.each_task_of_slot(task.service, task.slot, [&](const store::Row<Task>& other) {
@@ -70,7 +70,7 @@ Status check_user_limit(const store::View& view, const Task& task, const Cluster
                       fmt::format("has reached its limit of {} tasks", kVolumeUsersMax));
 }
 
-// Takes into account the users of one attachment.
+// Restricts the nodes in `fit` by the volume's users on one node. Fails if the task must wait.
 Status narrow(const store::View& view, const Task& task, VolumeUse use, const ClusterVolume& volume,
               const VolumeAttachment& there, VolumeFit& fit) {
   const model::ClusterVolumeSpec& spec = volume.spec;
@@ -100,7 +100,7 @@ Status narrow(const store::View& view, const Task& task, VolumeUse use, const Cl
                               there.state <= model::AttachmentState::releasing;
   if (!must_end || !needs_its_node) return {};
   fit.preferred = there.node;
-  // Keep the new task unplaced: the old task is then wanted again if its node returns.
+  // If the node is down and can't be fenced, don't place the task, so that the old one can resume.
   if (there.driver.fence != model::VolumeFence::none || !store::is_silent(view, there.node))
     return {};
   return wait_because(spec.name, "may still be in use on " + there.hostname +
@@ -121,7 +121,8 @@ Result<VolumeFit> with_volume(const store::View& view, const Task& task, uint32_
   return fit;
 }
 
-// An entry of ClusterVolume::owners. A long target is cut, because all must fit one raft entry.
+// "SERVICE.SLOT:TARGET", an entry of ClusterVolume::owners. A long mount target is truncated,
+// because the whole list must fit one raft entry.
 std::string owner_text(const store::View& view, const Task& task, uint32_t mount) {
   constexpr size_t kTargetBytesMax = 256;
   std::string target = view.spec_of(task)->task.container.mounts[mount].target;
@@ -130,7 +131,7 @@ std::string owner_text(const store::View& view, const Task& task, uint32_t mount
   return task.service_name + "." + task.slot.str() + ":" + target;
 }
 
-// Whether a slot that had the volume still wants a task with such a mount.
+// Whether a slot in `volume.owners` still has a task to run with that mount from a volume group.
 bool has_live_owner(const store::View& view, const ClusterVolume& volume) {
   bool found = false;
   for (const std::string& owner : volume.owners) {
@@ -151,7 +152,8 @@ bool has_live_owner(const store::View& view, const ClusterVolume& volume) {
   return found;
 }
 
-// Also takes the owner off the group's other volumes, so that it never goes back to older data.
+// Records that a slot's mount (`owner`) uses this volume. Removes it from the other volumes of the
+// volume group, so that the slot never goes back to older data.
 void set_owner(store::Draft& draft, ClusterVolume& volume, const std::string& owner) {
   if (std::ranges::count(volume.owners, owner) > 0) return;
   std::vector<ClusterVolume> former;
@@ -165,8 +167,8 @@ void set_owner(store::Draft& draft, ClusterVolume& volume, const std::string& ow
   volume.owners.push_back(owner);
 }
 
-// A slot waits for the volume that it had, unless the operator has drained that. A new slot prefers
-// the least used volume, and then one without another slot's data.
+// Picks a volume from a volume group. A slot waits for its previous volume, unless that is drained.
+// A new slot prefers the least used volume, and then one without another slot's data.
 Result<VolumeFit> with_group(const store::View& view, const Task& task, uint32_t mount,
                              const std::string& group, const VolumeFit& fit) {
   const std::string owner = owner_text(view, task, mount);
@@ -194,7 +196,8 @@ Result<VolumeFit> with_group(const store::View& view, const Task& task, uint32_t
   return fail(ErrorKind::busy, "no volume of group " + group + " is free" + example);
 }
 
-// A stack file that only gets another driver would start its service on an empty disk.
+// Fails if the service had a local volume of this name. Otherwise, changing only the volume's
+// driver in a stack file would start the service on an empty disk.
 Status check_no_local_data(const store::View& view, const Task& task, const std::string& name) {
   store::Row<model::VolumeClaim> found;
   view.each<model::VolumeClaim>([&](const store::Row<model::VolumeClaim>& claim) {
@@ -206,8 +209,8 @@ Status check_no_local_data(const store::View& view, const Task& task, const std:
                                 "give the new volume another name, and restore a backup into it");
 }
 
-// Keeps the task off the nodes where its volumes are leased. It must wait, unless its own volume
-// node is another one.
+// Keeps the task off the nodes where a volume lease reserves its local volumes. Fails, so that the
+// task waits, unless the task is tied to a different node anyway.
 Status heed_leases(const store::View& view, const Task& task, VolumeFit& fit) {
   Status free;
   view.each<model::VolumeLease>([&](const store::Row<model::VolumeLease>& lease) {
@@ -351,7 +354,7 @@ void block_for_volumes(const store::View& view, Task& task, model::WallTime now)
     for (const VolumeAttachment& there : volume->attachments) {
       const bool is_apart = volume->spec.is_for_one_node() && there.node != task.node;
       for (const model::VolumeUser& user : there.users) {
-        // A stack's volume has the sharing `all` without having asked for it.
+        // Two writers conflict even with sharing mode `all`, which stack volumes get by default.
         const bool both_write =
             volume->spec.is_for_one_node() && std::min(use, user.use) == VolumeUse::writes;
         if (!is_apart && !both_write && !model::uses_conflict(volume->spec.sharing, use, user.use))

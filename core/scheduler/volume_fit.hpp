@@ -1,10 +1,9 @@
-// Chooses a task's cluster volumes, and works out which nodes they and the volume leases leave for
-// it.
+// Chooses a task's cluster volumes, and works out on which nodes the task can run, given those
+// volumes and any volume leases.
 //
-// The scheduler looks only at the tasks that are wanted. One that is being stopped doesn't count,
-// so its successor is placed and pulls its image meanwhile. Safety doesn't depend on any of this:
-// the successor starts when core/planner/volumes/attachments.cpp grants it the volume. Pure; any
-// thread.
+// A task that is being stopped doesn't count as using its volume, so its successor is placed and
+// pulls its image meanwhile. That is safe, because the successor starts only when
+// core/planner/volumes/attachments.cpp grants it the volume. Pure; any thread.
 //
 // The rules: docs/cluster-volumes.md#placement
 // SPDX-License-Identifier: Apache-2.0
@@ -30,7 +29,7 @@ struct VolumeFit {
   bool is_empty() const { return volumes.empty() && barred.empty(); }
 };
 
-// Serves one placement pass, in which no node changes. `draft` outlives it.
+// Chooses cluster volumes for tasks. No node may change while it exists; `draft` must outlive it.
 class VolumeChooser {
  public:
   VolumeChooser(store::Draft& draft, model::WallTime now) : draft_(draft), now_(now) {}
@@ -40,7 +39,7 @@ class VolumeChooser {
   Result<VolumeFit> fit(const model::Task& task);
 
  private:
-  // Null if the mount is of a node's own volume.
+  // The cluster volume that the mount refers to; null if it is not a cluster volume.
   Result<store::Row<model::ClusterVolume>> volume_of(const model::Task& task,
                                                      const model::Mount& mount,
                                                      const std::string& name);
@@ -54,11 +53,11 @@ class VolumeChooser {
 // volume elsewhere. Otherwise replicas that share a volume would all wait for each other.
 bool is_due_to_leave(const store::View& view, const model::Task& task);
 
-// Whether a placed task has lost its volume from a group to another slot. This can happen while the
-// task's node is down.
+// Whether the volume that a placed task got from a volume group has since gone to another slot.
+// This can happen while the task's node is down.
 bool has_lost_volume(const store::View& view, const model::Task& task);
-// Whether a user in one of the volume's attachments must stop: the volume is closed, or was taken
-// from that node.
+// Whether the volume user must stop: the volume is drained, is being removed or couldn't be
+// created, or the access of the user's node was revoked.
 bool is_displaced(const model::ClusterVolume& volume, const model::VolumeAttachment& attachment,
                   const model::VolumeUser& user);
 // Whether the planner is about to stop a placed task because of one of its cluster volumes.
@@ -67,8 +66,8 @@ bool must_stop_for_volume(const store::View& view, const model::Task& task);
 // Makes a placed task a user of its volumes. Returns false if one of them no longer exists.
 bool enroll(store::Draft& draft, const model::Task& task);
 
-// Makes a task that is being placed wait for a task of its slot that it can't run beside. So
-// start-first becomes stop-first.
+// Makes a task that is being placed wait for its slot's old task to end, if the two can't use a
+// cluster volume at the same time. This turns a start-first update into stop-first.
 void block_for_volumes(const store::View& view, model::Task& task, model::WallTime now);
 
 }  // namespace skep::scheduler

@@ -1,5 +1,5 @@
-// Finds a slot's volume node, and explains why a task waits for it. Everything follows from the
-// rows, so a new leader continues each wait where it stands.
+// Finds a slot's volume node, and explains why a task waits for it. All results are computed from
+// the stored rows, so a wait doesn't start over when the leader changes.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/scheduler/volume_nodes.hpp"
 
@@ -26,7 +26,8 @@ std::string reason_against(const VolumeNode& volume_node, const std::string& ref
   return refusal;
 }
 
-// How to replace a volume node that is down by a ready node that has its host name, or asks for it.
+// If the volume node is down and a newer node reports its host name, returns advice for the
+// operator on how to make that node take its place. Otherwise empty.
 std::string same_hostname_advice(const store::View& view, const VolumeNode& volume_node) {
   if (!volume_node.node || !volume_node.node->is_down()) return {};
   const std::string& name = volume_node.claim->hostname;
@@ -59,8 +60,8 @@ std::optional<VolumeNode> completed(const store::View& view, const model::Task& 
 
 }  // namespace
 
-// A node with the same host name counts only if it joined after the claim was last changed. An
-// older node is another machine.
+// If the claim's node has left, a node with the same host name replaces it, but only one that
+// joined after the claim last changed. An older node is a different machine.
 store::Row<model::Node> node_of(const store::View& view, const model::VolumeClaim& claim) {
   store::Row<model::Node> node = view.node(claim.node);
   if (!has_left(node)) return node;
@@ -99,8 +100,8 @@ model::WallTime end_of_grace(const model::NodeStatus& node, std::optional<model:
   return std::max(node.away_until, node.down_since + model::kNodeLossGraceDefault);
 }
 
-// A task doesn't wait if the operator has ruled out the node. Any other refusal may pass by itself:
-// a node that has just booted lacks drivers and tunnels for a moment.
+// A task doesn't wait for a node that has left, isn't active or violates the constraints. Other
+// obstacles may be temporary: a node that has just booted briefly lacks drivers and tunnels.
 model::WallTime end_of_wait(const VolumeNode& volume_node, const Demand& demand,
                             const model::Task& task, model::WallTime now) {
   if (has_left(volume_node.node) ||
@@ -137,7 +138,7 @@ std::string wait_reason(const store::View& view, const VolumeNode& volume_node,
   } else {
     text += "; to start from a backup: skep volume restore, then move --no-copy";
   }
-  // The label would separate the service from the others that share the volume.
+  // For a shared volume, don't suggest skep.volumes=move: it would split up the sharing services.
   if (volume_node.claim->service.empty()) return text;
   return text +
          "; to start without that data: docker service update --label-add skep.volumes=move " +

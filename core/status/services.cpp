@@ -1,5 +1,5 @@
-// Counts a service's tasks, and explains its problems. The reason of the first slot that has one is
-// shown for the service.
+// Counts a service's tasks, and explains its problems for `skep status`. If several slots have a
+// problem, only the first slot's reason is shown.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/status/services.hpp"
 
@@ -22,7 +22,7 @@ using model::TaskState;
 
 // A task may take this long for one step of its start, such as a pull, before that is a problem.
 constexpr std::chrono::minutes kStepTimeout{1};
-// A slot whose tasks have failed so often within this time keeps failing, even while one runs.
+// A slot with this many failures within this time is reported as failing, even while its task runs.
 constexpr size_t kFailuresOfALoop = 2;
 constexpr std::chrono::minutes kFailureMemory{5};
 // With a restart delay this long, a program that ends with 0 is a periodic job.
@@ -114,7 +114,7 @@ std::string with_health_check(const std::string& text, const model::TaskSpec& sp
       text, "the check is:", model::join({check->test.begin() + 1, check->test.end()}, " "));
 }
 
-// An error names only a kind of setting, so this adds the setting's value.
+// Appends to the error `text` the settings behind it: memory limit, reservations or constraints.
 std::string with_settings(std::string text, model::ErrorCauses causes,
                           const model::TaskSpec& spec) {
   if (causes.out_of_memory && spec.limits && spec.limits->memory_bytes > 0)
@@ -131,7 +131,7 @@ std::string explain_error(const store::View& view, const Task& task) {
   const model::TaskStatus& seen = task.status;
   std::string text = seen.error.empty() ? "a task has failed" : seen.error;
   if (seen.unhealthy) return with_health_check(text, view.spec_of(task)->task);
-  // The task's own error keeps Docker's wording, which scripts match.
+  // Reword the error only here: status.error keeps Docker's wording, which scripts match.
   if (seen.causes.exit_code && seen.container) {
     text = fmt::format("its program ended with exit code {}{}", seen.container->exit_code,
                        seen.causes.out_of_memory ? ": killed for lack of memory" : "");
@@ -148,8 +148,8 @@ Reason failure_of(const store::View& view, const Task& task) {
           task.status.state == TaskState::failed ? task.id : model::TaskId()};
 }
 
-// Most deploys wait a little for a dependency. A dependency that has failed or is missing is a
-// problem at once.
+// Whether the service has only waited briefly for a dependency to become ready, which is normal in
+// a deploy. False if the dependency has failed or is missing.
 bool is_brief_wait(const model::Service& service, model::WallTime since, model::WallTime now) {
   return service.wait && service.wait->reason == model::DependencyWait::Reason::not_ready &&
          now - since < kStepTimeout;
@@ -167,12 +167,12 @@ std::optional<Reason> reason_of(const store::View& view, const model::Service& s
       is_brief_wait(service, task->meta.created_at, now))
     return std::nullopt;
   if (task && !task->status.error.empty()) return Reason{explain_error(view, *task)};
-  // A failure from long before the task was made explains nothing.
+  // Report the last failure, unless it happened long before the waiting task was created.
   if (story.failed && (!task || task->meta.created_at - changed_at(*story.failed) < kStepTimeout))
     return failure_of(view, *story.failed);
   if (story.has_completed && (!task || task->start_at > now)) return std::nullopt;
   if (!task) return Reason{"a task was stopped, and the restart policy allows no new one"};
-  // The ended task itself may be gone, because the cluster may keep no history.
+  // A restart delay shows that a task has ended, even if the cluster keeps no task history.
   if (task->start_at > now && !task->made_for.rollout && !task->start_after)
     return Reason{"a task has ended, and waits for its restart"};
   if (!node || now - std::max(changed_at(*task), task->start_at) < kStepTimeout)
@@ -321,7 +321,7 @@ std::vector<Problem> problems_of(const store::View& view, const model::Service& 
   if (missing && service.job) {
     add(Level::warning, Check::services, "the job " + service.name + " doesn't complete", *missing);
   } else if (missing) {
-    // A global service doesn't count a slot that has given up.
+    // For a global service, counts.desired leaves out slots that are no longer restarted.
     const uint64_t desired = std::max(counts.desired, counts.running + 1);
     add(counts.running == 0 ? Level::critical : Level::warning, Check::services,
         fmt::format("{} runs {} of {}{}", service.name, counts.running, desired,

@@ -1,4 +1,4 @@
-// Assesses a cluster. Each check is one function, which adds its problems and returns its summary.
+// The checks of `skep status`. Each is a function that records problems and returns a summary line.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/status/status.hpp"
 
@@ -18,10 +18,10 @@ namespace {
 // removal didn't help.
 constexpr int64_t kDiskWarningPercent = 90;
 constexpr int64_t kDiskCriticalPercent = 97;
-// A node renews its certificate long before this part of its life is left.
+// Warn in the last 1/N of a certificate's lifetime. A node normally renews it long before.
 constexpr int kCertificateLastPart = 10;
-// Warn no earlier than this: older certificates keep their shorter lifetime when the setting is
-// raised.
+// Warn at most this long before a certificate expires. When the configured lifetime is raised,
+// older certificates keep their shorter one, and would otherwise cause a warning too early.
 constexpr model::Nanoseconds kCertificateNoticeMax = std::chrono::days(9);
 
 std::string share(size_t some, size_t all, const std::string& what) {
@@ -42,7 +42,7 @@ std::string why_down(const model::NodeStatus& status, model::WallTime now) {
       left.count());
 }
 
-// The references must outlive this object.
+// Runs the status checks and collects their report. The references must outlive this object.
 class Assessment {
  public:
   Assessment(const store::View& view, const Facts& facts) : view_(view), facts_(facts) {
@@ -71,7 +71,7 @@ class Assessment {
   }
 
  private:
-  // `what` follows the node's name.
+  // Records a problem of a node. Its message is the node's name followed by `what`.
   void add(Check check, const model::Node& node, const std::string& what, const std::string& why,
            Level level = Level::warning) {
     report_.problems.push_back(

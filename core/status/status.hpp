@@ -1,8 +1,8 @@
-// Whether a cluster is well, and if it isn't, what is wrong and why.
+// Assesses whether a cluster is healthy, and if it isn't, what is wrong and why.
 //
-// `skep status` and the web page both show this, and monitors act on it. So what the operator has
-// asked for is no problem: a service that is starting or being updated, or a drained node that is
-// off. Pure; any thread.
+// `skep status` and the web page both show the result, and monitoring systems alert on it. So
+// states that the operator has asked for aren't reported as problems: a service that is starting or
+// being updated, or a drained node that is switched off. Pure; any thread.
 //
 // The rules: docs/status-checks.md
 // SPDX-License-Identifier: Apache-2.0
@@ -16,7 +16,7 @@
 
 namespace skep::status {
 
-// The numbers are the exit codes of a monitor's plugins.
+// A problem's severity. The values 0, 1 and 2 are the exit codes that monitoring plugins use.
 enum class Level : uint8_t { ok, warning, critical };
 inline constexpr std::array<std::string_view, 3> kLevelNames = {"ok", "warning", "critical"};
 
@@ -63,7 +63,7 @@ struct NodeHealth {
 // Whether the cluster has too many nodes to ask them all for their health.
 bool asks_only_managers(const store::View& view);
 
-// What a manager knows beside its store.
+// The inputs of assess() that aren't in the store.
 struct Facts {
   model::WallTime now;
   model::NodeId leader;                               // none: this manager knows no leader
@@ -78,7 +78,7 @@ struct Report {
   std::map<model::ServiceId, TaskCounts> counts;
 };
 
-// Walks all nodes, services, tasks and cluster volumes.
+// Runs all status checks. Reads all nodes, services, tasks and cluster volumes.
 Report assess(const store::View& view, const Facts& facts);
 
 }  // namespace skep::status

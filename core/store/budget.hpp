@@ -1,11 +1,11 @@
-// Bounds the work on one draft, so that a large decision is made in steps.
+// Bounds the work on one draft, so that the planner handles a large change in several batches.
 //
-// The unit is the reading of one row. It is counted and not timed, so the same input gives the same
-// steps on every machine. Writes are charged automatically. Work is only ever checked between two
-// pieces, so the last piece may overdraw.
+// Work is measured in row reads, not in time, so the same input gives the same batches on every
+// machine. Callers charge() their reads; writes are charged automatically. The budget is checked
+// only between work items, so the last item may exceed it.
 //
-// The draft also counts visits, which finds the scans that nobody charges. They don't make a budget
-// spent(): work that begins with a large scan would then never advance.
+// The draft also counts the rows that scans *visit*, to catch work that no caller charges. Visits
+// don't count towards spent(), or work that begins with a large scan would never make progress.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -15,7 +15,7 @@
 
 namespace skep::store {
 
-// A written row is also shown to every module, encoded and applied.
+// A write costs as much as four reads: the row goes to each planner module, is encoded and applied.
 inline constexpr size_t kReadsPerWrite = 4;
 inline constexpr size_t kVisitsPerRead = 8;
 
@@ -28,13 +28,13 @@ class Budget {
         writes_before_(draft.writes()),
         visits_before_(draft.visits()) {}
 
-  // From now on, the rows are tasks of this weight.
+  // Multiplies later charges by `weight`, the relative cost of the tasks at hand (View::weight()).
   void set_weight(size_t weight) { weight_ = weight; }
   void charge(size_t reads) { reads_ += reads * weight_; }
   size_t used() const { return reads_ + kReadsPerWrite * (draft_.writes() - writes_before_); }
   size_t left() const { return allowed_ - std::min(allowed_, used()); }
   bool spent() const { return left() == 0; }
-  // As used() and spent(), but with the visits. For callers that have advanced already.
+  // Like used() and spent(), but counting scanned rows too. For callers that have made progress.
   size_t cost() const {
     return std::max(used(), (draft_.visits() - visits_before_) / kVisitsPerRead);
   }

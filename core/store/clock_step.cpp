@@ -1,5 +1,5 @@
-// Moves the times in the rows after a step of the clock. A row is copied only if one of its times
-// moves.
+// Adjusts the timestamps in the store's rows after a jump of the leader's clock. A row is copied
+// only if one of its timestamps changes.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/store/clock_step.hpp"
 
@@ -9,11 +9,12 @@
 namespace skep::store {
 namespace {
 
-// Times this recent move with the clock. The span is longer than nearly all waits.
+// Timestamps up to this old shift with a jump of the clock. Nearly all waits are shorter.
 constexpr model::Nanoseconds kMovingSpan = std::chrono::hours(1);
 
-// The square root keeps the order, and packs 30 years into a second. IEEE 754 prescribes its
-// result, so all managers get the same.
+// Shifts a `time` younger than `span` with the clock. An older one stays, or is squeezed in before
+// the span if it would lie after its start. The square root keeps the order and fits 30 years into
+// a second; IEEE 754 prescribes its result, so all managers agree.
 model::WallTime after_step(const ClockStep& step, model::WallTime time, model::Nanoseconds span) {
   if (!time) return time;
   const model::Nanoseconds before_span = step.from - time - span;
@@ -22,7 +23,7 @@ model::WallTime after_step(const ClockStep& step, model::WallTime time, model::N
   return std::min(time, step.to + (-span - packed));
 }
 
-// `times(row, set)` calls `set(member, its new value)` for each time of the row.
+// Updates each row's timestamps. `times(row, set)` must call `set(member, new value)` for each one.
 template <class Key, class T, class Times>
 void move_times(Table<Key, Row<T>>& table, Times times) {
   const Table<Key, Row<T>> before = table;

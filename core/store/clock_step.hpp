@@ -1,10 +1,10 @@
-// Moves the stored times that decisions count from, when the leader's clock was set.
+// Adjusts the timestamps in rows after a jump (a *step*) of the leader's clock.
 //
-// Restart delays, update monitors, grace periods and holds count from times in rows. If the clock
-// goes back a year, they would last a year. If it goes forward, they would all end at once. So the
-// times of the last hour, and the deadlines, move with the clock. Older times stay, unless they
-// would then be later than those: they are packed just before them, in their order. The dates of
-// services move only out of the future.
+// Restart delays, update monitors, grace periods and volume leases run from timestamps in rows. If
+// the clock goes back a year, they would last a year. If it goes forward, they would all end at
+// once. So future times, and those of the last hour, shift with the clock. Older times stay, unless
+// they would then come after the shifted ones: in that case they are squeezed in just before them,
+// in their order. A service's dates change only if they would lie in the future.
 //
 // With a step from 2027-06-01 12:00 to 2026-06-01 12:00:
 //
@@ -22,19 +22,19 @@ struct ClockStep {
   model::WallTime from;  // the cluster's time just before the step
   model::WallTime to;
 
-  // The new value of a time that decisions count from or compare. Zero stays zero.
+  // Adjusts a timestamp that starts or ends a wait, or is compared with others. Zero stays zero.
   model::WallTime timer(model::WallTime time) const;
-  // The new value of a date that no wait counts from. Zero stays zero.
+  // Adjusts a timestamp that no wait depends on, such as a creation date. Zero stays zero.
   model::WallTime date(model::WallTime time) const;
 
-  // Replaces the rows whose times move. They keep their versions. Reads every row.
+  // Adjusts the timestamps in a table. Changed rows keep their versions. Reads every row.
   void move(TableOf<model::Task>& tasks) const;
   void move(TableOf<model::Service>& services) const;
   void move(TableOf<model::Node>& nodes) const;
   void move(TableOf<model::VolumeClaim>& claims) const;
   void move(TableOf<model::VolumeLease>& holds) const;
   void move(Table<uint64_t, Row<AnsweredRequest>>& answers) const;
-  // No decision reads the times of other rows.
+  // Other tables stay unchanged, because no logic depends on their timestamps.
   template <class Other>
   void move(Other&) const {}
 };

@@ -1,4 +1,4 @@
-// Implements Draft, an overlay: reads fall through to the base unless the draft overrides the row.
+// Implements Draft: reads fall through to the base View unless the draft has changed the row.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/store/draft.hpp"
 

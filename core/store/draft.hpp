@@ -1,10 +1,10 @@
-// An uncommitted change: an overlay on a View that requests and planner modules read and write.
+// Draft: uncommitted changes on top of a base View, which requests and the planner read and write.
 //
-// A Draft shows the state as it will be. transaction() returns the whole difference for one
+// Reading a Draft shows the state as it will be. transaction() returns all its changes for one raft
 // proposal; dropping a draft changes nothing. A journal records the changes since it was last read,
 // which is how the planner passes one module's decisions to the next.
 //
-// Rows put into a Draft have no valid Meta until apply() stamps it. Their version is the last
+// Rows put into a Draft have no valid Meta until Store::apply() sets it. Their version is the last
 // committed one if the spec is unchanged, and 0 otherwise. The base must outlive the Draft and must
 // not change under it. The tasks of a service, slot or node are visited base first, then draft;
 // callers that need a single order must sort. A changed row keeps its time of creation.
@@ -76,7 +76,7 @@ class Draft final : public View, private DraftOfObjectTypes {
   template <class T>
   void put(T row);
   void put(model::Cluster row);  // replaces the single cluster row
-  // Must precede the service that refers to it.
+  // Adds a spec version. Call it before put() of the service that refers to it.
   void put_spec(const model::SpecKey& key, model::ServiceSpec spec);
   // A no-op if the row doesn't exist.
   template <class Id>
@@ -91,15 +91,16 @@ class Draft final : public View, private DraftOfObjectTypes {
 
   // Like take_journal(), but the rows stay in the journal.
   const std::vector<RowChange>& journal() const { return journal_; }
-  // How often a row was put or erased in all. Tasks and services count by their weight.
+  // The total number of puts and erases. A task or service counts as View::weight() writes.
   size_t writes() const { return writes_; }
-  // How many specs were read, by weight, and how many tasks in scans of a service or a node.
+  // The reading done so far: specs read, by weight(), plus tasks seen in scans of a service or
+  // node.
   size_t visits() const { return visits_; }
   bool empty() const;
   // The difference from the base. Every prefix is a valid state, unless it separates a spec from
   // the service that follows it.
   std::vector<Change> changes() const;
-  // An answer and the rows it depends on.
+  // A request's recorded outcome, and the rows that must be committed no later than it.
   struct Answer {
     Row<AnsweredRequest> request;
     std::vector<std::pair<Kind, model::IdBits>> required_rows;

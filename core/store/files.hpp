@@ -7,7 +7,7 @@
 
 namespace skep::store {
 
-// The file that a reference of this kind names. Null unless both its id and its name match.
+// The config or secret that `reference` names. Null unless both its id and its name match.
 Row<model::FileSpec> file_of(const View& view, const model::FileKind& kind,
                              const model::FileReference& reference);
 

@@ -1,11 +1,11 @@
 // The single list of the object types that the store keeps as rows.
 //
-// State, Store, Draft and the codecs are generated from `ObjectTypes`. They name a type only if it
-// has its own index (tasks by service, slot and node). A new type needs a struct and an id
-// (core/model), a message and a table (core/model/codec), a field in `Change` and a number in
-// `RowKind` (transaction.proto), and here a Kind, a `Noun<T>` and an entry in the list. It also
-// needs a feature level (core/model/feature_level.hpp), because an older manager can't read the new
-// rows.
+// State, Store, Draft and the codecs are generated from `ObjectTypes`. They have type-specific code
+// only for extra indexes (tasks by service, slot and node). A new type needs a struct and an id
+// (core/model), a message and a field table (core/model/codec), a field in `Change` and a number in
+// `RowKind` (transaction.proto), and here a Kind, an `ObjectType<T>` and an entry in the list. It
+// also needs a feature level (core/model/feature_level.hpp), because an older manager can't read
+// the new rows.
 //
 // Service specs are not in the list: they have no id, and live as long as a service or task refers
 // to them.
@@ -57,11 +57,11 @@ enum class Kind : uint8_t {
 };
 
 // The traits of an object type T:
-//   kind             its table
+//   kKind            its table
 //   Message          its protobuf message, by which its field in a transaction is found
 //   name(row)        only for types with unique names: the lookup key
-//   same_spec(a, b)  only for types that clients change by quoting a version: whether two states of
-//                    one row look the same to clients
+//   same_spec(a, b)  only for types whose updates must supply the row's version: whether two states
+//                    of one row look the same to clients
 template <class T>
 struct ObjectType;
 
@@ -73,7 +73,8 @@ struct StoredAs {
 
 template <>
 struct ObjectType<model::Cluster> : StoredAs<Kind::cluster, proto::Cluster> {
-  // Includes the trust state: new keys and tokens are prepared from its value at the given version.
+  // Also compares the CA, tokens and unlock key, since an update derives new ones from those it
+  // read.
   static bool same_spec(const model::Cluster& a, const model::Cluster& b) {
     const auto seen = [](const model::Cluster& c) {
       return std::tie(c.spec, c.ca_certificate_pem, c.root_rotation, c.worker_token,

@@ -1,4 +1,5 @@
-// Splits a draft into transactions: measures every row once, then fills the parts in order.
+// Splits a draft into transactions that fit a raft entry: measures each row, then fills them in
+// order.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/store/split.hpp"
 
@@ -20,7 +21,7 @@ struct KeyOf {
   Key operator()(const Erase& c) const { return {c.kind, c.id}; }
 };
 
-// Changes that go into the same part.
+// Changes that must go into the same transaction.
 using Unit = std::vector<Change>;
 
 // Groups each row with the specs before it. All services and revisions of one request go into one
@@ -50,7 +51,7 @@ std::vector<Unit> units_of(const Draft& draft, std::vector<Change> changes) {
   return units;
 }
 
-// An answer and the number of units that must precede it.
+// A request's recorded outcome, and how many Units of changes must be committed before it.
 struct DueAnswer {
   size_t after = 0;
   Row<AnsweredRequest> request;

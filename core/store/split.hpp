@@ -1,13 +1,13 @@
-// Splits one decision into transactions that each fit in a raft entry.
+// Splits a draft into transactions (*parts*) that each fit in a raft entry.
 //
-// One is almost always enough. A larger decision is split between rows, and every prefix of the
-// result is a valid state from which a new leader can continue if the rest is lost. A spec is never
-// separated from the service that refers to it, and a request's answer never precedes the last row
-// it requested. (Tasks added by the planner may come later, since it would add them again.) The
-// services that one answered request changes are in the same part, so a stack switches at once.
+// One part is almost always enough. A larger draft is split between rows, and every prefix of the
+// parts is a valid state from which a new leader can continue if the rest is lost. A spec stays
+// with the service that refers to it. All services that one request changes are in the same part,
+// so a stack switches at once.
 //
-// With the answer in the first part, half of a request could be lost. With it in the last part, the
-// client that created a service could get "already exists" on a retry.
+// A request's *answer* (its outcome, recorded for retries) follows the last row that the request
+// wrote. Any earlier, half of an answered request could be lost. Any later, a retried create could
+// get "already exists". The planner's tasks may come later, since it would add them again.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

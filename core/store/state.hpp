@@ -13,8 +13,8 @@
 
 namespace skep::store {
 
-// How long answered requests are remembered (by entry time), and how many; the oldest are dropped
-// first. Clients retry within seconds.
+// How long (by transaction time) and how many request outcomes are kept to recognise retries; the
+// oldest are dropped first. Clients retry within seconds.
 inline constexpr model::Nanoseconds kAnswersKept = std::chrono::minutes(10);
 inline constexpr size_t kAnswersMax = 65'536;
 
@@ -24,7 +24,8 @@ using TableOf = Table<IdOf<T>, Row<T>>;
 struct State {
   OfEachObjectType<std::tuple, TableOf> tables;
   Table<model::SpecKey, Row<model::ServiceSpec>> specs;
-  // In the order answered. The keys are local to this manager and are not stored in snapshots.
+  // Recent request outcomes, oldest first. The keys are local to this manager, and not in
+  // snapshots.
   Table<uint64_t, Row<AnsweredRequest>> answered;
 
   template <class T>

@@ -1,4 +1,4 @@
-// Writes and reads a snapshot's frames.
+// Encodes and decodes a snapshot of the store: a header, then length-prefixed frames of rows.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/store/state_codec.hpp"
 
@@ -29,7 +29,7 @@ uint32_t get_number(std::string_view from) {
   return number;
 }
 
-// Gathers rows into frames and frames into pieces.
+// Encodes rows into frames, and passes them to the sink in pieces of about kStatePieceBytes.
 class Writer {
  public:
   explicit Writer(const Sink& sink) : sink_(sink) {

@@ -1,4 +1,4 @@
-// Tables and their indexes; every index is a pure function of the rows.
+// Applies transactions to the store's tables, and maintains the indexes, which depend only on rows.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/store/store.hpp"
 
@@ -26,7 +26,7 @@ Row<T> stamped(const Row<T>& row, const Row<T>& before, uint64_t index, model::W
 template <class T, class... Types>
 constexpr bool kIsOneOf = (std::is_same_v<T, Types> || ...);
 
-// Updates Totals::stored_bytes. The other types of rows are limited in number.
+// Updates Totals::stored_bytes. Other row types aren't counted, because their number is limited.
 template <class T>
 void count_bytes(uint64_t& total, const Row<T>& before, const Row<T>& after) {
   if constexpr (kIsOneOf<T, model::Service, model::ServiceSpec, model::Config, model::Secret,
@@ -131,8 +131,8 @@ void Store::erase(IdOf<T> id, Applied& out) {
   out.changes.emplace_back(Replaced<T>{std::move(before), nullptr});
 }
 
-// The first answer wins. An id reappears in a later entry if it was sent to a leader that did not
-// know it yet, and only the log order can decide between the two.
+// Records request outcomes and expires old ones. A request id can appear twice in the log, if a
+// retry reached a leader that did not know it yet. The first outcome in log order wins.
 void Store::remember(const Transaction& transaction) {
   for (const Row<AnsweredRequest>& request : transaction.answered) {
     if (!answer_places_.emplace(request->id, AnswerPlace{next_answer_, applied_index_}).second)
@@ -255,7 +255,7 @@ void Store::index(const Row<model::Task>& before, const Row<model::Task>& after)
   if (before) refer({before->service, before->spec_version}, -1);
 }
 
-// Keys that are inserted in order are appended, and fill their pages.
+// Builds the task indexes. Sorts the keys first, because inserts in order fill a Table's pages.
 void Store::index_all_tasks() {
   std::vector<std::tuple<model::ServiceId, model::Slot, model::TaskId>> by_slot;
   std::vector<std::tuple<model::NodeId, model::TaskId>> by_node;

@@ -48,17 +48,17 @@ class Tables : public Rows... {};
 
 class Store final : public View, private OfEachObjectType<Tables, StoredRows> {
  public:
-  // Applies a committed transaction, and returns each changed row's old and new value. The store
-  // keeps no history. Requires: `index` is greater than every earlier one.
-  // Rows that only a step of the clock has changed aren't returned.
+  // Applies a committed transaction, and returns each changed row's old and new value, except for
+  // rows that only had their timestamps adjusted after a clock jump. The store keeps no history.
+  // Requires: `index` is greater than every earlier one.
   Applied apply(uint64_t index, const Transaction& transaction);
 
   // dump() takes a cheap snapshot that any thread may read. load() replaces the whole state;
   // `index` is the last applied index.
   State dump() const;
   void load(uint64_t index, State state);
-  // The present rows with their indexes, but no answered requests. It never changes, and any thread
-  // may read and release it. Costs one pointer for about a hundred rows.
+  // An immutable copy of the rows and indexes, without the answered requests. Any thread may read
+  // and release it. Costs one pointer for about a hundred rows.
   std::shared_ptr<const View> snapshot() const;
 
   uint64_t applied_index() const { return applied_index_; }
@@ -126,8 +126,8 @@ class Store final : public View, private OfEachObjectType<Tables, StoredRows> {
   Table<model::SpecKey, size_t> weights_;  // of the specs that weigh more than 1
   Table<uint64_t, Row<AnsweredRequest>> answered_;
 
-  // Derived from the rows. What a View needs is in tables, which a
-  // snapshot shares.
+  // Indexes, derived from the rows. Those that a View needs are Tables, so snapshot() can share
+  // them.
   template <class... Parts>
   using Keys = Table<std::tuple<Parts...>, std::monostate>;
   Table<TagKey, std::monostate> tags_;

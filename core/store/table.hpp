@@ -116,13 +116,13 @@ class Table {
     std::vector<Item> items;
   };
 
-  // The bound is kept outside the page, so that a search reads only the page that it ends in.
+  // A page and its upper key bound. The bound is outside the page, so a search reads only one page.
   struct Link {
     Key bound;  // at least the page's last key, and less than the next page's first
     std::shared_ptr<Page> page;
   };
 
-  // Works for const and non-const items.
+  // The first item whose key is not less than `key`. Works for const and non-const `items`.
   template <class Items>
   static auto place_of(Items& items, const Key& key) {
     return std::lower_bound(items.begin(), items.end(), key,

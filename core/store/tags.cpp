@@ -1,5 +1,5 @@
-// Derives the tags of each row. A tag with a value begins with a prefix, so that values of
-// different kinds never collide.
+// Derives each row's tags, the keys under which the store indexes it. Each sort of tag has its own
+// prefix ("name web", "stack web"), so that equal values never collide.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/store/tags.hpp"
 

@@ -25,11 +25,12 @@ inline constexpr std::string_view kCutOffTag = "cut off";
 inline constexpr std::string_view kIngressTag = "ingress";
 // Services with a host-mode port whose number the nodes choose.
 inline constexpr std::string_view kNodeChoosesPortTag = "node chooses port";
-// Rows of a Named type, and nodes by both name and host name. Case doesn't matter.
+// The tag for lookups by name, ignoring case. A node has one for its name and one for its host
+// name.
 std::string name_tag(std::string_view name);
-// A stack's services and revisions.
+// The tag of a stack's services and revisions.
 std::string stack_tag(std::string_view stack);
-// Services that publish this number, in either mode.
+// The tag of the services that publish this port, in ingress or host mode.
 std::string port_tag(model::Port port);
 
 // The next tags let the leader check the names that a node claims (core/requests/node_claims.hpp).
@@ -38,17 +39,17 @@ std::string port_tag(model::Port port);
 // What is appended to the host name of a new node if another node has that name: "-" and the start
 // of its id.
 std::string hostname_suffix(model::NodeId id);
-// Nodes whose host name is `hostname` with their suffix.
+// The tag of the nodes whose host name is `hostname` followed by their hostname_suffix().
 std::string suffixed_tag(std::string_view hostname);
-// Services with a constraint that compares node.hostname with this name.
+// The tag of the services with a constraint that compares node.hostname with this name.
 std::string constrained_host_tag(std::string_view hostname);
-// Nodes that a storage system may know by this name: it is their address, or one of their drivers
-// reports it.
+// The tag of the nodes that a storage system may know by this name: it is their address, or one of
+// their volume drivers reports it.
 std::string storage_name_tag(std::string_view name);
 
 using Tags = std::vector<std::string>;
 
-// `view` has the service's spec.
+// Returns the tags under which a row is indexed. For a service, `view` must contain its spec.
 Tags tags_of(const View& view, const model::Service& service);
 Tags tags_of(const View& view, const model::Node& node);
 Tags tags_of(const View& view, const model::Network& network);

@@ -1,9 +1,9 @@
-// One decision, committed as one raft entry: the new values of the rows.
+// A transaction: the new values of some rows, committed together as one raft entry.
 //
-// The leader decides. Applying a transaction involves no decisions and can't fail, so it carries
-// the leader's time and every id. Order matters: the last change to a row wins. Rows are shared and
+// The leader computes it. Applying it involves no decisions and can't fail, so it carries the
+// leader's time and every new id. Order matters: the last change to a row wins. Rows are shared and
 // immutable: a draft, the entry in flight and the store hold the same pointer. The rows'
-// Meta.version is ignored here, because applying stamps it with the raft index.
+// Meta.version is ignored here, because applying sets it to the raft index.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -60,7 +60,8 @@ struct Transaction {
   model::WallTime time;  // the leader's when it decided
   std::vector<Change> changes;
   std::vector<std::shared_ptr<const AnsweredRequest>> answered;  // none is null
-  // If set, the cluster's time jumps from here to `time`, before the changes (clock_step.hpp).
+  // If set, the leader's clock has jumped from this time to `time`. Stored timestamps are adjusted
+  // before the changes are applied (clock_step.hpp).
   model::WallTime stepped_from{};
 };
 

@@ -48,7 +48,7 @@ const google::protobuf::FieldDescriptor* field_of() {
   return found;
 }
 
-// Overwrites all of `to`, which may hold the previous change.
+// Encodes one Change. Overwrites all of `to`, which may still hold the previous change.
 struct Encoder {
   proto::Change* to;
 
@@ -139,7 +139,8 @@ Result<std::shared_ptr<const AnsweredRequest>> decode_answer(const proto::Answer
   return std::make_shared<const AnsweredRequest>(std::move(to));
 }
 
-// Includes the tag and the length prefix. Both field numbers are below 16.
+// The encoded size of a field of `message` bytes. The protobuf tag is one byte (field numbers <
+// 16).
 size_t field_bytes(size_t message) {
   size_t bytes = 2 + message;
   for (size_t rest = message >> 7; rest != 0; rest >>= 7) ++bytes;

@@ -52,18 +52,19 @@ struct Applied {
 // Tasks of one service, in order of slot.
 using TasksBySlot = std::set<std::pair<model::Slot, model::TaskId>>;
 
-// The size of a cluster. Each slot counts by its weight.
+// Counters for the size of a cluster. A slot counts View::weight() times, so costly specs count
+// more.
 struct Totals {
   uint64_t nodes = 0;
   uint64_t replicas = 0;         // that the services ask for; a job asks for all its completions
   uint64_t global_services = 0;  // including global jobs
   uint64_t shared_mounts = 0;    // of local volumes, in all slots of services that share them
   uint64_t subnets = 0;  // each KiB of a network's labels, options and addresses counts as one more
-  // The memory of what clients can store in any number: services with all their specs, configs,
-  // secrets, revisions of stacks and cluster volumes. A draft doesn't add its own rows.
+  // The memory used by the objects whose number isn't limited: services with all their specs,
+  // configs, secrets, stack revisions and cluster volumes. A draft doesn't add its own rows.
   uint64_t stored_bytes = 0;
 
-  // Adds a service of the weight `by`, or takes it away if that is negative. Ignores null.
+  // Adds a service to the totals with weight `by`; a negative `by` subtracts it. Ignores null.
   void count(const model::ServiceSpec* spec, int by);
   void count(const model::Network* network, int by);
   // How many slots the services can have together.
@@ -105,8 +106,8 @@ class View : public OfEachObjectType<AllTables, RowsOf> {
   // Names are DNS labels, and case-insensitive as in Docker. Null if there is no match.
   template <Named T>
   Row<T> by_name(std::string_view name) const {
-    // Between the parts of a decision, a row that is about to be erased may share its name with a
-    // newer row.
+    // Prefer the newest row. If a change spans several transactions, a row that is about to be
+    // erased may briefly share its name with its replacement.
     Row<T> newest;
     for (const Row<T>& row : tagged<T>(name_tag(name))) {
       if (!newest || newest->meta.version <= row->meta.version) newest = row;
@@ -154,9 +155,9 @@ class View : public OfEachObjectType<AllTables, RowsOf> {
   virtual Row<model::Cluster> cluster() const = 0;
   // One version of a service's spec.
   virtual Row<model::ServiceSpec> spec(const model::SpecKey& key) const = 0;
-  // All versions that the service or any of its tasks refers to. A draft may list more.
+  // All spec versions that the service or any of its tasks refers to. A draft may list more.
   virtual std::vector<Row<model::ServiceSpec>> specs_of(model::ServiceId id) const = 0;
-  // What a task of this spec costs, as a number of usual tasks (core/model/codec/spec_weight.hpp).
+  // What a task of this spec costs the managers; a typical task is 1 (codec/spec_weight.hpp).
   virtual size_t weight(const model::SpecKey& key) const = 0;
   // The highest weight among specs_of().
   virtual size_t weight_max(model::ServiceId id) const = 0;
@@ -174,10 +175,10 @@ class View : public OfEachObjectType<AllTables, RowsOf> {
   // name a slot whose tasks it has erased.
   virtual std::optional<model::Slot> next_slot(model::ServiceId id,
                                                std::optional<model::Slot> after) const = 0;
-  // Linear in the slot's tasks, not the service's.
+  // Visits the slot's tasks. The cost is linear in the slot's tasks, not the service's.
   virtual void each_task_of_slot(model::ServiceId id, model::Slot slot,
                                  const Visit<model::Task>& visit) const = 0;
-  // The same tasks as a list, which stays valid while a draft is changed.
+  // The slot's tasks as a list, which stays valid while a draft is changed.
   std::vector<Row<model::Task>> tasks_of_slot(model::ServiceId id, model::Slot slot) const;
   virtual void each_task_of_node(model::NodeId id, const Visit<model::Task>& visit) const = 0;
 

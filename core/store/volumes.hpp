@@ -1,6 +1,6 @@
-// Questions about volumes that the scheduler, the planner and the API all ask of the rows.
+// Store queries about volumes, shared by the scheduler, the planner and the API.
 //
-// No query has an index, so each says which rows it walks. Pure; any thread.
+// They have no indexes of their own, so their comments say which rows they scan. Pure; any thread.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -12,16 +12,16 @@ namespace skep::store {
 // The cluster volume with exactly this name, since case matters in volumes' names; else null.
 Row<model::ClusterVolume> volume_named(const View& view, std::string_view name);
 
-// The driver as a node reports it, preferably a manager. Walks the nodes.
+// The cluster volume driver `name`, as some node reports it, preferably a manager. Scans the nodes.
 std::optional<model::ClusterDriver> cluster_driver(const View& view, std::string_view name);
 
 // Whether the node is down or was removed.
 bool is_silent(const View& view, model::NodeId node);
 
-// The user's task, if that is wanted and hasn't ended; else null.
+// The volume user's task, if it should still run and hasn't ended; else null.
 Row<model::Task> live_task(const View& view, const model::VolumeUser& user);
 
-// The claims of the slot of `task`, also on volumes that it no longer mounts. Walks only those.
+// All volume claims of the slot of `task`, even for volumes it no longer mounts. Reads only those.
 std::vector<Row<model::VolumeClaim>> slot_claims(const View& view, const model::Task& task);
 
 // The names of the local volumes that tie the task to a node: model::slot_volumes(), and the

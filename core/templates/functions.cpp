@@ -1,6 +1,6 @@
-// The functions that templates can call, and the tables that name them. A function whose result can
-// be much larger than its arguments has a limit of its own, because the engine charges its budget
-// for a result only once it exists.
+// Implements the functions that templates can call. A function whose result can be much larger than
+// its arguments has its own size limit, because the template's cost budget is checked only after
+// the result has been built.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/templates/functions.hpp"
 
@@ -16,7 +16,7 @@ namespace {
 
 constexpr size_t kWidthMax = 1024;  // of printf and pad
 constexpr size_t kPartsMax = 4096;  // of split
-// The limit for the separator of `split`, whose search takes the product of both lengths.
+// The longest separator for `split`, whose search time is text length times separator length.
 constexpr size_t kSeparatorBytesMax = 64;
 constexpr size_t kJoinedBytesMax = 4 * 1024 * 1024;
 
@@ -24,8 +24,8 @@ tl::unexpected<Error> wrong_arguments(const std::string& what) {
   return fail(ErrorKind::invalid, "expected " + what);
 }
 
-// `types` has a letter for each argument: t for a text, n for a whole number that is not negative,
-// and * for any value.
+// Wraps `function` with a check of its arguments. `types` has a letter for each: t for a string, n
+// for a non-negative integer, and * for any value.
 Function typed(std::string_view types, const char* usage, Function function) {
   return [=](const List& arguments) -> Result<Value> {
     const bool fits = std::ranges::equal(types, arguments, [](char type, const Value& value) {
@@ -97,7 +97,7 @@ Result<Value> sliced(const List& all) {
   return Value(List(all[0].list()->begin() + from, all[0].list()->begin() + to));
 }
 
-// As Go's print: a space goes between two values that are not texts.
+// Concatenates values like Go's print, with a space between two values if neither is a string.
 std::string run_together(const List& all) {
   std::string out;
   for (size_t i = 0; i < all.size(); ++i) {

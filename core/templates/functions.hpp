@@ -1,7 +1,7 @@
 // The functions that a template can call.
 //
-// Go's own are always there. Docker adds one set where it formats output and another where it
-// expands specs. Both have a `join`, with the arguments in a different order.
+// Go's built-in functions are always available. As in Docker, `--format` output has one extra set,
+// and specs have another. Both sets have a `join`, with the arguments in a different order.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -18,7 +18,8 @@ namespace skep::templates {
 using Function = std::function<Result<Value>(const List& arguments)>;
 using Functions = std::map<std::string, Function>;
 
-// A function of exactly one text, such as `env "NAME"`. It refuses other arguments.
+// Wraps a function that takes exactly one string, such as `env "NAME"`. Other arguments are
+// refused.
 Function text_function(std::function<Result<std::string>(const std::string&)> function);
 
 // not, eq, ne, lt, le, gt, ge, len, index, slice, print, println, printf, html, js, urlquery.

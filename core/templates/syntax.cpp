@@ -1,10 +1,10 @@
-// A recursive descent over the characters of a template. The grammar of an action:
+// A recursive descent parser for Go templates. The grammar of an action, the text inside {{...}}:
 //
 //   pipeline = [variable ["," variable] (":=" | "=")] command {"|" command}
 //   command  = function {operand} | operand
 //   operand  = constant | ("." | variable | function | "(" pipeline ")") {"." field}
 //
-// The limits below bound the memory of the result and the depth of every recursion over it.
+// The limits below bound the memory of the syntax tree and the depth of every recursion over it.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/templates/syntax.hpp"
 
@@ -98,8 +98,8 @@ class Parser {
     return {};
   }
 
-  // Reads up to the end of the text, or to the word of an {{else}} or {{end}}, which is put into
-  // `stop_`.
+  // Parses up to the end of the text, or up to an {{else}} or {{end}}, whose keyword is then stored
+  // in `stop_`.
   Result<std::vector<Piece>> body(size_t depth) {
     std::vector<Piece> pieces;
     stop_.clear();
@@ -175,7 +175,7 @@ class Parser {
     return piece;
   }
 
-  // A pipeline, with the variables that it sets.
+  // Parses a pipeline, with any variable assignment ("$x :=") before it.
   Status assignment(Piece& piece, size_t depth) {
     const std::string_view start = rest_;
     std::vector<std::string> names;
@@ -208,7 +208,7 @@ class Parser {
   }
 
   Result<Term> pipeline(size_t depth) {
-    // A later command becomes the parent of the earlier ones, and so moves them down.
+    // Track the tree's depth: each "|" nests all earlier commands one level deeper, as an argument.
     const size_t deepest_before = std::exchange(deepest_, depth);
     SKEP_TRY_ASSIGN(Term term, command(depth, nullptr));
     while (take("|")) {
@@ -219,7 +219,7 @@ class Parser {
     return term;
   }
 
-  // `piped`, if not null, is moved to the end of the arguments.
+  // Parses one command of a pipeline. `piped`, if not null, becomes its last argument.
   Result<Term> command(size_t depth, Term* piped) {
     if (command_ends()) return bad_syntax(rest_.empty() ? "unclosed action" : "a value is missing");
     const bool named = is_name_character(rest_.front());

@@ -1,7 +1,7 @@
-// A parsed template, for use inside this folder only.
+// The syntax tree of a Go template, for use inside this folder only.
 //
-// Pipelines and parentheses leave no trace: `.Name | printf "%s"` is the call `printf "%s" .Name`.
-// Variables are resolved to positions in one list; `$` is at 0.
+// Pipelines and parentheses become nested calls: `.Name | printf "%s"` is `printf "%s" .Name`.
+// Variables are resolved to indexes into one list; `$` has index 0.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -13,7 +13,7 @@
 
 namespace skep::templates {
 
-// Something that yields a value.
+// An expression in a template: a constant, the dot, a variable or a function call.
 struct Term {
   // `all` and `any` are Go's `and` and `or`, which stop at the argument that decides.
   enum class Kind : uint8_t { constant, dot, variable, call, all, any };
@@ -26,7 +26,7 @@ struct Term {
   std::vector<std::string> fields;  // looked up one after the other in what the term yields
 };
 
-// Text, an action, or a block from its opening action to its {{end}}.
+// One part of a template: literal text, a {{...}} action, or a whole block up to its {{end}}.
 struct Piece {
   enum class Kind : uint8_t { text, action, conditional, with, loop, leave_loop, next_iteration };
   Kind kind = Kind::text;
@@ -40,7 +40,7 @@ struct Piece {
 
 Result<std::vector<Piece>> parse_pieces(std::string_view text, const Functions& functions);
 
-// "template: line 3: WHY".
+// Prefixes an error with its position: "template: line 3: WHY".
 Error error_at(size_t line, const Error& why);
 
 }  // namespace skep::templates

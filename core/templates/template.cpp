@@ -1,5 +1,5 @@
-// Runs a parsed template. Every term pays for the value that it yields, so a template that doubles
-// a text in a loop ends as early as one that only loops.
+// Runs a parsed template within a cost budget. Each expression is charged for the size of its
+// value, so a loop that keeps doubling a string is stopped as quickly as any other long loop.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/templates/template.hpp"
 
@@ -86,7 +86,7 @@ class Printer {
       if (arguments.empty()) return fail(ErrorKind::invalid, term.name + ": expected arguments");
       return arguments.back();
     }
-    // A list or a map is passed at no cost, but most functions turn all of it into text.
+    // Charge for the size of list and map arguments, because most functions turn them into text.
     for (const Value& argument : arguments) {
       if ((argument.list() || argument.object()) && !model::is_among(term.name, "index len not"))
         SKEP_TRY(spend(shown_bytes(argument)));
@@ -169,7 +169,7 @@ class Printer {
   Jump jump_ = Jump::none;  // a break or continue that has yet to reach its loop
 };
 
-// The fields of the last operand that has any: "Spec.Name".
+// The field path ("Spec.Name") of `term`, or else of its last argument that has one.
 std::string path_of(const Term& term) {
   std::string path;
   for (const std::string& field : term.fields) model::append_item(path, ".", field);
@@ -222,7 +222,7 @@ Result<std::string> expand(std::string_view text, const Value& data, const Funct
                            Budget& budget) {
   if (!is_template(text)) return std::string(text);
   SKEP_TRY_ASSIGN(const std::vector<Piece> pieces, parse_pieces(text, functions));
-  // One text can be expanded many times, and parts that never run are parsed too.
+  // Charge for parsing too: it is repeated for each expansion, and includes parts that never run.
   const Status paid = spend_steps(budget, text.size() + count_terms(pieces) * kBytesPerStep);
   if (!paid) return fail(error_at(1, paid.error()));
   return Printer(data, budget).all(pieces);

@@ -22,7 +22,8 @@
 
 namespace skep::templates {
 
-// What running may still cost. Each run subtracts what it used, so several can share one budget.
+// The remaining cost limit for running templates. Each run subtracts its cost, so runs can share
+// it.
 struct Budget {
   // One step for each piece of text, operand, call and iteration of a loop, and one for every 64
   // bytes of the values that they yield.
@@ -41,14 +42,14 @@ class Template {
   // Fails on an unknown field, on a function's error, and when the budget is used up.
   Result<std::string> print(const Value& data, Budget& budget) const;
 
-  // The text outside of all blocks, with each printed field replaced by `name("Spec.Name")`.
+  // For table headings: the text outside all blocks, with {{.Spec.Name}} as `name("Spec.Name")`.
   std::string outline(const std::function<std::string(const std::string&)>& name) const;
 
  private:
   std::shared_ptr<const std::vector<Piece>> pieces_;
 };
 
-// Whether the text has an action. If not, it expands to itself.
+// Whether the text contains a {{...}} action. If not, it expands to itself.
 bool is_template(std::string_view text);
 
 // Parses and prints in one call.

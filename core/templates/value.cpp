@@ -1,4 +1,4 @@
-// Go's rules for truth and for printing, and a writer of JSON.
+// Template values: whether they count as true and how they print, as in Go, and their JSON form.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/templates/value.hpp"
 

@@ -49,7 +49,7 @@ class Value {
   bool is_true() const;
 
   std::string shown() const;
-  // On one line, without spaces.
+  // The value as JSON, on one line and without spaces.
   std::string json() const;
 
  private:
@@ -59,7 +59,7 @@ class Value {
 };
 
 struct Object {
-  // What becomes of a name that is not a member.
+  // Decides what a template gets when it looks up a member that doesn't exist.
   enum class Kind : uint8_t {
     record,      // Go's struct: an error
     strict_map,  // an error in `.Name`, and "" for `index`

@@ -1,5 +1,5 @@
-// Checks the dependencies between services. Everything follows from the rows, so a new leader
-// continues each wait.
+// Checks the dependencies between services. All results are computed from the stored rows, so a
+// leader change doesn't affect a service that waits.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/update/conditions.hpp"
 
@@ -22,16 +22,17 @@ using model::TaskState;
 using orchestrator::SlotState;
 using Condition = model::Dependency::Condition;
 
-// A task with a health check is starting until the check has passed.
+// Whether the task meets a dependency's condition. A task with a health check stays in the state
+// `starting` until the check passes, but counts as started.
 bool task_meets(const store::View& view, const model::Task& task, SlotState slot,
                 Condition condition) {
   const model::TaskStatus& status = task.status;
-  // A program that has done its work is as healthy as it will get, unless it is restarted.
+  // A task that has completed also counts as healthy, unless it is going to be restarted.
   if (status.state == TaskState::complete)
     return condition != Condition::healthy || slot != SlotState::active;
   if (condition == Condition::completed || !task.wanted() || store::is_silent(view, task.node))
     return false;
-  // A task that returns with its node is wanted again, until the planner has checked its volumes.
+  // Ignore a task that is back with its node but about to be stopped over a cluster volume.
   if (scheduler::must_stop_for_volume(view, task)) return false;
   if (condition == Condition::healthy)
     return status.state == TaskState::running && !status.unhealthy;
@@ -52,14 +53,14 @@ uint64_t slots_asked_for(const store::View& view, const model::ServiceSpec& spec
   return asked.slots();
 }
 
-// Whether an update of `other` failed and was taken back while `service` waited. The current
-// version of `other` is then not the one that was awaited.
+// Whether the dependency `other` was rolled back automatically while `service` waited for it. Its
+// current version is then not the one that was awaited.
 bool fell_back_meanwhile(const model::Service& other, const model::Service& service) {
   if (!model::is_automatic_rollback(other)) return false;
   model::WallTime since = service.meta.created_at;
   if (service.rollout) since = service.rollout->started_at;
   if (service.job) since = service.job->last_execution;
-  // A time that is still unset will be that of this decision.
+  // An unset time means now: it is filled in later in this batch.
   return !other.rollout->started_at || (since && other.rollout->started_at > since);
 }
 
@@ -104,7 +105,7 @@ std::optional<bool> Readiness::meets(const store::View& view, const model::Servi
   const auto read = [&](model::Slot slot) {
     const orchestrator::SlotRows rows = orchestrator::read_slot(view, service, slot, now);
     Facts is{};
-    // A node that gets no new tasks keeps its old task, or stays without.
+    // On a node that gets no new tasks, a slot can't be updated or filled, so it isn't `open`.
     is[open] = !rows.tasks.empty() && orchestrator::is_open(view, service, slot);
     for (const store::Row<model::Task>& task : rows.tasks) {
       if (match.outdated(*task)) {

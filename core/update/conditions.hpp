@@ -1,8 +1,8 @@
 // Decides whether a service's dependencies let its new version start.
 //
-// Only a dependency's current version counts. So when a deploy changes a database, a migration and
-// an application at once, the old database and the migration's last run release nothing.
-// Pure; any thread.
+// Only a dependency's current version counts. So when one deploy changes a database, a migration
+// job and an application, neither the old database nor the job's previous run lets the new
+// application start. Pure; any thread.
 //
 // The rules: docs/semantics.md#dependencies
 // SPDX-License-Identifier: Apache-2.0
@@ -18,11 +18,11 @@
 
 namespace skep::update {
 
-// Errors: invalid (storing `spec` would close a cycle). Linear in the services that it leads to.
+// Fails with `invalid` if `spec` would create a dependency cycle. Linear in the services reached.
 Status check_dependencies(const store::View& view, const model::ServiceSpec& spec);
 
-// How far the slots of an awaited service have come. Valid until its spec changes, or a rebalance
-// begins or ends.
+// Tracks how many slots of a service are started, healthy or completed, for the services that
+// depend on it. Valid until its spec changes, or a rebalance begins or ends.
 class Readiness {
  public:
   // Call when a task of the slot, or such a task's node, has changed.
@@ -33,7 +33,7 @@ class Readiness {
                             store::Budget& budget);
 
  private:
-  // The first three are the conditions. A slot is `owed` if it has yet to complete.
+  // Flags of a slot. The first three match Dependency::Condition; `owed`: it has yet to complete.
   enum Fact : uint8_t { started, healthy, completed, open, outdated, owed };
   using Facts = std::array<bool, owed + 1>;
 
@@ -43,8 +43,8 @@ class Readiness {
 };
 using AwaitedServices = std::map<model::ServiceId, Readiness>;
 
-// Sets the wait of `service` to its first unmet dependency, or ends it. Returns false if the budget
-// ran out first. Adds the services that it reads to `awaited`, which the caller keeps current.
+// Sets service.wait to the first unmet dependency, or clears it. Returns false if the budget ran
+// out first. Adds the services that it reads to `awaited`, which the caller keeps current.
 bool recheck_wait(const store::View& view, model::Service& service, AwaitedServices& awaited,
                   model::WallTime now, store::Budget& budget);
 

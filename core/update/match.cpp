@@ -28,7 +28,8 @@ bool meets_constraints(const store::View& view, const model::Task& task, const T
   return !node || model::satisfies_constraints(*node, spec);
 }
 
-// A task that is tied to its node stays, because its replacement could run nowhere.
+// Whether the task must move because its node can't serve ingress ports. A global service's task or
+// one with local data stays, because its replacement could run nowhere else.
 bool must_move_for_ports(const store::View& view, const model::Service& service,
                          const model::Task& task) {
   const store::Row<model::Node> node = view.node(task.node);
@@ -70,7 +71,7 @@ Match::Difference Match::difference(uint64_t spec_version) {
 }
 
 Match::Verdict Match::judge(const model::Task& task) {
-  // A task that ended by itself before its move is left to the restart policy.
+  // A task chosen for a rebalance is outdated. If it ends by itself, the restart policy applies.
   if (task.stops_for.rebalance && (task.wanted() || task.stops_for.successor) &&
       model::is_rebalancing(service_))
     return Verdict::outdated;

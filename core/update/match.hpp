@@ -1,13 +1,13 @@
 // Decides whether a task still matches its service's spec or must be replaced.
 //
 // Only the task template matters: changing the replica count, service labels or update settings
-// replaces nothing. Two parts of the template can change under a running task: placement
-// constraints that its node still meets, and registry credentials once the image is pulled. Such a
-// task adopts the new spec in place. So does a task whose service changed only its ingress ports:
-// after a later update, its spec says on which ports it serves (core/endpoints/entries.hpp).
-// Such ports need a balancer on the task's node, which counts like a constraint.
+// replaces nothing. A running task adopts the new spec in place if only these have changed:
+//  - placement constraints, if its node still meets them;
+//  - registry credentials, if the image is already pulled;
+//  - ingress ports, if its node has a balancer. The task must adopt them because, during a later
+//    update, its own spec says on which ports it serves (core/endpoints/entries.hpp).
 //
-// Compares each version of the spec once, however many tasks have it.
+// Each version of the spec is compared once, however many tasks have it.
 //
 // The rules: docs/semantics.md#what-replaces-a-task
 // SPDX-License-Identifier: Apache-2.0

@@ -35,7 +35,7 @@ Status roll_back(store::Draft& draft, const model::Service& service, Afterwards 
   changed.previous_spec_version =
       afterwards == Afterwards::swapped ? service.spec_version : uint64_t{0};
   changed.wait.reset();
-  // The spec before an update had already run. The spec before a rollback may not have.
+  // `reached` says that the restored spec has run before. That isn't known when undoing a rollback.
   changed.rollout = model::Rollout{.kind = model::Rollout::Kind::rollback,
                                    .reached = !model::is_rollback(service),
                                    .note = std::move(message)};

@@ -14,8 +14,8 @@
 
 namespace skep::update {
 
-// The rollback target after this rollback. An administrator can undo a manual rollback, but after
-// an automatic one the failed spec is not offered.
+// What the service's previous spec is after a rollback. `swapped`: the spec just left, so a manual
+// rollback can be undone. `nothing`: none, for an automatic rollback from a failed spec.
 enum class Afterwards : uint8_t { swapped, nothing };
 
 // Sets the service to "rollback started" with `message`. The rolling update does the rest and

@@ -1,7 +1,8 @@
-// One pass of a rolling update over one service: read the slots that have changed, let prepared
-// tasks take over, count failures, begin more slots, and detect completion.
+// Advances one service's rolling update. Each *pass* reads the slots that have changed, swaps old
+// tasks for prepared new ones, counts failures, starts on more slots, and detects completion.
 //
-// Nothing is decided until all slots are read, so the limits hold however many batches that takes.
+// Nothing is decided until all slots are read, even if that takes several batches. So limits such
+// as the parallelism always hold.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/update/rolling.hpp"
 
@@ -17,14 +18,15 @@ using model::Rollout;
 using model::UpdateFailureAction;
 using Phase = Rollout::Phase;
 
-// Looking for room beside an old task reads all tasks of its node.
+// The budget cost of checking whether a new task fits on the old one's node, which reads its tasks.
 constexpr size_t kReadsForRoom = 64;
-// New tasks that find no node let more slots begin at once. This bounds those rounds in a batch.
+// The budget cost of one begin_slots(). New tasks that find no node let more slots begin at once,
+// and this cost limits how often that repeats in a batch.
 constexpr size_t kReadsForRound = 64;
-// How many slots without room try again in each pass. The others do when they change.
+// How many slots whose new task fit nowhere are retried per advance(). Others wait for a change.
 constexpr size_t kRoomRetries = 16;
 
-// Adds the first slots of `from`.
+// Copies the first `count` slots of `from` to `to`.
 void add_first(size_t count, const std::set<model::Slot>& from, std::set<model::Slot>& to) {
   std::copy_n(from.begin(), std::min(count, from.size()), std::inserter(to, to.end()));
 }
@@ -36,7 +38,7 @@ class Updater::Pass {
   Pass(Updater& updater, PassContext& pass, store::Budget& budget)
       : updater_(updater), slots_(updater.slots_), pass_(pass), budget_(budget) {}
 
-  // Leaves the changed rollout in the context.
+  // Advances the update. The new rollout state is left in PassContext::rollout for the caller.
   Outcome run();
 
  private:
@@ -47,7 +49,7 @@ class Updater::Pass {
            (has(Mark::stopping) ? with(Mark::down_if_stopping).size() : 0);
   }
 
-  // A large service is scaled over several batches.
+  // Whether all replicas exist yet. Scaling up a large service takes several batches.
   bool has_all_slots() const {
     const auto* mode = std::get_if<model::Replicated>(&pass_.spec->mode);
     return !mode || slots_.count >= mode->replicas;
@@ -79,7 +81,7 @@ class Updater::Pass {
   std::optional<model::TaskId> last_failed_;
 };
 
-// Brings the summary up to date for one slot. Returns whether it may have a swap to make.
+// Refreshes one slot's cached state. Returns whether it may have an old task to swap for a new one.
 bool Updater::Pass::read(model::Slot slot) {
   SlotUpdate update(pass_, slot);
   const SlotFacts after = update.facts();
@@ -118,8 +120,8 @@ bool Updater::Pass::read_slots() {
   return true;
 }
 
-// The parallelism also limits the slots that don't serve. Tasks that failed at first (say, during a
-// registry outage) may all become ready at the same moment.
+// Stops old tasks whose successors are ready, with at most `parallelism` slots down at a time. New
+// tasks that failed at first (say, in a registry outage) may all become ready at the same moment.
 bool Updater::Pass::swap_slots() {
   const size_t down_max = pass_.config.parallelism == 0 ? SIZE_MAX : pass_.config.parallelism;
   add_first(down_max - std::min(down_max, slots_down()), slots_.queued, slots_.to_swap);
@@ -137,8 +139,8 @@ bool Updater::Pass::swap_slots() {
   return slots_.to_swap.empty();
 }
 
-// The slots that still need a new task.
-// A canary that has failed still counts, or a bad version would go through all slots.
+// The slots that still need a new task. With canaries, only up to the canary count; a failed canary
+// still counts towards it, or a bad version would go through all slots.
 const Updater::SlotSet& Updater::Pass::due_slots() {
   const SlotSet& due = with(Mark::due);
   if (!model::has_canary(*pass_.service)) return due;
@@ -170,12 +172,12 @@ bool Updater::Pass::adopt_slots() {
   Rollout& rollout = *pass_.rollout;
   rollout.slots = !last && !due_slots().empty() ? due_slots().size() : slots_.count;
   if (rollout.canary != 0) rollout.slots = std::min(rollout.slots, rollout.canary);
-  // No mark has changed, so the slots needn't be read again.
+  // No slot was adopted, so update basis_ too; otherwise all slots would be read again.
   if (!last) updater_.basis_.rollout->slots = rollout.slots;
   return true;
 }
 
-// Slots that don't serve go first, since they have nothing to lose.
+// Creates new tasks for the next slots. Slots that aren't serving go first: they lose nothing.
 bool Updater::Pass::begin_slots() {
   const SlotSet& due = due_slots();
   const size_t busy = with(Mark::busy).size();
@@ -213,8 +215,8 @@ bool Updater::Pass::counts_as_failure(const Failure& failure) {
   return is_ours && !ran_long_enough && !did_its_work;
 }
 
-// Counts the failures since the last pass. A task that is overdue counts for as long as it stays
-// overdue.
+// Adds the new failures, and returns whether the update has exceeded its failure ratio. A task past
+// its progress deadline counts as failed only for as long as it isn't running.
 bool Updater::Pass::failed_too_often() {
   const std::vector<Failure> failures = std::exchange(updater_.failures_, {});
   // A rebalance stops at its first failure.
@@ -254,9 +256,9 @@ void Updater::Pass::apply_failure_action() {
   }
 }
 
-// Whether `period` has passed since the last new task ran or failed. If not, the next pass is then.
-// It also waits if no task had to change: clients that follow a rollback must see it begin, or they
-// report a failure (moby 35312).
+// Whether `period` has passed since the last new task ran or failed. If not, sets a deadline for
+// that time. The period applies even if no task had to change: clients that watch a rollback must
+// see it begin, or they report a failure (moby 35312).
 bool Updater::Pass::has_watched_for(model::Nanoseconds period) {
   const model::WallTime end = std::max(slots_.last_settled, pass_.rollout->started_at) + period;
   if (end > pass_.now) updater_.ends_at_ = end;
@@ -277,8 +279,8 @@ void Updater::Pass::finish() {
   rollout.slots_expected = slots_.count;
   rollout.slots_missing = stuck;
   if (rollout.kind == Rollout::Kind::rebalance) return;  // it has tried no new spec
-  // A rollback's spec may have run before. Doubting it now would make the rejected spec the
-  // fallback.
+  // `reached` stays true for a rollback to a spec that has run before. Clearing it would make the
+  // rejected spec the target of the next rollback.
   rollout.reached = stuck == 0 && (rollout.reached || has(Mark::proven));
 }
 
@@ -291,9 +293,9 @@ void Updater::Pass::await_promotion() {
   rollout.slots_missing = rollout.slots_expected - with(Mark::canary_serves).size();
 }
 
-// Begins again because an old task has turned up, for example with a node that returns. A rollback
-// stays the same rollback: an update would fall back to the previous spec, which is the rejected
-// one.
+// Restarts a finished rollout because an outdated task has turned up, for example on a node that
+// returns. A rollback resumes as a rollback: if it were an update and failed, it would roll back to
+// the previous spec, which is the rejected one.
 void Updater::Pass::resume() {
   std::optional<Rollout>& rollout = pass_.rollout;
   rollout = model::is_rollback(*pass_.service) ? Rollout{.kind = Rollout::Kind::rollback,
@@ -302,7 +304,7 @@ void Updater::Pass::resume() {
                                                : Rollout{.started_at = pass_.now};
 }
 
-// The step of a rollout that is in progress.
+// Advances an active rollout: handles failures, starts on more slots, or finishes.
 Updater::Outcome Updater::Pass::roll() {
   if (pass_.is_adopting() && !adopt_slots()) return Outcome::unfinished;
   if (failed_too_often()) {
@@ -315,12 +317,12 @@ Updater::Outcome Updater::Pass::roll() {
   return Outcome::watching;
 }
 
-// The step of a rollout that has paused or completed before its spec was reached.
+// Monitors a rollout that has paused or completed before the service converged on the new spec.
 void Updater::Pass::watch() {
   Rollout& rollout = *pass_.rollout;
   if (!has(Mark::proven)) {
-    // An update completes without the tasks that wait for a node. Their failure counts until the
-    // spec has run somewhere.
+    // An update can complete while its tasks still wait for a node. If they fail later, the failure
+    // action still applies, unless the new spec has run successfully somewhere.
     if (rollout.kind == Rollout::Kind::update && rollout.phase == Phase::completed &&
         failed_too_often())
       apply_failure_action();
@@ -370,7 +372,7 @@ bool needs_updater(const store::View& view, const model::Service& service, model
   size_t wanted = 0;
   bool outdated = false;
   view.each_task_of_slot(service.id, slot, [&](const store::Row<model::Task>& task) {
-    // A task that has lost its node may be about to return.
+    // An evicted task counts too: it runs again if its node returns.
     if (!task->wanted() && !task->stops_for.lost_node) return;
     ++wanted;
     outdated |= task->stops_for.successor || match.judge(*task) != Match::Verdict::current;

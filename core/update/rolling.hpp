@@ -33,18 +33,18 @@
 
 namespace skep::update {
 
-// A task that terminated while it was still wanted.
+// A task that terminated without having been told to stop.
 struct Failure {
   model::TaskId task;
   std::optional<model::Nanoseconds> ran_for;  // nullopt: it never ran
 };
 
-// Whether the slot has an outdated task, or two wanted ones. If no slot has, and the service's row
-// hasn't changed, an Updater would do nothing.
+// Whether the slot has an outdated task, or two tasks that are meant to run. If no slot has, and
+// the service's row hasn't changed, an Updater would do nothing.
 bool needs_updater(const store::View& view, const model::Service& service, model::Slot slot);
 
 // Drives one service's update. It reads all slots when the update begins, pauses or ends. In
-// between, a step costs only the slots that have changed.
+// between, advance() reads only the slots that have changed.
 class Updater {
  public:
   // Call when a task of the slot, or such a task's node, has changed.
@@ -60,7 +60,7 @@ class Updater {
   Outcome advance(store::Draft& draft, model::ServiceId service, model::WallTime now,
                   model::IdSource& ids, store::Budget& budget);
   std::optional<model::WallTime> next_deadline() const;
-  // Whether a next task fits neither on any node nor in the place of the old one.
+  // Whether a slot's new task fits on no node, not even in place of the old task.
   bool lacks_room() const { return !slots_.roomless.empty(); }
   bool lacks_room(model::Slot slot) const { return slots_.roomless.contains(slot); }
 
@@ -68,7 +68,7 @@ class Updater {
   class Pass;
   using SlotSet = std::set<model::Slot>;
 
-  // All that the marks depend on, beside the slots themselves.
+  // The service-wide inputs of the cached Summary. When one changes, all slots are read again.
   struct Basis {
     uint64_t spec_version = 0;
     bool waiting = false;
@@ -77,7 +77,7 @@ class Updater {
     bool operator==(const Basis&) const = default;
   };
 
-  // What is known of the slots. It is valid for one basis.
+  // The cached update state of all slots. Valid until `basis_` changes.
   struct Summary {
     orchestrator::SlotScan scan;
     std::map<model::Slot, SlotFacts> facts;

@@ -1,4 +1,5 @@
-// The rules of a rollout for one slot: reading it, the swap, its marks, and creating its next task.
+// Implements a rollout for one slot: classifies its tasks, decides when the old task stops, reports
+// the slot's progress, and creates its next task.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/update/slot_update.hpp"
 
@@ -22,14 +23,14 @@ bool serves(const Task& task) {
   return task.desired == TaskState::running && task.status.state == TaskState::running;
 }
 
-// A task that waits for the old one was created for stop-first. Any other starts on its own,
-// regardless of the current order.
+// Whether `next` waits for `old` to stop, because it was created under stop-first. Any other task
+// starts without waiting, even if the update order has changed since.
 bool starts_after(const Task& next, const Task& old) {
   return next.desired == TaskState::ready && next.start_after == old.id;
 }
 
-// Whether the scheduler found no node for the task, and its slot won't free one. A task that is
-// being stopped keeps its reservation until it has ended.
+// Whether the scheduler found no node for the task, and no stopping task of its slot is about to
+// make room. A stopping task keeps its reservation until it has ended.
 bool lacks_a_node(const store::View& view, const Task& next) {
   if (next.node || next.status.error.empty()) return false;
   return std::ranges::all_of(view.tasks_of_slot(next.service, next.slot), [&](const auto& task) {
@@ -37,7 +38,7 @@ bool lacks_a_node(const store::View& view, const Task& next) {
   });
 }
 
-// Whether no other task of its slot is wanted.
+// Whether all other tasks of the slot have been told to stop.
 bool is_alone_in_slot(const store::View& view, const Task& task) {
   return std::ranges::all_of(view.tasks_of_slot(task.service, task.slot), [&](const auto& other) {
     return other->id == task.id || !other->wanted();
@@ -56,7 +57,7 @@ PassContext::PassContext(store::Draft& on, model::ServiceId id, model::WallTime 
       match(on, *service),
       rollout(service->rollout),
       deadline(spec->settings.progress_deadline) {
-  // A rollback may complete while slots keep their old task. Its settings still apply to those.
+  // The rollback settings apply even after it completes, to slots that still have their old task.
   config = (model::is_rollback(*service) ? spec->rollback : spec->update)
                .value_or(model::UpdateConfig{});
 }
@@ -72,7 +73,7 @@ SlotUpdate::SlotUpdate(PassContext& pass, model::Slot slot) : pass_(pass), draft
     if (task->wanted()) update_in_place(task);
     add(task);
   }
-  // A node that gets no new tasks is updated when it does again. A swap that has begun is finished.
+  // Skip the slot while its node accepts no new tasks, unless its new task already exists.
   facts_.counts = next_ || (!all_.empty() && orchestrator::is_open(draft_, *pass_.service, slot));
   if (!facts_.counts) old_.clear();
 }
@@ -84,7 +85,7 @@ void SlotUpdate::change(TaskRow& task, const auto& edit) {
   task = draft_.task(task->id);
 }
 
-// Gives a wanted task the current version, if it needs no replacement for that.
+// Moves the task to the current spec version, if that doesn't require replacing it.
 void SlotUpdate::update_in_place(TaskRow& task) {
   const Match::Verdict verdict = pass_.match.judge(*task);
   const bool nowhere = !task->node && task->status.state <= TaskState::pending;
@@ -96,8 +97,8 @@ void SlotUpdate::update_in_place(TaskRow& task) {
     change(task, [&](Task& changed) {
       changed.spec_version = pass_.service->spec_version;
       if (nowhere) changed.status.set_pending_error();  // the error referred to the old spec
-      // The task may wait for its volumes until after the update, and still be the first to try the
-      // spec.
+      // Count a task with a volume node as part of the rollout. It may wait for that node until the
+      // update is over, and still be the first to run the new spec.
       changed.made_for.rollout |= follows && pass_.is_active() &&
                                   is_alone_in_slot(draft_, changed) &&
                                   scheduler::volume_node_of(draft_, changed);
@@ -107,7 +108,7 @@ void SlotUpdate::update_in_place(TaskRow& task) {
     change(task, [](Task& stays) { stays.stops_for.rebalance = false; });
 }
 
-// Sorts a task into the next one, the old ones, or history.
+// Records a task of the slot, and classifies it as `next_`, as one of `old_`, or as history.
 void SlotUpdate::add(const TaskRow& task) {
   all_.push_back(task);
   const bool outdated = pass_.match.outdated(*task);
@@ -134,7 +135,7 @@ void SlotUpdate::add(const TaskRow& task) {
   }
 }
 
-// When the old task stops. The first rule that applies decides.
+// Decides whether the old task stops now. The first rule that applies wins.
 Swap SlotUpdate::judge_swap(const Task& old, const Task& next, bool may_go_down) const {
   if (!serves(old)) return Swap::stop;
   if (next.start_at > pass_.now || next.ended()) return Swap::keep;
@@ -192,8 +193,8 @@ void SlotUpdate::keep_one() {
   old_.resize(1);
 }
 
-// The retry of a failed task uses the current order. After a switch to stop-first, it gets the
-// resources that the old task was holding.
+// Under stop-first, makes the retry of a failed new task wait for the old task to stop. So after a
+// switch from start-first, the retry gets the resources that the old task was holding.
 void SlotUpdate::hold_back() {
   const bool by_itself = next_->desired == TaskState::ready && !next_->start_after;
   if (pass_.config.order != UpdateOrder::stop_first || !by_itself) return;
@@ -227,20 +228,20 @@ bool SlotUpdate::is_unfinished() const {
 bool SlotUpdate::is_due() {
   if (next_) return false;
   if (!old_.empty()) return !tried_ || may_try_again();
-  // No task is wanted: the slot terminated permanently, but runs again if the spec has changed.
+  // The slot has stopped for good under its restart policy, but runs again if the spec has changed.
   return !tried_ && pass_.match.outdated(orchestrator::newest(all_));
 }
 
-// A slot that was tried normally has a next task until the restart policy gives up. But a paused
-// node gets no restart, and an old task that returns with its node displaces the next one.
+// Whether the update may create another task in a slot that it has already tried. Normally restarts
+// do that, but a paused node gets none, and an old task that returns displaces the new one.
 bool SlotUpdate::may_try_again() {
   std::vector<TaskRow> tries = all_;
   std::erase_if(tries, [this](const TaskRow& task) { return pass_.match.outdated(*task); });
   return orchestrator::may_restart(draft_, orchestrator::newest(tries), pass_.now);
 }
 
-// When the task began to depend only on its node. Time spent waiting for its predecessor to stop
-// doesn't count. None: it is still waiting.
+// When the task's progress deadline began to run: time spent waiting for its predecessor to stop
+// doesn't count. Zero if it is still waiting.
 model::WallTime SlotUpdate::free_since(const Task& task) const {
   const model::WallTime made = task.meta.created_at ? task.meta.created_at : pass_.now;
   model::WallTime since = std::max(made, pass_.rollout->started_at);
@@ -253,9 +254,8 @@ model::WallTime SlotUpdate::free_since(const Task& task) const {
   return since;
 }
 
-// Whether the task finds no node and has no predecessor, as after the loss of a node. It waits like
-// any other task and doesn't count for or against the update. A task that waits for its own slot's
-// room does count.
+// Whether the task finds no node and has no predecessor, as after the loss of a node. Such a task
+// neither delays nor fails the update. False if a stopping task of its slot will make room.
 bool SlotUpdate::waits_for_a_node(const Task& task) const {
   return old_.empty() && lacks_a_node(draft_, task);
 }
@@ -281,17 +281,17 @@ void SlotUpdate::mark_down() {
   const bool adopted = pass_.is_adopting() && is_unfinished();  // adoption ends a restart delay
   if ((!has_passed(next_->start_at) && !adopted) || old_serves()) return;
   const auto is_old = [this](const TaskRow& task) { return pass_.match.outdated(*task); };
-  // Without history, an old task leaves no trace once it has ended.
+  // Only a slot with an old task counts as down. If no history is kept, assume that it had one.
   if (draft_.cluster()->spec.task_history_limit != 0 && std::ranges::none_of(all_, is_old)) return;
   if (next_->status.state >= TaskState::ready) return facts_.set(Mark::down);
-  // A newer update may have replaced the task for which the old one was stopped. If another slot
-  // took the room of this slot, that slot's old task is about to free its own.
+  // The slot is down even if its new task isn't ready: a newer update may have replaced the ready
+  // one. If another slot took its capacity, that slot's stopping task is about to free some.
   if (pass_.is_active() && (next_->made_for.rollout || adopted) && !is_overdue(*next_))
     facts_.set(waits_for_a_node(*next_) ? Mark::down_if_stopping : Mark::down);
 }
 
 void SlotUpdate::mark_progress(const Task& task) {
-  // A task from an earlier update counts towards this one only if it is wanted again.
+  // Ignore a task from before this update if it has been told to stop.
   const model::WallTime made = task.meta.created_at ? task.meta.created_at : pass_.now;
   if (!task.wanted() && made < pass_.rollout->started_at) return;
   if (task.status.state >= TaskState::running) {
@@ -353,7 +353,7 @@ void SlotUpdate::begin() {
                                       model::TaskId{pass_.ids.next()}, pass_.now);
   next.made_for.rollout = true;
   next.made_for.restart = model::is_rebalancing(*pass_.service);
-  // Among this slot's tasks that may still be running, prefer to wait for the wanted one.
+  // Find a task of this slot that may still be running, preferably one not yet told to stop.
   TaskRow runs;
   for (const TaskRow& seen : all_) {
     const TaskRow task = draft_.task(seen->id);  // it may have been stopped in this pass
@@ -366,7 +366,7 @@ void SlotUpdate::begin() {
   // With start-first both tasks run side by side, so both count against a per-node replica limit.
   const bool both_count = start_first && pass_.spec->task.placement &&
                           pass_.spec->task.placement->max_replicas_per_node > 0;
-  // The previous update may have used a different order.
+  // Set or clear the old task's flag: the previous update may have used the other update order.
   if (runs && runs->wanted() && runs->stops_for.successor == both_count)
     change(runs, [&](Task& old) { old.stops_for.successor = !both_count; });
   draft_.put(std::move(next));

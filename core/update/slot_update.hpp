@@ -1,8 +1,8 @@
 // The rules of a rolling update for one slot: which task is next, and when the old one stops.
 //
-// A slot is read from its own tasks and their nodes alone. All that the update as a whole needs to
-// know of a slot is a few *marks*. So rolling.cpp keeps the slots of each mark, and reads a slot
-// again only when it has changed or one of its timers expires. Only rolling.cpp uses these classes.
+// A slot's state depends only on its own tasks and their nodes, and is summarised in a few flags
+// (enum Mark). rolling.cpp, the only user, keeps the set of slots for each flag, and reads a slot
+// again only when it has changed or one of its timers expires.
 //
 // The rules: docs/semantics.md#rolling-updates
 // SPDX-License-Identifier: Apache-2.0
@@ -18,12 +18,12 @@
 
 namespace skep::update {
 
-// What the slots of a service share during one pass. The references must outlive it.
+// The state that all slots share during one Updater::advance(). The references must outlive it.
 struct PassContext {
   PassContext(store::Draft& on, model::ServiceId id, model::WallTime time, model::IdSource& source);
 
   bool is_active() const { return rollout && rollout->is_active(); }
-  // Whether the update has yet to adopt what an earlier one left unfinished.
+  // Whether this update has yet to take over the slots that an earlier update left half done.
   bool is_adopting() const { return is_active() && rollout->slots == 0; }
 
   store::Draft& draft;
@@ -73,10 +73,10 @@ enum class Swap : uint8_t {
   no_room,  // its successor fits on no node beside it
 };
 
-// One slot, as it was when this was constructed. After a call that changes it, read it again.
+// Updates one slot. It reads the tasks once, so construct a new one after a call that changes them.
 class SlotUpdate {
  public:
-  // Also gives the current spec to the tasks that can take it in place.
+  // Reads the slot's tasks, and moves those that need no replacement to the current spec version.
   SlotUpdate(PassContext& pass, model::Slot slot);
 
   SlotFacts facts();
@@ -84,8 +84,8 @@ class SlotUpdate {
   bool may_swap() const {
     return old_.size() > 1 || (next_ && (!old_.empty() || next_->stops_for.successor));
   }
-  // Stops the old task if the next one is far enough. `may_go_down`: one more slot may stop
-  // serving.
+  // Stops the old task if the new one is ready to take over. `may_go_down`: the parallelism allows
+  // one more slot to stop serving.
   Swap swap(bool may_go_down);
   // Continues what an earlier update began. The new task is tried immediately, and its failure
   // counts under the current settings. Requires: Mark::unfinished.

@@ -21,7 +21,7 @@
 #include "core/model/stack.hpp"
 #include "core/rules/files.hpp"
 
-// The types that other modules convert, as X(name of both struct and message, name in errors).
+// The types that have public codec functions, as X(struct and message name, name in error texts).
 #define SKEP_ENCODED_TYPES(X)            \
   SKEP_FILE_KINDS(X)                     \
   X(Cidr, "subnet")                      \

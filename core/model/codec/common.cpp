@@ -1,4 +1,4 @@
-// Helpers shared by the codecs; see common.hpp.
+// Converts ids, string lists and string maps to and from their protobuf form, for all codecs.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/model/codec/common.hpp"
 

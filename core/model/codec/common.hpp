@@ -23,12 +23,12 @@ using KeyValues = google::protobuf::RepeatedPtrField<proto::KeyValue>;
 
 inline constexpr size_t kIdBytes = 16;
 
-// The `invalid` error "FIELD: WHY", or "WHY" if the caller names the field itself.
+// Returns the `invalid` error "FIELD: WHY", or just "WHY" if `field` is empty.
 tl::unexpected<Error> bad_field(std::string_view field, std::string why);
 
 // 16 bytes, most significant first.
 std::string id_bytes(model::IdBits bits);
-// Exactly 16 bytes and not all zero, else an error that names `field`.
+// Decodes an id. Unless `from` is 16 bytes and not all zero, returns an error that names `field`.
 Result<model::IdBits> decode_id_bits(const std::string& from, std::string_view field);
 
 // "None" is encoded as an empty string.

@@ -1,5 +1,5 @@
-// The number under which each enumerator of the model is stored and sent. Only tables.cpp includes
-// it.
+// Maps the model's enumerators to the protobuf values with which they are stored and sent. Only
+// tables.cpp includes this file.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -122,8 +122,8 @@ inline constexpr EnumTable<model::TaskState, proto::TaskState, 14> kValues<model
     {model::TaskState::orphaned, proto::TASK_STATE_ORPHANED},
 }};
 
-// The highest valid value of the enums that are stored as numbers. They index lists of names, so
-// the reader must refuse a higher number.
+// The highest valid value of each enum that is stored as a plain integer. The values index arrays
+// of names, so decoding must reject a higher one.
 template <>
 inline constexpr model::Rollout::Kind kLast<model::Rollout::Kind> = model::Rollout::Kind::rebalance;
 template <>

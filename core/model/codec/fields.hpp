@@ -1,9 +1,9 @@
-// The machinery behind the field tables of tables.cpp.
+// The templates that derive a struct's protobuf conversion from its field table in tables.cpp.
 //
-// A struct's table is a function `fields(visit, value)` that names each field once. Four visitors
-// walk it: Writer fills a message, Reader fills the struct, HeapCounter adds up its memory, and
-// LevelFinder finds the newest field in use. The two C++ types of a field, in the struct and in the
-// message, choose its conversion (put and get below). A pair without a conversion doesn't compile.
+// A field table is a function `fields(visit, value)` that names each field once. Four visitors walk
+// it: Writer fills a message, Reader fills the struct, HeapCounter adds up its memory, and
+// LevelFinder finds the highest feature level in use. put() and get() choose a field's conversion
+// from its C++ types in the struct and in the message. An unsupported pair doesn't compile.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -28,16 +28,16 @@
           message.set_##name(number);                                                             \
         }                                                                                         \
       })
-// A row of a table: a member of `value`, and its field in the message if that has another name.
+// A field table entry: maps `value.member` to the protobuf field `name`, or to its namesake.
 #define SKEP_FIELD_AS(member, name) visit(value.member, SKEP_WIRE(name))
 #define SKEP_FIELD(member) SKEP_FIELD_AS(member, member)
-// The row of a field that a service's spec has had since the FeatureLevel `level`. A spec in which
-// it isn't zero, empty or absent needs that level on managers and nodes. `what` names it in the
-// error.
+// A field table entry for a service spec field that was added at the FeatureLevel `level`. A spec
+// in which the field isn't zero, empty or absent needs that level on managers and nodes. `what`
+// names the field in the error message.
 #define SKEP_NEW_FIELD(member, level, what) \
   visit(value.member, ::skep::codec::since(SKEP_WIRE(member), level, what))
 
-// The three functions of codec.hpp for one type.
+// Defines encode(), decode() and heap_bytes(), which codec.hpp declares, for one type.
 #define SKEP_DEFINE_CODEC(Type, name)                                                     \
   void encode(const model::Type& from, proto::Type* to) {                                 \
     to->Clear();                                                                          \
@@ -56,7 +56,7 @@
 
 namespace skep::codec {
 
-// A `Model`, const or not.
+// True if T is `Model` or `const Model`.
 template <class T, class Model>
 concept Is = std::same_as<std::remove_const_t<T>, Model>;
 
@@ -72,7 +72,7 @@ Wire<Get, Has, Set> wire(std::string_view name, Get get, Has has, Set set) {
   return {name, get, has, set};
 }
 
-// A Wire with the level that brought its field.
+// A field's protobuf accessors (a Wire), plus the feature level that introduced the field.
 template <class Field>
 struct NewField : Field {
   model::FeatureLevel level;
@@ -91,7 +91,7 @@ struct OrNone {
 template <class Id>
 OrNone(Id&) -> OrNone<Id>;
 
-// An enum's EnumTable. An enum without a table is stored as its number.
+// Maps an enum to its protobuf enum. An enum without such an EnumTable is stored as an integer.
 template <class Enum>
 inline constexpr auto kValues = nullptr;
 // The highest value that a reader accepts for an enum that is stored as its number.
@@ -173,7 +173,7 @@ struct Reader {
   }
 };
 
-// A rule that the types of a struct's fields don't express. tables.cpp specialises it.
+// Extra validation of a decoded struct. Accepts everything, unless tables.cpp specialises it.
 template <class Model>
 Status check(const Model&) {
   return {};
@@ -223,7 +223,7 @@ Status get(const From& from, To& to) {
   return {};
 }
 
-// --- counting
+// --- counting heap memory
 
 struct HeapCounter {
   size_t bytes = 0;
@@ -248,7 +248,7 @@ struct HeapCounter {
   }
 };
 
-// --- finding the level
+// --- finding the required feature level
 
 // Finds the highest feature level among the fields that are set, at any depth, and the first field
 // that has it.
@@ -274,7 +274,7 @@ struct LevelFinder {
   }
 };
 
-// Whether a visitor fills the struct. For a field that is computed from several members.
+// Whether the visitor is a Reader, i.e. is decoding. Needed for members computed from other fields.
 template <class Visit>
 inline constexpr bool kReads = requires(Visit visit) {
   visit.status;

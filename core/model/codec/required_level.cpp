@@ -1,4 +1,4 @@
-// Computes the feature level that a spec needs, from its new fields and its new values.
+// Computes the feature level that a spec needs: the highest level of any field or value it uses.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/model/codec/required_level.hpp"
 

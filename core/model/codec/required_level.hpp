@@ -1,10 +1,10 @@
-// Which version of skep a service's spec needs, on the managers and on the nodes that run its
-// tasks.
+// Computes the feature level that a service's spec needs, on the managers and on the nodes that run
+// its tasks.
 //
-// An older program drops the fields that it doesn't know (feature_level.hpp). The managers refuse a
-// spec until all of them can read it, and the scheduler keeps its tasks off nodes that can't. Both
-// ask here. A new field has its level in its row of tables.cpp (SKEP_NEW_FIELD). A new value of an
-// old field is a row in model::kNewSettings.
+// An older skepd drops the fields that it doesn't know (feature_level.hpp). So the managers refuse
+// a spec until all of them can read it, and the scheduler keeps its tasks off nodes that can't.
+// Both checks use required_level(). A new field declares its level with SKEP_NEW_FIELD in
+// tables.cpp. A new value of an existing field declares it in model::kNewSettings.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -23,7 +23,7 @@ struct RequiredLevel {
 // The highest levels that any of the spec's settings needs. Pure; any thread.
 RequiredLevel required_level(const model::ServiceSpec& spec);
 
-// The part of required_level() that the field tables give. It neither encodes nor allocates.
+// Like required_level(), but considers only new fields, not new values. Doesn't encode or allocate.
 RequiredLevel level_of_fields(const model::ServiceSpec& spec);
 
 }  // namespace skep::codec

@@ -1,5 +1,5 @@
-// Computes a spec's weight. Each term is rounded down by itself, so that a spec with a little of
-// everything weighs 1.
+// Computes a spec's weight: the cost of one of its tasks to the managers, relative to a typical
+// task. Each term of the sum is rounded down, so a spec with a little of everything weighs 1.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/model/codec/spec_weight.hpp"
 
@@ -26,9 +26,10 @@ size_t spec_weight(const model::ServiceSpec& spec) {
   // spec for each.
   if (task.restart) weight += (1 + of_size) * (model::attempts_limit(*task.restart) / 32);
   if (task.placement) weight += task.placement->constraints.size() / 8;
-  // A node expands the templates of all its new tasks at once.
+  // Templates add weight, because a node expands the templates of all its new tasks at once.
   weight += model::template_steps_max(container) / 128;
-  // Each expansion parses its text and copies the labels. A loop can use all its steps.
+  // For each task, the leader parses these templates and copies the labels. A `range` loop weighs
+  // extra, since it can run until the template's step limit.
   for (const std::string_view text : model::templates_of_leader(container)) {
     const size_t of_loop = text.find("range") == text.npos ? 0 : 32;
     weight += 2 + text.size() / 16 + of_loop + of_size + spec.labels.size() / 8;

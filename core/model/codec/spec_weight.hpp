@@ -1,8 +1,8 @@
-// What one task of a spec costs the managers, as a multiple of what a usual task costs.
+// A spec's *weight*: what one of its tasks costs the managers, as a multiple of a typical task.
 //
-// The leader compares specs, expands templates and goes through lists for each task. So every limit
-// on a number of tasks counts them by this weight. The encoded size covers all fields, also future
-// ones. A field needs a term of its own only if it costs more than to copy it.
+// The leader compares specs, expands templates and scans lists for each task. So every limit on a
+// number of tasks counts them by this weight. The formula includes the spec's encoded size, which
+// covers all fields, even future ones. Only fields that cost more than copying add extra weight.
 //
 // The store keeps each spec's weight. See docs/decisions/0101.
 // SPDX-License-Identifier: Apache-2.0
@@ -12,7 +12,7 @@
 
 namespace skep::codec {
 
-// At least 1. Linear in the spec's size. Pure; any thread.
+// Returns the spec's weight, at least 1. Takes time linear in the spec's size. Pure; any thread.
 size_t spec_weight(const model::ServiceSpec& spec);
 
 }  // namespace skep::codec

@@ -1,8 +1,8 @@
-// The field table of each struct in the model: which member is which field of its message.
+// The field tables: for each struct of the model, which member maps to which protobuf field.
 //
-// A new field is one row here, beside its line in the struct and in the .proto file. Encoding,
-// decoding and the count of its memory follow from the row (fields.hpp). A new field of a service's
-// spec takes SKEP_NEW_FIELD: with a plain row, an older node would silently drop the field.
+// To add a field, add it to the struct, to the .proto file and to the table here. Encoding,
+// decoding and memory accounting are derived from the table (fields.hpp). A new field of a
+// service's spec must use SKEP_NEW_FIELD: with SKEP_FIELD, an older node would silently drop it.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/model/codec/cluster.pb.h"
 #include "core/model/codec/codec.hpp"
@@ -481,7 +481,8 @@ void fields(auto& visit, Is<model::ServiceSpec> auto& value) {
   SKEP_FIELD(endpoint);
   SKEP_FIELD(as_given);
   if constexpr (kReads<decltype(visit)>) {
-    // Only a forwarded request can have an invalid label, and the leader then refuses it.
+    // Ignores parse errors: only a forwarded request can have a bad label, and the leader rejects
+    // it.
     value.settings = model::parse_label_settings(value).value_or(model::LabelSettings());
   } else if constexpr (std::is_same_v<decltype(visit), HeapCounter&>) {
     visit.add(value.settings.dependencies);

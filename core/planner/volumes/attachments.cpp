@@ -1,15 +1,15 @@
-// Hands cluster volumes to nodes and tasks, and takes them back.
+// The planner module that grants nodes and tasks access to cluster volumes, and revokes it.
 //
-// The invariant: a volume for one node has at most one attachment with access, and no two granted
-// users conflict. It holds whatever the scheduler has placed, and whatever the tasks' states say.
-// Only mounts from before the volume was the cluster's can be several, and no grant is made beside
-// them.
+// Invariant: at most one node has access to a single-node volume, and no two volume users with a
+// grant conflict. This holds whatever the scheduler has placed, and whatever the tasks report. The
+// exception is a volume that several nodes had mounted before it became a cluster volume; it is
+// granted to nobody until they have released it.
 //
-// A silent node is fenced only when something else waits for the volume, and no task that the fence
-// would hit is still wanted. So the grace period of core/planner/evictions.cpp applies. A fence
-// that covers a whole node revokes all its attachments of that kind. It is lifted when all are
-// dropped, and until then the node gets no new attachment. A pass decides from the rows alone, so a
-// volume may be checked any number of times.
+// A node that is down is fenced only when another user waits for the volume, and all tasks that the
+// fence would affect have been evicted. So the grace period of core/planner/evictions.cpp applies.
+// Some drivers fence a whole node, which revokes all its attachments with such drivers. The node
+// gets no new attachment until they are all removed and the fence is lifted. Each check depends
+// only on the rows, so a volume may be checked any number of times.
 //
 // The states: core/model/cluster_volume.hpp. The rules: docs/cluster-volumes.md
 // SPDX-License-Identifier: Apache-2.0
@@ -51,7 +51,7 @@ bool may_have_mounted(const VolumeUser& user) {
   return user.state != UserState::waiting;
 }
 
-// One pass over one volume. The references must outlive this object.
+// Computes the next state of one cluster volume. The references must outlive this object.
 class VolumePass {
  public:
   VolumePass(const store::View& view, const ByNode& by_node, ClusterVolume volume,
@@ -180,7 +180,7 @@ class VolumePass {
     return reason;
   }
 
-  // Fences the holder's node if it is down and a fence is safe. Returns the reason for the wait.
+  // Fences the node of `holder` if it is down and that is safe. Returns why the volume isn't free.
   std::string take_from(VolumeAttachment& holder) {
     const auto is_wanted = [&](const VolumeAttachment& one) {
       return std::ranges::any_of(one.users, [&](const VolumeUser& user) {
@@ -206,8 +206,8 @@ class VolumePass {
     return "can't take it from " + host + ": " + error;
   }
 
-  // Releases the volume even during a restart delay: the next task then gets a fresh mount, which
-  // may fix its failure.
+  // Releases the volume from a node where nothing uses it. That includes a restart delay: the next
+  // task then gets a fresh mount, which may fix the failure.
   void release_if_unused(VolumeAttachment& one) {
     const bool is_used = std::ranges::any_of(one.users, [&](const VolumeUser& user) {
       return may_have_mounted(user) || need_of(view_, user) == Need::now;
@@ -217,8 +217,8 @@ class VolumePass {
     enter(one, node_knows ? AttachmentState::releasing : AttachmentState::detaching);
   }
 
-  // Lower is better; nullopt: the node can't be the controller. Managers go first, since the leader
-  // has to trust the controller's report of a fence.
+  // Ranks a node as the volume's *controller*, which calls the storage for the managers. Lower is
+  // better; nullopt: ineligible. Managers go first: the leader must trust the report of a fence.
   std::optional<int> rank_as_controller(const store::Row<model::Node>& node) const {
     if (!node || !node->is_ready() || node->status.away_until ||
         !model::can_use_driver(*node, volume_.spec.driver)) {
@@ -227,8 +227,8 @@ class VolumePass {
     return is_fenced(node->id) ? 2 : node->role == model::NodeRole::manager ? 0 : 1;
   }
 
-  // Each failure passes the work on to the next node. Workers are tried too, since the storage may
-  // refuse all managers.
+  // Chooses the node that makes the volume's pending calls to the storage. Each failure moves on to
+  // the next node. Workers are tried too, since the storage may refuse all managers.
   void choose_controller() {
     size_t failures = 0;
     for (const model::DueStep& due : model::due_steps(volume_)) {
@@ -262,7 +262,7 @@ bool names_a_driver(const model::Mount& mount) {
   return mount.type == model::MountType::volume && mount.volume && mount.volume->driver;
 }
 
-// The cluster volume that the task has in this mount without being its user, if there is one.
+// The cluster volume behind `mount`, if the task mounts it without being a volume user; else null.
 store::Row<ClusterVolume> mounted_without_grant(const store::View& view, const model::Task& task,
                                                 const model::ServiceSpec& spec,
                                                 const model::Mount& mount) {
@@ -275,9 +275,9 @@ store::Row<ClusterVolume> mounted_without_grant(const store::View& view, const m
   return driver && driver->name == volume->spec.driver ? volume : nullptr;
 }
 
-// A plugin's volume may be in use when it becomes a cluster volume. Each such node must release it
-// first, and can't be fenced, since its driver knows of no attachment. Returns the tasks to
-// replace.
+// Handles the volumes in `created`, which tasks may have mounted before they became cluster
+// volumes. Those tasks' nodes must release the volume first. They can't be fenced, since the driver
+// knows of no attachment there. Returns the tasks to replace.
 std::set<model::TaskId> recall_earlier_mounts(store::Draft& draft,
                                               const std::set<model::TaskId>& driver_users,
                                               const std::set<model::VolumeId>& created,
@@ -346,7 +346,7 @@ class VolumeAttachments final : public Module {
     if (task.volumes.empty()) return;
     for (const model::TaskVolume& volume : task.volumes) due_.insert(volume.id);
     if (task.wanted() && (!change.before || !change.before->wanted())) returned_.insert(task.id);
-    // A fence may be waiting for this task's grace period.
+    // Recheck the down node's volumes: a fence may be waiting for this task's grace period to end.
     if (store::is_silent(view, task.node)) wake(task.node);
   }
 

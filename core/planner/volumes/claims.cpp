@@ -1,12 +1,13 @@
-// Records on which node each slot uses its local volumes, for the scheduler (volume_nodes.hpp).
+// The planner module that writes volume claims, which tell the scheduler (volume_nodes.hpp) on
+// which node each slot has its local volumes.
 //
-// A claim follows the slot's wanted tasks that have started. So a task that was rejected ties its
-// slot to no node, and one that was given up can't draw its slot back. While two such tasks run on
-// different nodes, as in a start-first update, the claim stays: the new one may yet fail.
+// A claim names the node of the slot's task that has started and is meant to keep running. So a
+// rejected task creates no claim, and an evicted task can't pull the claim back to its node. While
+// a slot runs on two nodes, as in a start-first update, the claim stays: the new task may yet fail.
 //
-// Claims outlive their service, so that `stack rm` and a new deploy find the data again. Only the
-// oldest unused ones are ever dropped (docs/decisions/0067).
-// A slot's claims are derived from its tasks' rows, so it may be checked any number of times.
+// Claims outlive their service, so that a deploy after `stack rm` finds the data again. Only the
+// oldest unused ones are ever deleted (docs/decisions/0067). A slot's claims are derived from its
+// tasks' rows, so it may be checked any number of times.
 //
 // The rules: docs/semantics.md#local-volumes
 // SPDX-License-Identifier: Apache-2.0
@@ -27,16 +28,17 @@ using model::Task;
 using model::TaskState;
 using model::VolumeClaim;
 
-// A slot with more volumes may have to wait for a later batch. A thousand tasks that start together
-// with 256 volumes each would otherwise make a decision that is too large to commit.
+// The claims of a slot with more volumes than this may be written in a later batch. Otherwise a
+// thousand tasks that start with 256 volumes each would make a transaction too large to commit.
 constexpr size_t kUrgentVolumesMax = 16;
 
-// A node may report a short task's end without ever having reported its start.
+// Completed and failed tasks count too: a node may report a short task's end but never its start.
 bool has_started(const Task& task) {
   return task.status.state >= TaskState::starting && task.status.state <= TaskState::failed;
 }
 
-// `users` are the started tasks of one slot that mount `volume`, wanted ones first; at least one.
+// Creates or moves a slot's claim on `volume`. `users` are the slot's started tasks that mount it:
+// at least one, and those that are meant to keep running come first.
 void update_claim(store::Draft& draft, const std::string& volume,
                   const std::vector<store::Row<Task>>& users) {
   const model::VolumeClaimId id = model::claim_id(*users.front(), volume);
@@ -45,7 +47,7 @@ void update_claim(store::Draft& draft, const std::string& volume,
       std::ranges::find(users, before ? before->node : model::NodeId(), &Task::node);
   const Task& task = at_volume_node == users.end() ? *users.front() : **at_volume_node;
   if (std::ranges::count(task.status.nonlocal_volumes, volume) > 0) return draft.erase(id);
-  // A hostile node could report other anonymous volumes for each new task.
+  // Limit a slot's claims: a hostile node could report new anonymous volumes for every task.
   if (!before && std::ranges::count(task.status.anonymous_volumes, volume) > 0 &&
       store::slot_volumes(draft, task).size() >
           draft.spec_of(task)->task.container.mounts.size() + 2 * model::kImageVolumesMax)
@@ -86,7 +88,7 @@ size_t update_claims(store::Draft& draft, model::ServiceId service, model::Slot 
 bool is_used(const store::View& view, const VolumeClaim& claim) {
   const store::Row<model::Service> service = view.service_by_name(claim.service);
   if (!service) return false;
-  // A large service gets its tasks in steps, so a slot that has no task yet counts as a user too.
+  // A slot with no task yet still uses its claim: a large service gets its tasks over many batches.
   const auto* mode = std::get_if<model::Replicated>(&view.spec_of(*service)->mode);
   bool used = mode && claim.slot <= mode->replicas && !view.next_slot(service->id, claim.slot - 1);
   view.each_task_of_slot(service->id, claim.slot, [&](const store::Row<Task>& task) {
@@ -176,7 +178,7 @@ class VolumeClaims final : public Module {
   size_t unused_kept_;
   size_t added_ = 0;  // claims since drop_unused()
   std::set<std::pair<model::ServiceId, model::Slot>> due_;
-  // The slots from before this leader, and those with many volumes.
+  // Slots to check as the budget allows: those loaded by a new leader, and those with many volumes.
   DueSet<std::pair<model::ServiceId, model::Slot>> budgeted_;
   // The progress of drop_unused(): the next claim to read, and the unused ones so far, by version.
   std::optional<model::VolumeClaimId> next_claim_;

@@ -25,7 +25,7 @@ using model::VolumeLease;
 
 constexpr size_t kPurposeBytesMax = 200;
 
-// The tasks that have the volume lease's volumes, wanted or not.
+// The tasks that mount one of the leased volumes and haven't ended, including those being stopped.
 std::vector<store::Row<Task>> tasks_under_lease(const store::View& view, const VolumeLease& lease) {
   std::vector<store::Row<Task>> tasks;
   const auto add = [&](const store::Row<Task>& task) {
@@ -44,8 +44,8 @@ std::vector<store::Row<Task>> tasks_under_lease(const store::View& view, const V
   return tasks;
 }
 
-// Chooses the node for a lease on a cluster volume. Prefers the node where the volume is, and then
-// a manager, which saves a hop.
+// Chooses the node for a lease on a cluster volume. Prefers a node where the volume is attached,
+// and then a manager, which saves the copied data a network hop.
 Status place_lease(const store::View& view, VolumeLease& lease) {
   const auto volume =
       lease.volumes.size() == 1 ? store::volume_named(view, lease.volumes[0]) : nullptr;
@@ -146,8 +146,8 @@ Status check_may_leave_bind(const model::ServiceSpec& spec, const std::string& p
                                        "the service label skep.volumes=move");
 }
 
-// Adds the volumes that must move with `names` because services share them, as far as `claims` have
-// them. A sharing service that has never run has no claim, but must be able to run on `target` too.
+// Adds to `names` the volumes in `claims` that must move along because services share them. Fails
+// if one of those services can't run on `target`, even one that has never run and so has no claim.
 Status add_shared_volumes(const store::View& view,
                           const std::vector<store::Row<VolumeClaim>>& claims,
                           const store::Row<model::Node>& target, std::vector<std::string>& names) {
@@ -180,7 +180,7 @@ class VolumeLeases final : public Module {
   std::string_view name() const override { return "volume leases"; }
   std::optional<model::WallTime> next_deadline() const override { return first_end_; }
 
-  // A node that returns may bring back a task.
+  // Recheck the leases: a node that returns may bring back a task that uses a leased volume.
   void on_node(const store::View&, const Change<model::Node>&) override { due_ = true; }
 
   void on_volume_lease(const store::View&, const Change<model::VolumeLease>&) override {
