@@ -91,8 +91,8 @@ Result<base::Config> configuration(const Arguments& arguments) {
   SKEP_TRY(base::make_folder(config.data_dir,
                              holds_socket ? base::FolderMode::passable : base::FolderMode::closed));
   SKEP_TRY(base::make_folder(config.run_dir, base::FolderMode::passable));
-  // The read-only socket is open to any account in a container. Its closed folder keeps the
-  // machine's own users out.
+  // The read-only API socket is open to all users, so that any user in a container can connect. Its
+  // folder has mode 0700 to keep the machine's own users out.
   SKEP_TRY(base::make_folder(std::filesystem::path(config.read_api_socket()).parent_path(),
                              base::FolderMode::closed));
   SKEP_TRY(lock_data(config.data_dir));

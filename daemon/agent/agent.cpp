@@ -1,5 +1,5 @@
-// Assembles the agent from the node's parts, its tasks and the sweeper of leftovers. It also
-// monitors the runtime's health and the free space.
+// Implements Agent by combining NodeContext (drivers, database, networks, volumes), TaskSet and a
+// Sweeper that removes orphans. Also monitors the runtime's health and the free disk space.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/agent.hpp"
 
@@ -35,16 +35,16 @@
 namespace skep::agent {
 namespace {
 
-// Probes take 6 s to find that a node is unreachable. A manager waits 15 s for the answer to `net
-// check`. A join can wait longer, which helps a slow machine.
+// Time limits for probing other nodes; detecting an unreachable one takes 6 s. `net check` must
+// answer within the manager's 15 s timeout. A join can wait longer, which helps a slow machine.
 constexpr std::chrono::seconds kProbingLimit{10};
 constexpr std::chrono::seconds kJoinProbingLimit{20};
 // A node whose runtime is down for this long takes no new tasks. A restart of containerd is
 // quicker, and shouldn't change where tasks are placed.
 constexpr std::chrono::seconds kRuntimeOutageMax{10};
 
-// Errors: exhausted if the folder's disk has no room for a container's first files. Root may have
-// blocks that aren't counted as free, so only a write can tell. Blocks.
+// Fails with `exhausted` if the folder's disk has no room for a container's first files. Root may
+// use reserved blocks that aren't counted as free, so only a test write can tell. Blocks.
 Status check_room_for_a_container(const std::string& folder) {
   constexpr size_t kNeededBytes = 1 << 20;
   SKEP_TRY_ASSIGN(const uint64_t free, storage::machine_files()->free_bytes(folder));
@@ -66,7 +66,7 @@ VolumeHolders holders_of(const OwnedContainers& containers) {
   return holders;
 }
 
-// Removes what has no owner: containers, their folders and sandboxes, and their use of volumes.
+// Periodically removes orphaned containers, with their folders, sandboxes and volume mounts.
 class Sweeper {
  public:
   Sweeper(NodeContext& node, const TaskSet& tasks, const NodeCopies& copies)
@@ -115,7 +115,7 @@ class Sweeper {
     swept_.notify();
   }
 
-  // Separate from the main sweep, because volume drivers may take minutes to respond.
+  // Releases orphans' volumes. Separate from sweep(), because volume drivers may take minutes.
   asio::awaitable<void> sweep_volumes_forever() {
     while (true) {
       co_await node_.volumes.settle();
@@ -145,7 +145,7 @@ class Sweeper {
            !std::filesystem::exists(node_.db->standalone_copy_path(id), unreadable) && !unreadable;
   }
 
-  // Calls `remove` for each entry of `folder` that is named by a container without an owner.
+  // Calls `remove` for each entry of `folder` whose name is the id of an orphaned container.
   void sweep_folders(const std::string& folder, Status (*remove)(const std::string&)) const {
     for (const std::filesystem::path& path : entries_of(folder)) {
       if (is_orphan(path.filename().string())) warn_on_error(remove(path.string()));
@@ -157,9 +157,9 @@ class Sweeper {
   const NodeCopies& copies_;
   async::Signal swept_{node_.loop};
   bool sweep_due_ = false;  // the runtime has recovered since the last sweep began
-  // Containers that have no owner and could not be removed. They remain, and so do their
-  // volumes. Unset until the runtime is first queried. The last listing is recent enough, because
-  // any later container has an owner.
+  // Orphaned containers that could not be removed, so their volumes must stay. Unset until the
+  // runtime first lists its containers. The last listing is recent enough, because a container
+  // created since then is not an orphan.
   std::optional<std::set<std::string>> orphans_;
 };
 
@@ -291,7 +291,7 @@ class NodeAgent final : public Agent {
   }
 
  private:
-  // Gives each stored container its owner, and restores the network drivers and the runtime.
+  // Loads the stored tasks and standalone containers, and restores the network drivers and runtime.
   asio::awaitable<Status> restore_containers() {
     SKEP_CO_TRY_ASSIGN(const std::vector<StoredTask> tasks, node_.db->tasks());
     SKEP_CO_TRY_ASSIGN(std::vector<StoredStandalone> standalone, node_.db->standalone_containers());
@@ -305,7 +305,7 @@ class NodeAgent final : public Agent {
       sandboxes.push_back(stored_sandbox_of(one));
       ids.insert(one.record.id);
     }
-    // A container's folder is made after its row, and removed before it.
+    // A folder without a row means lost rows: a container's row is created first and deleted last.
     const auto folders = storage::machine_files()->list(node_.options.data_dir + "/containers");
     const bool all_known = !ids.empty() && folders && std::ranges::includes(ids, *folders);
     SKEP_CO_TRY(co_await node_.networks.start(sandboxes, all_known));
@@ -318,7 +318,7 @@ class NodeAgent final : public Agent {
     co_return Status();
   }
 
-  // Includes containers whose creation was requested but not confirmed, since they may exist.
+  // Lists the containers for the runtime driver to restore, even if their creation is unconfirmed.
   drivers::RestorePlan known_containers() const {
     drivers::RestorePlan plan;
     std::vector<std::string> ids;
@@ -337,9 +337,9 @@ class NodeAgent final : public Agent {
     return plan;
   }
 
-  // Adds the actual state to the stored one: an existing container stays a user of its volumes even
-  // if the database was lost. In that case only the runtime knows about it, so we wait for the
-  // runtime.
+  // Restores which containers use which volumes: the stored `holders` plus the mounts that the
+  // runtime reports. If the database was lost, only the runtime knows the mounts, so this waits
+  // until the runtime answers.
   asio::awaitable<void> restore_volumes(VolumeHolders holders) {
     const bool lost =
         tasks_.adoption_pending() && node_.volumes.driver_set().inventory_incomplete();
@@ -407,8 +407,8 @@ class NodeAgent final : public Agent {
     }
   }
 
-  // Has the node take no new tasks while its disk is full. Tasks that fail over and over would use
-  // up the space that the databases have reserved for removing things.
+  // Stops the node from accepting tasks while its disk is full. Tasks that fail repeatedly would
+  // use up the space that the databases have reserved for recording removals.
   asio::awaitable<void> watch_free_space() {
     while (true) {
       std::function<Status()> check =

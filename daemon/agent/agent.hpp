@@ -58,15 +58,16 @@ class Agent {
   virtual void assign(const AssignmentSet& wanted) = 0;
   // Applies network changes. Requires: start() has succeeded.
   virtual void take(const NetworkChanges& changes) = 0;
-  // Takes this node's row, as the leader has it. Requires: start() has succeeded.
+  // Tells the agent this node's row in the leader's store, which has the node's overlay endpoints
+  // and the address at which the managers see it. Requires: start() has succeeded.
   virtual void take_row(const model::Node& row) = 0;
-  // Audits the networks now and starts repairing them. Also probes `peers`, or a sample of all
-  // nodes if `peers` is empty. Takes at most ten seconds. Requires: start() has succeeded.
+  // Checks the networks for drift now, and starts repairs. Also sends test packets to `peers`, or
+  // to a sample of all nodes if it is empty. Takes at most 10 s. Requires: start() has succeeded.
   virtual asio::awaitable<netcheck::NodeReport> check_networks(
       netcheck::NodeChoice peers = netcheck::NodeChoice()) = 0;
-  // Probes a sample of the other nodes, without an audit, so that tunnel_error() is up to date.
+  // Sends test packets to a sample of the other nodes to update tunnel_error(). No check for drift.
   virtual asio::awaitable<void> probe_nodes() = 0;
-  // What the audits have found so far, and what the balancer carries now.
+  // Metrics: the counts of open and repaired drift, and the balancer's current connection counts.
   virtual netcheck::DriftCounts drift() const = 0;
   virtual asio::awaitable<netcheck::Traffic> traffic() = 0;
   // Why the tunnels fail, such as "node1 can't reach node2 on UDP 4789"; empty if they work.
@@ -91,7 +92,7 @@ class Agent {
   // Stops all coroutines and all reporting. Containers keep running.
   virtual asio::awaitable<void> stop() = 0;
 
-  // `plugins` are the drivers in use, as reported to the managers.
+  // Describes this node for the managers. `plugins` are the drivers in use.
   virtual model::NodeDescription description(std::vector<model::EnginePlugin> plugins) const = 0;
 
   // The interfaces for the Engine API. Valid from start() until the agent is destroyed.

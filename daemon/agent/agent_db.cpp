@@ -83,8 +83,8 @@ using storage::Text;
 // Keeps the WAL index in memory shared by this process's connections. By default it is in a mapped
 // file, where a full disk causes a bus error because a page can't be allocated.
 constexpr const char* kVfs = "unix-excl";
-// In this mode only a checkpoint waits for the disk. checkpoint() runs off the loop, because a slow
-// disk there would cost the node its lease.
+// With these settings only a WAL checkpoint waits for the disk. checkpoint() runs on another
+// thread, because a slow disk would stall the event loop until the node's lease expires.
 constexpr const char* kDbSettings =
     "PRAGMA busy_timeout=2000;"  // in ms; a dying daemon may still hold the file
     "PRAGMA journal_mode=WAL; PRAGMA synchronous=NORMAL; PRAGMA wal_autocheckpoint=0;";
@@ -100,11 +100,11 @@ constexpr const char* kSchema =
     "CREATE TABLE IF NOT EXISTS volume(name TEXT PRIMARY KEY, more TEXT NOT NULL) WITHOUT ROWID;"
     "CREATE TABLE IF NOT EXISTS volume_driver(name TEXT PRIMARY KEY) WITHOUT ROWID;"
     "COMMIT;";
-// Number of generations reserved per write.
+// How many generation numbers next_generation() reserves with one write to the database.
 constexpr int64_t kGenerationBlock = 1 << 20;
 
-// Two thousand writes, which a node with a full disk needs to stop its tasks and give up its
-// volumes.
+// Disk space preallocated for the WAL. It is enough for 2,000 writes, so that a node with a full
+// disk can still stop its tasks and release its volumes.
 constexpr off_t kReservedLogBytes = 8 << 20;
 
 Status set_up_database(storage::Connection& connection) {
@@ -129,12 +129,12 @@ auto decoded(std::string_view bytes) -> decltype(codec::decode(std::declval<Mess
   return codec::decode(message);
 }
 
-// Bytes that aren't UTF-8 are replaced.
+// Serializes a row's fields as JSON. Bytes that aren't valid UTF-8 are replaced.
 std::string row_text(const json& fields) {
   return fields.dump(-1, ' ', false, json::error_handler_t::replace);
 }
 
-// Returns false if `fields` is no object, or if a field has the wrong type.
+// Parses `fields` into `row`. Returns false if it isn't a JSON object or a field has a wrong type.
 template <class Row>
 bool read_fields(const json& fields, Row& row) {
   try {
@@ -148,7 +148,7 @@ bool read_fields(const json& fields, Row& row) {
 Result<StoredVolume> read_volume(const Statement& row) {
   StoredVolume volume{.name = std::string(row.bytes(0))};
   json more = json::parse(row.bytes(1), nullptr, false);
-  // The library reads an unknown stage as the first one.
+  // The JSON library parses an unknown stage as the first enum value, so check by converting back.
   if (!read_fields(more, volume) || more["stage"] != json(volume.stage) || volume.driver.empty())
     return fail(ErrorKind::internal, "volume " + volume.name + " is damaged");
   return volume;
@@ -182,8 +182,9 @@ Result<StoredStandalone> read_standalone(const Statement& row) {
   return standalone;
 }
 
-// Without the row of the ingress network, a start would remove the node's published ports as
-// leftovers, and they would stay closed until a manager answers. Overlays are known by their users.
+// Whether the network's row needs a backup file. If the ingress row were lost, skepd would close
+// the published ports at startup, until a manager answers. Overlays are found through their
+// containers.
 bool needs_copy(const StoredNetwork& network) {
   return network.user_defined || network.name == model::kBridgeNetwork ||
          network.name == drivers::kIngressScope;
@@ -200,7 +201,7 @@ Result<std::string> read_first_column(const Statement& row) {
   return std::string(row.bytes(0));
 }
 
-// Callers don't retry a failure of this file, so all but a full disk become `internal`.
+// Converts a SQLite error. Callers shouldn't retry, so all but a full disk become `internal`.
 Error database_error(const Error& error) {
   const bool is_full = error.kind == ErrorKind::exhausted;
   return {is_full ? error.kind : ErrorKind::internal, "agent.db: " + error.message};
@@ -248,7 +249,7 @@ Result<std::unique_ptr<AgentDb>> AgentDb::open_and_repair(const std::string& pat
   Result<std::unique_ptr<AgentDb>> db = open(path);
   const Status intact = db ? (*db)->check_all_rows() : fail(db.error());
   if (!intact) {
-    // A full disk, another process's lock or another format is no damage.
+    // A full disk, another process's lock or an unknown format doesn't mean the file is damaged.
     if (intact.error().kind != ErrorKind::internal) return fail(intact.error());
     base::log_error("agent", intact.error().message + "; the file is set aside as " + path +
                                  ".damaged, and the node finds its containers and volumes again");
@@ -274,7 +275,7 @@ Status AgentDb::check_all_rows() {
   return {};
 }
 
-// A copy has the row's JSON, a line feed, and its spec.
+// Syncs standalone containers' rows with their backup files, which hold JSON, "\n" and the spec.
 Status AgentDb::merge_standalone_copies() {
   SKEP_TRY_ASSIGN(auto copies, standalone_copies_.load());
   for (const auto& [id, copy] : copies) {
@@ -352,8 +353,8 @@ Status AgentDb::put(const StoredStandalone& standalone) {
   const std::string more = row_text(fields);
   SKEP_TRY(write("INSERT OR REPLACE INTO standalone VALUES(?, ?, ?)", Text{standalone.record.id},
                  spec, Text{more}));
-  // A container that is still being created gets no copy. On a full disk the copy might never be
-  // updated, and a restore from it would remove the container.
+  // A container that is still being created gets no backup file. On a full disk the file might stay
+  // at `creating`, and restoring the row from it would cause the container's removal.
   if (standalone.record.stage != StandaloneStage::creating)
     standalone_copies_.put(standalone.record.id, more + "\n" + spec);
   return {};
@@ -426,8 +427,8 @@ Status AgentDb::put_volume_driver(const std::string& name) {
   return write("INSERT OR REPLACE INTO volume_driver VALUES(?)", Text{name});
 }
 
-// A copy's first line; the row follows. A copy in another format counts as damaged, and isn't
-// misread.
+// Returns the first line of a row's backup file. The checksum covers the format version, so a file
+// in another format counts as damaged instead of being misread.
 static std::string checksum_line(const std::string& id, const std::string& row) {
   return sha256_hex(std::to_string(kDbFormat) + id + row) + "\n";
 }

@@ -125,7 +125,7 @@ class RowCopies {
 
   // Creates the folder if needed, and returns the intact copies by id. Errors: the disk's.
   Result<std::map<std::string, std::string>> load() const;
-  // A failure is logged, and leaves the previous copy.
+  // Writes the copy of a row. A failure is logged, and leaves the previous copy in place.
   void put(const std::string& id, const std::string& row) const;
   // A missing copy is not an error. Errors: the disk's.
   Status remove(const std::string& id) const { return files_->remove(path(id)); }
@@ -142,8 +142,8 @@ class AgentDb {
   // Creates the file and its tables if missing. A file of another format is `unimplemented`. An
   // unreadable row causes an error that names the task, network or volume.
   static Result<std::unique_ptr<AgentDb>> open(const std::string& path);
-  // Like open(), but renames a damaged file to PATH.damaged and begins a new one. Then it restores
-  // missing rows from their copies, and missing copies from their rows. Reads the whole file.
+  // Like open(), but renames a damaged file to PATH.damaged and creates a new one. Then restores
+  // missing rows from their backup files (RowCopies), and vice versa. Reads the whole file.
   static Result<std::unique_ptr<AgentDb>> open_and_repair(const std::string& path);
   AgentDb(const AgentDb&) = delete;
   AgentDb& operator=(const AgentDb&) = delete;
@@ -169,16 +169,16 @@ class AgentDb {
   Result<std::vector<StoredNetwork>> networks();
   Status put(const StoredNetwork& network);
   Status remove_network(const std::string& id);
-  // Returns a generation for a state sent to a driver. It is greater than `above` and than any
-  // generation this file has issued. Rarely writes. A failed write is logged and counting continues
-  // in memory: traffic must not depend on the disk.
+  // Returns a new generation (version number) for state that is sent to a driver. It exceeds
+  // `above` and all generations that this database has issued. Rarely writes. A failed write is
+  // logged and counting continues in memory: traffic must not depend on the disk.
   int64_t next_generation(int64_t above);
 
   Result<std::vector<StoredVolume>> volumes();
   Status put(const StoredVolume& volume);
   Status remove_volume(const std::string& name);
 
-  // The volume drivers that have listed their volumes once, so that all those volumes have rows.
+  // The names of the volume drivers whose existing volumes were all imported into this database.
   Result<std::set<std::string>> volume_drivers();
   Status put_volume_driver(const std::string& name);
 
@@ -196,7 +196,7 @@ class AgentDb {
   std::string path_;
   RowCopies standalone_copies_{storage::folder_of(path_) + "/records/containers"};
   RowCopies network_copies_{storage::folder_of(path_) + "/records/networks"};
-  // The highest revision of any standalone container. Revisions tell whether row or copy is newer.
+  // The highest revision of any standalone container. Revisions tell if row or backup is newer.
   uint64_t revision_ = 0;
   int64_t generation_ = 0;           // last used
   int64_t generation_reserved_ = 0;  // persisted in the file

@@ -40,9 +40,9 @@ struct AssignedTask {
   std::optional<AssignedFiles> files{};
 };
 
-// The cluster volumes that are attached to this node, or for which it calls the storage as their
-// controller. They are kept in memory only: after a restart, no volume is mounted until a manager
-// has confirmed its attachment.
+// The cluster volumes that are attached to this node, or for which this node makes the controller
+// calls (such as create and attach) to the storage. Kept in memory only: after a restart, no volume
+// is mounted until a manager has confirmed its attachment.
 using AssignedVolumes = std::map<model::VolumeId, std::shared_ptr<const model::ClusterVolume>>;
 
 struct AssignmentSet {

@@ -1,7 +1,7 @@
 // Decides which driver errors the agent retries, and logs the errors that no caller waits for.
 //
-// Tasks and volumes must agree on the retries: a volume whose creation failed temporarily is kept,
-// because its task will ask for it again.
+// The task code and the volume code must use the same is_temporary(): a volume whose creation
+// failed temporarily is kept, on the assumption that its task will retry.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

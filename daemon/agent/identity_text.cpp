@@ -1,4 +1,4 @@
-// Derives and draws ids. Digests and random bytes come from OpenSSL.
+// Generates ids for containers, execs and the like, with OpenSSL's SHA-256 and random bytes.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/identity_text.hpp"
 

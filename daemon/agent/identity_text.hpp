@@ -1,8 +1,8 @@
-// Ids of 64 hex digits, as container tools expect.
+// Generates ids of 64 hex digits, as container tools expect.
 //
-// A task's container id is the SHA-256 of the task id. A task therefore always finds its container,
-// even if the agent crashed between requesting it and persisting that. Other objects get a random
-// id. Half of an exec's id is its node's, so any manager can tell where it runs, and keeps no list.
+// A task's container id is the SHA-256 of the task id, so the container is found even if the agent
+// crashed before recording it. Other ids are random, except that half of an exec's id is the id of
+// its node. That lets any manager tell where an exec runs without keeping a list.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -19,8 +19,8 @@ std::string sha256_hex(std::string_view text);
 
 std::string container_id_of(model::TaskId task);
 
-// Names a container's network namespace with its endpoints and ports (see sandbox.hpp). It has
-// the bits of a task's id, or the first half of a standalone container's.
+// Identifies a container's network namespace with its endpoints and ports (see sandbox.hpp). It
+// equals the task's id, or the first half of a standalone container's id.
 using SandboxId = model::Id<struct SandboxTag>;
 
 // 64 hex digits from the operating system's random source. Errors: internal if that is unavailable.

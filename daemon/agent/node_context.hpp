@@ -1,7 +1,8 @@
-// The parts of a node that its containers share. They are all built at once, from an open database.
+// NodeContext holds the components that all of a node's containers share: the database, the runtime
+// driver, and the networks, volumes and images. They are constructed together.
 //
-// One rule covers their lifetimes. Every coroutine runs in `background`, and Agent::stop() waits
-// for them before any part is destroyed. A callback that may come later passes through
+// Lifetimes: every coroutine runs in the group `background`, which Agent::stop() awaits before any
+// component is destroyed. A callback that may fire after that must be wrapped in
 // background.guard().
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
@@ -25,7 +26,7 @@ namespace skep::agent {
 
 class ContainerController;
 
-// The containers that have an owner, by id. Any other container on the node is swept away.
+// The containers that have a controller, by id. Any other container is removed as an orphan.
 using OwnedContainers = std::map<std::string, ContainerController*>;
 
 // The runtime's last reported status.

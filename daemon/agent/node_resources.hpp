@@ -1,6 +1,5 @@
-// What the agent offers to the Engine API: one interface for each kind of object on this node.
-//
-// The references are valid from Agent::start() until the agent is destroyed.
+// The interfaces through which the Engine API reaches this node's containers, images, volumes and
+// networks. The references are valid from Agent::start() until the agent is destroyed.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -23,7 +23,7 @@
 
 namespace skep::agent {
 
-// Asks the leader which of these keys (images::key_of) the services' specs have.
+// Asks the leader which of these images (named by images::key_of) are used by any service's spec.
 using WantedImages =
     std::function<asio::awaitable<Result<std::set<std::string>>>(std::vector<std::string>)>;
 
@@ -45,16 +45,16 @@ struct AgentOptions {
   std::function<model::WallTime()> clock;
   // Called on the loop when Agent::description() changes.
   std::function<void()> description_changed = [] {};
-  // See local_address_for(). Empty: the node has its tunnel address on an interface.
+  // Maps the data path address to a local one, for NAT. If empty, the address is used as it is.
   std::function<model::Ipv4(model::Ipv4)> local_address;
   PullFromManagers pull_from_managers;  // tried before each pull. May be empty
   images::DiskLimits disk_limits;
   WantedImages wanted_images;
-  // See AgentSession::set_overlay_endpoints(). Called only if a standalone container is, or was, on
-  // an overlay.
+  // Sends this node's overlay endpoints to the leader, and returns them with their addresses.
+  // Called only if a standalone container is, or was, on an overlay.
   using OverlayEndpoints = std::vector<model::OverlayEndpoint>;
   std::function<asio::awaitable<Result<OverlayEndpoints>>(OverlayEndpoints)> set_overlay_endpoints;
-  // See AgentSession::report_volume(). Called only for assigned volumes.
+  // Reports to the leader the result of an operation on a cluster volume assigned to this node.
   std::function<asio::awaitable<Status>(model::VolumeReport)> report_volume;
 
   // Initial retry delay after a transient failure. Doubles up to the maximum.
@@ -70,10 +70,10 @@ struct AgentOptions {
   std::chrono::milliseconds urgent_probe_period{1'000};
   // After this long, a task counts as running even if it doesn't listen on its published ports.
   std::chrono::milliseconds listen_wait_max{10'000};
-  // The same limit for a task of an update that listens on none of its ports. It is longer, because
-  // that task replaces a task that serves.
+  // Replaces listen_wait_max during a rollout, while the task listens on none of its ports. It is
+  // longer, because the new task replaces one that is serving.
   std::chrono::milliseconds update_listen_wait_max{60'000};
-  // How long a task waits for a registry to send layers, if the node has an image of that tag.
+  // How long a pull may stall before the task falls back to the local image with the same tag.
   std::chrono::milliseconds pull_silence_max{10'000};
   // How long a task that has ended keeps its network, while its sockets still have data to send.
   std::chrono::milliseconds linger_max{30'000};

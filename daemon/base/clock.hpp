@@ -16,7 +16,7 @@ model::WallTime wall_now();
 
 // CLOCK_MONOTONIC; for leases, ticks and time-outs. [any thread]
 std::chrono::nanoseconds mono_now();
-// The same reading as a point in time. [any thread]
+// mono_now() as a time point. [any thread]
 inline MonoTime mono_time() {
   return MonoTime(mono_now());
 }

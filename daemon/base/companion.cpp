@@ -1,4 +1,5 @@
-// Starts a companion process: first skepd's side, then the companion's side.
+// Starts a companion: a helper process, such as skep-dns, that outlives skepd. The functions that
+// skepd calls come first, then those that the companion's main() calls.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/base/companion.hpp"
 

@@ -1,10 +1,11 @@
 // Starts skepd's companions: the processes skep-socket, skep-ports and skep-dns, which keep running
 // while skepd is stopped.
 //
-// skepd makes a listening Unix socket, so it can connect before the companion is ready. The
-// companion gets that socket, and its path as the only argument. The next skepd finds it again by
-// connecting there. The process that skepd starts, the launcher, forks and exits at once. So a
-// companion isn't skepd's child, and can't become its zombie. It decides by itself when to exit.
+// skepd creates the companion's listening Unix socket, so it can connect before the companion is
+// ready. The companion inherits the socket and gets its path as the only argument. After a restart,
+// skepd reconnects to that path. The process that skepd spawns (the launcher) forks the companion
+// and exits. So a companion isn't skepd's child and can't become its zombie. It decides by itself
+// when to exit.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -24,25 +25,26 @@ struct CompanionOptions {
   int errors = STDERR_FILENO;
 };
 
-// Returns the launcher, without waiting for it. All descriptors stay the caller's. Errors:
-// internal.
+// Spawns the launcher process, which forks the companion, and returns it without waiting. The
+// caller still owns all descriptors. Errors: internal.
 Result<os::Child> start_companion(const CompanionOptions& options, int listener);
 
 struct LinkedCompanion {
   Descriptor link;  // non-blocking
   os::Child launcher;
 };
-// Replaces the socket at the path with a new one of `type`, starts a companion on it, and connects.
+// Binds a new socket of `type` at `options.path`, replacing any old one, starts a companion process
+// that listens on it, and connects to it.
 Result<LinkedCompanion> replace_companion(const CompanionOptions& options, int type);
 
 // Blocks until the launcher of `program` has exited. Errors: internal, with the launcher's reason.
 Status await_companion(os::Child& launcher, const std::string& program);
 
-// For a companion's main(): the absolute path of its socket. Exits if skepd hasn't started the
-// process.
+// Called by a companion's main(). Returns the absolute path of its listening socket. Exits if the
+// process wasn't started by skepd.
 std::string companion_path(int argc, char** argv);
-// Ends the launcher, with errno as its status if the fork fails. Returns in the companion, which
-// has its own session, ignores SIGPIPE, and may open as many files as the hard limit allows.
+// Daemonizes: forks, and the parent exits (with errno if the fork failed). Returns in the child,
+// which has called setsid(), ignores SIGPIPE, and may open as many files as the hard limit allows.
 void become_companion();
 
 }  // namespace skep::base

@@ -139,7 +139,7 @@ class Section {
   std::vector<std::string_view> known_;
 };
 
-// The name is used for a folder and in API paths.
+// A plugin's name is restricted because it is used as a folder name and in API paths.
 bool is_plugin_name(std::string_view name) {
   return !name.empty() && name.size() <= kPluginNameMax && name.front() != '-' &&
          std::all_of(name.begin(), name.end(), [](char c) {
@@ -194,7 +194,8 @@ Status read_plugins(const toml::table& table, std::string_view origin, Config& c
   return {};
 }
 
-// These settings are checked here as well as by the driver, which may be started long after skepd.
+// Reads [volume_drivers]. The driver validates these settings too, but it may start long after
+// skepd, so errors are caught here first.
 Status read_volume_drivers(const toml::table& table, std::string_view origin, Config& config) {
   for (const auto& [key, node] : table) {
     const std::string path = "volume_drivers." + std::string(key.str());
@@ -255,9 +256,9 @@ Status read_labels(const toml::table& table, std::string_view origin, Config& co
   return {};
 }
 
-// The shipped balancers are loaded whether listed or not: a reload may swap to one, and a balancer
-// that was dropped from the list must still remove its state from the kernel. An unused balancer
-// creates nothing.
+// Adds the balancer plugins that ship with skep. They are loaded even if the operator doesn't list
+// them: a reload may switch to one, and a balancer that was dropped from the list must still remove
+// its state from the kernel. An unused balancer creates nothing.
 void add_shipped_balancers(Config& config) {
   config.balancers = {"lb-ebpf", "lb-ipvs"};
   for (const std::string& name : config.balancers) {

@@ -1,8 +1,8 @@
-// skepd.toml, read at start and again when a plugin is reloaded.
+// Parses skepd.toml, the daemon's configuration. It is read at startup and on a plugin reload.
 //
 // An error is reported with file, line and key, and prevents startup, because silently ignored keys
 // lead to inconsistent clusters. Plugin sections aren't interpreted here. They become JSON, which
-// is validated against the plugin's schema when it starts.
+// is validated against the plugin's schema when the plugin starts.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -55,7 +55,7 @@ struct Config {
   std::map<std::string, std::string> engine_labels;
   std::vector<std::string> generic_resources;  // valid for model::parse_node_resources()
   std::vector<std::string> services_may_use;   // some of model::kHostGrants
-  // The ranges for the subnets of user-defined bridges.
+  // The address ranges from which user-defined bridge networks get their subnets.
   std::vector<model::Cidr> bridge_pools = model::default_bridge_pools();
   std::map<std::string, PluginSection> plugins;  // by name
   // Directories searched for Docker volume plugins.
@@ -67,7 +67,7 @@ struct Config {
   images::DiskLimits disk_limits;
   UiSection ui;
 
-  // The socket that serves the API to tasks, with the role `read`. It has a folder to itself.
+  // The path of the socket that serves the API to tasks with the `read` role, alone in its folder.
   std::string read_api_socket() const { return run_dir + "/api/read.sock"; }
 };
 
@@ -79,7 +79,7 @@ Result<Config> load_config(const std::string& path);
 // Parses configuration text. `origin` is the file name used in error messages.
 Result<Config> parse_config(std::string_view text, std::string_view origin);
 
-// Every key with its default and a comment. Passing it to parse_config yields default_config().
+// Returns a skepd.toml with every key, its default and a comment. It parses to default_config().
 std::string default_config_text();
 
 }  // namespace skep::base

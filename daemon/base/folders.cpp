@@ -1,5 +1,5 @@
-// Creates a folder and its parents. A new folder is never more open than its mode, not even for a
-// moment.
+// Creates a folder and its parents. A new folder never has wider permissions than requested, not
+// even for a moment.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/base/folders.hpp"
 

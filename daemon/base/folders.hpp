@@ -1,8 +1,8 @@
-// Makes the folders of skepd, each with a stated mode.
+// Creates skepd's folders with explicit permissions.
 //
-// Containers write files that live in these folders, with any owner and mode. A local user who
-// could reach such a file could run it as root. So a folder is closed unless it has a reason to be
-// open.
+// Containers write files under these folders, with any owner and mode, such as setuid root. A local
+// user who could reach such a file could run it as root. So a folder has mode 0700 unless other
+// users need something in it.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -1,4 +1,5 @@
-// Sends and receives a link's messages. It waits with poll(), so the socket may be blocking or not.
+// Passes text and file descriptors between skep's processes over a Unix socket. Waits with poll(),
+// so the socket may be blocking or non-blocking.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/base/link.hpp"
 

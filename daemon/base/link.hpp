@@ -1,8 +1,8 @@
-// Messages between two of skep's processes, on a Unix socket. Unless its type is SOCK_SEQPACKET,
-// only one message may be under way.
+// Sends and receives messages on a link: a Unix socket between two of skep's processes.
 //
-// A message is 1 byte to 16 KiB of text, with at most one descriptor. The two processes define its
-// meaning.
+// A message is 1 byte to 16 KiB of text, with at most one file descriptor. The two processes define
+// its meaning. There is no framing, so only one message may be in flight unless the socket's type
+// is SOCK_SEQPACKET.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -20,8 +20,8 @@ struct LinkMessage {
 
 inline constexpr int kLinkTimeoutMs = 5000;
 
-// Both functions block until the timeout at most. A link is unusable after a failure. The caller
-// still owns `socket`; a negative number attaches no descriptor. [any thread]
+// Sending and receiving block until the timeout at most, and a failure leaves `link` unusable.
+// `socket` is a descriptor to attach, or negative for none; the caller still owns it. [any thread]
 bool send_on_link(int link, std::string text, int socket = -1);
 // A negative timeout waits forever.
 std::optional<LinkMessage> receive_on_link(int link, int timeout_ms = kLinkTimeoutMs);

@@ -35,7 +35,7 @@ void log(LogLevel level, std::string_view module, std::string_view message) {
 }
 
 void log_unfiltered(LogLevel level, std::string_view line) {
-  // A clone shares the sinks but not the level.
+  // A cloned logger writes to the same sinks, but has its own level.
   const auto logger = spdlog::default_logger()->clone("");
   logger->set_level(spdlog::level::trace);
   logger->log(to_spdlog(level), "{}", model::printable(line));

@@ -1,7 +1,6 @@
-// The daemon's log. Each line has a level and a module name. The spdlog backend is confined to one
-// .cpp file.
+// The daemon's log. Each line has a level and a module name. Only log.cpp depends on spdlog.
 //
-// Messages go to standard error, where the service manager or the playground keeps them. [any
+// Messages go to standard error, to be collected by whatever started skepd, such as systemd. [any
 // thread]
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
@@ -20,8 +19,8 @@ void set_log_level(std::string_view level);
 
 void log(LogLevel level, std::string_view module, std::string_view message);
 
-// Writes a line regardless of set_log_level(): for the audit, and for plugins, which have levels of
-// their own.
+// Writes a line regardless of set_log_level(). Used for audit log entries, and for plugins, which
+// have their own log levels.
 void log_unfiltered(LogLevel level, std::string_view line);
 
 inline void log_debug(std::string_view module, std::string_view m) {

@@ -1,4 +1,4 @@
-// Ids from the kernel's random source.
+// Generates object ids from the kernel's random number source.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -49,7 +49,7 @@ constexpr uint32_t kAllowedCalls[] = {
     SYS_rt_sigprocmask, SYS_getpid, SYS_gettid, SYS_tgkill};  // for abort()
 // clang-format on
 
-// A call that is allowed only with this value of an argument.
+// A system call that is allowed only if the argument at index `argument` equals `value`.
 struct NarrowCall {
   uint32_t number;
   size_t argument;

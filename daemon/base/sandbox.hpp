@@ -1,8 +1,8 @@
-// Takes the rights of skep-dns and skep-ports away before they read from the network.
+// Drops the privileges of the skep-dns and skep-ports processes before they read from the network.
 //
-// The process gets a user and a group that nobody else has, and so loses its capabilities. A
-// seccomp filter leaves it memory, timers and IP sockets. It can open no file and start no program.
-// Other calls fail with EPERM, except in a build with a sanitizer.
+// The process switches to a dedicated user and group, and so loses its capabilities. A seccomp
+// filter then allows only system calls for memory, timers and IP sockets, so it can't open files or
+// start programs. Other system calls fail with EPERM, except in a build with a sanitizer.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -14,7 +14,8 @@ namespace skep::base {
 // processes ran as `nobody`, any other process of that user could kill them.
 enum class SandboxUser : uint16_t { resolver = 65'053, relay = 65'062 };
 
-// Can't be undone. Requires: the process is root, has one thread, and has made its event loop.
+// Switches to `user` and installs the seccomp filter, irreversibly. Requires: the process is root,
+// has one thread, and has already created its event loop.
 Status enter_sandbox(SandboxUser user);
 
 }  // namespace skep::base

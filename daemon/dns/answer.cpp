@@ -1,6 +1,6 @@
-// Parses DNS queries and writes replies, in the wire format of RFC 1035 and RFC 6891. A reply is
-// the query's header and question, copied, and records that point to that question. So its cost
-// doesn't depend on how the name is made.
+// Parses DNS queries and writes replies, in the wire format of RFC 1035 and RFC 6891. A reply
+// copies the query's header and question, and its records refer to the queried name by a
+// compression pointer. So a crafted name can't make a reply expensive to build.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/dns/answer.hpp"
 
@@ -50,7 +50,7 @@ struct Query {
   bool has_other_edns_version() const { return !edns.empty() && edns[6] != 0; }
 };
 
-// Requires: both bytes exist.
+// Reads a big-endian 16-bit number at offset `at`. Requires: both bytes exist.
 size_t word_at(std::string_view bytes, size_t at) {
   return size_t{static_cast<uint8_t>(bytes[at])} << 8 | static_cast<uint8_t>(bytes[at + 1]);
 }
@@ -101,12 +101,12 @@ std::string reply_start(std::string_view message, size_t flags) {
   return wire_words({word_at(message, 0), kResponse | kRecursionAvailable | kept | flags});
 }
 
-// An error in a bare header, for a message that wasn't parsed.
+// Replies with just a header and the error `code`, for a message that wasn't parsed.
 Decision reject(std::string_view message, size_t code) {
   return {Decision::Action::reply, reply_start(message, code) + wire_words({0, 0, 0, 0})};
 }
 
-// `answers` has `count` records.
+// Builds the reply to `query`. `answers` holds `count` encoded answer records.
 Decision reply_with(const Query& query, size_t flags, const std::string& answers = "",
                     size_t count = 0) {
   const size_t additional = query.edns.empty() ? 0 : 1;
@@ -138,7 +138,7 @@ std::string wire_name(std::string_view name) {
   return bytes.size() < kNameBytesMax ? bytes + '\0' : std::string();
 }
 
-// 10.0.1.5 for "5.1.0.10.in-addr.arpa".
+// Parses the name of a reverse lookup: "5.1.0.10.in-addr.arpa" gives 10.0.1.5.
 std::optional<model::Ipv4> reverse_address(std::string_view name) {
   constexpr std::string_view kSuffix = ".in-addr.arpa";
   if (!name.ends_with(kSuffix)) return std::nullopt;
@@ -169,15 +169,15 @@ Decision reply_with_addresses(const Query& query, Transport transport,
   return reply_with(query, kAuthoritative | (truncated ? kTruncated : 0), answers, count);
 }
 
-// Forwards the query, unless the client is confined: a query could carry data out. A confined
-// client's own servers are allowed, because they are asked from its own namespace.
+// Forwards the query, unless the client has no outside access (`confined`), since a query could
+// leak data. Its own DNS servers are still allowed: they are queried from its network namespace.
 Decision forward_or(Decision fallback, const Client& client) {
   if (!client.confined || !client.upstreams.empty()) fallback.action = Decision::Action::forward;
   return fallback;
 }
 
-// The reply for a name of the cluster that has no record of this type. The name may be a public
-// domain too.
+// Handles a cluster name that has no record of the queried type. A name with a dot may also be a
+// public domain, so the query is forwarded unless it asks for an address.
 Decision reply_without_records(const Query& query, size_t code, const Client& client) {
   Decision own = reply_with(query, kAuthoritative | code);
   if (query.name.find('.') == std::string::npos ||

@@ -1,12 +1,13 @@
-// Decides how to handle one DNS message from a container. Bytes in, bytes out, no I/O.
+// Decides whether to answer, forward or drop one DNS message from a container. Does no I/O.
 //
-// The addresses of a name that the client sees are answered here. A name of the cluster that has no
-// address at the moment gets NXDOMAIN: a server outside must not answer for it. Other types, such
-// as TXT, are forwarded if the name has a dot. Otherwise, and after an outside error, they get an
-// empty answer: musl and nginx would take NXDOMAIN to mean that the A record is gone too.
+// Address queries for names in the client's networks are answered here. If such a name currently
+// has no address, it gets NXDOMAIN, so that no outside server can answer for it. Queries for its
+// other record types, such as TXT, are forwarded if the name has a dot. If it has no dot, or the
+// upstream server fails, the answer is empty: musl and nginx would take NXDOMAIN to mean that the A
+// record is gone too.
 //
-// All other names are forwarded. A confined client's queries never go to the machine's servers. The
-// input is hostile; tests/fuzz/dns_fuzz.cpp feeds it.
+// All other names are forwarded, but never to the machine's DNS servers if the client has no
+// outside access (Client::confined). The input is untrusted; tests/fuzz/dns_fuzz.cpp fuzzes it.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -20,7 +21,7 @@
 
 namespace skep::dns {
 
-// A question has at most 271 bytes; the rest is for EDNS options and padding.
+// The largest query accepted. Its question takes up to 271 bytes; the rest is for EDNS and padding.
 inline constexpr size_t kQueryBytesMax = 1024;
 // How long a client may cache the address of a removed task.
 inline constexpr uint32_t kTtlSeconds = 1;
@@ -34,16 +35,19 @@ struct Decision {
   bool known_name = false;  // `reply` also replaces an upstream's error
 };
 
-// Addresses are shuffled with `random`. A UDP reply that doesn't fit carries as many as do, and TC.
+// Decides how to handle the query in `message`. Addresses are shuffled with `random`. If they don't
+// all fit in a UDP reply, it carries as many as fit and has the TC (truncated) flag.
 Decision decide(std::string_view message, Transport transport, const NameTable& names,
                 const Client& client, std::minstd_rand& random);
 
-// The reply to a forwarded query. Requires: is_reply_to() is true for `upstream`, if there is one.
+// Returns what to send the client for a forwarded query, given the upstream server's reply, if any.
+// Requires: that reply has passed is_reply_to().
 std::string forwarded_reply(Decision decision, std::optional<std::string> upstream);
 
 // Whether an upstream's message is a response with the query's id.
 bool is_reply_to(std::string_view query, std::string_view reply);
-// Whether another upstream may do better: SERVFAIL or REFUSED. Requires: is_reply_to() is true.
+// Whether `reply` is SERVFAIL or REFUSED, so that the next upstream server is worth trying.
+// Requires: it has passed is_reply_to().
 bool is_server_failure(std::string_view reply);
 
 }  // namespace skep::dns

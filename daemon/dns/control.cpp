@@ -31,7 +31,7 @@ namespace {
 
 using nlohmann::json;
 
-// In the order of Command's alternatives.
+// The commands' names on the wire, in the order of the Command variant's alternatives.
 constexpr std::array kVerbs = {"change",    "remove_zone", "attach",     "detach",
                                "keep_only", "check_task",  "check_names"};
 static_assert(kVerbs.size() == std::variant_size_v<Command>);

@@ -1,7 +1,7 @@
-// The control protocol between skepd and skep-dns: JSON lines on a Unix socket.
+// The control protocol between skepd and its DNS server, skep-dns: JSON lines on a Unix socket.
 //
-// skep-dns sends the file_identity() of its program as the first line, then one status for each
-// command, in order. After an upgrade a new skepd talks to the old skep-dns for a moment, so fields
+// skep-dns first sends a line that identifies its executable (file_identity()), then one status for
+// each command, in order. After an upgrade a new skepd briefly talks to the old skep-dns, so fields
 // may be added but never renamed: unknown ones are ignored, missing ones take their defaults.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
@@ -16,7 +16,7 @@
 
 namespace skep::dns {
 
-// The longest line of the protocol. Far more than any part of a zone needs.
+// The longest line accepted. Large zones are sent in parts, so real lines are far shorter.
 inline constexpr size_t kControlLineBytesMax = 64 << 20;
 
 struct RemoveZone {
@@ -25,19 +25,19 @@ struct RemoveZone {
 struct Detach {
   std::string task;
 };
-// Removes all other zones and clients.
+// Removes all zones and tasks except those listed.
 struct KeepOnly {
   std::set<std::string> zones;
   std::set<std::string> tasks;
 };
-// These two commands are read-only. They fail with a message that describes the difference.
+// CheckTask and CheckNames change nothing. If they find drift, they fail with a description of it.
 struct CheckTask {
   std::string task;
 };
 struct CheckNames {
   uint64_t digest = 0;  // NameTable::digest()
 };
-// Sending a Client as a command attaches it.
+// A command from skepd to skep-dns. The Client alternative means "serve this task's queries".
 using Command =
     std::variant<ZoneChange, RemoveZone, Client, Detach, KeepOnly, CheckTask, CheckNames>;
 

@@ -1,9 +1,9 @@
 // skep-dns: answers the DNS queries of a node's tasks, even while skepd is down.
 //
-// skepd starts it (resolver.cpp) and sends it names and tasks (control.hpp). It has one thread,
-// no rights (root_process.hpp) and no state on disk. It never has to be stopped. It exits after a
-// few seconds without a connected skepd, if it has no tasks left or the control socket's path no
-// longer refers to it.
+// skepd starts it (resolver.cpp) and sends it the DNS records and the tasks to serve (control.hpp).
+// It has one thread, no privileges (root_process.hpp) and no state on disk. It exits by itself a
+// few seconds after skepd disconnects, if it has no tasks left or its control socket has been
+// removed or replaced.
 // SPDX-License-Identifier: Apache-2.0
 #include <sys/socket.h>
 #include <unistd.h>
@@ -33,7 +33,8 @@ using RootVerb = RootProcess::Request::Verb;
 
 // How often to reread resolv.conf and check whether the process is still needed.
 constexpr std::chrono::seconds kTick{1};
-// Lets forwarded queries finish, and avoids launching a new process when a task restarts.
+// How many ticks the process stays after it is no longer needed. The delay lets forwarded queries
+// finish, and avoids launching a new process when a task restarts.
 constexpr int kUnneededTicksMax = 5;
 
 class NodeServer {
@@ -78,8 +79,8 @@ class NodeServer {
     loop_.stop();
   }
 
-  // Serves one skepd at a time: the last commands of a skepd that died must not overtake those of
-  // the next.
+  // Serves one skepd connection at a time, so that the last commands of a skepd that died are
+  // applied before any command of its successor.
   asio::awaitable<void> accept_daemons() {
     while (true) {
       boost::system::error_code error;

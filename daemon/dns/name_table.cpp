@@ -1,4 +1,4 @@
-// The resolver's table of names: records by key, with one index for names and one for addresses.
+// The DNS resolver's table of records. Each network's records are indexed by name and by address.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/dns/name_table.hpp"
 
@@ -115,8 +115,9 @@ std::optional<std::vector<model::Ipv4>> NameTable::look_up_in_zones(const Client
                                                                     const std::string& name) const {
   const std::string wanted = lower_case(name);
   std::optional<std::vector<model::Ipv4>> found;
-  // The records of the lowest rank win. In order of weight, a record loses if it is a standalone
-  // container's, of another stack, only reserved, idle, only a host name, or in a later zone.
+  // The matching records with the lowest rank win. The rank's fields, most significant first: it is
+  // a standalone container's record; it is of another stack; the name is only reserved; no task
+  // serves at the address; the name is only a host name; the network's index in the client's list.
   std::tuple<bool, bool, bool, bool, bool, size_t> best;
   for (size_t place = 0; place < client.zones.size(); ++place) {
     const auto known = zones_.find(client.zones[place]);

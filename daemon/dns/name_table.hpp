@@ -1,11 +1,11 @@
-// The names of a node's overlay networks, and which of them a task may see. No I/O.
+// The DNS records of a node's overlay networks, and the rules for looking up a name. No I/O.
 //
-// A task sees the zones of its own networks only. Of the records that have a name, it gets:
-//   1. those of its own stack, if there are any. Two stacks that both have an `app` and share a
-//      proxy's network would otherwise reach each other's (moby 40129);
-//   2. of these, the ones that serve, if there are any;
-//   3. of these, the ones in its first network, so that one answer never mixes two networks.
-// The task's own aliases (`--link`) come before all of these, if the aliased name exists.
+// A task sees only the records of its own networks. If several match a name, the lookup prefers:
+//  1. those of the task's own stack. Otherwise two stacks that share a network and both have a
+//     service `app` would reach each other's `app` (moby issue 40129);
+//  2. among these, addresses at which a task is serving;
+//  3. among these, those of the task's first network, so that no answer mixes two networks.
+// A task's `--link` alias takes precedence over all of these, if its target exists.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -30,7 +30,8 @@ class NameTable {
   void keep_zones(const std::set<std::string>& zones);
   // The ids of all zones.
   std::set<std::string> zones() const;
-  // One change per zone that rebuilds it. It is `full` if the zone has had a full change.
+  // Returns one change per zone, with all of the zone's records. The change is marked `full` only
+  // if this table has itself received a full change for that zone.
   std::vector<ZoneChange> snapshot() const;
   // A hash that is equal for tables with the same records. Linear in the number of zones.
   uint64_t digest() const;
@@ -38,9 +39,9 @@ class NameTable {
   // The sorted, unique addresses of "NAME" or "NAME.NETWORK" (case-insensitive, without the final
   // dot). Empty if the client sees no such name.
   std::vector<model::Ipv4> addresses(const Client& client, const std::string& name) const;
-  // Whether the name is the cluster's, with or without an address.
+  // Whether the name exists in the client's networks, even if it currently has no address.
   bool knows(const Client& client, const std::string& name) const;
-  // "NAME.NETWORK" of an address on one of the client's networks.
+  // Reverse lookup: returns "NAME.NETWORK" for an address on one of the client's networks.
   std::optional<std::string> name_of(const Client& client, model::Ipv4 address) const;
 
  private:
@@ -60,7 +61,7 @@ class NameTable {
     std::set<std::pair<model::Ipv4, std::string>> by_address;  // address, key
   };
 
-  // nullopt: the client sees no such name.
+  // Returns the addresses of `name`, or nullopt if the client's networks have no such name.
   std::optional<std::vector<model::Ipv4>> look_up(const Client& client,
                                                   const std::string& name) const;
   std::optional<std::vector<model::Ipv4>> look_up_in_zones(const Client& client,

@@ -1,7 +1,7 @@
-// The data that the agent sends the resolver: each network's names, and the tasks that may query
-// them.
+// The data that the agent sends to the node's DNS server: each network's DNS records, and the tasks
+// that may query them.
 //
-// Plain values, shared by skepd and skep-dns. A zone holds the names of one overlay network.
+// Plain values, shared by skepd and skep-dns. A zone holds the records of one overlay network.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -22,22 +22,22 @@ struct Record {
   bool idle = false;  // no task serves at the address, so other records of a name come first
   // Names that belong to the cluster even while no record has an address for them.
   std::vector<std::string> reserved = {};
-  // The entry of `names` that is only a container's host name. Other records of that name come
-  // first.
+  // Which entry of `names`, if any, is merely a container's host name. A lookup of that name
+  // prefers other records.
   std::string hostname = {};
-  // The record is for a standalone container on an overlay. Its node chose the names, so all other
-  // records come first.
+  // The record is for a standalone container on an overlay. Its names come from its node, not from
+  // the managers, so a lookup prefers any other record of the same name.
   bool is_standalone = false;
 };
 
-// A change of one network's names.
+// An update of one network's DNS records.
 struct ZoneChange {
   std::string zone;   // the network's id
   std::string name;   // the network's name: "web.NAME" is `web` on this network only
   bool full = false;  // removes records not in `upsert`
   std::vector<Record> upsert;
   std::vector<std::string> remove;  // keys
-  // The next change continues this one. A full change removes nothing before its last part.
+  // More parts of this change follow. A `full` change removes no record before its last part.
   bool more = false;
 };
 

@@ -1,9 +1,9 @@
-// Keeps a copy of skep-dns's desired state, and replays it over every new link.
+// Controls the skep-dns process: keeps a copy of its state, and resends it on every new connection.
 //
-// A process that runs an older program than the one on disk is replaced, but only after
-// drop_unknown(): until then it may hold state that this object lacks. The new process takes over
-// task by task (see task_namespace.hpp). The link to the old one stays open until that is done,
-// which keeps it running, so an upgrade loses no lookup.
+// After an upgrade, a process that runs the old executable is replaced. That waits until the agent
+// has called drop_unknown(), because before then our copy of the state may be incomplete. The new
+// process takes over task by task (see task_namespace.hpp). The connection to the old one stays
+// open until that is done, which keeps it running, so an upgrade loses no lookup.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/dns/resolver.hpp"
 
@@ -47,7 +47,7 @@ namespace {
 // Commands can be sent without waiting for the process to be ready. All calls run on the loop.
 // Commands are pipelined, and their answers come back in order.
 
-// Shared with its pending operations. The owner must call close().
+// A connection to skep-dns. Pending I/O holds a shared_ptr to it, so its creator must call close().
 class ProcessLink : public std::enable_shared_from_this<ProcessLink> {
  public:
   enum class Loss : uint8_t { closed, stalled };
@@ -61,14 +61,14 @@ class ProcessLink : public std::enable_shared_from_this<ProcessLink> {
 
   // Connects to the process that listens at `path`. Never blocks.
   Status connect(const std::string& path);
-  // Starts a process that takes `path` over, and connects to it.
+  // Starts a new skep-dns process on a fresh socket at `path`, and connects to it.
   Status launch(const std::string& program, const std::string& path);
   // `done` is called with the answer, unless the link is closed first.
   void send(Command command, Done done);
   // No callbacks run afterwards. The process keeps running.
   void close();
 
-  // The file_identity() of the process's program. Known once `idle` has been called.
+  // The file_identity() of skep-dns's executable. Known once Events::idle has been called.
   const std::string& program() const { return program_; }
 
  private:
@@ -94,9 +94,9 @@ class ProcessLink : public std::enable_shared_from_this<ProcessLink> {
 namespace asio = boost::asio;
 using Local = asio::local::stream_protocol;
 
-// A process that doesn't answer within this time is abandoned. This also bounds the queue.
+// skep-dns is abandoned if it doesn't answer within this time. That also bounds the command queue.
 constexpr std::chrono::seconds kStallLimit{10};
-// Commands are encoded as the socket takes them, so a large zone doesn't block the loop.
+// Commands are encoded about this many bytes at a time, so a large zone doesn't block the loop.
 constexpr size_t kBytesPerWrite = 64 << 10;
 
 ProcessLink::ProcessLink(const asio::any_io_executor& loop, Events events)
@@ -121,7 +121,7 @@ Status ProcessLink::begin(Descriptor link) {
 }
 
 Status ProcessLink::launch(const std::string& program, const std::string& path) {
-  // Checked first, so that a running process keeps its socket when there is no replacement.
+  // Check first, so that a running skep-dns keeps its socket if no new one can be started.
   if (access(program.c_str(), X_OK) != 0) return fail_errno("starting " + program);
   SKEP_TRY_ASSIGN(auto started, base::replace_companion({program, path}, SOCK_STREAM));
   launcher_.emplace(std::move(started.launcher));
@@ -189,7 +189,8 @@ void ProcessLink::lose(Loss loss) {
   events_.lost(loss);
 }
 
-// The launcher has forked or is no longer wanted. Killing it keeps the wait short in both cases.
+// Reaps the launcher, the short-lived parent of skep-dns. It has already forked or is no longer
+// wanted, so it is killed first to keep the wait short.
 void ProcessLink::reap_launcher() {
   if (!launcher_) return;
   launcher_->kill();
@@ -199,14 +200,14 @@ void ProcessLink::reap_launcher() {
 
 // --- the resolver
 
-// Long enough for a stalled process to be noticed and replaced.
+// The timeout of attach(). Long enough for a stalled skep-dns to be noticed and replaced.
 constexpr std::chrono::seconds kAttachLimit{15};
-// Short, because the audit of all networks waits for it.
+// The timeout of check(). Short, because the drift check of all networks waits for it.
 constexpr std::chrono::seconds kCheckLimit{2};
-// The delay doubles while the process keeps failing before it has received the whole state.
+// The delay before restarting skep-dns. Doubles each time it fails before it has the whole state.
 constexpr std::chrono::milliseconds kRestartDelayMin{10};
 constexpr std::chrono::milliseconds kRestartDelayMax{5000};
-// Zones are sent in parts of this size, because skep-dns answers no query while it applies a line.
+// Zones are sent in parts of this size, because skep-dns answers no query while it applies a part.
 constexpr ptrdiff_t kRecordsPerLine = 500;
 
 // A call of attach() or check() that waits for its answer.
@@ -280,7 +281,7 @@ class ProcessResolver final : public Resolver {
     send(std::move(keep));
   }
 
-  // One command for each task, so the process answers queries in between.
+  // Sends a separate command for each task, so that skep-dns can answer queries in between.
   asio::awaitable<Result<std::vector<std::string>>> check() override {
     const auto drift = std::make_shared<std::vector<std::string>>();
     if (tasks_.empty()) co_return *drift;
@@ -302,7 +303,7 @@ class ProcessResolver final : public Resolver {
     co_return *drift;
   }
 
-  // If there is no link, a new process is already being started.
+  // Does nothing while disconnected: a new skep-dns is being started, and will get the full state.
   void repair() override {
     if (link_) replay();
   }
@@ -330,7 +331,7 @@ class ProcessResolver final : public Resolver {
     if (!status) base::log_warning("dns", status.error().message);
   }
 
-  // Without a link nothing is queued: the next link gets the whole state.
+  // Drops the command while disconnected, because the next connection gets the whole state anyway.
   void send(Command command) {
     if (link_) link_->send(std::move(command), log_failure);
   }
@@ -349,7 +350,7 @@ class ProcessResolver final : public Resolver {
     for (auto& [id, task] : tasks_) task.finish(fail(error));
   }
 
-  // Starts no process while there is no task. On failure an existing link stays in use.
+  // Connects to skep-dns, or starts it if there are tasks. On failure the old connection stays.
   void open(Process process) {
     const uint64_t number = ++links_;
     ProcessLink::Events events{.idle =

@@ -1,10 +1,10 @@
-// The node's resolver at 127.0.0.11, as the agent sees it.
+// The agent's interface to the DNS server that the node's containers reach at 127.0.0.11.
 //
-// The resolver is a separate process, skep-dns, so that lookups keep working while skepd restarts.
-// This class keeps a copy of the state, starts the process when the first task needs it, reconnects
-// after skepd restarts, and replays the state to a new process. State from an earlier skepd stays
-// in effect until it is replaced or drop_unknown() is called. The process exits when it has no
-// tasks left. All calls run on the loop.
+// The server is a separate process, skep-dns, so that lookups keep working while skepd restarts.
+// This class starts it when the first task needs it, or reconnects to it. It keeps a copy of the
+// DNS records and tasks, and resends them to a new process. Data sent by an earlier run of skepd
+// stays in effect until it is replaced or drop_unknown() is called. The process exits when it has
+// no tasks left. All calls run on the loop.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -22,7 +22,7 @@ class Resolver {
  public:
   virtual ~Resolver() = default;
 
-  // These never wait. Changes take effect atomically and in order.
+  // Update or remove a network's DNS records, atomically and in call order. Neither call waits.
   virtual void change(ZoneChange change) = 0;
   virtual void remove_zone(const std::string& zone) = 0;
   // Returns once the client's queries are being served, with all earlier changes in effect.
@@ -31,12 +31,13 @@ class Resolver {
   // Closes the task's sockets, which keep its namespace alive. Never waits; an unknown task is
   // fine.
   virtual void detach(const std::string& task) = 0;
-  // Removes an earlier skepd's zones and clients that this object doesn't know.
+  // Removes the zones and tasks that skep-dns got from an earlier run of skepd, but not this one.
   virtual void drop_unknown() = 0;
-  // One message for each discrepancy in the process's names and in its tasks' sockets and rules.
-  // Errors: unavailable if the process doesn't answer or hasn't been adopted since startup.
+  // Returns a message for each drift in skep-dns's records and in the tasks' DNS sockets and
+  // nftables rules. Errors: unavailable if skep-dns doesn't answer, or if skepd hasn't finished
+  // taking it over after a restart.
   virtual boost::asio::awaitable<Result<std::vector<std::string>>> check() = 0;
-  // Resends the full state, which corrects those discrepancies. Never waits.
+  // Resends the full state, which corrects the drift that check() reports. Never waits.
   virtual void repair() = 0;
 };
 
@@ -45,7 +46,7 @@ struct ResolverOptions {
   std::string run_dir;  // where its control socket is
 };
 
-// Destroying the result leaves the process running.
+// Destroying the Resolver leaves the skep-dns process running.
 std::unique_ptr<Resolver> make_resolver(boost::asio::any_io_executor loop, ResolverOptions options);
 
 }  // namespace skep::dns

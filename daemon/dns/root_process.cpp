@@ -1,5 +1,5 @@
-// The root process of skep-dns, and the server's calls to it. A request is the text "VERB FIRST
-// SECOND NAME". An answer begins with + or, for an error, with -.
+// The privileged child process of skep-dns, and the DNS server's calls to it. A request is the text
+// "VERB NUMBER NUMBER NAMESPACE". An answer begins with "+" on success and "-" on error.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/dns/root_process.hpp"
 
@@ -28,7 +28,7 @@ namespace {
 
 using RootVerb = RootProcess::Request::Verb;
 
-// Fits a message of the link. Our rules and a resolv.conf are far shorter.
+// Answers are truncated to fit one LinkMessage. Our nftables rules and resolv.conf are far shorter.
 constexpr size_t kAnswerBytesMax = 8192;
 
 Status make_socket(uint16_t family, int type, base::LinkMessage& answer) {

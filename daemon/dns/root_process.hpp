@@ -1,10 +1,9 @@
-// The part of skep-dns that stays root: a child process, named skep-dns-root, that never sees a
-// query.
+// skep-dns-root: the privileged child process of skep-dns. It never sees a DNS query.
 //
-// The server has no rights (base/sandbox.hpp), and asks this process for sockets in tasks'
-// namespaces and for what it needs from files. A hostile query may have compromised the server, so
-// a request can do little: it names no path and no rule, only a namespace in the folder of tasks'
-// namespaces. The node's own is refused. Each process exits when the other has gone.
+// The DNS server is unprivileged (base/sandbox.hpp), so it asks this process to read files and to
+// set up sockets in tasks' network namespaces. A hostile query may have compromised the server, so
+// a request can't supply a path or an nftables rule, only the name of a task's namespace. The
+// node's own namespace is refused. Each process exits when the other has gone.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -36,14 +35,15 @@ class RootProcess {
     uint16_t second = 0;
   };
 
-  // Forks. The tasks' namespaces are in the folder `netns` beside `control_path`. Requires: the
-  // process has one thread.
+  // Forks the root process. It looks for the tasks' namespaces in the folder `netns` beside
+  // `control_path`. Requires: the calling process has one thread.
   static Result<RootProcess> start(const std::string& control_path);
 
-  // Blocks until the answer is there. Ends the process if none comes; skepd then starts another.
-  // The descriptor is the socket, or the writer of redirect_to(). Errors: the system's reason.
+  // Sends a request and blocks for the answer. Exits skep-dns if none comes; skepd then restarts
+  // it. The answer's descriptor is the requested socket or, for `redirect`, the nftables
+  // connection. Errors: the system's reason.
   Result<base::LinkMessage> ask(const Request& request) const;
-  // The answer's text; empty after an error.
+  // Like ask(), but returns only the answer's text, or "" on error.
   std::string text(const Request& request) const;
 
  private:

@@ -23,7 +23,8 @@
 namespace skep::dns {
 namespace {
 
-// Replies are matched by address alone, so those of a process that is being replaced still arrive.
+// Redirects DNS: {0} is the resolver's address, {1} and {2} its real UDP and TCP ports. Replies are
+// matched by address alone, so those of a skep-dns that is being replaced still arrive.
 constexpr std::string_view kRules = R"(
 add table ip skep-dns
 add chain ip skep-dns output {{ type filter hook output priority raw; }}
@@ -35,7 +36,8 @@ add rule ip skep-dns output ip saddr {0} udp sport set 53
 add rule ip skep-dns output ip saddr {0} tcp sport set 53
 )";
 
-// Requires: descriptor 0 is free. The result is a copy of the socket that libnftables opens there.
+// Applies `rules` and returns a dup() of libnftables' socket. Requires: descriptor 0 is free, so
+// that the socket gets that number.
 Result<RuleWriter> write_rules(const std::string& rules) {
   const std::unique_ptr<nft_ctx, void (*)(nft_ctx*)> context(nft_ctx_new(NFT_CTX_DEFAULT),
                                                              nft_ctx_free);
@@ -47,8 +49,8 @@ Result<RuleWriter> write_rules(const std::string& rules) {
   return fail(ErrorKind::internal, "redirecting port 53: " + reason.substr(0, reason.find('\n')));
 }
 
-// Reads the rules with one netlink request, because every audit does this for every task. A listing
-// by libnftables would also build a context, fetch tables, chains and sets, and print them.
+// Reads the rules with one raw netlink request, since every drift check does this for every task.
+// libnftables would also build a context, fetch tables, chains and sets, and print them.
 Result<std::string> dump_rules(int netlink) {
   constexpr uint16_t kNftables = NFNL_SUBSYS_NFTABLES << 8;
   struct {
@@ -64,7 +66,7 @@ Result<std::string> dump_rules(int netlink) {
   if (send(netlink, &request, sizeof request, 0) < 0) return fail_errno("nftables");
   std::string rules;
   alignas(nlmsghdr) char buffer[8192];
-  // Our rules fit in one buffer, so a longer chain must differ.
+  // Stop after one buffer's worth: our rules fit in it, so a longer chain has drifted anyway.
   while (rules.size() < sizeof buffer) {
     ssize_t size = recv(netlink, buffer, sizeof buffer, MSG_DONTWAIT);
     if (size < 0) return fail_errno("reading the rules");
@@ -72,7 +74,7 @@ Result<std::string> dump_rules(int netlink) {
     for (; NLMSG_OK(message, size); message = NLMSG_NEXT(message, size)) {
       if (message->nlmsg_type == NLMSG_DONE) return rules;
       if (message->nlmsg_type != (kNftables | NFT_MSG_NEWRULE)) continue;
-      // The headers hold a generation that changes with the task's own tables too.
+      // Skip the headers: their generation id also changes when the task edits its own tables.
       const std::string_view bytes(reinterpret_cast<char*>(message), message->nlmsg_len);
       rules += bytes.substr(NLMSG_SPACE(sizeof(nfgenmsg)));
     }
@@ -83,8 +85,8 @@ Result<std::string> dump_rules(int netlink) {
 }  // namespace
 
 Status in_namespace(const std::string& path, const std::function<Status()>& work) {
-  // Refuse the node's own namespace, which a task on the host network has. There a socket that root
-  // made could send into the tunnels.
+  // Refuse the node's own namespace, which is that of a task on the host network. A socket that
+  // root created there could inject packets into the overlays' tunnels.
   if (os::file_identity(path) == os::file_identity("/proc/thread-self/ns/net"))
     return fail(ErrorKind::denied, path + " is the node's network namespace");
   const Descriptor own(open("/proc/thread-self/ns/net", O_RDONLY | O_CLOEXEC));

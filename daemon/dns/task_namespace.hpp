@@ -1,4 +1,4 @@
-// skep-dns's access to a task's network namespace. All but loopback_is_up() needs root
+// skep-dns's access to a task's network namespace. All functions except loopback_is_up() need root
 // (root_process.hpp).
 //
 // A socket stays in the namespace where it was created. So a process enters the namespace, opens a
@@ -7,8 +7,8 @@
 // The sockets don't use port 53, which a container's own DNS server may want to bind on 0.0.0.0.
 // They get any free port, and nftables rules in the namespace rewrite the port in both directions.
 // The rules are stateless: NAT would turn on connection tracking for all of the task's traffic, and
-// its entries would keep pointing to the ports of a process that has died. Replacing the rules is
-// atomic, and that is how a new process takes a task over from an old one.
+// its entries would keep pointing to the ports of a process that has died. A new skep-dns process
+// takes a task over from an old one by replacing the rules, which is atomic.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -32,9 +32,9 @@ struct ResolverPorts {
   uint16_t tcp = 0;
 };
 
-// The connection to nftables that wrote the rules. They stay when it is closed. Closing it right
-// after a change blocks for an RCU grace period, many times the cost of the change; later it's
-// free.
+// The netlink socket that wrote a task's nftables rules; the rules outlive it. Closing it right
+// after the write blocks for an RCU grace period, far longer than the write takes. Closing it a
+// little later doesn't block.
 using RuleWriter = Descriptor;
 
 // Redirects port 53 of kResolverAddress to `ports`. Requires: called within in_namespace(), in a

@@ -26,20 +26,20 @@ using RootVerb = RootProcess::Request::Verb;
 // and a connection is closed.
 constexpr size_t kForwardsMax = 256;
 constexpr size_t kConnectionsMax = 32;
-// Kernel memory per connection of a client that doesn't read its replies.
+// Limits the kernel memory that a TCP client can tie up by not reading its replies.
 constexpr int kSendBufferBytes = 64 << 10;
 // Time allowed for a TCP client to send its next query and read the reply.
 constexpr std::chrono::seconds kExchangeLimit{10};
 // Keeps the loop from spinning on a socket that fails, for example without free descriptors.
 constexpr std::chrono::milliseconds kPauseAfterError{100};
-// How long a RuleWriter stays open, so that closing it doesn't block.
+// How long the nftables socket stays open after writing rules. Closing it at once would block.
 constexpr std::chrono::milliseconds kRuleWriterLife{200};
-// The work that a task may cause at once after it has been quiet.
+// The rate limit's burst: the CPU time that a task's queries may use at once after a quiet period.
 constexpr std::chrono::milliseconds kBurst{2};
-// Estimates of the work that isn't measured: a query's system calls, and those of forwarding it.
+// Estimated CPU time of the system calls for an answered and a forwarded query; it isn't measured.
 constexpr std::chrono::microseconds kQueryCost{10};
 constexpr std::chrono::microseconds kForwardCost{100};
-// A query that took longer met a stall of the machine. The task is charged only this much.
+// The most CPU time charged to a task for one query. A longer time means that the machine stalled.
 constexpr std::chrono::milliseconds kCostMax{20};
 
 asio::awaitable<void> close_later(RuleWriter writer) {

@@ -1,8 +1,8 @@
-// The DNS server of one task: a UDP and a TCP socket in its namespace.
+// The DNS server of one task: a UDP and a TCP socket in its network namespace.
 //
 // The socket that a query arrives on identifies the client, so a container can't pose as another.
-// Every limit is per task, and so is processor time: a task that has kept the loop busy must pause
-// as long again, on all its sockets. So a flood delays another task's query by a few milliseconds.
+// All limits are per task, including CPU time: after its queries have used some time, they are
+// paused for as long. So one task's flood delays other tasks' queries by only a few milliseconds.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -19,7 +19,7 @@
 
 namespace skep::dns {
 
-// The data used to answer all of a node's tasks.
+// The state shared by the DNS servers of all tasks on a node.
 struct Sources {
   RootProcess root;
   NameTable names;
@@ -27,7 +27,8 @@ struct Sources {
   std::minstd_rand random;
 };
 
-// Shared with its coroutines. The owner must call stop(); `sources` must outlive the loop's run.
+// Serves one task's DNS queries. Its coroutines keep it alive, so its creator must call stop().
+// `sources` must live as long as the loop runs.
 class TaskServer : public std::enable_shared_from_this<TaskServer> {
  public:
   TaskServer(const boost::asio::any_io_executor& loop, Sources& sources, Client client);
@@ -46,7 +47,7 @@ class TaskServer : public std::enable_shared_from_this<TaskServer> {
   Result<ResolverPorts> open_sockets();
   void spawn(boost::asio::awaitable<void> work);
   Upstreams upstreams() const;
-  // decide(), once the task's pause has ended. Charges the task for the time.
+  // Waits until the task's rate limit allows, calls decide(), and charges the task for the time.
   boost::asio::awaitable<Decision> decide_in_turn(std::string_view query, Transport transport);
   void send_datagram(const std::string& reply, const boost::asio::ip::udp::endpoint& peer);
 

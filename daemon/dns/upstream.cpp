@@ -28,8 +28,8 @@ constexpr size_t kServersMax = 3;  // as in libc
 // The time for one query, divided among the servers. It is below libc's 5 s, so that a client gets
 // SERVFAIL, not silence.
 constexpr std::chrono::milliseconds kForwardLimit{4000};
-// The most datagrams that are read for one query. A task's own server could otherwise keep the loop
-// busy with messages that answer nothing.
+// The most datagrams that are read for one query. Otherwise an upstream server chosen by a task
+// could keep the loop busy with datagrams that aren't the reply.
 constexpr int kMessagesMax = 3;
 
 template <class Socket>

@@ -1,4 +1,4 @@
-// The selection logic, and the DriverSet methods that select and swap the balancer.
+// Chooses which balancer driver this node uses, and switches to another when the list is reloaded.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/drivers/balancer_choice.hpp"
 

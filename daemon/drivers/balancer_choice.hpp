@@ -1,7 +1,7 @@
-// Chooses this node's balancer: the first in the operator's list whose probe succeeds.
+// Chooses this node's balancer: the first in the configured list that reports being ready.
 //
-// A swap may drop connections, so it never happens automatically. The active balancer stays chosen
-// even if it fails later or an earlier one in the list becomes ready.
+// Switching balancers may drop connections, so it never happens automatically. The active balancer
+// stays chosen even if it fails later or an earlier one in the list becomes ready.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -17,14 +17,14 @@ struct DriverState;
 
 struct LbChoice {
   std::string name;  // configured name, or empty
-  // Why each other balancer isn't used, as (name, reason). Listed ones come first.
+  // Why each other balancer isn't used, as (name, reason). Those in the configured list come first.
   std::vector<std::pair<std::string, std::string>> passed_over;
 
-  // Errors: unavailable if none is chosen, with all reasons.
+  // Succeeds if a balancer was chosen. Errors: unavailable, with the reason against each balancer.
   Status made() const;
 };
 
-// Chooses among the plugins that `list` names, unless one is `serving` already.
+// Keeps `serving`, the balancer in use, if there is one. Otherwise picks from the names in `list`.
 LbChoice choose_balancer(const std::vector<std::string>& list,
                          const std::vector<DriverState>& drivers, const std::string& serving);
 

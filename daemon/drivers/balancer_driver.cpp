@@ -1,4 +1,4 @@
-// Adapts a balancer's requests to its capabilities, and its replies to the daemon's needs.
+// Calls a balancer driver. Rejects or adjusts requests that need a capability the driver lacks.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/drivers/balancer_driver.hpp"
 

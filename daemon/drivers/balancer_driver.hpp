@@ -1,7 +1,8 @@
-// The client of this node's load balancer: the operations of skep/lb.h (see client.hpp), adapted to
-// the driver's capabilities.
+// The client through which skepd calls a balancer driver (skep/lb.h; see also client.hpp). It
+// adapts requests to the driver's capabilities.
 //
-// Operations on one scope run in order. The objects of a RestorePlan are scopes.
+// A balancer's state is divided into scopes: one per network, and one for the published ports.
+// Operations on one scope run in order. After a driver restart, each scope is restored separately.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -9,7 +10,7 @@
 
 namespace skep::drivers {
 
-// The scope of the published ports. Every other scope is a network's id.
+// The balancer keeps published ports under this scope name. Every other scope is a network's id.
 inline constexpr const char* kIngressScope = "ingress";
 
 inline constexpr const char* kNoPortAddresses =
@@ -35,11 +36,11 @@ class BalancerDriver : public BalancerClient {
   using BalancerClient::BalancerClient;
 
   virtual Reply<void> endpoint_attach(BalancerEndpoint endpoint);
-  // Whether apply() honours a port's address. Other drivers would open the port on all addresses.
+  // Whether the driver can publish a port on a single address, rather than on all of the node's.
   virtual Reply<bool> has_port_addresses();
-  // Returns the generation in effect. Errors: also unimplemented, unless has_port_addresses() or no
-  // port has an address. A driver that can't limit clients gets the ports of a service with `allow`
-  // as closed ones, and check() names them.
+  // Updates the scope's services, and returns the generation now in effect. If the driver can't
+  // enforce a service's `allow` list of clients, its ports stay closed, and check() reports them.
+  // Fails with unimplemented if a port has an address and has_port_addresses() is false.
   Reply<int64_t> apply(std::string scope, NumberedChange<LbService> change) override;
   virtual Reply<void> cut(std::string scope, std::string task);
   // One message for each difference between the kernel and the applied state.
@@ -47,14 +48,14 @@ class BalancerDriver : public BalancerClient {
   // Counts the connections and the use of the flow tables. The driver may read all its flows for
   // this.
   virtual Reply<BalancerStats> stats(std::string scope);
-  // `ingress_tunnel` comes from NetworkDriver::ingress_tunnel. Also succeeds if the driver doesn't
-  // need it.
+  // Tells the balancer which ingress tunnel to use, as returned by NetworkDriver::ingress_tunnel.
+  // Also succeeds if the driver needs no tunnel.
   Reply<void> ingress_tunnel_set(std::string scope, std::string ingress_tunnel) override;
 
  private:
   Reply<void> close_unchecked_ports(NumberedChange<LbService>& change);
 
-  // By service whose `allow` the driver can't enforce: one of its ports.
+  // The services kept closed because the driver can't enforce `allow`, each with one of its ports.
   std::map<std::string, std::string> kept_closed_;
 };
 

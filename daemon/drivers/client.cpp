@@ -1,5 +1,5 @@
-// How a typed client makes a call: its key and deadline, the pages of a large set, and the reading
-// of replies. The clients' generated methods are included at the end.
+// The code shared by all typed driver clients. It picks a call's ordering key and deadline, splits
+// large requests into pages, and parses replies. The generated methods are included at the end.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/drivers/client.hpp"
 
@@ -24,16 +24,16 @@ namespace {
 namespace asio = boost::asio;
 
 constexpr int64_t kStopExtraMs = 15'000;  // added to the grace, for the kill and cleanup
-// Leaves space for the fields around the entries.
+// The most bytes of entries in one request. The rest is left for the request's other fields.
 constexpr size_t kPageBytesMax = SKEP_REQUEST_MAX - 1024;
-// Other handlers run after this much text, which takes a few milliseconds to write.
+// Serialization yields to the event loop after this much JSON, which takes a few milliseconds.
 constexpr size_t kBytesPerBatch = 64 << 10;
 
 using OnItem = std::function<void(std::string_view)>;
 template <class T>
 using Reader = T (*)(const sdk::Fields&);
 
-// Text that isn't JSON can't have come from a driver. It becomes null, which counts as absent.
+// Parses JSON text that came from a driver. Invalid text becomes null, which counts as absent.
 json from_text(const std::string& text) {
   const json value = parse_json(text);
   return value.is_discarded() ? json() : value;
@@ -42,11 +42,11 @@ json from_text(const std::string& text) {
 // Calls with the same key run in order. An empty key imposes no order.
 std::string key_of(const host::Operation& operation, const json& request) {
   const std::string key = request.value(std::string(operation.key), "");
-  // A read of the data plane waits too, so that it doesn't take a change in progress for drift.
+  // Network and balancer reads are ordered too, or they could mistake a running change for drift.
   if (operation.interface == SKEP_NETWORK_1) return request.value("endpoint", key);
   if (operation.interface == SKEP_LB_1) return key;
-  // A reference with a digest is often longer than a key may be. So only its end is used. Two
-  // references that end alike merely wait for each other.
+  // An image reference with a digest often exceeds the key's size limit, so only its end is used.
+  // Calls for two references that end alike merely wait for each other.
   if (operation.interface == SKEP_RUNTIME_IMAGES_1 && operation.effect != host::Effect::reads)
     return key.substr(key.size() - std::min<size_t>(key.size(), SKEP_ID_MAX));
   return operation.effect == host::Effect::changes ? key : "";
@@ -96,7 +96,7 @@ OnItem items_to(std::function<void(T)> on_item, const Plugin* plugin, Reader<T> 
   };
 }
 
-// Writes one entry of a numbered set as JSON.
+// Converts one entry of a NumberedChange to JSON when called.
 using LazyDocument = std::function<json()>;
 
 template <class Entry>
@@ -109,15 +109,15 @@ NumberedChange<LazyDocument> as_documents(NumberedChange<Entry> change,
   return documents;
 }
 
-// `entries` are JSON values with commas between them.
+// Serializes `fields`, adding `entries` (comma-separated JSON values) as the "upsert" array.
 std::string page_text(const json& fields, const std::string& entries) {
   std::string text = to_text(fields);
   if (!entries.empty()) text.insert(text.size() - 1, R"(,"upsert":[)" + entries + "]");
   return text;
 }
 
-// Splits the entries by their serialized size. Each page has `scope` in the field `key`, if there
-// is one.
+// Serializes `change` into pages that each fit in one request. Unless `key` is empty, each page has
+// a field of that name with the value `scope`.
 asio::awaitable<std::vector<std::string>> pages_of(std::string key, std::string scope,
                                                    NumberedChange<LazyDocument> change) {
   const auto loop = co_await asio::this_coro::executor;
@@ -145,7 +145,7 @@ asio::awaitable<std::vector<std::string>> pages_of(std::string key, std::string 
 }
 
 // Sends a change in as many messages as it needs, and returns the generation in force. Calls for
-// one scope run in order. Errors: also those of NumberedChange.
+// one scope run in order. Fails with precondition if a delta doesn't fit in one message.
 asio::awaitable<Result<int64_t>> apply_in_pages(Plugin* plugin, const host::Operation& operation,
                                                 std::string scope,
                                                 NumberedChange<LazyDocument> change) {

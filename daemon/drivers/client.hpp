@@ -1,15 +1,14 @@
-// The base of the typed clients, through which the daemon calls a driver's operations as
+// The base class of the typed clients, which let the daemon call a driver's operations as
 // coroutines.
 //
-// generate_clients.py writes a client for each kind of driver, from the C headers in
-// sdk/include/skep. Those say what each field means and how each operation fails. A client only
-// translates: it has no retries. An empty field is left out of a request, and a handle is opaque
-// JSON text.
+// generate_clients.py writes a client for each kind of driver from the C headers in
+// sdk/include/skep, which document the fields and errors. A client only converts to and from JSON;
+// it never retries. Empty fields are left out of requests. A driver's handles are opaque JSON text.
 //
-// All calls run on the loop. Errors: those of Plugin::call(); ErrorKind::internal, naming the
-// driver and the field, if a reply lacks a field or has one of the wrong type. The values are the
-// driver's own, so callers must still bound them. A stream's `on_item` may be empty; it runs on the
-// loop, in order. A stream ends early if the coroutine is cancelled or the driver is lost.
+// All calls run on the loop. Errors: those of Plugin::call(), and ErrorKind::internal if a field of
+// the reply is missing or has the wrong type. Callers must range-check the values themselves. A
+// streaming operation passes its items, in order and on the loop, to an optional `on_item`
+// callback. It ends early if the coroutine is cancelled or the driver's process dies.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -36,8 +35,8 @@ class Client {
   template <class T>
   using Reply = boost::asio::awaitable<Result<T>>;
 
-  // `plugin` must outlive this object. Without one, as in a test's fake, the operations of the
-  // driver's kind fail with ErrorKind::unimplemented.
+  // `plugin` must outlive this object. If it is null, as in a test's fake, the generated operations
+  // fail with ErrorKind::unimplemented.
   explicit Client(Plugin& plugin) : plugin_(&plugin) {}
   explicit Client(Plugin* plugin) : plugin_(plugin) {}
   Client() = default;
@@ -45,11 +44,11 @@ class Client {
   Client(const Client&) = delete;
   Client& operator=(const Client&) = delete;
 
-  // Registers the source of the driver's objects, restores them and ends the restore phase. This
-  // happens now and after each restart of the driver (restore_plan.hpp). Both require a plugin.
+  // Tells the driver which of its objects (containers, networks, ...) exist, as listed by `source`:
+  // now, and after each driver restart until forget_source(). Both methods require a plugin.
   virtual Reply<void> restore_from(RestoreSource source);
   virtual void forget_source();
-  // skep.base/1 restore_done, for when the plan didn't yet know all the objects.
+  // Ends the driver's restore phase with the ids of all its objects, if the RestorePlan had none.
   virtual Reply<void> restore_done(std::vector<std::string> ids);
 
   Plugin* plugin() const { return plugin_; }
@@ -65,12 +64,12 @@ Status read_document(const Plugin& plugin, std::string_view text,
 // JSON text for the wire. Invalid UTF-8 is replaced.
 std::string to_text(const json& document);
 
-// A change of a numbered set of entries, as the *_apply operations of networks and balancers take
-// it.
+// A delta to a set of entries that is versioned by a generation, or the full set. The *_apply
+// operations of network and balancer drivers take it.
 //
 // A change may be of any size. The typed clients send a large full set in pages. They reject a
 // delta that doesn't fit in one message with ErrorKind::precondition, just as a driver rejects a
-// delta whose base it lacks. In both cases the caller sends the full set.
+// delta whose base generation it lacks. In both cases the caller sends the full set.
 template <class Entry>
 struct NumberedChange {
   int64_t base_generation = 0;  // 0: `upsert` is the full set

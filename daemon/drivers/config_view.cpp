@@ -46,7 +46,7 @@ class Redactor {
     if (value.is_array()) hide_items(value, schema, depth);
   }
 
-  // Whether the schema took too many visits, so that secrets may be left.
+  // Whether the walk of the schema stopped at kVisitsMax, so that some secrets may not be hidden.
   bool gave_up() const { return visits_ == kVisitsMax; }
 
  private:
@@ -82,8 +82,8 @@ class Redactor {
     for (const char* what : {"items", "additionalItems", "contains"}) {
       const auto items = schema.find(what);
       if (items == schema.end()) continue;
-      // There is either one schema for all items or one per position. A mark at any position
-      // applies to all.
+      // There is either one schema for all items or one per position. A "secret" mark at any
+      // position applies to all items.
       for (json& item : value) {
         if (!items->is_array()) hide(item, *items, depth + 1);
         if (!items->is_array()) continue;

@@ -16,8 +16,8 @@ namespace skep::drivers {
 // Both arguments are JSON text; `schema` may be empty. Returns `config` with secrets replaced by
 // "(hidden)", or "{}" if `config` is not valid JSON.
 std::string shown_config(const std::string& config, const std::string& schema);
-// The same for a driver. Returns "null" until its schema is known, since secrets can't be
-// identified before that.
+// Hides the secrets in `config` using the schema in `facts`. Returns "null" while the driver's
+// schema is unknown, since secrets can't be identified without it.
 std::string shown_config(const std::string& config, const DriverFacts& facts);
 
 }  // namespace skep::drivers

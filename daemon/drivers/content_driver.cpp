@@ -1,4 +1,4 @@
-// ContentDriver and FilesDriver: the runtime's calls that move bytes, each through its own FIFO.
+// Streams image data and container files to and from the runtime driver, with one FIFO per call.
 //
 // skepd opens both ends of the FIFO before the call. So the driver can open it at any time without
 // losing bytes, and reads EOF only when skepd closes its writing end.
@@ -46,8 +46,8 @@ struct TransferFifo {
     return fail(ErrorKind::internal, "can't make " + path + ": " + std::strerror(errno));
   }
 
-  // Closes the writing end, and waits to be cancelled by the other half of the transfer, which
-  // decides the outcome.
+  // Closes the FIFO's writing end and sleeps until cancelled. That happens when the FIFO's reader
+  // finishes, so the reader's result becomes the transfer's.
   asio::awaitable<void> close_and_wait() {
     writer.close();
     for (;;) co_await async::sleep_for(std::chrono::hours(1));
@@ -92,7 +92,7 @@ asio::awaitable<Status> empty_fifo(TransferFifo& fifo, const Sink& sink) {
 template <class T>
 using FifoCall = std::function<Client::Reply<T>(const std::string& fifo)>;
 
-// Makes a call that reads the bytes of `source`.
+// Runs a driver call, and feeds it the bytes of `source` through a FIFO.
 template <class T>
 Client::Reply<T> feed(std::string folder, Source source, FifoCall<T> call) {
   using namespace asio::experimental::awaitable_operators;
@@ -104,7 +104,7 @@ Client::Reply<T> feed(std::string folder, Source source, FifoCall<T> call) {
   co_return std::get<0>(std::move(first));
 }
 
-// Makes a call that writes bytes for `sink`.
+// Runs a driver call, and passes the bytes that it writes to a FIFO on to `sink`.
 asio::awaitable<Status> drain(std::string folder, Sink sink, FifoCall<void> call) {
   using namespace asio::experimental::awaitable_operators;
   const asio::any_io_executor loop = co_await asio::this_coro::executor;

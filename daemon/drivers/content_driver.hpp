@@ -1,11 +1,11 @@
-// Typed client for skep.runtime.content/1: the bytes of the node's images, as blobs and archives.
+// Reads and writes image blobs and archives through the runtime driver (skep.runtime.content/1).
 //
-// Bytes travel through a FIFO that lives as long as the call. Each side waits for the other, so a
-// transfer holds one piece in memory, whatever its size. Transfers have no deadline: cancel the
+// Bytes travel through a FIFO that lives as long as the call. Each side waits for the other, so
+// even a large transfer holds only one chunk in memory. Transfers have no deadline: cancel the
 // coroutine to give up. skep/runtime_optional.h has the contract of each call.
 //
-// All calls run on the loop. Errors: the driver's own; a Source's; ErrorKind::cancelled if a Sink
-// declines; ErrorKind::unimplemented if the driver lacks the interface.
+// All calls run on the loop. Errors: those of the driver or of the Source callback; cancelled if
+// the Sink callback returns false; unimplemented if the driver lacks the interface.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -14,12 +14,12 @@
 
 namespace skep::drivers {
 
-// Gives the next piece, or nullopt at the end. Must end early if its coroutine is cancelled.
+// Returns the next chunk to send, or nullopt at the end. Must return early if it is cancelled.
 using Source = std::function<boost::asio::awaitable<Result<std::optional<std::string>>>()>;
-// Takes the next piece, of 64 KiB at most. Returns false to end the transfer.
+// Receives the next chunk of data, of 64 KiB at most. Returns false to end the transfer.
 using Sink = std::function<boost::asio::awaitable<bool>(std::string)>;
 
-// Whether an image may be removed when the disk fills.
+// Whether an image is protected from being removed when the disk fills.
 enum class Keep : uint8_t { no, yes };
 
 class ContentDriver {
@@ -27,25 +27,25 @@ class ContentDriver {
   template <class T>
   using Reply = boost::asio::awaitable<Result<T>>;
 
-  // `plugin` must outlive this object; null offers nothing. `folder` exists, and holds the FIFOs.
+  // `plugin` must outlive this object; if null, all calls fail. `folder` must exist, for the FIFOs.
   ContentDriver(Plugin* plugin, std::string folder)
       : runtime_(plugin), folder_(std::move(folder)) {}
 
   // The blobs among `digests` that the node has.
   Reply<std::vector<Blob>> stat(std::vector<std::string> digests);
   Reply<ImageManifest> manifest(std::string reference_or_id);
-  // A missing blob is not_found, before `sink` gets anything.
+  // Streams a blob to `sink`. A missing blob fails with not_found before `sink` is called.
   Reply<void> read(std::string digest, int64_t offset, Sink sink);
-  // Verifies the digest. The blob stays for an hour, or for as long as an image has it.
+  // Stores a blob and verifies its digest. It is kept for an hour, or as long as an image uses it.
   Reply<void> write(std::string digest, Source source);
-  // `image` is a reference, an id, or the digest of a manifest whose blobs are all here. `name` is
-  // fully qualified, with a tag or a digest.
+  // Gives `image` the fully qualified `name`, which has a tag or a digest. `image` is a reference,
+  // an id, or the digest of a manifest whose blobs are all on this node.
   Reply<void> tag(std::string image, std::string name, Keep keep);
 
-  // With Keep::no the images get only their ids, and their names are merely reported. After an
-  // error the node has none of them.
+  // Imports an image archive. With Keep::no the images stay untagged, and their names are only
+  // returned. On error none of the images is kept.
   Reply<std::vector<LoadedImage>> load(Source source, Keep keep);
-  // A missing image is not_found, before `sink` gets anything.
+  // Streams an image archive to `sink`. A missing image fails with not_found before any data.
   Reply<void> save(std::vector<std::string> references_or_ids, Sink sink);
   // Returns the manifest that the registry now has. `on_progress` may be empty.
   Reply<Blob> push(std::string reference, std::optional<RegistryAuth> auth,
@@ -71,12 +71,12 @@ struct ExtractRules {
   bool keep_kinds = false;  // a folder and a file never replace each other
 };
 
-// Typed client for skep.runtime.files/1: a container's files, as tar archives.
+// Typed client for skep.runtime.files/1: reads and writes a container's files as tar archives.
 //
-// Bytes travel as for ContentDriver, with the same rules and errors.
+// Bytes travel through a FIFO, with the same rules and errors as in ContentDriver.
 class FilesDriver {
  public:
-  // The arguments are those of ContentDriver.
+  // `plugin` must outlive this object; if null, all calls fail. `folder` must exist, for the FIFOs.
   FilesDriver(Plugin* plugin, std::string folder) : runtime_(plugin), folder_(std::move(folder)) {}
 
   boost::asio::awaitable<Result<FileFacts>> stat(ContainerPath where);

@@ -1,4 +1,4 @@
-// Finds Docker's plugins by listing directories, and configures the bridge driver for each.
+// Finds Docker volume plugins by listing directories, and configures the driver that adapts each.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/drivers/docker_plugins.hpp"
 

@@ -1,7 +1,7 @@
-// Finds the Docker plugins of this machine by their files.
+// Finds the Docker volume plugins on this machine by their socket or spec files.
 //
-// skepd needs only their names. For each it runs an instance of the shipped bridge driver, which
-// reads the file and speaks the protocol.
+// skepd needs only their names. For each plugin it runs an instance of an adapter driver (the
+// "bridge"), which reads the plugin's file and speaks Docker's plugin protocol.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -12,14 +12,15 @@
 
 namespace skep::drivers {
 
-// The bridge's plugin id. Users know each of its instances by its name alone.
+// The id of the driver that adapts Docker volume plugins. Users see only the Docker plugins' names.
 inline constexpr std::string_view kDockerVolumeBridge = "volume-rexray";
 
-// Each NAME for which one of `directories`, or its subdirectory NAME, has NAME.sock, NAME.spec or
-// NAME.json. Skips unreadable directories, names with unusual characters, and the local driver's.
+// Returns each NAME with a NAME.sock, NAME.spec or NAME.json in one of `directories` or in its NAME
+// subdirectory. Skips unreadable directories, invalid names and the local volume driver's name.
 std::set<std::string> find_docker_plugins(const std::vector<std::string>& directories);
 
-// The bridge's configuration for one plugin. `section` is the operator's part, a JSON object.
+// Returns the adapter driver's configuration for the Docker plugin `name`. `section` holds the
+// operator's settings for that plugin, as a JSON object.
 std::string bridge_config(const std::string& name, const std::vector<std::string>& directories,
                           std::string_view section);
 

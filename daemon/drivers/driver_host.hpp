@@ -1,8 +1,8 @@
-// The common interface for running a driver, either in this process (in_process.hpp) or in a
-// separate one (supervisor.hpp).
+// DriverHost: the common interface for running a driver, either in this process (in_process.hpp) or
+// in a separate one (supervisor.hpp).
 //
-// A host receives calls that are already in the CallTable, and must complete each of them there.
-// Runs on the loop.
+// Each call that a DriverHost receives is already registered in the table of pending calls
+// (CallTable). The DriverHost must report the call's result to that table. Runs on the loop.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -40,10 +40,10 @@ struct RunReport {
   uint64_t recent_losses = 0;  // the losses that count towards the circuit breaker
 };
 
-// Opens and verifies the plugin file. Seals it unless debugging is enabled.
+// Opens and verifies the plugin file. Makes an immutable in-memory copy unless `debug` is set.
 Result<host::CheckedFile> open_file(const PluginConfig& config);
 
-// Information beyond the note that a library provides once it is mapped.
+// Facts about a driver that aren't in its ELF note, and so are known only once it is loaded.
 struct DriverFacts {
   bool known = false;          // mapped at least once; otherwise the rest is unset
   std::string config_schema;   // JSON text; empty: none
@@ -53,8 +53,8 @@ struct DriverFacts {
 
 class DriverHost : public Callee {
  public:
-  // Whether the driver implements the operation. Until its library is first mapped, whether its
-  // note lists the interface.
+  // Whether the driver implements the operation. Before the library is first loaded, this only
+  // checks that its ELF note lists the operation's interface.
   virtual bool has(const host::Operation& operation) const = 0;
   virtual host::PluginIdentity identity() const = 0;
   virtual PluginConfig config() const = 0;
@@ -62,10 +62,10 @@ class DriverHost : public Callee {
   virtual RunReport report() const = 0;
   virtual void set_log_level(int32_t level) = 0;
 
-  // Waits for the first start's outcome, at most until `until`; see Plugin::await_first_start().
+  // Waits until the driver's first start has succeeded or failed, but not beyond `until`.
   virtual boost::asio::awaitable<Status> await_first_start(std::optional<base::MonoTime> until) = 0;
-  // Registers the source of the driver's objects and restores them now. Errors: whatever kept the
-  // restore phase from completing. Per-object errors go to the plan's `told`.
+  // Registers `source`, which lists the driver's objects, and restores them now. Fails if the
+  // restore phase can't complete. Errors for single objects go to RestorePlan::told instead.
   virtual boost::asio::awaitable<Status> restore_from(RestoreSource source) = 0;
   virtual void forget_source() = 0;
   // Reloads the file and the configuration. On error nothing changes.

@@ -1,4 +1,4 @@
-// Watches the socket on the loop and handles each way in which the process can end.
+// Watches the socket to a driver's process, and handles each way in which the process can end.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/drivers/driver_process.hpp"
 
@@ -15,7 +15,7 @@ namespace {
 
 namespace asio = boost::asio;
 
-// Grace period after the deadline for a cancelled call to return. Then its process is killed.
+// How long a cancelled call may overrun its deadline before the driver's process is killed.
 constexpr std::chrono::milliseconds kOverdueTimer{500};
 
 // How long to wait for a killed process to exit before abandoning it.
@@ -56,7 +56,7 @@ void DriverProcess::attach(std::unique_ptr<host::Helper> helper) {
   watch();
 }
 
-// The helper owns the descriptor, so release it instead of closing it.
+// Stops watching the socket. `helper_` owns the descriptor, so it is released instead of closed.
 void DriverProcess::detach() {
   if (!socket_) return;
   static_cast<void>(socket_->release());
@@ -114,7 +114,7 @@ void DriverProcess::give_up(uint64_t number) {
   const base::MonoTime deadline{std::chrono::milliseconds(call.deadline_ms)};
   auto timer = std::make_unique<asio::steady_timer>(
       loop_, std::max(deadline, base::mono_time()) + kOverdueTimer);
-  // After a stall of the loop, the timer fires in the same iteration in which the reply is read.
+  // Recheck in_flight_: after a loop stall, the timer may fire though the reply was just read.
   timer->async_wait([self = weak_from_this(), number, name = std::string(call.operation->name)](
                         const boost::system::error_code& stopped) {
     const std::shared_ptr<DriverProcess> process = self.lock();
@@ -170,7 +170,7 @@ void DriverProcess::kill(std::string reason) {
   });
 }
 
-// Notifies the waiters. If the process ever exits, it is reaped elsewhere.
+// Gives up on a killed process that doesn't exit, and fails its calls. It is reaped elsewhere.
 void DriverProcess::abandon() {
   table_->log.line(
       0, SKEP_LOG_ERROR,

@@ -1,13 +1,13 @@
-// One run of a driver's process, from its start until it is lost. The loss happens once and fails
-// every call in flight.
+// One run of a driver's process, from its start until it is lost, that is, it dies or is killed.
+// That fails every call in flight.
 //
-// The socket is watched on the loop, so a call needs no thread hop. This class adds timeouts to
-// host::Helper. If a call is still running half a second after its deadline, the process is killed
-// (the only way to reclaim a hung thread), unless the operation has no time limit. A killed process
+// host::Helper talks to the process over a socket. This class watches the socket on the loop, so a
+// call needs no thread hop, and adds timeouts. If a call with a deadline overruns it by half a
+// second, the process is killed: that is the only way to reclaim a hung thread. A killed process
 // that doesn't exit (stuck in the kernel on an unresponsive disk) is declared lost two seconds
 // later and abandoned.
 //
-// Restarting is the supervisor's job. Everything runs on the loop.
+// Restarting is the job of supervisor.hpp. Everything runs on the loop.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -37,8 +37,8 @@ class DriverProcess final : public Callee,
                             private host::HelperEvents,
                             public std::enable_shared_from_this<DriverProcess> {
  public:
-  // Called once, on the loop, after the calls in flight have failed. Never called from within a
-  // method of this class.
+  // Called once when the process is lost, on the loop, after the calls in flight have failed. Never
+  // called from within a method of this class.
   using OnLost = std::function<void(const std::shared_ptr<DriverProcess>& process)>;
 
   static Result<std::shared_ptr<DriverProcess>> begin(boost::asio::any_io_executor loop,
@@ -49,9 +49,9 @@ class DriverProcess final : public Callee,
                                                       OnLost on_lost);
   ~DriverProcess() override;
 
-  // Waits until the library is loaded. Errors: its rejection, with the original kind;
-  // ErrorKind::plugin_lost if the process died while loading; "init_timed_out: ...", also as
-  // plugin_lost.
+  // Waits until the process has loaded the driver's library. If it rejects the library, returns its
+  // error unchanged. Fails with ErrorKind::plugin_lost if the process dies while loading or if
+  // `timeout` expires ("init_timed_out: ...").
   boost::asio::awaitable<Status> wait_until_ready(std::chrono::milliseconds timeout);
 
   void start(std::shared_ptr<PendingCall> call) override;
@@ -64,7 +64,7 @@ class DriverProcess final : public Callee,
   // Asks the process to exit and waits for it; kills it after `timeout`. Calls in flight fail with
   // ErrorKind::plugin_lost and `reason`. on_lost is not called.
   boost::asio::awaitable<void> end(std::string reason, std::chrono::milliseconds timeout);
-  // `reason` says why the calls in flight are lost.
+  // Kills the process. The calls in flight fail with `reason`.
   void kill(std::string reason);
   // Kills and reaps the process before returning. on_lost is not called. The caller must complete
   // the calls in flight.

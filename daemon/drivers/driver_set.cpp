@@ -1,7 +1,7 @@
 // Loads all drivers concurrently and logs the outcomes in configuration order.
 //
-// A coroutine shares ownership of the member it works on, so a slow one can be left running. The
-// member's plugin may be gone when it resumes.
+// Each driver has a Member struct. A coroutine holds a shared_ptr to the Member it works on, so a
+// slow coroutine can be left running. After each co_await, Member::plugin may have become null.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/drivers/driver_set.hpp"
 
@@ -35,8 +35,8 @@ void read_probe(const json& document, DriverState& state) {
   state.reason = document.value("reason", "");
 }
 
-// Refuses a plugin that is of two kinds. Its objects would have two owners in skepd, and neither
-// would fully know what may be removed.
+// Refuses a plugin that is more than one of runtime, network, balancer and volume driver. Two parts
+// of skepd would then manage its objects, and neither would know which may be cleaned up.
 Status one_kind(const Plugin& plugin) {
   std::string first;
   for (const char* id : {SKEP_RUNTIME_1, SKEP_NETWORK_1, SKEP_LB_1, SKEP_VOLUME_1}) {
@@ -51,8 +51,8 @@ Status one_kind(const Plugin& plugin) {
   return {};
 }
 
-// Refuses a reload that would change the plugin's isolation. A removed key reverts to its default,
-// as on a fresh start, so the default mode is treated like an explicit one.
+// Refuses a reload that would move the plugin into or out of skepd's process. That includes
+// removing the `isolation` setting, if the default differs from the current mode.
 Status check_same_isolation(const Plugin& plugin, const PluginConfig& fresh) {
   const Isolation wanted = isolation_of(fresh, plugin.identity());
   if (wanted == plugin.isolation()) return {};
@@ -68,7 +68,7 @@ Status check_same_isolation(const Plugin& plugin, const PluginConfig& fresh) {
 
 }  // namespace
 
-// The plugin is declared before its clients so that it is destroyed after them.
+// One configured driver. `plugin` is declared before its clients so that it outlives them.
 struct DriverSet::Member : std::enable_shared_from_this<DriverSet::Member> {
   DriverState state;
   std::unique_ptr<Plugin> plugin;  // null if rejected or shut down
@@ -234,8 +234,8 @@ asio::awaitable<void> DriverSet::await_start() {
       starts.start(member->await_start(until, others));
     }
   }
-  // Each start has its own timeout. A rejection destroys the member's clients, so it must not
-  // happen after they have been handed out.
+  // Wait for all starts, each of which has its own timeout. Rejecting a driver destroys its
+  // clients, so that must not happen after callers have got pointers to them.
   co_await starts.done();
   co_await needed.done();
   co_await others.done_by(until);
@@ -261,7 +261,7 @@ void DriverSet::log_drivers() const {
   }
 }
 
-// Several plugins may run the same file under different names. The id then refers to the first.
+// Finds a plugin by configured name, or else by id. If several share the id, returns the first.
 DriverSet::Member* DriverSet::find(std::string_view id) const {
   for (const auto& member : members_) {
     if (member->state.name == id) return member.get();

@@ -58,15 +58,16 @@ struct DriverState {
 struct DriverSetOptions {
   // Names of balancers in the order they are tried.
   std::vector<std::string> lb;
-  // For reload_balancers(): the currently configured list, and Agent::swap_balancer().
+  // Used by reload_balancers(): to reread the configured list, and to call Agent::swap_balancer().
   std::function<Result<std::vector<std::string>>()> fresh_lb;
   std::function<boost::asio::awaitable<Status>()> swap_lb;
   // Returns a plugin's current configuration, for reload().
   std::function<Result<PluginConfig>(const std::string& name)> fresh_config;
   // Called on the loop when a driver becomes healthy or unhealthy, or resumes serving.
   std::function<void()> changed;
-  // How long load() waits for a non-essential driver's process and probe, once all are launched. A
-  // later rejection counts as a lost process and doesn't change load()'s result.
+  // How long load() waits for drivers other than runtime and network to start and answer a probe,
+  // counted from the last launch. If one is rejected later, that is treated as a crash of its
+  // process, and doesn't change load()'s result.
   std::chrono::milliseconds start_timeout{3'000};
 };
 
@@ -108,19 +109,19 @@ class DriverSet {
   const LbChoice& lb_choice() const { return lb_choice_; }
   // All balancers that are loaded, by name. The pointers are valid while the set lives.
   std::map<std::string, BalancerDriver*> balancers();
-  // Chooses again from the currently configured list, and returns once traffic has moved. Keeps the
-  // current balancer if the list is unusable or the new one doesn't come up.
+  // Picks a balancer from the currently configured list, and returns once it carries the traffic.
+  // Keeps the current balancer if the list is unusable or the new one doesn't come up.
   boost::asio::awaitable<Status> reload_balancers();
 
   // Probes all drivers concurrently. Never fails: problems appear in states(). May choose a
   // balancer if none is in use.
   boost::asio::awaitable<void> probe();
   // The delay before the next probe(): at most ten seconds, less while a driver isn't ready, and
-  // zero if one hasn't been probed since it began serving. Call again after `changed`.
+  // zero if a driver hasn't been probed since it started. Ask again after the `changed` callback.
   std::chrono::milliseconds probe_pause() const;
   std::vector<DriverState> states() const;
-  // Reloads the plugin's file and configuration, and probes it. Every key, including a removed one,
-  // is treated as on a fresh start. Errors: as Plugin::reload; also ErrorKind::conflict if the
+  // Reloads the plugin's file and configuration, and probes it. A setting that was removed reverts
+  // to its default, as on a fresh start. Errors: as Plugin::reload; also ErrorKind::conflict if the
   // change requires restarting skepd.
   boost::asio::awaitable<Status> reload(std::string name);
 

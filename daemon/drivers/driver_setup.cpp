@@ -1,4 +1,4 @@
-// The skep.base/1 documents sent when a driver starts.
+// Builds and sends the requests that configure, restore and shut down a driver (skep.base/1).
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/drivers/driver_setup.hpp"
 

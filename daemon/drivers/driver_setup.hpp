@@ -1,5 +1,5 @@
-// The steps after every driver start, in any process: validate and apply its configuration, then
-// restore its objects.
+// Sets a driver up after each start, whether it runs in skepd or in its own process: validates and
+// applies its configuration, then tells it which of its containers, networks or volumes exist.
 //
 // The configuration is validated against the driver's schema, so a misspelt field is reported with
 // its location in skepd.toml before any driver code sees it. An invalid schema is reported as the
@@ -34,13 +34,13 @@ boost::asio::awaitable<Status> configure_driver(CalleePtr callee, CallTablePtr t
                                                 PluginConfig config, PluginEnvironment place,
                                                 std::string schema);
 
-// skep.base/1 reconfigure. ErrorKind::precondition and unimplemented mean that the driver must be
-// restarted.
+// Passes a new configuration to a running driver. ErrorKind::precondition and unimplemented mean
+// that the driver must be restarted to apply it.
 boost::asio::awaitable<Status> reconfigure_driver(CalleePtr callee, CallTablePtr table,
                                                   PluginConfig config, std::string schema);
 
-// Calls restore for each object, then restore_done. Errors: the driver was lost or timed out.
-// Per-object errors are reported to the plan or logged, and don't stop the driver from serving.
+// Calls the driver's `restore` for each object in `plan`, then `restore_done`. Fails if the driver
+// dies or times out. An error for one object only goes to `plan.told` or to the log.
 boost::asio::awaitable<Status> restore_objects(CalleePtr callee, CallTablePtr table,
                                                RestorePlan plan);
 

@@ -94,7 +94,7 @@ InProcess::~InProcess() {
 
 void InProcess::stop() {
   if (!instance_) return;
-  // Pending calls finish only if the driver is notified.
+  // Tell the driver about each cancellation, or its pending calls would never finish.
   for (const uint64_t number : table_->cancel_all()) instance_->cancel(number);
   const bool returned = workers_->close(kCloseTimeout);
   if (returned && table_->wait_until_idle(kCloseTimeout)) {

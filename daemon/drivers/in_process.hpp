@@ -1,8 +1,8 @@
 // A driver in the daemon's own process: as fast as a function call, and as trusted as the daemon.
 //
 // Its functions may block, so they run on the plugin's worker threads, never on the loop. Calls
-// with the same non-empty key run sequentially, in call order. The key is held while the driver's
-// function runs, not until a pending operation completes.
+// with the same ordering key, such as a container's id, run one at a time, in order. The next call
+// starts when the driver's function returns, even if its operation completes asynchronously later.
 //
 // The library is never unloaded and the receiver of its callbacks is never freed, because the
 // driver's threads may still call back after the instance is destroyed.
@@ -32,7 +32,7 @@ class InProcess final : public DriverHost, public std::enable_shared_from_this<I
 
   boost::asio::awaitable<Status> configure(PluginEnvironment place);
 
-  // The driver is up once it is configured.
+  // Returns at once: an in-process driver is ready as soon as it is configured.
   boost::asio::awaitable<Status> await_first_start(std::optional<base::MonoTime> until) override;
 
   void start(std::shared_ptr<PendingCall> call) override;

@@ -1,5 +1,5 @@
-// The checks of a network driver's capabilities. A driver ignores fields that it doesn't know, so
-// it is asked first.
+// Checks a network driver's capabilities before sending it a request that needs one. A driver
+// ignores fields that it doesn't know, so the feature would otherwise be silently missing.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/drivers/network_driver.hpp"
 

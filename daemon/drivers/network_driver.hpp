@@ -1,9 +1,9 @@
-// The client of a network driver: the operations of skep/network.h (see client.hpp), with checks of
-// the driver's capabilities.
+// The client through which skepd calls a network driver (skep/network.h; see also client.hpp). It
+// checks requests against the driver's capabilities.
 //
-// Endpoint operations are serialized by endpoint id and network operations by network id. A create
-// precedes the joins that depend on it, because the caller awaits it first. A RestorePlan lists
-// each network before its endpoints.
+// Endpoint operations are serialized by endpoint id and network operations by network id. Nothing
+// orders the two, so the caller must await a network's creation before joining it. Likewise, a
+// network must be listed before its endpoints when they are restored after a driver restart.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -11,11 +11,11 @@
 
 namespace skep::drivers {
 
-// Balancers and firewall rules know a confined endpoint by this start of its MAC address
-// (skep/network.h).
+// The MAC address prefix of a confined endpoint, through which a container may only send replies.
+// Balancers and firewall rules match on it (skep/network.h).
 inline constexpr const char* kConfinedMacPrefix = "02:43";
 
-// In place of a network's id: the set of nodes and the rules that guard their tunnels.
+// A pseudo network id. It stands for the set of nodes and the firewall rules for their tunnels.
 inline constexpr const char* kNodesSet = "nodes";
 
 class NetworkDriver : public NetworkClient {
@@ -27,7 +27,7 @@ class NetworkDriver : public NetworkClient {
   // These two fail with `unimplemented` if the request needs a capability that the driver lacks.
   Reply<CreatedNetwork> create(CreateNetwork request) override;
   Reply<std::string> join(JoinEndpoint request) override;
-  // A driver without encryption has no key, and `encryption_error` says so.
+  // Returns the node's encryption key. If the driver can't encrypt, `encryption_error` says so.
   Reply<NodeKey> key(std::string name) override;
 
  private:

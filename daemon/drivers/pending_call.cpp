@@ -66,7 +66,7 @@ class Waiting {
   std::shared_ptr<CallTable> table_;
 };
 
-// The plugin and its host may be destroyed while this coroutine is suspended.
+// Waits for the call's outcome or deadline. The Plugin and `callee` may be destroyed meanwhile.
 asio::awaitable<Result<std::string>> wait_for(std::shared_ptr<PendingCall> call,
                                               std::shared_ptr<CallTable> table,
                                               std::weak_ptr<Callee> callee) {

@@ -1,11 +1,11 @@
-// The calls in flight to one driver, in whichever process it runs.
+// Tracks the calls in flight to one driver, whether it runs in skepd or in its own process.
 //
 // A call has two sides: the coroutine that waits on the loop, and the code that executes it on any
-// thread. They share a PendingCall, which has its own mutex. Everything that touches the coroutine
-// is posted to its executor, and the executor is cleared as soon as the coroutine stops waiting.
+// thread. They share a PendingCall, which has its own mutex. Results reach the coroutine by being
+// posted to its executor, and are dropped once the coroutine has stopped waiting.
 //
-// Operations are looked up by a number that is never reused. So a driver that completes one twice,
-// or long after the caller gave up, is detected and logged.
+// Each call has a number that is never reused. So a driver that completes a call twice, or long
+// after the caller gave up, is detected and logged.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -69,11 +69,11 @@ struct PendingCall {
   std::optional<Result<std::string>> outcome;
 };
 
-// Executes calls: a host, or one run of a helper process. Runs on the loop.
+// Executes driver calls. Implemented by DriverHost and DriverProcess. Runs on the loop.
 class Callee {
  public:
   virtual ~Callee() = default;
-  // Starts a call that is in the table and ensures that it is completed there. Never blocks.
+  // Starts a call that is registered in the CallTable, and must complete it there. Never blocks.
   virtual void start(std::shared_ptr<PendingCall> call) = 0;
   // The caller has stopped waiting for this call.
   virtual void give_up(uint64_t number) = 0;
@@ -89,12 +89,12 @@ class CallTable {
                                      std::string request, CallOptions options);
   // Completes call `number`. Returns false if it isn't in flight.
   bool finish(uint64_t number, Result<std::string> outcome);
-  // The same, with a driver's result. Completing a call that isn't in flight is logged as a driver
-  // bug.
+  // Like finish(), but takes the driver's raw result. Completing a call that isn't in flight is
+  // logged as a driver bug.
   void complete(uint64_t number, skep_status status, std::string_view reply,
                 std::string_view error);
-  // Delivers an item to the waiter. Returns true if so many are queued that the driver should
-  // pause.
+  // Delivers a stream item to the waiting caller. Returns true if so many items are queued that the
+  // driver should pause.
   bool emit(uint64_t number, std::string_view item);
   bool is_cancelled(uint64_t number);
   int64_t deadline_ms(uint64_t number);
@@ -119,9 +119,9 @@ class CallTable {
   std::unordered_map<uint64_t, std::shared_ptr<PendingCall>> calls_;
 };
 
-// Runs one call and returns the reply or the driver's error. Returns immediately with
-// ErrorKind::deadline on timeout or ErrorKind::cancelled on cancellation, and notifies `callee` if
-// it still exists. Limits are checked here.
+// Checks the sizes of `key` and `request`, runs the call, and returns the reply or the driver's
+// error. On timeout or cancellation it returns at once with ErrorKind::deadline or
+// ErrorKind::cancelled, and notifies `callee` if that still exists.
 boost::asio::awaitable<Result<std::string>> make_call(std::shared_ptr<Callee> callee,
                                                       std::shared_ptr<CallTable> table,
                                                       const host::Operation& operation,

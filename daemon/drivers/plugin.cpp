@@ -1,4 +1,4 @@
-// Chooses the driver's host and forwards calls to it.
+// Starts a driver, either inside skepd or in a separate process, and forwards calls to it.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/drivers/plugin.hpp"
 
@@ -21,7 +21,7 @@ namespace {
 
 namespace asio = boost::asio;
 
-// Timeouts for a library that is only being inspected.
+// Timeouts for the temporary process that loads a library only to read its flags.
 constexpr std::chrono::milliseconds kInspectTimeout{10'000};
 constexpr std::chrono::milliseconds kInspectExitTimeout{2'000};
 
@@ -75,8 +75,8 @@ asio::awaitable<Result<std::shared_ptr<DriverHost>>> start_in_process(
   co_return driver_host;
 }
 
-// Makes a call. The coroutine may outlive the plugin and, once the call has started, the plugin's
-// host.
+// Makes a call. This is a free function because the coroutine may outlive the Plugin and, once the
+// call has started, the DriverHost.
 asio::awaitable<Result<std::string>> call_host(std::shared_ptr<DriverHost> driver_host,
                                                std::shared_ptr<CallTable> table,
                                                const host::Operation& operation, std::string key,
@@ -137,7 +137,7 @@ asio::awaitable<Result<std::string>> Plugin::call(const host::Operation& operati
                    std::move(options));
 }
 
-// Not in the header, because tests/fuzz/driver_fuzz.cpp replaces it.
+// Defined out of line, so that tests/fuzz/driver_fuzz.cpp can replace it.
 PluginIdentity Plugin::identity() const {
   return host_->identity();
 }

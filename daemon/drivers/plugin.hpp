@@ -1,13 +1,13 @@
-// A loaded driver, callable from a coroutine in whichever process it runs.
+// A loaded driver, callable from a coroutine whether it runs in skepd or in its own process.
 //
 // The coroutine always resumes on its own executor, whether the driver completes an operation
-// inline, later or from another thread, or dies. Calls with the same non-empty key run
-// sequentially, in call order. The key is held while the driver's function runs, not until a
-// pending operation completes (a wait must not block a stop).
+// inline, later or from another thread, or dies. Calls with the same ordering key, such as a
+// container's id, run one at a time, in order. The next call starts when the driver's function
+// returns, even if its operation is still pending: a container's `wait` must not block its `stop`.
 //
-// Normally a driver runs in a separate process, and the daemon reads only the file's note. If it
-// crashes, hangs or misbehaves, its calls in flight fail and it is restarted (supervisor.hpp). An
-// in-process driver (in_process.hpp) is trusted like the daemon.
+// Normally a driver runs in a separate process, and skepd only reads the metadata in its ELF note.
+// If it crashes, hangs or misbehaves, its calls in flight fail and it is restarted
+// (supervisor.hpp). An in-process driver (in_process.hpp) is trusted like the daemon.
 //
 // Everything runs on the loop, a single-threaded executor. Destroy plugins before the io_context
 // that their callers run on.
@@ -37,12 +37,12 @@ namespace skep::drivers {
 using host::CheckedFile;
 using host::PluginIdentity;
 
-// Where a driver with this configuration and note would run on a fresh start.
+// Whether this driver would run in skepd or in its own process if skepd started now.
 Isolation isolation_of(const PluginConfig& config, const PluginIdentity& identity);
 
 class Plugin {
  public:
-  // Checks the file, reads its note, starts the driver and configures it. Doesn't wait for the
+  // Checks the file, reads its ELF note, starts the driver and configures it. Doesn't wait for the
   // driver's process; await_first_start() does. Errors: problems that the operator must fix, with
   // the messages of sdk/host/note.hpp plus `config_rejected` and `init_timed_out`. A process that
   // dies during startup is not an error: report() shows it, and it is restarted. `changed` is
@@ -50,9 +50,9 @@ class Plugin {
   // if in-process, linked.
   static boost::asio::awaitable<Result<std::unique_ptr<Plugin>>> begin(
       PluginConfig config, PluginEnvironment place, std::function<void()> changed = {});
-  // Waits until the process is up, lost or rejected. Only rejection is an error, and it leaves the
-  // plugin unusable. Reaching `until` is not an error: startup continues, calls wait for it, and a
-  // later rejection appears in report() as an ordinary loss.
+  // Waits until the driver is up, its process has died, or its file or configuration is rejected.
+  // Only rejection is an error, and leaves the plugin unusable. At `until` this succeeds: startup
+  // continues, calls wait for it, and report() shows a later rejection like a crash.
   boost::asio::awaitable<Status> await_first_start(std::optional<base::MonoTime> until = {}) {
     return host_->await_first_start(until);
   }
@@ -63,12 +63,12 @@ class Plugin {
   Plugin(const Plugin&) = delete;
   Plugin& operator=(const Plugin&) = delete;
 
-  // Runs one operation and returns the reply document or the driver's error. `key` serializes calls
-  // on one object; an empty key imposes no order. On cancellation or timeout the driver is asked to
-  // stop, and the call returns immediately with ErrorKind::cancelled or ErrorKind::deadline. In
-  // both cases, reread the object before using it. Returns ErrorKind::unimplemented if the driver
-  // lacks the operation, plugin_lost if it died during the call, and unavailable if it is
-  // unhealthy. `operation` must outlive the call, as the catalog's operations do.
+  // Runs one operation and returns the reply document or the driver's error. Calls with the same
+  // non-empty `key` run in order. On cancellation or timeout the driver is asked to stop, and the
+  // call returns at once with ErrorKind::cancelled or deadline. It may still have taken effect, so
+  // reread the state it changes. Other errors: unimplemented if the driver lacks the operation,
+  // plugin_lost if it died during the call, and unavailable if it is unhealthy. `operation` must
+  // outlive the call, as those from SKEP_OPERATION do.
   boost::asio::awaitable<Result<std::string>> call(const host::Operation& operation,
                                                    std::string key, std::string request,
                                                    CallOptions options);
@@ -76,13 +76,13 @@ class Plugin {
   // Whether the driver declares this interface ("skep.volume/1").
   bool has(std::string_view interface) const;
 
-  // Registers the source of the driver's objects, replacing any previous one, and restores them
-  // now. See restore_plan.hpp.
+  // Tells the driver which of its objects (containers, networks, ...) exist, as listed by `source`:
+  // now and after each driver restart. Replaces any previous source. See restore_plan.hpp.
   boost::asio::awaitable<Status> restore_from(RestoreSource source) {
     return host_->restore_from(std::move(source));
   }
-  // Call when the source's owner goes away. Afterwards nothing is restored and nothing may be
-  // cleaned up.
+  // Drops the callback given to restore_from(); call it before that callback becomes invalid. A
+  // driver that restarts afterwards restores nothing and may clean up nothing.
   void forget_source() { host_->forget_source(); }
   // Reloads the file and the configuration. ErrorKind::conflict means that skepd must be restarted.
   boost::asio::awaitable<Status> reload(PluginConfig fresh) {

@@ -26,13 +26,13 @@ struct PluginConfig {
   // otherwise.
   std::optional<Isolation> isolation;
   bool shipped = false;  // is in the folder of skep's own plugins
-  // Map the path itself instead of a sealed copy of the file, so that a debugger finds symbols.
+  // Load the file itself instead of an in-memory copy, so that a debugger finds its symbols.
   bool debug = false;
   host::HelperLimits limits;  // of its process
 };
 
 // The node's name and the locations that its drivers use. Each driver gets a plugins/NAME subfolder
-// in both of the daemon's folders.
+// in both `run_dir` and `data_dir`.
 struct PluginEnvironment {
   std::string run_dir;                // absolute; emptied by a reboot
   std::string data_dir;               // absolute; kept

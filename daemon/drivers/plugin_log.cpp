@@ -1,4 +1,4 @@
-// Filters by the plugin's level and rate, then writes to the daemon's log.
+// Writes a plugin's messages to the daemon's log, subject to the plugin's log level and rate limit.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/drivers/plugin_log.hpp"
 

@@ -30,7 +30,7 @@ class PluginLog {
   PluginLog(const PluginLog&) = delete;
   PluginLog& operator=(const PluginLog&) = delete;
 
-  // All of these are [any thread]. `number` is 0 outside an operation.
+  // All methods are [any thread]. `number` identifies the driver call, or is 0 outside a call.
   void line(uint64_t number, int32_t level, std::string_view message) const;
   void misbehaves(uint64_t number, std::string_view how) const;
   int32_t level() const { return level_; }

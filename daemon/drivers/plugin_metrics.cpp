@@ -1,4 +1,4 @@
-// Histogram buckets, counters, and the limits on driver-defined metrics.
+// Records the counts and latencies of driver calls, and a limited number of driver-defined metrics.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/drivers/plugin_metrics.hpp"
 

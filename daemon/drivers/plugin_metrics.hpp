@@ -1,4 +1,4 @@
-// A plugin's metrics: per-operation ones recorded by the host, and those that the driver reports.
+// A plugin's metrics: those that skepd records for each operation, and the driver's own.
 //
 // Latencies use four buckets per power of two, which gives p50 and p99 to within 20% at the cost of
 // one increment. They are measured at the caller, so they include any wait for a driver restart.
@@ -40,7 +40,7 @@ struct OperationMetrics {
   std::chrono::microseconds time{0};  // of all that have ended
 };
 
-// On the loop only.
+// Call counts, errors and latencies for each operation of one driver. On the loop only.
 class CallMetrics {
  public:
   void begun(const host::Operation& operation);
@@ -55,7 +55,7 @@ class CallMetrics {
   std::map<std::string, OperationMetrics> operations_;
 };
 
-// One plugin's skep.host.metric/1 values. They persist across helper restarts. [any thread]
+// The metrics that a driver reports itself. They survive restarts of its process. [any thread]
 class DriverMetrics {
  public:
   struct Value {

@@ -1,11 +1,11 @@
 // Backoff and circuit breaker for restarting a driver's process.
 //
 // The first restart is immediate. While the process keeps dying early, the delay doubles from 250
-// ms to 30 s. Five losses within two minutes open the breaker: after a 30 s pause, one start is
-// attempted. If that process also dies early, the breaker reopens immediately. Starts that hang are
-// too slow for five losses in that time, so starts that have kept failing for 20 s open it too.
+// ms to 30 s. Five failures within two minutes open the breaker: after a 30 s pause, one start is
+// attempted. If that process also dies early, the breaker reopens immediately. Starts that hang
+// fail too slowly to reach five in two minutes, so 20 s of failing starts also open the breaker.
 //
-// A step function of the times passed in. It never waits or starts anything.
+// The class only computes delays from the times passed in. It never waits or starts anything.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -35,7 +35,7 @@ class RestartPolicy {
   // before the next start.
   Milliseconds lost(TimePoint now, Milliseconds uptime);
   bool open() const { return open_; }
-  // Records a successful start. Closes the breaker, on probation if it was open.
+  // Records a successful start and closes the breaker. If it was open, one early crash reopens it.
   void served() { open_ = false; }
   // Clears the failure history after an operator intervenes.
   void reset() { *this = RestartPolicy(); }

@@ -1,9 +1,10 @@
-// The state that a driver needs after each start: which objects exist, and what it may clean up.
+// Tells a driver after each start which of its objects (containers, networks, volumes, ...) exist,
+// so that it can adopt them and clean up the rest.
 //
-// The objects' owner registers a RestoreSource (Plugin::restore_from). It is called immediately and
-// after every restart of the driver's process, so it must return the current state. Objects are
-// restored in list order, and then restore_done is called with `ids`. No other call reaches the
-// driver before that.
+// The part of skepd that manages the objects registers a RestoreSource callback
+// (Plugin::restore_from), which returns the current list. It is called at once and after every
+// restart of the driver's process. The driver gets a `restore` call for each object, in order, and
+// then `restore_done` with all ids. No other call reaches the driver before that.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -23,11 +24,11 @@ struct RestorePlan {
     std::string more = "{}";  // a JSON object with extra request fields ("holders")
   };
   std::vector<Object> objects;
-  // All known objects, including those with no handle yet. If absent, the full set isn't known yet
-  // and the driver must not clean up anything. The owner then ends the phase later (restore_done).
+  // The ids of all objects, including those with no handle yet. Absent if they aren't all known
+  // yet: the driver then cleans up nothing until Client::restore_done() is called.
   std::optional<std::vector<std::string>> ids;
-  // Called on the loop with each object's outcome; may be empty. ErrorKind::not_found means that
-  // the object no longer exists.
+  // Optional. Called on the loop with the result of restoring each object. ErrorKind::not_found
+  // means that the object no longer exists.
   std::function<void(const std::string& id, const Status& outcome)> told;
 };
 

@@ -1,4 +1,4 @@
-// Translates between the model's containers and the documents of skep/runtime.h.
+// Converts between skepd's container types and the runtime driver's messages (skep/runtime.h).
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/drivers/runtime_driver.hpp"
 
@@ -106,7 +106,7 @@ CreateContainer create_request(const ContainerRequest& request) {
   return create;
 }
 
-// The first setting that needs a capability beyond `has`, or "".
+// The name of the first setting in `create` that the driver's capabilities don't cover, or "".
 std::string unsupported_setting(const CreateContainer& create, const RuntimeCapabilities& has) {
   if (create.init && !has.init) return "init";
   if (create.no_new_privileges && !has.confinement) return "no_new_privileges";
@@ -175,7 +175,7 @@ std::vector<Mount> driver_mounts(const std::vector<ContainerMount>& mounts) {
 
 asio::awaitable<Result<CreatedContainer>> RuntimeDriver::create(ContainerRequest request) {
   CreateContainer wanted = create_request(request);
-  // Drivers ignore fields that they don't know, which could leave a container unconfined.
+  // Check capabilities first: a driver would silently ignore security settings it doesn't know.
   const bool needs_capability = !unsupported_setting(wanted, RuntimeCapabilities()).empty();
   if (needs_capability) {
     SKEP_CO_TRY_ASSIGN(const RuntimeCapabilities has, co_await capabilities());

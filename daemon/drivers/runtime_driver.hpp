@@ -1,9 +1,9 @@
-// The client of the container runtime: the operations of skep/runtime.h (see client.hpp), with
-// containers in the model's terms.
+// The client through which skepd calls the container runtime driver (skep/runtime.h; see also
+// client.hpp). It describes containers with the types of core/model.
 //
-// Changes that must be ordered (create, start, stop, remove) are keyed by container. Reads and
-// waits have no key. Neither does signal, because `kill` must get through during a `stop` with a
-// long grace period. Times are RFC 3339 text.
+// Calls to create, start, stop and remove one container run in order. Reads, `wait` and `signal`
+// don't queue behind them: a `kill` must get through during a `stop` with a long timeout. Times are
+// RFC 3339 text.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -27,7 +27,7 @@ struct ContainerMount {
   bool operator==(const ContainerMount&) const = default;
 };
 
-// Further settings of a log. skep/runtime.h has the meanings.
+// A container's log settings beyond folder and size limits. skep/runtime.h explains each field.
 struct LogExtras {
   bool discard = false;
   bool compress = false;
@@ -38,10 +38,10 @@ struct LogExtras {
   bool operator==(const LogExtras&) const = default;
 };
 
-// The container for create().
+// Describes a container for RuntimeDriver::create().
 struct ContainerRequest {
   std::string id;  // 64 hex, chosen by us
-  // Its image is a fully qualified reference or an image id. Its mounts are replaced by `mounts`.
+  // `spec.image` is a fully qualified reference or an image id. `mounts` replaces `spec.mounts`.
   model::ContainerSpec spec;
   model::Resources limits;
   std::string netns;          // path; caller creates it
@@ -74,14 +74,14 @@ struct ContainerState {
   std::string user;
 };
 
-// The mounts as a driver gets them.
+// Converts mounts to the form used in a driver request.
 std::vector<Mount> driver_mounts(const std::vector<ContainerMount>& mounts);
 
 class RuntimeDriver : public RuntimeClient {
  public:
   using RuntimeClient::RuntimeClient;
 
-  // Errors: also unimplemented, if the request needs a capability that the driver lacks.
+  // Fails with unimplemented if the request needs a capability that the driver lacks.
   virtual Reply<CreatedContainer> create(ContainerRequest request);
   virtual Reply<ContainerState> inspect(std::string id);
   // The size in bytes of the files that the container has written; 0 if the driver can't measure
@@ -92,7 +92,7 @@ class RuntimeDriver : public RuntimeClient {
   virtual Reply<int64_t> process_count(std::string id);
   // Gives a running container the resources of `request`. The rest of the request is ignored.
   virtual Reply<void> update(ContainerRequest request);
-  // Kills the process and, if the driver can, its children. It must still be waited for.
+  // Kills an exec process and, if the driver can, its children. The caller must still wait for it.
   virtual Reply<void> exec_kill(std::string id, std::string exec_id);
 };
 

@@ -1,6 +1,6 @@
-// Starts the process, handles its loss and restarts it.
+// Starts a driver's process, and restarts it when it dies.
 //
-// Two coroutines can change the serving process, one at a time: keep_trying() after a loss, and
+// Two coroutines can replace the process, one at a time: keep_trying() after it has died, and
 // reload(). After every await, each checks whether the other or stop() has intervened.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/drivers/supervisor.hpp"
@@ -62,7 +62,7 @@ asio::awaitable<Status> Supervisor::await_first_start(std::optional<base::MonoTi
   co_return Status();
 }
 
-// Records the first start's outcome. A rejection is final if a caller is waiting for it.
+// Records the first start's outcome and wakes await_first_start(). A `refusal` ends all retries.
 void Supervisor::settle(std::optional<Error> refusal) {
   if (settled_) return;
   settled_ = true;
@@ -102,8 +102,8 @@ asio::awaitable<Result<Supervisor::ProcessPtr>> Supervisor::bring_up(ProgramPtr 
   co_return process;
 }
 
-// The last step before a process serves. Nothing else detects a loss before that, so we check here.
-// If the source was replaced meanwhile, the new one is restored too.
+// Restores the driver's objects in a new process, again if `source_` is replaced meanwhile. Also
+// checks that the process is still alive, since on_lost() ignores one that isn't serving yet.
 asio::awaitable<Status> Supervisor::restore(ProcessPtr process) {
   const std::shared_ptr<Supervisor> self = shared_from_this();
   uint64_t asked = 0;
@@ -117,8 +117,8 @@ asio::awaitable<Status> Supervisor::restore(ProcessPtr process) {
   co_return Status();
 }
 
-// Wraps `told` so that it runs only while source `number` is current, since its owner may be
-// destroyed first.
+// Wraps the callback `told` so that it runs only while `source_` still has version `number`. Once
+// the source is replaced or forgotten, what the callback refers to may be destroyed.
 Supervisor::OnRestored Supervisor::while_source_current(uint64_t number, OnRestored told) {
   return [weak = weak_from_this(), number, told = std::move(told)](const std::string& id,
                                                                    const Status& outcome) {
@@ -148,7 +148,7 @@ asio::awaitable<void> Supervisor::keep_trying(milliseconds wait) {
   }
   trying_ = false;
   settle({});
-  // A reload superseded this attempt, then failed while the attempt was being stopped.
+  // Try again if this restart gave way to a reload that has since failed, leaving no process.
   if (!process_ && !reloading_ && !refusal_) try_in(next_wait_);
 }
 
@@ -218,8 +218,8 @@ void Supervisor::serve(ProcessPtr process) {
   open_gate();
 }
 
-// Lets calls through to the serving process, unless its objects are still being moved or restored.
-// The last such operation to finish calls this again.
+// Lets waiting calls through to the process, unless a reload or a restore is still running. Each of
+// those calls this again when it finishes.
 void Supervisor::resume() {
   if (!process_ || stopped_ || exchanging_ || restoring_ == process_) return;
   if (unrestored_.empty()) {
@@ -277,8 +277,8 @@ void Supervisor::give_up(uint64_t number) {
 }
 
 bool Supervisor::has(const host::Operation& operation) const {
-  // A library reports which catalog operations it implements once it is loaded. Until then, and for
-  // interfaces outside the catalog, rely on the note.
+  // A loaded library reports which operations it implements. Before that, and for interfaces that
+  // skepd doesn't know, rely on the list of interfaces in its ELF note.
   if (!present_.empty() && host::find_interface(operation.interface) != nullptr) {
     return std::any_of(present_.begin(), present_.end(),
                        [&](const auto* present) { return *present == operation; });
@@ -305,7 +305,7 @@ asio::awaitable<Status> Supervisor::restore_from(RestoreSource source) {
   source_ = std::move(source);
   ++source_number_;
   const ProcessPtr process = process_;
-  // The source will be called when the driver restarts.
+  // Without a process, the restore happens when the driver restarts.
   if (!process) co_return fail(ErrorKind::unavailable, reason_);
   if (gate_closed_) {
     co_return fail(ErrorKind::unavailable,
@@ -322,7 +322,7 @@ asio::awaitable<Status> Supervisor::restore_from(RestoreSource source) {
   co_return done;
 }
 
-// A driver started after this receives neither restored objects nor the end of the restore phase.
+// A driver process that starts after this gets neither `restore` nor `restore_done` calls.
 void Supervisor::forget_source() {
   source_ = nullptr;
 }

@@ -1,16 +1,16 @@
-// Keeps a driver running in a separate process. When the process is lost, a new one is started,
-// configured and given the driver's objects before any other call reaches it.
+// Keeps a driver running in a separate process. When the process dies, a new one is started,
+// configured and told which containers, networks or volumes exist before other calls reach it.
 //
-// Calls that arrive meanwhile wait, up to their deadlines. While the breaker is open
-// (restart_policy.hpp) they fail immediately with ErrorKind::unavailable and the cause. Every start
-// runs the exact file that was checked, which is held open and sealed. Only reload() picks up a new
-// file at that path.
+// Calls that arrive meanwhile wait, up to their deadlines. After repeated failures a circuit
+// breaker opens (restart_policy.hpp), and calls fail at once with ErrorKind::unavailable and the
+// cause. The node reports that to the managers, and gets no new tasks that need the driver. Running
+// tasks continue.
 //
-// A node reports an open breaker in its description, and gets no new tasks that need the driver.
-// Running tasks continue.
+// Every restart runs an immutable copy of the library file that was checked at first. Only reload()
+// picks up a new file at that path.
 //
-// Note that a lost driver recovers automatically but its streams don't. Their readers get
-// ErrorKind::plugin_lost and must reopen them.
+// Streaming calls don't survive a restart. They fail with ErrorKind::plugin_lost, and their callers
+// must reopen them.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -42,9 +42,9 @@ class Supervisor final : public DriverHost, public std::enable_shared_from_this<
 
   // Launches the first process. Call once.
   void begin(host::CheckedFile file, host::PluginIdentity identity);
-  // Errors: the file or the configuration was rejected, which the operator must fix. A process that
-  // dies during startup is not an error and is restarted as usual. Reaching `until` is not an error
-  // either; a later rejection counts as a loss.
+  // Fails only if the file or the configuration is rejected, which the operator must fix. A process
+  // that dies during startup is restarted as usual. Reaching `until` is not an error; a rejection
+  // after that is treated like a crash.
   boost::asio::awaitable<Status> await_first_start(std::optional<base::MonoTime> until) override;
 
   void start(std::shared_ptr<PendingCall> call) override;
@@ -57,8 +57,8 @@ class Supervisor final : public DriverHost, public std::enable_shared_from_this<
   void set_log_level(int32_t level) override;
   boost::asio::awaitable<Status> restore_from(RestoreSource source) override;
   void forget_source() override;
-  // Starts a second process, moves the objects to it, and stops the first. Calls wait while the
-  // objects move. Returns ErrorKind::busy if another reload is in progress.
+  // Starts a second process, restores the driver's objects in it, and stops the first. Calls wait
+  // during the restore. Returns ErrorKind::busy if another reload is in progress.
   boost::asio::awaitable<Status> reload(PluginConfig fresh) override;
   boost::asio::awaitable<void> end() override;
   void stop() override;

@@ -12,7 +12,7 @@ namespace asio = boost::asio;
 
 using Action = model::VolumeAction;
 
-// Whether the step is done if the driver lacks its operation.
+// Whether the action is optional: it counts as done if the driver doesn't implement it.
 bool may_be_absent(Action action) {
   return action != Action::create && action != Action::expand && action != Action::remove &&
          action != Action::snapshot && action != Action::fence;
@@ -69,14 +69,14 @@ asio::awaitable<Result<std::optional<model::ClusterDriver>>> VolumeDriver::clust
   co_return driver;
 }
 
-// Makes the call of `report.step`, and adds the reply to `report`.
+// Makes the driver call for the action in `report.step`, and stores the reply in `report`.
 asio::awaitable<Status> VolumeDriver::call_step(const model::ClusterVolume& volume,
                                                 model::VolumeReport& report) {
   const model::VolumeStep& step = report.step;
   const std::string& name = volume.spec.name;
   const auto capacity = step.capacity_bytes > 0 ? std::optional(step.capacity_bytes) : std::nullopt;
   const SnapshotVolume of_snapshot{name, volume.handle, step.snapshot};
-  // The epoch is the volume's, not the step's: another attachment may have gone ahead meanwhile.
+  // Use the volume's epoch, not the step's: another attachment may have raised it meanwhile.
   AttachVolume on_node{name, volume.handle, "", static_cast<int64_t>(volume.epoch)};
   std::string context;
   if (const model::VolumeAttachment* one = attachment_of(volume, step.node)) {

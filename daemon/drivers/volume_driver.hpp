@@ -1,8 +1,8 @@
-// The client of a volume driver: the operations of skep/volume.h (see client.hpp), and the steps of
-// a cluster volume.
+// The client through which skepd calls a volume driver (skep/volume.h; see also client.hpp), for
+// both local and cluster volumes.
 //
-// Calls are serialized by volume name. Every publish, unpublish and restore carries the complete
-// list of holders, which the caller tracks.
+// Calls are serialized by volume name. Every publish (mount), unpublish and restore carries the
+// volume's complete list of holders, which the caller tracks.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -11,7 +11,7 @@
 
 namespace skep::drivers {
 
-// A volume and all its holders, for a RestorePlan.
+// Builds the RestorePlan entry that tells a restarted driver about a volume and all its holders.
 RestorePlan::Object restored_volume(const std::string& volume, const std::string& handle,
                                     const std::vector<std::string>& holders);
 
@@ -31,8 +31,8 @@ class VolumeDriver : public VolumeClient {
   // What the driver supports for cluster volumes, from its capabilities and node_info. The caller
   // fills in the driver's names. Nullopt if it has no cluster volumes.
   virtual Reply<std::optional<model::ClusterDriver>> cluster_support();
-  // Makes the call that `step` stands for; the arguments must outlive it. A call that a driver may
-  // lack counts as done. Requires: the action isn't confirm_unmount. Errors: the driver's.
+  // Makes the driver call for `step.action`. Succeeds if that call is optional and the driver lacks
+  // it. The arguments must outlive it. Requires: not confirm_unmount. Errors: the driver's.
   virtual Reply<model::VolumeReport> perform(const model::ClusterVolume& volume,
                                              const model::VolumeStep& step);
 

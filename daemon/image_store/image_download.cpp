@@ -1,5 +1,5 @@
-// Downloads an image's blobs from the managers. An attempt records whether the manager failed,
-// because the store's error doesn't say which side did.
+// Downloads an image's blobs from the managers. Each attempt records whether the manager failed,
+// because the error that comes back doesn't tell a failed download from a failed local write.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/image_store/image_download.hpp"
 
@@ -15,7 +15,7 @@
 namespace skep::image_store {
 namespace {
 
-// A manager's disk may be busy with syncing a large blob.
+// The timeout for one chunk. It is long because the manager's disk may be syncing a large blob.
 constexpr std::chrono::seconds kPieceDeadline{20};
 
 asio::awaitable<Status> read_manifest_text(drivers::Source source, std::string digest,

@@ -26,11 +26,12 @@ namespace asio = boost::asio;
 asio::awaitable<Result<std::unique_ptr<transport::RpcClient>>> dial_manager(
     std::string address, pki::NodeCredentials credentials);
 
-// The config and the layers that a manifest lists, then the manifest itself. Errors: invalid.
+// Returns an image's blobs: the config and layers in its manifest `text`, then the manifest itself.
+// Errors: invalid.
 Result<std::vector<drivers::Blob>> blobs_of_manifest(const std::string& text,
                                                      const std::string& digest);
 
-// Gives all that `source` has to `sink`. Errors: the source's; cancelled if the sink declines.
+// Copies all of `source` to `sink`. Errors: the source's; cancelled if the sink returns false.
 asio::awaitable<Status> copy_pieces(drivers::Source source, drivers::Sink sink);
 
 class ImageDownload {
@@ -45,12 +46,13 @@ class ImageDownload {
         managers_(std::move(managers)),
         credentials_(std::move(credentials)) {}
 
-  // See blobs_of_manifest().
+  // Downloads the manifest, and returns the image's blobs: config, layers and the manifest itself.
   asio::awaitable<Result<std::vector<drivers::Blob>>> blobs();
-  // Calls `store` once for each manager that it tries. Other errors of `store` end the attempts.
+  // Downloads `blob` into `store`. If a manager fails or sends damaged data, calls `store` again
+  // with the next manager. Any other error of `store` is returned at once.
   asio::awaitable<Status> copy(drivers::Blob blob, Store store);
 
-  // Called before each piece, with the bytes of the blob that have arrived. May be empty.
+  // Optional. Called before each chunk, with the number of the blob's bytes received so far.
   std::function<void(const drivers::Blob&, int64_t)> on_progress;
 
  private:

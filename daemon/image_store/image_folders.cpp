@@ -16,10 +16,11 @@ namespace {
 
 constexpr std::string_view kDigestPrefix = "sha256:";
 constexpr std::string_view kDigestDigits = "0123456789abcdef";
-// Twice the free space at which a manager stops taking writes (storage::SpaceLimits).
+// Free space that images must leave: twice the level at which a manager stops taking writes
+// (storage::SpaceLimits).
 constexpr uint64_t kSpareDiskBytes = 256 << 20;
 
-// Digests come from other machines, and become file names.
+// Returns a digest's hex digits. Strict, since digests from other machines become file names.
 Result<std::string> digits_of(const std::string& digest) {
   if (digest.size() == kDigestPrefix.size() + 64 && digest.starts_with(kDigestPrefix) &&
       digest.find_first_not_of(kDigestDigits, kDigestPrefix.size()) == std::string::npos) {
@@ -76,7 +77,7 @@ Status ImageFolders::make_image_folder(const std::string& path) {
   return {};
 }
 
-// Does nothing if no other image has the blob.
+// Creates the blob at `path` as a hard link to another image's copy, if there is one.
 Status ImageFolders::link_from_another_image(const std::string& path) {
   const std::string folder = storage::folder_of(path);
   SKEP_TRY(make_image_folder(folder));
@@ -165,7 +166,7 @@ ImageFolders::Reply<void> ImageFolders::write_and_rename(Output& output, std::st
   co_return co_await disk_.run(job);
 }
 
-// After a crash or a cancellation the partial file stays, until the next write or the removal.
+// A crash or cancellation leaves the file "partial" until the image's next write or its removal.
 ImageFolders::Reply<void> ImageFolders::write(std::string image, drivers::Blob blob, Fill fill) {
   SKEP_CO_TRY_ASSIGN(const std::string path, blob_path(image, blob.digest));
   Output output;

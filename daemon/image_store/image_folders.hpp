@@ -1,10 +1,10 @@
-// The files of the images that a manager stores: ROOT/IMAGE/BLOB, both named by their digests.
+// The files of a manager's stored images, laid out as ROOT/IMAGE_DIGEST/BLOB_DIGEST.
 //
-// A blob that several images have is one file with several links, so removing an image's folder
-// frees exactly what no other image needs. A blob gets its name only after its digest was checked
-// and its bytes are on the disk. Only the owner can enter the folders.
+// A blob shared by several images is one file with several hard links, so removing an image's
+// folder frees exactly what no other image needs. A blob is renamed into place only after its
+// digest was checked and it was synced. The folders have mode 0700.
 //
-// Runs on the loop. The disk is used on another thread, one piece at a time. Only one coroutine may
+// Runs on the loop. Disk I/O runs on another thread, one chunk at a time. Only one coroutine may
 // change an image at a time. Errors: invalid for a malformed digest; those of storage::FileSystem.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
@@ -38,7 +38,7 @@ class ImageFolders {
   using Reply = boost::asio::awaitable<Result<T>>;
   // Gives all bytes of a blob to the sink.
   using Fill = std::function<Reply<void>(drivers::Sink)>;
-  // How closely find() looks at a blob that the image already has.
+  // Whether find() only checks that a blob's file exists, or also verifies its digest.
   enum class Check : uint8_t { name, content };
 
   static constexpr size_t kPieceBytes = 256 * 1024;
@@ -50,11 +50,11 @@ class ImageFolders {
   Reply<std::vector<std::string>> list();
   // Reads kPieceBytes from `offset` on, or fewer at the end of the blob.
   Reply<std::string> read(std::string image, std::string blob, uint64_t offset);
-  // Whether the image has the blob. Links a missing blob from another image, and removes a damaged
-  // one. A blob that can't be read counts as missing, but stays until write() replaces it.
+  // Whether the image has the blob. Hard-links a missing blob from another image, and removes a
+  // damaged one. An unreadable blob counts as missing, but stays until write() replaces it.
   Reply<bool> find(std::string image, std::string blob, Check check);
-  // Errors: those of `fill`; invalid if the bytes have another digest; exhausted if they would take
-  // the space that the raft log needs.
+  // Stores a blob whose bytes come from `fill`. Errors: those of `fill`; invalid if the digest
+  // doesn't match; exhausted if the blob would take disk space that the raft log needs.
   Reply<void> write(std::string image, drivers::Blob blob, Fill fill);
   Reply<void> remove(std::string image);
 

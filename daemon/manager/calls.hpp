@@ -1,8 +1,8 @@
 // Helpers for the manager's RPC handlers: decoding a request, and detecting that the manager
 // stopped.
 //
-// A handler can resume after its manager was destroyed. So a coroutine copies its object's Alive
-// before it suspends, and checks the copy before it touches the object again.
+// A handler is a coroutine, and can resume after its manager was destroyed. So it copies a weak
+// pointer (Alive) before it suspends, and checks that copy before it uses `this` again.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

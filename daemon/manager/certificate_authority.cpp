@@ -47,9 +47,8 @@ asio::awaitable<Result<std::string>> CertificateAuthority::get_root(transport::C
   co_return reply.SerializeAsString();
 }
 
-// Callers without a valid token must not use up the joiners' permits. They can't be refused
-// outright either: the token may be newer than this manager's store. So they have a bucket of their
-// own.
+// Rate-limits joins. Requests with an unknown token have a separate limit, so that they can't crowd
+// out valid ones. They aren't refused outright: the token may be newer than this manager's store.
 Status CertificateAuthority::take_join_permit(const std::string& token) {
   const store::Row<model::Cluster> cluster = queue_.store().cluster();
   const bool valid =
@@ -75,7 +74,7 @@ asio::awaitable<Result<std::string>> CertificateAuthority::issue_certificate(
   SKEP_CO_TRY_ASSIGN(const auto request, parse_request<rpc::IssueCertificateRequest>(payload));
   SKEP_CO_TRY(take_join_permit(request.token()));
   const Alive alive = alive_;
-  // Don't accept a token that was rotated on another manager.
+  // Catch up with the leader first, in case the token was rotated on another manager.
   SKEP_CO_TRY(co_await leader_.fresh());
   if (alive.expired()) co_return manager_stopping();
   const store::Row<model::Cluster> cluster = queue_.store().cluster();
@@ -98,7 +97,7 @@ asio::awaitable<Result<std::string>> CertificateAuthority::issue_certificate(
     SKEP_CO_TRY(requests::can_manage(queue_.store(), reads, "this node"));
   } else if (const model::Ipv4 claimed{request.data_path()};
              claimed && claimed.str() != caller.remote_address) {
-    // The planner would refuse the address too, but only once the node has a row.
+    // Refuse a data path address that is taken now; the planner would do so only after the join.
     SKEP_CO_TRY(planner::data_path_is_free(queue_.store(), claimed));
   }
   const model::NodeId node{ids_.next()};
@@ -207,7 +206,7 @@ asio::awaitable<Result<std::string>> CertificateAuthority::renew_here(transport:
   SKEP_CO_TRY_ASSIGN(std::string certificate, sign(csr, node.id, node.role));
   SKEP_CO_TRY_ASSIGN(const pki::PeerIdentity fresh, pki::identity_of(certificate));
   const Alive alive = alive_;
-  // If the node is removed later, it stays blocked until this certificate expires.
+  // Record the new certificate's expiry: if the node is removed, it must stay blocked until then.
   Queue::Request note = [this, caller, in_session, fresh](store::Draft& draft) -> Status {
     SKEP_TRY_ASSIGN(model::Node row, row_to_renew(draft, caller, in_session));
     draft.put(std::move(row));

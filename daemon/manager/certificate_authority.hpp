@@ -51,7 +51,7 @@ class CertificateAuthority {
                                                          std::string payload);
 
  private:
-  // The rates apply to all joining nodes together. Each join costs a round trip to the quorum, a
+  // Rate limits for all joining nodes together. Each join costs a round trip to the quorum, a
   // signature and a write.
   static constexpr transport::Rate kJoinRate{.per_second = 100, .burst = 40};
   static constexpr transport::Rate kUnknownTokenRate{.per_second = 20, .burst = 40};

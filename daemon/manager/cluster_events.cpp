@@ -106,7 +106,7 @@ std::optional<ClusterEvent> row_event(const store::Replaced<model::ClusterVolume
 template <class Row>
 concept IsFileRow = std::is_same_v<decltype(Row::spec), model::FileSpec>;
 
-// Of all other rows, only configs and secrets have events.
+// The fallback for all remaining row types. Among them, only configs and secrets have events.
 template <class Row>
 std::optional<ClusterEvent> row_event(const store::Replaced<Row>& change, const store::View&) {
   if constexpr (IsFileRow<Row>) {
@@ -127,7 +127,7 @@ std::optional<Control::ClusterEvent> event_of(const store::RowChange& change,
 
 // --- log lines
 //
-// One function for each kind of row gives its line in the log.
+// Each overload of line_of() returns the log line, if any, for a change to one type of row.
 
 namespace {
 

@@ -34,8 +34,8 @@ struct LogLine {
 // The line for a change that was just applied to `view`, if it has one. No I/O.
 std::optional<LogLine> log_line_of(const store::RowChange& change, const store::View& view);
 
-// What an update of a volume means for the operator: attachments, fences and new errors. Empty for
-// the steps in between.
+// Describes a cluster volume's change for the operator: attachments, fences and new errors. Empty
+// if the volume has only moved to an intermediate state.
 std::string volume_changes(const model::ClusterVolume& before, const model::ClusterVolume& after);
 
 }  // namespace skep::manager

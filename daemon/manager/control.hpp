@@ -71,7 +71,7 @@ inline constexpr std::string_view kLockedMessage =
     "Swarm is encrypted and needs to be unlocked before it can be used. Please use \"docker swarm "
     "unlock\" to unlock it.";
 
-// Docker's error message without a leader, followed by the way out.
+// Docker's error message for a cluster without a leader, followed by advice on how to recover.
 inline constexpr std::string_view kNoLeaderMessage =
     "The swarm does not have a leader. It's possible that too few managers are online. Make sure "
     "more than half of the managers are online. If they are lost for good, run `skep swarm init "
@@ -192,21 +192,21 @@ class Control {
   // Errors: those of the write's request in core/planner.
   virtual asio::awaitable<Result<std::string>> write(Write write) = 0;
 
-  // Has the managers store this node's image `source` (a reference or an id) under the full `name`.
-  // Returns once a majority has stored it and it is listed. Cancel the coroutine to give up.
-  // Errors: the runtime's; exhausted (a disk, or the list); unavailable, with each manager's
-  // reason.
+  // Uploads this node's image `source` (a reference or an id) to the managers, under the fully
+  // qualified `name`. Returns once a majority has stored it and it is listed. Cancel the coroutine
+  // to give up. Errors: the runtime driver's; exhausted (a disk or the list of stored images is
+  // full); unavailable, with each manager's reason.
   virtual asio::awaitable<Result<model::StoredImage>> push_image(std::string name,
                                                                  std::string source) = 0;
-  // Asks the other managers, for a few seconds at most.
+  // Counts the managers that have each stored image. Waits a few seconds at most for their answers.
   virtual asio::awaitable<ImageCopies> image_copies() = 0;
 
-  // Opens a tunnel on which `node` serves its Engine API for `principal`. Any node can open one to
-  // itself. Errors don't name the node: unavailable if it is down or not connected, if it
-  // doesn't dial within 5 s, without a leader, or with too many tunnels; not_found.
+  // Opens an API tunnel: a connection on which `node` serves its Engine API to `principal`. Any
+  // node can open one to itself. Errors, which don't name the node: not_found; unavailable if the
+  // node is down, disconnected or doesn't dial within 5 s, or with no leader or too many tunnels.
   virtual asio::awaitable<Result<transport::OwnedTunnel>> open_tunnel(
       model::NodeId node, model::Principal principal) = 0;
-  // Sets the handler for tunnels to this node. Without a handler, new tunnels are closed.
+  // Sets the handler for API tunnels to this node. Without a handler, new tunnels are closed.
   virtual void serve_tunnels(transport::TunnelHandler handler) = 0;
 
   // Audits this node's networks, starts repairs, and probes `peers`, or a sample of all nodes if
@@ -218,7 +218,8 @@ class Control {
   // Opens a new session with the leader, which then sends this node its whole state again.
   virtual void renew_session() = 0;
 
-  // Called on the loop with each commit's changes. Returns an id for unsubscribing.
+  // An event caused by a committed change. subscribe() registers a callback that gets each event on
+  // the daemon's loop, and returns an id for unsubscribe().
   struct ClusterEvent {
     std::string_view type;  // as in Docker's events, e.g. "node"; points to a constant
     enum class Action : uint8_t { create, update, remove } action;

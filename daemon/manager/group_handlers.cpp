@@ -49,9 +49,9 @@ std::string reply_with(std::string result) {
 
 }  // namespace
 
-// RaftRequest and SnapshotRequest have the same wire format. A message's sender id is trusted
-// unless the rows assign that id to a different node. A sender without a row must have the root
-// key.
+// Handles RaftRequest and SnapshotRequest, which have the same wire format. A message's raft id
+// must belong to the calling node. If no row has that id, the caller must present an authority
+// certificate, which proves that it has the cluster's root key.
 Result<std::string> GroupHandlers::take_messages(const transport::Caller& caller,
                                                  const std::string& payload) {
   SKEP_TRY_ASSIGN(const auto request, parse_request<rpc::RaftRequest>(payload));
@@ -86,8 +86,8 @@ asio::awaitable<Result<std::string>> GroupHandlers::forward(transport::Caller ca
   const Alive alive = alive_;
   co_await leader_.finish_election();
   if (alive.expired()) co_return manager_stopping();
-  // A follower performs no write, so it needn't check the caller's role. A repeated request gets
-  // its stored answer: it may be the one that demoted the caller.
+  // Check the caller's role only on the leader, since a follower performs no write. Skip the check
+  // for a retry, which gets its stored answer: that request may be the one that demoted the caller.
   if (queue_.leading() && !queue_.store().answered(asked.id)) {
     SKEP_CO_TRY(require_manager(queue_.store(), caller));
   }

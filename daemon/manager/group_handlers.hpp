@@ -1,10 +1,10 @@
-// The RPC methods of the manager group: raft messages, writes and reads, joining and listing it.
+// The RPC handlers for calls between managers: raft messages, forwarded writes, reads, joining the
+// raft group, and listing the managers.
 //
-// Each method takes and returns the serialised messages of node_rpc.proto. The class keeps no
-// state.
+// Each takes and returns the serialised messages of node_rpc.proto. The class keeps no state.
 //
 // A demoted manager's certificate stays valid until it expires, so the caller's row must say
-// "manager" too. That check needs a fresh store: a lagging one would admit a demoted node and
+// "manager" too. That check needs an up-to-date store: a lagging one would admit a demoted node and
 // refuse a promoted one. For JoinRaft, the leader checks the row as part of the write.
 //
 // Runs on the daemon's loop.
@@ -34,11 +34,11 @@ class GroupHandlers {
   Result<std::string> take_messages(const transport::Caller& caller, const std::string& payload);
   // A write that a follower sends to the leader. It isn't forwarded again.
   asio::awaitable<Result<std::string>> forward(transport::Caller caller, std::string payload);
-  // A write that is sent to any manager.
+  // Handles a write on any manager. Unlike in forward(), a follower passes it on to the leader.
   asio::awaitable<Result<std::string>> write(transport::Caller caller, std::string payload);
   // A linearizable read of one config.
   asio::awaitable<Result<std::string>> get_config(transport::Caller caller, std::string payload);
-  // Makes a node dial the caller. Errors: unavailable on a follower.
+  // Tells a node to dial the calling manager for an API tunnel. Errors: unavailable on a follower.
   asio::awaitable<Result<std::string>> open_tunnel(transport::Caller caller, std::string payload);
   // Gives the calling node a raft id.
   asio::awaitable<Result<std::string>> join_raft(transport::Caller caller, std::string payload);

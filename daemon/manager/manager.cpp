@@ -1,4 +1,5 @@
-// Opens the log, builds the manager's components, and passes the queue's events on to them.
+// Starts a manager: opens the raft log, builds the components, and tells them about commits and
+// leader changes.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/manager/manager.hpp"
 
@@ -38,7 +39,7 @@ asio::awaitable<Outcome> refuse_stopped() {
   co_return manager_stopping();
 }
 
-// Binds a handler to its object for as long as the manager runs.
+// Binds an RPC handler to its object. Once `alive` has expired, calls fail without running it.
 template <class Object, class Outcome, class... Arguments>
 auto while_alive(const Alive& alive, Object& object,
                  asio::awaitable<Outcome> (Object::*handler)(Arguments...)) {
@@ -112,7 +113,7 @@ bool concerns_members(const store::Replaced<model::Node>& change) {
   return wanted || seen(change.before) != seen(change.after);
 }
 
-// Identifies this instance of the log, so that a log recreated under an old id isn't trusted.
+// A random id for a new raft log, so that a log recreated under an old raft id isn't trusted.
 raft::Incarnation new_incarnation() {
   return {base::RandomIds().next().low | 1};
 }
@@ -217,7 +218,7 @@ Manager::Manager(asio::io_context& loop, ManagerOptions options, EventSink event
   server.removed = [this](model::NodeId node) {
     return queue_->store().get(model::RemovedNodeId{node.bits}) != nullptr;
   };
-  // A certificate from the future is accepted: one of two clocks was wrong, and its node renews it.
+  // A certificate that isn't valid yet is accepted: a clock was wrong, and the node will renew it.
   server.has_expired = [this](const pki::PeerIdentity& shown) {
     const store::Row<model::Node> node = queue_->store().node(shown.node);
     return !shown.is_authority &&
@@ -358,8 +359,9 @@ void Manager::note_root() {
   if (!chosen) base::log_error("manager", "changing its certificate: " + chosen.error().message);
 }
 
-// A store that is catching up has no root, or one that is no longer trusted. The other managers
-// accept the node's certificate meanwhile, since their rows name this node.
+// Chooses the TLS certificate to present: an authority certificate made with the stored root key if
+// possible. A store that is catching up has no root, or an outdated one. The node certificate is
+// used meanwhile; the other managers accept it because their rows list this node as a manager.
 Status Manager::choose_credentials() {
   pki::NodeCredentials chosen = options_.credentials;
   if (const store::Row<model::Cluster> cluster = queue_->store().cluster()) {
@@ -377,7 +379,7 @@ Status Manager::choose_credentials() {
 asio::awaitable<Status> Manager::set_unlock_key(std::optional<storage::UnlockKey> key) {
   const Alive alive = alive_;
   SKEP_CO_TRY_ASSIGN(const bool old_keys, co_await queue_->member().set_unlock_key(std::move(key)));
-  // Anyone who saw the old data keys could still read data encrypted with them, despite the lock.
+  // Re-encrypt the log through a snapshot, or anyone who saw the old data keys could still read it.
   if (old_keys && !alive.expired()) queue_->snapshot_soon();
   co_return Status{};
 }
@@ -389,8 +391,8 @@ void Manager::note_members() {
   if (members_) members_->recheck();
 }
 
-// A majority of the excluded managers may return and act as the group. They must not keep making
-// decisions alongside the recreated group.
+// Retires this manager if a peer has a newer generation, meaning that the raft group was recreated
+// without it. Otherwise a majority of the old managers could keep running beside the new group.
 void Manager::note_generation(raft::Generation seen) {
   if (raft::ordinal(seen) <= raft::ordinal(generation()) || !options_.on_superseded) return;
   base::log_warning("manager", "the managers are at generation " + raft::text(seen) +
@@ -433,7 +435,7 @@ void Manager::on_applied(const store::Applied& applied) {
         limits_.forget(node->before->id);
         server_->disconnect(node->before->id, "this node was removed from the cluster");
       } else if (node->after->status.state == model::NodeState::down) {
-        // The kernel of a frozen node keeps its connections alive.
+        // Close a down node's API tunnels: if it is frozen, its kernel keeps the connections open.
         tunnels_->cut(node->after->id, "the node is down");
       }
     }

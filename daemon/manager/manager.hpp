@@ -49,19 +49,19 @@ struct ManagerOptions {
   std::string listen_address;     // host:port
   std::string advertise_address;  // host:port, as other nodes reach it
   std::string own_address;        // host:port, as this node's own agent reaches it
-  // Any matching key opens a locked log. The last one encrypts a new log, which stays unlocked if
-  // it is nullopt.
+  // The keys to try on a locked raft log. A new log is locked with the last key, or left unlocked
+  // if that is nullopt.
   std::vector<std::optional<storage::UnlockKey>> unlock_keys = {std::nullopt};
   // Called on the loop when the cluster's unlock key may have changed. Must not destroy the
   // Manager.
   std::function<void()> lock_changed;
-  // Like lock_changed, but for the list of stored images.
+  // Called on the loop when the stored images may have changed. Must not destroy the Manager.
   std::function<void()> images_changed;
-  // Registers the owner's own methods. Their handlers may run after the Manager is destroyed.
+  // Registers additional RPC methods. Their handlers may run after the Manager is destroyed.
   std::function<void(transport::RpcServer&)> more_routes;
-  // Called once, in its own loop iteration, when the log becomes unwritable. The manager has
-  // stepped down and acknowledges nothing. The owner must close it and reload the log, unless the
-  // error is `unimplemented`, which means that a newer version wrote it.
+  // Called once, in its own loop iteration, when the raft log becomes unwritable. The manager has
+  // stepped down and acknowledges nothing. Stop it and reload the log, unless the error is
+  // `unimplemented`, which means that a newer version of skepd wrote the log.
   std::function<void(const Error&)> log_failed;
   // Called when the group was recreated without this manager, which is now obsolete. Runs on the
   // loop at most once, and may destroy the manager.
@@ -113,7 +113,7 @@ class Manager {
   asio::awaitable<Result<std::string>> write(Write write);
   // Waits until the store has everything committed before the call. Errors: unavailable.
   asio::awaitable<Status> fresh();
-  // See Control::open_tunnel().
+  // Opens a connection to the Engine API of `node`. Errors: as for Control::open_tunnel().
   asio::awaitable<Result<transport::OwnedTunnel>> open_tunnel(model::NodeId node,
                                                               model::Principal principal);
   // The leader's node id, or none if unknown.
@@ -133,10 +133,10 @@ class Manager {
   void hand_over() { queue_->member().transfer(raft::RaftId{}); }
   // Takes the node's new certificate or roots. See RpcServer::set_credentials.
   Status set_credentials(pki::NodeCredentials credentials);
-  // The credentials that this manager presents to peers: its authority certificate, or the node's
-  // until it has the root key.
+  // The TLS credentials that this manager presents: an authority certificate, which proves that it
+  // has the cluster's root key, or the ordinary node certificate until it has that key.
   const pki::NodeCredentials& credentials() const { return shown_; }
-  // Sets the key required at the next start. Durable on return. Does nothing if it is unchanged.
+  // Sets the key that unlocks the raft log at the next start. Durable on return; idempotent.
   asio::awaitable<Status> set_unlock_key(std::optional<storage::UnlockKey> key);
   // Whether the node has an established session.
   bool has_session(model::NodeId node) const;
@@ -176,8 +176,8 @@ class Manager {
   std::unique_ptr<transport::RpcServer> server_;
   async::Signal readiness_;  // wakes ready()
   std::optional<Error> error_;
-  // Calls outlive their server by one loop iteration, so they check this on entry and after each
-  // wait.
+  // Expires when the manager stops. RPC handlers can outlive the server by one loop iteration, so
+  // they check it on entry and after each wait.
   std::shared_ptr<int> alive_ = std::make_shared<int>();
 };
 

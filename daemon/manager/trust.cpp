@@ -1,4 +1,4 @@
-// Generates roots, cross-signed certificates and tokens.
+// Generates the cluster's new root certificates, cross-signed certificates and join tokens.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/manager/trust.hpp"
 

@@ -17,13 +17,13 @@
 
 namespace skep::manager {
 
-// Makes a key and an authority certificate (pki.hpp) for this node. The result trusts the same
-// roots as `node`. Errors: invalid if the cluster's root is not among them.
+// Makes a key and an authority certificate, with which a manager proves that it has the root key.
+// The result trusts the same roots as `node`. Errors: invalid if they lack the cluster's root.
 Result<pki::NodeCredentials> authority_credentials(const model::Cluster& cluster,
                                                    const pki::NodeCredentials& node);
 
-// Changing spec.force_rotate or supplying a root requests a new root. Errors (invalid): the
-// supplied root is invalid or has no key.
+// Generates the secrets that a cluster update asks for. Changing spec.force_rotate or supplying a
+// root certificate rotates the root. Errors: invalid if the supplied root is bad or has no key.
 Result<requests::TrustChange> prepare_trust_change(const model::Cluster& cluster,
                                                    const model::ClusterSpec& spec,
                                                    const TokenRotation& rotate,

@@ -1,4 +1,4 @@
-// Chooses a manager's default addresses, and reads and saves the address book.
+// Reads and writes the node's and the managers' addresses in membership.json, and picks defaults.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/membership/address_book.hpp"
 

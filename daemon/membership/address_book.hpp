@@ -1,7 +1,7 @@
-// This node's addresses and those of the managers: the working copy of membership.json.
+// This node's addresses and those of the managers: the in-memory copy of membership.json.
 //
-// Changing and saving are separate steps, because an init uses the addresses before there is a
-// cluster to record. File operations block.
+// Changing and saving are separate calls, because `swarm init` needs the addresses before the
+// cluster exists, when they must not be saved yet. File operations block.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -27,7 +27,7 @@ struct MembershipFile {
   std::vector<agent::ManagerAddress> managers;
   raft::Generation generation;    // of the manager group; initially the first
   std::string data_path_address;  // the IPv4 address that the node claims for its tunnels; or empty
-  // For each of the node's addresses above, the interface whose first address it was, if any.
+  // Maps each of the node's addresses above to the interface whose primary address it was, if any.
   std::map<std::string, std::string> interfaces;
   std::chrono::milliseconds spread{};  // paces the node's dials (core/dispatcher/timing.hpp)
 };
@@ -49,25 +49,25 @@ class AddressBook {
   explicit AddressBook(const std::filesystem::path& data_dir)
       : path_(data_dir / "membership.json") {}
 
-  // These methods use the working copy only.
+  // These methods use only the in-memory copy, not the file.
   const MembershipFile& get() const { return current_; }
   void set(MembershipFile addresses) { current_ = std::move(addresses); }
   void set_managers(std::vector<agent::ManagerAddress> managers) {
     current_.managers = std::move(managers);
   }
 
-  // These file operations leave the working copy unchanged. remove() logs a failure.
+  // These file operations leave the in-memory copy unchanged. remove() logs a failure.
   const std::string& path() const { return path_; }
   Result<std::optional<MembershipFile>> read() const;
   Status save() const { return write(current_); }
   void remove() const;
 
-  // Saves `addresses`, and makes them the working copy only if that succeeded.
+  // Saves `addresses` to the file, and updates the in-memory copy only if that succeeded.
   Status commit(MembershipFile addresses);
 
-  // note() records which interface has each of the node's addresses. follow() replaces an address
-  // if its interface has a new one (advertise.hpp), and returns whether it did; it blocks only
-  // then. Both save their changes. They only log a failure, because the next start repeats them.
+  // note() records which network interface has each of the node's addresses. follow() adopts an
+  // interface's new address, as after DHCP, and returns whether anything changed. Both save their
+  // changes, which blocks. A failed save is only logged, since skepd calls both again at startup.
   void note();
   bool follow();
 

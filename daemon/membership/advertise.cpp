@@ -126,7 +126,7 @@ std::string successor_of(const std::string& address, const std::string& interfac
   sockaddr_in found{};
   std::memcpy(&found, &request.ifr_addr, sizeof found);
   const model::Ipv4 first{ntohl(found.sin_addr.s_addr)};
-  // A DHCP client takes an address from 169.254.0.0/16 while it has no lease.
+  // Ignore 169.254.0.0/16: a DHCP client uses such an address only while it has no lease.
   return first == old || first.bits >> 16 == 0xa9fe ? std::string() : first.str();
 }
 

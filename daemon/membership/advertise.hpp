@@ -1,7 +1,7 @@
-// Chooses the addresses that a node gives to other nodes, and follows them when they change.
+// Chooses the addresses that a node advertises, and updates them when they change, as with DHCP.
 //
-// An address need not be on an interface: behind one-to-one NAT it isn't. skepd never replaces such
-// an address, nor an interface's secondary address, which may move between machines.
+// Only an interface's primary address is updated. A secondary address may move between machines,
+// and behind one-to-one NAT the advertised address is on no interface at all.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -32,8 +32,8 @@ Status note_interfaces(MembershipFile& file);
 // empty string otherwise, or if the interface has no address. Doesn't block.
 std::string successor_of(const std::string& address, const std::string& interface);
 
-// Replaces each noted address of the node for which `successor` returns another. Returns whether
-// any address was replaced.
+// Calls `successor(address, interface)` for each entry of `file.interfaces`. A non-empty result
+// replaces that address in `file`. Returns whether any address was replaced.
 bool follow_interfaces(
     MembershipFile& file,
     const std::function<std::string(const std::string&, const std::string&)>& successor);

@@ -57,7 +57,7 @@ asio::awaitable<Status> ImagePull::download(model::StoredImage image,
 asio::awaitable<Result<agent::StoredByManagers>> ImagePull::pull(model::ImageReference name,
                                                                  agent::OnPullProgress progress) {
   if (!state_.member()) {
-    // A restarted daemon resumes its tasks before its membership.
+    // The node may be in a cluster anyway: a restarted skepd resumes tasks before its membership.
     std::error_code ignored;
     const bool joined = std::filesystem::exists(addresses_.path(), ignored);
     co_return joined ? agent::StoredByManagers::unknown : agent::StoredByManagers::no;
@@ -73,14 +73,14 @@ asio::awaitable<Result<agent::StoredByManagers>> ImagePull::pull(model::ImageRef
   SKEP_CO_TRY_ASSIGN(const model::StoredImage image, codec::decode(reply.image()));
   SKEP_CO_TRY(co_await download(image, std::move(progress)));
   drivers::ContentDriver& content = host_.agent().resources().images.content();
-  // As after any pull, the image is also named by its digest. Only then is it removed when the disk
-  // fills.
+  // Also name the image by its digest, as a registry pull does. Only images with such a name are
+  // removed when the disk fills.
   Status named = co_await content.tag(
       image.digest, name.registry + "/" + name.repository + "@" + image.digest, drivers::Keep::no);
   if (named && name.digest.empty()) {
     named = co_await content.tag(image.digest, name.full(), drivers::Keep::no);
   }
-  // A blob that was here may have gone with another image meanwhile. The next attempt copies it.
+  // A blob that we skipped may since have been deleted with another image. A retry downloads it.
   if (!named && named.error().kind == ErrorKind::not_found) {
     co_return fail(ErrorKind::unavailable, named.error().message);
   }

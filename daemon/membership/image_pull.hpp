@@ -1,9 +1,9 @@
-// Brings an image that the managers store into this node's runtime.
+// Pulls a stored image from the managers into this node's container runtime.
 //
-// Before each pull, the node asks the leader in its session whether the managers store that image.
-// The blobs come from any manager, straight into the runtime, which checks their digests. Nothing
-// listens on the node, so its local users can't read them. A node downloads one image at a time: it
-// may have only a few connections, and a layer that two images share then travels once.
+// Before each pull, the node asks the leader whether the managers store that image. The blobs come
+// from any manager, straight into the runtime, which checks their digests. No local registry port
+// is opened, so the node's users can't read them. A node downloads one image at a time: it is
+// allowed only a few connections, and a layer that two images share then travels once.
 //
 // Runs on the loop.
 // SPDX-License-Identifier: Apache-2.0
@@ -27,13 +27,13 @@ class ImagePull {
         session_(session),
         locks_(std::move(loop)) {}
 
-  // See agent::PullFromManagers.
+  // Pulls the image if the managers store it and this node may read it (agent::PullFromManagers).
   asio::awaitable<Result<agent::StoredByManagers>> pull(model::ImageReference name,
                                                         agent::OnPullProgress progress);
 
  private:
   asio::awaitable<Status> download(model::StoredImage image, agent::OnPullProgress progress);
-  // The managers' addresses, in an order that spreads the nodes over them.
+  // The managers' addresses, in an order that differs between nodes to spread the download load.
   std::vector<std::string> sources() const;
 
   const State& state_;

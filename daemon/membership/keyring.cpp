@@ -1,4 +1,4 @@
-// Seals and unseals the TLS key. The file formats are in pki_store.hpp and key_file.hpp.
+// Encrypts and decrypts a manager's TLS key on disk. For formats see pki_store.hpp, key_file.hpp.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/membership/keyring.hpp"
 
@@ -81,14 +81,14 @@ void Keyring::remove_credentials() const {
   if (!removed) base::log_error("node", "forgetting the certificate: " + removed.error().message);
 }
 
-// An unreadable key file is handled when the log is opened (log_health.hpp).
+// Returns false if raft.key is unreadable. That error is handled later, when the log is opened.
 bool Keyring::log_is_locked() const {
   const std::unique_ptr<storage::FileSystem> files = storage::machine_files();
   const auto keys = storage::KeyFile::open(*files, log_key_path_);
   return keys && *keys && (*keys)->locked();
 }
 
-// Tries the key on both files before starting anything.
+// Tries the key on both raft.key and node.pem, so a wrong key fails before the manager starts.
 Result<pki::NodeCredentials> Keyring::unseal(const StoredCredentials& stored,
                                              const storage::UnlockKey& key) const {
   const std::unique_ptr<storage::FileSystem> files = storage::machine_files();

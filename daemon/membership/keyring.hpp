@@ -1,4 +1,4 @@
-// The node's credentials on disk, and the unlock keys that seal them.
+// The node's TLS credentials on disk, and the unlock keys that encrypt them in a locked swarm.
 //
 // Unlock keys exist in memory only. There is one, except during a key change; swarm_lock.hpp
 // explains the order that makes a change crash safe. File operations block.
@@ -38,24 +38,24 @@ class Keyring {
 
   // The folder of the credentials.
   const std::string& folder() const { return pki_dir_; }
-  // This empty file says that the credentials were removed on purpose, and aren't lost.
+  // The path of a marker file, which says that the credentials were removed on purpose, not lost.
   const std::string& outside_path() const { return outside_path_; }
   // Returns nullopt if the node has no stored credentials.
   Result<std::optional<StoredCredentials>> load_credentials() const;
-  // Seals a manager's TLS key so that each of keys() opens it. A worker's is never sealed.
+  // A manager's TLS key is saved encrypted, once with each of keys(). A worker's is not encrypted.
   Status save_credentials(const pki::NodeCredentials& credentials) const;
-  // Replaces a manager's lost credentials with new ones from its raft log, which `key` opens and
-  // which must not be in use. Errors: those of manager::credentials_from_log(), and the disk's.
+  // Replaces a manager's lost credentials, using the root CA in its raft log. `key` unlocks the
+  // log, which must not be in use. Errors: those of manager::credentials_from_log() and the disk.
   Result<pki::NodeCredentials> reissue_credentials(const LockKey& key) const;
-  // Logs a failure.
+  // Deletes the stored credentials. A failure is only logged.
   void remove_credentials() const;
 
   // Whether raft.key exists, and whether it needs an unlock key.
   bool has_log_key() const { return std::filesystem::exists(log_key_path_); }
   bool log_is_locked() const;
-  // Decrypts the stored credentials. Empty sealed credentials mean that they were lost; only then
-  // are new ones issued and saved. Errors: invalid, unless `key` opens both the raft log and the
-  // TLS key.
+  // Decrypts the stored credentials. If they were lost, which `stored` shows by being an empty
+  // SealedCredentials, issues and saves new ones. Errors: invalid, unless `key` opens both the raft
+  // log and the TLS key.
   Result<pki::NodeCredentials> unseal(const StoredCredentials& stored,
                                       const storage::UnlockKey& key) const;
 
@@ -63,8 +63,8 @@ class Keyring {
   std::string pki_dir_;
   std::string log_key_path_;
   std::string outside_path_;
-  // The keys that open node.pem, including the raft log's. There is only one, except during a key
-  // change.
+  // The unlock keys that decrypt the TLS key in node.pem. One of them also unlocks the raft log.
+  // There is only one, except during a key change.
   std::vector<LockKey> keys_ = {std::nullopt};
 };
 

@@ -1,5 +1,5 @@
-// Implements init, join, leave and the resumption after a restart. Requests can interleave at every
-// suspension; State records which are under way.
+// Implements `swarm init`, `join` and `leave`, and rejoining after a restart. These commands can
+// interleave at every co_await, so the State class records which of them are under way.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/membership/lifecycle.hpp"
 
@@ -32,7 +32,7 @@ constexpr std::chrono::milliseconds kGroupPoll{100};
 constexpr std::chrono::seconds kFindWait{5};
 
 // Loads the node's credentials; nullopt if the node is in no cluster. A manager that has lost them
-// gets new ones from its raft log, so that the log isn't wasted.
+// issues itself new ones with the root CA in its raft log, and so keeps its data.
 Result<std::optional<StoredCredentials>> stored_credentials(const Keyring& keyring,
                                                             const AddressBook& book,
                                                             const ManagerHost& manager,
@@ -158,11 +158,11 @@ asio::awaitable<Status> Lifecycle::load() {
   }
   auto* plain = std::get_if<pki::NodeCredentials>(&*stored);
   if (plain && plain->identity.role == model::NodeRole::worker) {
-    // Leftovers from a crash right after demotion. They may be encrypted with the managers' key.
+    // Remove a raft log left by a crash right after demotion. It may need the managers' unlock key.
     if (manager_.has_log() || keyring_.has_log_key()) manager_.remove_log();
   }
   if (plain && !keyring_.log_is_locked()) co_return co_await resume(std::move(*plain));
-  // The addresses are loaded only for status reporting. Code that needs the addresses reloads them.
+  // The manager is locked. Its addresses are loaded only for display; resume() reloads them.
   SKEP_CO_TRY_ASSIGN(MembershipFile addresses, stored_addresses(addresses_));
   addresses_.set(std::move(addresses));
   state_.become_locked(std::move(*stored));
@@ -185,7 +185,7 @@ asio::awaitable<Status> Lifecycle::resume(pki::NodeCredentials credentials) {
   const bool knows_others =
       std::any_of(addresses_.get().managers.begin(), addresses_.get().managers.end(),
                   [&](const auto& known) { return known.node != credentials.identity.node; });
-  // If the log is missing and there are other managers, leave the decision to them.
+  // Don't start without a raft log if there are other managers: they decide whether it may rejoin.
   if (is_manager && (manager_.has_log() || !knows_others)) {
     // Keep managing the containers even if the log can't be loaded.
     const Status started = manager_.start(credentials);
@@ -245,7 +245,7 @@ asio::awaitable<Result<model::NodeId>> Lifecycle::create_cluster(manager::InitRe
   };
   SKEP_CO_TRY(manager_.start(made.credentials, founding));
   SKEP_CO_TRY(co_await manager_->ready());
-  // Only from here on does a restart rejoin the cluster.
+  // The commit point: once the credentials are saved, a restarted skepd rejoins this cluster.
   SKEP_CO_TRY(persist(made.credentials));
   session_.start(std::move(made.credentials));
   SKEP_CO_TRY(co_await session_.wait_until_connected(kSessionWait));
@@ -368,7 +368,7 @@ asio::awaitable<Status> Lifecycle::leave(bool force) {
   co_return removed;
 }
 
-// Best effort: a forced leave proceeds even if the other managers are unreachable.
+// Removes this manager from the raft group. Best effort: a forced leave goes on if this fails.
 asio::awaitable<void> Lifecycle::leave_group() {
   const auto end = base::mono_now() + kLeaveGroupWait;
   const model::NodeId self = state_.identity().node;

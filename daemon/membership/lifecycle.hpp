@@ -1,10 +1,10 @@
 // Takes the node into a cluster and out of it: init, join, leave, and resuming after a restart.
 //
-// The durable state is pki/ (which establishes membership), membership.json (addresses and known
-// managers) and raft.db (managers only). Each is written before its step is acknowledged, and
+// The durable state is pki/ (whose certificate establishes membership), membership.json (addresses
+// and known managers) and raft.db (managers only). All are written before the command succeeds, and
 // removed when the node leaves. If the daemon dies during an init or join, it restarts as if the
-// request had never been made, or had succeeded. The file no-cluster distinguishes the leftovers of
-// such a request, or of a leave, from the files of a member that has lost pki/.
+// command had never run, or had succeeded. If pki/ is missing, the marker file `no-cluster` says
+// that the other files are leftovers of an interrupted command; without it, pki/ was lost.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -25,13 +25,13 @@ class Lifecycle {
   Lifecycle(asio::any_io_executor loop, State& state, AddressBook& addresses, Keyring& keyring,
             TaskHost& host, ManagerHost& manager, NodeSession& session);
 
-  // Enters the state stored on disk. Called once, when the daemon starts.
+  // Loads the node's cluster membership from disk and resumes it. Called once, at startup.
   asio::awaitable<Status> load();
   // Resumes a stored membership: starts the Manager, if any, then the session. After an error the
   // state is unchanged, but a Manager may be running.
   asio::awaitable<Status> resume(pki::NodeCredentials credentials);
 
-  // See manager::Control. init() ignores force_new_cluster, which Recovery implements.
+  // `swarm init`, `join` and `leave`. init() ignores force_new_cluster, which Recovery implements.
   asio::awaitable<Result<model::NodeId>> init(manager::InitRequest request);
   asio::awaitable<Status> join(manager::JoinRequest request);
   asio::awaitable<Status> leave(bool force);
@@ -43,14 +43,14 @@ class Lifecycle {
   Status persist(const pki::NodeCredentials& credentials);
   // Ends the membership in memory: closes the session and the Manager.
   void close();
-  // Ends the membership on disk, the certificate first. Logs failures.
+  // Deletes the node's membership files, starting with the certificate. Logs failures.
   void erase();
 
  private:
   asio::awaitable<Result<model::NodeId>> create_cluster(manager::InitRequest request,
                                                         MembershipFile addresses);
-  // Lets a worker without a session look for its managers at these addresses. If they aren't there,
-  // it returns to the ones it knew.
+  // On a disconnected worker, tries to reach its cluster's managers at `remotes`. If that fails,
+  // goes back to the addresses it knew, and returns false.
   asio::awaitable<bool> find_managers(std::vector<std::string> remotes);
   asio::awaitable<Status> wait_until_voter(std::chrono::seconds limit);
   Status may_leave(bool force) const;

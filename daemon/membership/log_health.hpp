@@ -1,13 +1,13 @@
-// Handles a manager's log becoming unwritable or unreadable (see the table in docs/storage.md).
+// Handles a manager's raft log becoming unwritable or unreadable (see docs/storage.md).
 //
-// A failed write makes the store refuse all further writes, and only data acknowledged before it is
+// After a failed write the log refuses all further writes, and only data acknowledged before it is
 // reliable. So the Manager is closed as if it had crashed, and the log is reloaded from disk after
-// a delay. If it is intact, the manager resumes and catches up from the group. The delay doubles
+// a delay. If it is intact, the manager resumes and catches up from the others. The delay doubles
 // from 1 s to 30 s while the disk keeps failing, even if only writes fail.
 //
-// A corrupt log is never reloaded in this run: acknowledged entries may be missing, and only the
-// other managers can tell. The node acts as a worker until it is demoted (which deletes the log)
-// and promoted again. The same applies to a log written by a newer skep, until that version is
+// A corrupt log isn't reloaded until skepd restarts: acknowledged entries may be missing, and only
+// the other managers can tell. The node acts as a worker until it is demoted (which deletes the
+// log) and promoted again. The same applies to a log written by a newer skep, until that version is
 // reinstalled (core/model/feature_level.hpp).
 //
 // Containers are unaffected. The agent connects to another manager or runs without a session for a
@@ -24,10 +24,10 @@
 
 namespace skep::membership {
 
-// Records the failure and computes the backoff; ManagerHost acts on it. Times are monotonic.
+// Records a raft log failure and computes when ManagerHost should retry. Times are monotonic.
 class LogHealth {
  public:
-  // `node` is this node; message() names it.
+  // `node` is this node's id, for use in message().
   void record_failure(model::NodeId node, const Error& why, std::chrono::nanoseconds now);
   // A retry succeeded. The backoff starts over once the log has worked for a minute.
   void record_recovery(std::chrono::nanoseconds now) { recovered_at_ = now; }
@@ -35,7 +35,7 @@ class LogHealth {
   void clear() { failure_.reset(); }
 
   bool failed() const { return failure_.has_value(); }
-  // Whether the log must not be read again. Requires: failed().
+  // Whether the log is corrupt or too new, and so must not be read again. Requires: failed().
   bool damaged() const;
   // Whether the log is so damaged that no version of skep can read it.
   bool corrupt() const { return failed() && failure_->why.kind == ErrorKind::internal; }

@@ -1,4 +1,4 @@
-// Starts the Manager, and handles the failures that it reports.
+// Starts and stops this node's Manager object, and handles failures of its raft log.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/membership/manager_host.hpp"
 
@@ -18,11 +18,12 @@ namespace fs = std::filesystem;
 
 constexpr std::chrono::milliseconds kHandOverPoll{5};
 
-// Without its write-ahead log, SQLite silently goes back to the last checkpoint. The manager would
-// forget votes and services, and the nodes would remove those services' containers.
+// Fails if the raft log's SQLite WAL file is missing or truncated. SQLite would silently go back to
+// the last checkpoint, so the manager would forget votes and services, and the nodes would remove
+// those services' containers.
 //
-// The store pads that file to over 4 MiB, and without room for that SQLite writes whole frames. So
-// a smaller file that ends inside a frame was cut short. The sizes: sqlite.org/fileformat2.html.
+// The WAL is padded to over 4 MiB. If the disk had no room for that, it consists of whole frames.
+// So a smaller file that ends inside a frame was cut short. Sizes: sqlite.org/fileformat2.html.
 Status check_latest_writes(const std::string& log_path) {
   constexpr uintmax_t kPaddedBytesMin = 4 << 20, kWalHeaderBytes = 32, kWalFrameBytes = 24 + 4096;
   const auto size_of = [](const std::string& path) -> uintmax_t {
@@ -32,7 +33,7 @@ Status check_latest_writes(const std::string& log_path) {
   };
   const std::string wal = log_path + "-wal";
   const uintmax_t bytes = size_of(wal);
-  // The largest valid size up to `bytes`. A log without frames is marked by a size of one byte:
+  // The largest valid WAL size up to `bytes`. A deliberately empty WAL has a size of one byte:
   // SQLite ignores such a file, and damage doesn't produce it.
   const uintmax_t whole =
       bytes < kWalHeaderBytes ? 1 : bytes - (bytes - kWalHeaderBytes) % kWalFrameBytes;
@@ -43,7 +44,7 @@ Status check_latest_writes(const std::string& log_path) {
                           wal, whole, wal));
 }
 
-// The error for a log in this skep's format, whose entries or snapshot need a higher feature level.
+// The error for a raft log that opens, but whose entries or snapshot need a higher feature level.
 Error too_old_for(const Error& why) {
   return {why.kind, "this skep is too old to be a manager of its cluster (" + why.message +
                         "): install the version that the other managers run and restart skepd"};

@@ -1,9 +1,9 @@
-// Owns this node's Manager and the files of its raft log, and records the reason if no Manager is
-// running.
+// Owns the Manager object, which runs this node's manager role, and the files of its raft log. If
+// no Manager is running, records why.
 //
-// It starts and closes the Manager on request; RoleKeeper, Lifecycle and Recovery decide when. Any
-// of them may do so while a coroutine is suspended. After a suspension, check running() again, and
-// compare starts() if it has to be the same Manager.
+// RoleKeeper, Lifecycle and Recovery decide when to start and close the Manager, and may do so
+// while a coroutine is suspended. So check running() again after a co_await. To be sure that it is
+// the same Manager, also check that the counter starts() is unchanged.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -33,15 +33,15 @@ class ManagerHost {
   ManagerHost(asio::io_context& loop, std::filesystem::path data_dir, State& state,
               const AddressBook& addresses, const Keyring& keyring, ReconcileLoops& loops);
 
-  // Call before start(). `routes` adds methods to each Manager's server. `changed` is called when
-  // the list of stored images may have changed, or has come or gone with the log.
+  // Call before start(). `routes` adds RPC methods to each Manager's server. `changed` is called
+  // when the list of stored images may have changed, including when the log is opened or removed.
   void set_image_hooks(std::function<void(transport::RpcServer&)> routes,
                        std::function<void()> changed) {
     image_routes_ = std::move(routes);
     images_changed_ = std::move(changed);
   }
 
-  // See manager::Control. A subscription survives a restart of the Manager, and may precede it.
+  // Subscribes to cluster events. Works before the Manager starts, and survives its restarts.
   uint64_t subscribe(manager::Manager::EventSink sink) {
     sinks_[++last_sink_] = std::move(sink);
     return last_sink_;
@@ -55,9 +55,9 @@ class ManagerHost {
   uint64_t starts() const { return starts_; }
   // Succeeds if requests for the cluster can be served. The error tells the user why not.
   Status require() const;
-  // Null unless the node is unlocked and runs a Manager whose store has the cluster.
+  // The cluster's state. Null if the node is locked, runs no Manager, or has no cluster row yet.
   const store::Store* store() const;
-  // See manager::Control::fresh().
+  // Waits until the store has everything that was committed before this call.
   asio::awaitable<Status> fresh();
 
   // Starts a Manager on the existing log, or on a new one whose first transaction is `founding`.
@@ -70,7 +70,8 @@ class ManagerHost {
   // Destroys the Manager, if there is one. The log stays.
   void close();
 
-  // Closes the Manager, because a new cluster of generation `present` was forced without it.
+  // Closes the Manager, because another manager ran `--force-new-cluster` and so excluded it.
+  // `present` is the raft group's new generation.
   void supersede(raft::Generation present);
   bool superseded() const { return superseded_; }
   void clear_superseded() { superseded_ = false; }

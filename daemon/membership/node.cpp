@@ -62,8 +62,8 @@ asio::awaitable<void> Node::stop() {
   loops_.lock.stop();
   state_copy_.stop();
   stored_images_.stop();
-  // Stop the session before the leadership transfer. A session with the new leader would signal
-  // that the node is back.
+  // Stop the session before the leadership transfer. Otherwise it would reconnect, and the new
+  // leader would conclude that this node has finished restarting.
   co_await session_.stop();
   if (manager_.running() && !manager_->alone()) co_await manager_.hand_over(kHandOverWait);
   co_await host_.agent().stop();

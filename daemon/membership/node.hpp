@@ -1,20 +1,20 @@
-// One machine in a cluster, or outside one. Node only assembles the classes of this folder, and
-// starts and stops them in order. Each class uses only classes listed above it:
+// The daemon's top-level object, whether or not the machine is in a cluster. Node only assembles
+// this folder's classes, and starts and stops them in order. Each uses only those above it:
 //
-//   State          outside, locked or member
-//   AddressBook    membership.json
-//   Keyring        pki/ and the unlock keys
-//   TaskHost       the drivers and the agent
-//   ManagerHost    the Manager and its raft log
-//   NodeSession    the session with the managers
-//   StoredImages     a manager's copies of pushed images
-//   ImagePull      brings those into this node's runtime
-//   RoleKeeper     promotion and demotion
-//   StateCopy      raft.copy, a recent copy of the cluster's state
-//   Lifecycle      init, join, leave, restart
-//   SwarmLock      unlock, and changes of the unlock key
-//   Recovery       force new cluster; save and restore snapshots
-//   NodeControl    the interface that the API calls
+//  State          whether the node is in no cluster, waits for its unlock key, or has joined
+//  AddressBook    its own and the managers' addresses (membership.json)
+//  Keyring        its TLS credentials (pki/) and the unlock keys
+//  TaskHost       the drivers and the agent
+//  ManagerHost    the Manager and its raft log
+//  NodeSession    the session with the managers
+//  StoredImages   a manager's copies of stored images
+//  ImagePull      pulls stored images into this node's runtime
+//  RoleKeeper     promotion and demotion
+//  StateCopy      raft.copy, a recent copy of the cluster's state
+//  Lifecycle      init, join, leave, restart
+//  SwarmLock      unlock, and changes of the unlock key
+//  Recovery       force new cluster; save and restore snapshots
+//  NodeControl    the interface that the API calls
 //
 // Everything runs on the event loop.
 // SPDX-License-Identifier: Apache-2.0
@@ -60,7 +60,7 @@ class Node {
   TaskHost::Events host_events();
 
   base::Config config_;
-  // Never cancelled: a step that is under way when stop() begins is allowed to continue.
+  // These coroutines are never cancelled: work in progress when stop() begins may continue.
   async::CoroutineGroup background_;
   ReconcileLoops loops_;
   State state_;

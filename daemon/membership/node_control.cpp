@@ -1,5 +1,5 @@
-// Passes the API's requests to the parts of the node: first reads, then requests about membership,
-// then writes.
+// Forwards the API's requests to the node's components. The file has the reads first, then the
+// membership commands such as init and join, then the writes.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/membership/node_control.hpp"
 

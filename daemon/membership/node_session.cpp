@@ -45,7 +45,7 @@ void NodeSession::start(pki::NodeCredentials credentials,
   options.managers = managers.empty() ? addresses_.get().managers : managers;
   options.generation = addresses_.get().generation;
   options.spread = addresses_.get().spread;
-  // A manager reaches itself over loopback, regardless of its network link.
+  // A manager reaches itself over loopback, which works even if its network is down.
   options.own_address = own_address(addresses_.get().listen_address);
   if (manager_.running()) {
     std::erase_if(options.managers,
@@ -96,7 +96,7 @@ void NodeSession::restart_if_moved() {
   start(state_.credentials());
 }
 
-// Asking for another address opens a new session, so the row always reflects the latest request.
+// The node's row is never stale here, because asking for another address opens a new session.
 Status NodeSession::data_path_granted() const {
   const std::string& claim = addresses_.get().data_path_address;
   if (claim.empty() || !state_.member() || !state_.member()->row) return {};
@@ -228,7 +228,7 @@ agent::SessionEvents NodeSession::session_events() {
 
 void NodeSession::managers_changed(std::vector<agent::ManagerAddress> managers) {
   for (agent::ManagerAddress& known : managers) {
-    // Don't store or display the loopback address. It is useless anywhere else.
+    // List this node under its advertised address: its loopback address is useless elsewhere.
     if (known.node == state_.identity().node) known.address = addresses_.get().advertise_address;
   }
   if (managers == addresses_.get().managers) return;
@@ -247,7 +247,8 @@ void NodeSession::spread_changed(std::chrono::milliseconds spread) {
 }
 
 Status NodeSession::generation_changed(raft::Generation generation) {
-  // No group member has notified this manager, perhaps because none knows its address.
+  // A newer generation means that `--force-new-cluster` has excluded this manager. Raft didn't tell
+  // it, perhaps because no other manager knows its address.
   if (manager_.running() && raft::ordinal(manager_->generation()) < raft::ordinal(generation)) {
     manager_.supersede(generation);
   }

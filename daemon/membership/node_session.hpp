@@ -1,8 +1,8 @@
-// Connects the session with the managers to the rest of the node.
+// Routes what arrives on the node's session with the managers to the rest of the daemon.
 //
-// Assignments go to the agent; manager addresses, the generation and renewed certificates go to
-// disk; the node's own row goes to State. The session is open if and only if the node is a Member,
-// so its callbacks can rely on that state. Reconnecting is AgentSession's job.
+// Assignments go to the agent, and the node's own row to the State class. Manager addresses, the
+// raft group's generation and renewed certificates are saved to disk. The session is open exactly
+// while State::member() is set, so its callbacks can rely on that. AgentSession does reconnecting.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -32,8 +32,8 @@ class NodeSession {
   NodeSession(asio::any_io_executor loop, State& state, AddressBook& addresses,
               const Keyring& keyring, TaskHost& host, ManagerHost& manager, ReconcileLoops& loops);
 
-  // Makes the node a Member and begins to connect, to `managers` or else to the known ones. It
-  // replaces an open session.
+  // Marks the node as joined, and starts connecting to `managers`, or to the known managers if that
+  // is empty. Replaces an open session.
   void start(pki::NodeCredentials credentials, std::vector<agent::ManagerAddress> managers = {});
   // Waits for the first connection. Errors: denied (the cluster rejects the node), deadline.
   asio::awaitable<Status> wait_until_connected(std::chrono::seconds limit);
@@ -44,7 +44,7 @@ class NodeSession {
   asio::awaitable<void> follow_addresses();
   bool is_open() const { return session_ != nullptr; }
   bool connected() const { return session_ && session_->connected(); }
-  // Errors: conflict, if the node's row has another data path address than the node has asked for.
+  // Fails with conflict if the managers didn't grant the data path address that the node asked for.
   Status data_path_granted() const;
 
   // These methods do nothing without an open session.
@@ -52,20 +52,20 @@ class NodeSession {
   void update_description();
   void reconnect(const std::string& why);
 
-  // See AgentSession::call().
+  // Makes a unary RPC on the session's connection. Errors: unavailable if not connected.
   asio::awaitable<Result<std::string>> call(transport::Method method, std::string payload,
                                             std::chrono::milliseconds deadline);
-  // See agent::WantedImages. Errors: unavailable without a connection.
+  // Asks the leader which of these images are used by services. Errors: unavailable if offline.
   asio::awaitable<Result<std::set<std::string>>> wanted_images(std::vector<std::string> keys);
-  // See AgentSession::report_volume().
+  // Reports a cluster volume operation's result, and waits until the leader has processed it.
   asio::awaitable<Status> report_volume(model::VolumeReport report);
-  // See AgentSession::set_overlay_endpoints().
+  // Replaces this node's overlay endpoints, and returns them as the leader has stored them.
   asio::awaitable<Result<std::vector<model::OverlayEndpoint>>> set_overlay_endpoints(
       std::vector<model::OverlayEndpoint> overlay_endpoints);
 
-  // See Control::serve_tunnels().
+  // Sets the handler for API tunnels, which carry API requests from a manager to this node.
   void serve_tunnels(transport::TunnelHandler handler) { tunnel_handler_ = std::move(handler); }
-  // Opens a tunnel to this node. It needs no session.
+  // Opens an API tunnel from this node to itself. It needs no session.
   transport::OwnedTunnel open_own_tunnel(model::Principal principal);
 
   // Tells the managers that the node leaves the cluster. Best effort.

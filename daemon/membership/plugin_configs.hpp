@@ -12,13 +12,13 @@ namespace skep::membership {
 
 // The path of a program in skepd's own directory.
 std::string sibling_program(const char* name);
-// The path of a program that the shipped drivers use too, and which is installed beside them.
+// The path of a program that is installed in the shipped plugins' folder, as drivers run it too.
 std::string program_among_plugins(const char* name);
 
 // A relative path in `section` names a shipped plugin.
 drivers::PluginConfig plugin_config(const base::PluginSection& section);
 
-// The driver for the Docker volume plugin `name`.
+// The configuration of the adapter driver for the Docker volume plugin `name`.
 drivers::PluginConfig docker_plugin_config(const std::string& name, const base::Config& config);
 
 }  // namespace skep::membership

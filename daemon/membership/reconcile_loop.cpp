@@ -1,5 +1,5 @@
-// The loop that repeats a reconciliation step. After a success the loop waits for a wake-up; after
-// a failure also for the retry delay.
+// Repeats a reconcile function. After a success it waits for wake(). After a failure it also runs
+// again once the retry delay has passed.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/membership/reconcile_loop.hpp"
 

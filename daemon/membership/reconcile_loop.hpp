@@ -1,7 +1,7 @@
-// Runs a reconciliation step whenever its inputs may have changed, and retries it while it fails.
+// Runs a reconcile function (a step) when its inputs may have changed, and retries it on failure.
 //
-// A wake-up during a step causes another step after the retry delay, so a step that wakes its own
-// loop can't spin. Stopping doesn't cancel a running step: it may be between two writes.
+// If wake() is called during a step, the next step runs after the retry delay, so a step that wakes
+// its own loop can't spin. stop() doesn't cancel a running step, which may be between two writes.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -27,7 +27,7 @@ class ReconcileLoop {
 
   // Runs until stop(). Calls `report` for each failure that differs from the previous result.
   asio::awaitable<void> run(Step step, Report report);
-  // The step runs in a later iteration of the event loop, never inside this call.
+  // Schedules a reconciliation. It runs later on the event loop, never inside this call.
   void wake() {
     outdated_ = true;
     woken_.notify();
@@ -41,7 +41,7 @@ class ReconcileLoop {
   bool stopped_ = false;
 };
 
-// Lets a class wake RoleKeeper and SwarmLock without depending on them.
+// The loops of RoleKeeper and SwarmLock, so that others can wake them without depending on them.
 struct ReconcileLoops {
   ReconcileLoop role;
   ReconcileLoop lock;

@@ -86,7 +86,8 @@ asio::awaitable<Result<model::NodeId>> Recovery::force_new_cluster(manager::Init
   SKEP_CO_TRY(force_group_of_one(addresses));
   addresses_.note();
   if (claims_anew) session_.start(state_.credentials());
-  // An established session also proves leadership. A concurrent leave may destroy the manager.
+  // Wait for the session, which proves that this manager leads. Waiting on the Manager itself is
+  // unsafe: a concurrent leave may destroy it.
   SKEP_CO_TRY(co_await wait_for_own_session(kOwnSessionWait));
   co_return state_.identity().node;
 }
@@ -114,8 +115,8 @@ Status Recovery::force_group_of_one(const MembershipFile& addresses) {
   return {};
 }
 
-// The new log is made in a folder of its own. raft.db is emptied first and replaced last, so after
-// a crash the log is still corrupt, and the command can be repeated.
+// Rebuilds a corrupt raft log from raft.copy, in a temporary folder. raft.db is emptied first and
+// replaced last, so after a crash the log is still corrupt, and the command can be repeated.
 Status Recovery::restore_log_from_copy() {
   const Result<storage::Archive> copy = read_copy(manager_.copy_path(), keyring_);
   if (!copy) {
@@ -216,7 +217,7 @@ asio::awaitable<Result<model::NodeId>> Recovery::restore(manager::RestoreRequest
   keyring_.set_key(made->unlock_key);
   SKEP_CO_TRY(manager_.start_without_events(credentials));
   SKEP_CO_TRY(co_await manager_->ready());
-  // Only from here on does a restart rejoin the cluster.
+  // The commit point: once the credentials are saved, a restarted skepd rejoins this cluster.
   SKEP_CO_TRY(lifecycle_.persist(credentials));
   base::log_warning("node", "restored cluster " + credentials.identity.cluster.str() +
                                 " from a snapshot, as node " + self.node.str() + ": generation " +

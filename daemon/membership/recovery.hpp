@@ -1,15 +1,14 @@
 // Recovery from a permanent loss of quorum, and snapshots to guard against losing all managers.
 //
-// Forcing a new cluster stops the manager, changes its log in one transaction
+// `--force-new-cluster` stops the manager, makes it the only member in one raft log transaction
 // (daemon/manager/consensus/recovery.hpp) and restarts it. All of this happens in one loop
 // iteration, so no intermediate state is visible. The agent and its containers are unaffected, and
 // the session simply redials. If the daemon dies at any point, the log determines whether the
-// change happened.
+// change happened. A corrupt log is first rebuilt from the backup file raft.copy (state_copy.hpp).
 //
-// A corrupt log is first replaced by one that is made from raft.copy (state_copy.hpp).
-//
-// Restoring creates a log from the archive. As in an init, the certificate that makes this node a
-// member is persisted last. Archives are read and written off the loop.
+// Restoring a snapshot creates a raft log from the snapshot's archive file. As in `swarm init`, the
+// node's certificate is saved last, as the commit point. Archives are read and written off the
+// loop.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -32,7 +31,7 @@ class Recovery {
 
   // Makes this manager the only voter. Of the request, only the node's own addresses are used.
   asio::awaitable<Result<model::NodeId>> force_new_cluster(manager::InitRequest request);
-  // See manager::Control.
+  // Save the cluster's state to an archive, and create a cluster from one; see manager::Control.
   asio::awaitable<Result<storage::NamelessFile>> save_snapshot(
       std::optional<std::string> passphrase);
   asio::awaitable<Result<model::NodeId>> restore_snapshot(manager::RestoreRequest request);

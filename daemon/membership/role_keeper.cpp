@@ -1,5 +1,5 @@
-// Joins and leaves the group of managers as the node's role changes. Only the JoinRaft call
-// suspends. Its answer is dropped if the node has changed in the meantime.
+// Joins and leaves the managers' raft group as the node is promoted and demoted. Joining suspends
+// only for the JoinRaft RPC, whose answer is dropped if the node's state has changed meanwhile.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/membership/role_keeper.hpp"
 
@@ -46,8 +46,8 @@ asio::awaitable<void> RoleKeeper::run() {
 
 asio::awaitable<Status> RoleKeeper::reconcile() {
   if (!state_.member() || state_.entering() || state_.leaving()) co_return Status{};
-  // The session updates the certificate to match the row (agent/session/). Everything else
-  // follows the certificate.
+  // Act on the role in the node's certificate. The session renews the certificate when the role in
+  // the node's row changes (agent/session/).
   if (state_.identity().role == NodeRole::worker) {
     if (manager_.running() || manager_.log_health().failed() || manager_.superseded()) {
       base::log_info("node", "this node is a worker now");
@@ -70,8 +70,8 @@ asio::awaitable<Status> RoleKeeper::reconcile() {
   co_return co_await join_group();
 }
 
-// The managers dial this node at the source address they see, unless another address was
-// configured.
+// Chooses the address at which the other managers dial this node: the configured one, or else the
+// source address that they see on its session.
 Status RoleKeeper::choose_group_address() {
   const std::string listen =
       addresses_.get().listen_address.empty() ? "0.0.0.0" : addresses_.get().listen_address;
@@ -148,7 +148,7 @@ Status RoleKeeper::start_on_new_log(const Admission& admission) {
   return {};
 }
 
-// Any other manager will do, since it forwards the request to the leader.
+// Asks to join the raft group. Any other manager will do: it forwards the request to the leader.
 asio::awaitable<Result<RoleKeeper::Admission>> RoleKeeper::ask_to_join(raft::RaftId own) {
   rpc::JoinRaftRequest request;
   request.set_address(addresses_.get().advertise_address);

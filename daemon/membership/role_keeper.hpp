@@ -28,7 +28,7 @@ class RoleKeeper {
   asio::awaitable<void> run();
 
  private:
-  // The group's reply to a new member.
+  // The managers' reply to this node's request to join the raft group.
   struct Admission {
     raft::RaftId member;
     raft::Generation generation;

@@ -1,8 +1,8 @@
-// A second copy, PATH.spare, of each small file that says who a node is and where its cluster is.
+// Keeps a backup, PATH.spare, of each small file with the node's identity or cluster addresses.
 //
-// The file itself is authoritative, so an operator may edit it. The spare is used only if the file
-// is missing or is a part of the spare, which is what a power cut on a disk that ignores flushes
-// leaves (decision 0092). A spare isn't flushed; each start writes it again if it differs. All
+// The original is authoritative, so an operator may edit it. The spare is used only if the original
+// is missing or is a truncated version of the spare, as after a power cut on a disk that ignores
+// flushes (decision 0092). A spare isn't flushed; skepd rewrites it at startup if it differs. All
 // calls block, and log their failures.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once

@@ -1,12 +1,13 @@
-// The node's membership, in memory: outside any cluster, a locked manager, or a member.
+// Whether the node is in no cluster (Outside), is a manager that waits for its unlock key (Locked),
+// or has joined a cluster in any role (Member). Kept in memory.
 //
-//   Outside --init, join, restore--> Member --leave--> Outside
-//   Locked  --unlock-->              Member
-//   Locked  --leave-->               Outside
+//  Outside --init, join, restore--> Member --leave--> Outside
+//  Locked  --unlock-->              Member
+//  Locked  --leave-->               Outside
 //
-// The daemon starts in whichever state pki/ holds. Entering and leaving are not states, because
-// each spans a transition and the two can overlap: an init still waits for its session as a Member,
-// and a leave still removes tasks when it is Outside.
+// The credentials in pki/ determine the state at startup. Entering and leaving are flags, not
+// states, because each lasts beyond its transition and they can overlap: an init still waits for
+// its session as a Member, and a leave still removes tasks when the node is Outside.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -20,7 +21,7 @@
 
 namespace skep::membership {
 
-// The contents of pki/. The TLS key is sealed if the swarm is locked.
+// The contents of pki/. They are sealed (the TLS key is encrypted) if the swarm is locked.
 using StoredCredentials = std::variant<pki::NodeCredentials, pki::SealedCredentials>;
 
 struct Outside {};
@@ -39,13 +40,13 @@ struct Member {
 
 class State {
  public:
-  // Transitions. Each clears the error.
+  // State transitions. Each clears error().
   void become_outside();
   void become_locked(StoredCredentials credentials);
   void become_member(pki::NodeCredentials credentials);
 
   bool outside() const { return std::holds_alternative<Outside>(current_); }
-  // Null in any other state. Don't keep the pointer across a suspension.
+  // Each returns null unless the node is in that state. Don't keep the pointer across a co_await.
   Locked* locked() { return std::get_if<Locked>(&current_); }
   const Locked* locked() const { return std::get_if<Locked>(&current_); }
   Member* member() { return std::get_if<Member>(&current_); }
@@ -63,7 +64,7 @@ class State {
   void begin_entering() { entering_ = true; }
   void end_entering() { entering_ = false; }
 
-  // True until the tasks of the last membership are removed.
+  // True from the start of `swarm leave` until the cluster's tasks are removed from this node.
   bool leaving() const { return leaving_; }
   void begin_leaving() { leaving_ = true; }
   void end_leaving() { leaving_ = false; }

@@ -1,5 +1,5 @@
-// Writes raft.copy periodically. A thread writes a temporary file. The event loop renames it,
-// because only the loop knows whether the cluster's unlock key has changed meanwhile.
+// Periodically backs up the cluster's state to raft.copy. A thread writes a temporary file. The
+// event loop renames it, because only it knows whether the unlock key has changed meanwhile.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/membership/state_copy.hpp"
 
@@ -14,9 +14,9 @@ using storage::ArchiveWriter;
 
 constexpr std::chrono::seconds kCopyPoll{1};
 constexpr std::chrono::seconds kCopyPause{5};
-// A large state is copied less often, so that the copies cost the disk no more than this.
+// The most disk bandwidth that copies use on average. So a large state is copied less often.
 constexpr uint64_t kCopyBytesPerSecond = 256 << 10;
-// One large flush would stall the log's flushes.
+// The copy is flushed after this many bytes. One large flush would stall the raft log's flushes.
 constexpr uint64_t kCopyFlushBytes = 4 << 20;
 
 Status write_copy(const std::string& path, uint64_t expected_bytes,
@@ -97,7 +97,7 @@ asio::awaitable<Status> StateCopy::update() {
     SKEP_CO_TRY(files->remove(temporary));
     co_return written;
   }
-  // Freeing a large file takes long. That happens when it is closed, so the thread closes it.
+  // Keep the old copy open, so that its blocks are freed (slow) when the disk thread closes it.
   const auto old = std::make_shared<Result<std::unique_ptr<storage::File>>>(files->open(path));
   SKEP_CO_TRY(files->rename(temporary, path));
   copied_index_ = index;

@@ -1,8 +1,8 @@
-// Keeps raft.copy, a recent copy of the cluster's state, for when no manager has a readable log.
+// Keeps raft.copy, a recent backup of the cluster's state, for when no manager's log is readable.
 //
-// The file is an archive, as `snapshot save` writes them, and needs none of the log's files. In a
-// locked cluster its passphrase is the unlock key. It lacks the latest writes, so only the operator
-// may decide to go back to it (decision 0100). Runs on the loop, and writes on a thread of its own.
+// The file has the format of `snapshot save`, and needs none of the raft log's files. In a locked
+// cluster its passphrase is the unlock key. It lacks the latest writes, so only the operator may
+// decide to go back to it (decision 0100). Runs on the loop, and writes on a thread of its own.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -13,8 +13,8 @@
 
 namespace skep::membership {
 
-// Takes the present state, which is quick. The returned function writes its archive, on any thread.
-// Requires: manager.store().
+// Takes a snapshot of the store, which is quick. The returned function writes it as an archive, on
+// any thread. Requires: manager.store() isn't null.
 std::function<Status(storage::ArchiveWriter::Sink)> archive_of(
     const ManagerHost& manager, std::optional<std::string> passphrase,
     storage::ArchiveWriter::Passphrase kind);

@@ -21,11 +21,11 @@ constexpr std::chrono::minutes kReservationTime{60};
 constexpr std::chrono::minutes kKeepImageDeadline{50};  // within the reservation
 constexpr std::chrono::seconds kCopiesDeadline{2};
 constexpr std::chrono::seconds kImageRetryDelay{5};
-// The minimum time between two checks of an image caused by one node. A check reads the whole
-// image.
+// How often one node may trigger a damage check of an image. It is limited because a check reads
+// the whole image.
 constexpr std::chrono::minutes kDamageReportPause{5};
 
-// A demoted manager may still have its certificate, so its row must agree.
+// Checks that the caller is a manager by its row too: a demoted one may still have its certificate.
 Status require_manager_row(const store::Store* rows, const transport::Caller& caller) {
   const store::Row<model::Node> node = rows ? rows->node(caller.identity->node) : nullptr;
   if (node && node->role == model::NodeRole::manager && caller.identity->role == node->role)
@@ -88,7 +88,7 @@ StoredImages::Handled StoredImages::find_image(transport::Caller caller, std::st
 
 StoredImages::Handled StoredImages::image_blob(transport::Caller caller, std::string payload) {
   SKEP_CO_TRY_ASSIGN(const auto request, manager::parse_request<rpc::ImageBlobRequest>(payload));
-  // One node's many calls must not fill the disk's queue.
+  // Serve one call per node at a time, so that one node can't fill the disk's queue.
   const async::NameLocks::Guard lock = co_await locks_.hold(caller.identity->node.str());
   if (!may_read(caller, request.image())) {
     co_return fail(ErrorKind::denied, "none of this node's tasks has that image");
@@ -115,7 +115,7 @@ StoredImages::Handled StoredImages::keep_image(transport::Caller caller, std::st
   SKEP_CO_TRY(require_manager_row(manager_.store(), caller));
   SKEP_CO_TRY_ASSIGN(const auto request, manager::parse_request<rpc::KeepImageRequest>(payload));
   SKEP_CO_TRY_ASSIGN(const model::StoredImage image, codec::decode(request.image()));
-  // A malformed digest must not be remembered. Other errors mean that there is no copy yet.
+  // This read only validates the digest before it is recorded. Other errors mean "no copy yet".
   const Result<std::string> own = co_await folders_.read(image.digest, image.digest, 0);
   if (!own && own.error().kind == ErrorKind::invalid) co_return own;
   reserve(image);
@@ -253,7 +253,7 @@ asio::awaitable<Result<model::StoredImage>> StoredImages::push(std::string name,
   co_return image;
 }
 
-// --- following the list --------------------------------------------------------------------
+// --- keeping local copies in sync with the cluster's list of images
 
 asio::awaitable<Status> StoredImages::fetch(model::StoredImage image, model::NodeId first) {
   const async::NameLocks::Guard lock = co_await locks_.hold(image.digest);
@@ -296,7 +296,8 @@ asio::awaitable<Status> StoredImages::fetch_missing() {
   co_return outcome;
 }
 
-// A manager that is locked, or whose log has failed, has a list but can't read it.
+// Whether an image's folder may be removed. Never while the cluster's list of images is unreadable,
+// because this manager is locked or its log has failed.
 bool StoredImages::is_unwanted(const std::string& digest) const {
   const store::Store* rows = manager_.store();
   if (rows == nullptr && manager_.has_log()) return false;

@@ -1,16 +1,14 @@
-// A manager's copies of the images in the cluster's list (core/requests/image_requests.hpp).
+// Replicates stored images among the managers. Each manager keeps one folder per image, and the
+// cluster's row lists the images (core/requests/image_requests.hpp).
 //
-// A push copies an image from this node's runtime into its folder, and asks the other managers to
-// fetch it. Only when a majority has it is it listed. From then on run() makes each manager's
-// folders match the list: it fetches what is missing or reported as damaged, and removes what isn't
-// listed.
+// A push copies an image from this node's runtime into a folder, and asks the other managers to
+// fetch it. The image is listed once a majority has it. From then on each manager keeps its folders
+// in line with the list: it fetches missing or damaged images, and removes unlisted ones.
 //
-// A folder may be unlisted because its push is still under way, or because this node can't know the
-// list. Such a folder has a reservation, which ends when the list has the image, or after an hour.
-// See docs/decisions/0058.
+// If an image's push is still under way, or this node can't know the list yet, a reservation
+// protects the folder from removal until the image is listed, or for an hour (docs/decisions/0058).
 //
-// Runs on the loop. This object outlives the Manager, so after each wait it checks that a Manager
-// still runs.
+// Runs on the loop. This object outlives the Manager, so after each wait it checks that one runs.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -37,7 +35,7 @@ class StoredImages {
   void start() { background_.start(run()); }
   void stop() { background_.cancel(); }
 
-  // See Control::push_image() and Control::image_copies().
+  // push() stores a local image on the managers. copies() counts the managers that have each image.
   asio::awaitable<Result<model::StoredImage>> push(std::string name, std::string source);
   asio::awaitable<manager::ImageCopies> copies();
 
@@ -49,7 +47,7 @@ class StoredImages {
     base::MonoTime until;
   };
 
-  // The node RPC.
+  // The handlers of the image RPCs that other nodes call.
   void add_routes(transport::RpcServer& server);
   Handled find_image(transport::Caller caller, std::string payload);
   Handled image_blob(transport::Caller caller, std::string payload);
@@ -70,7 +68,7 @@ class StoredImages {
   asio::awaitable<Status> copy_from_runtime(model::StoredImage image,
                                             std::vector<drivers::Blob> blobs);
   asio::awaitable<Status> wait_for_majority(model::StoredImage image);
-  // Completes the image's folder from the other managers.
+  // Downloads the image's missing blobs from the other managers, trying `first` first.
   asio::awaitable<Status> fetch(model::StoredImage image, model::NodeId first);
 
   void wake();
@@ -89,7 +87,7 @@ class StoredImages {
   std::set<std::string> complete_;
   std::set<std::string> suspect_;  // may be damaged: the next fetch verifies the local files
   std::map<std::string, Reservation> reserved_;
-  // When each node last caused a check of an image.
+  // When each node last triggered a damage check of each image. Used to limit the checks' rate.
   std::map<std::pair<model::NodeId, std::string>, base::MonoTime> reported_;
   bool knew_list_ = false;  // the last round of run() could read the cluster's list
   bool outdated_ = false;   // woken since that round began

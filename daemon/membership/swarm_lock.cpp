@@ -1,4 +1,4 @@
-// Unlocks a manager, and applies changes of the unlock key to its files. Keyring does the sealing.
+// Implements `swarm unlock`, and re-encrypts a manager's key files when the unlock key changes.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/membership/swarm_lock.hpp"
 
@@ -13,7 +13,7 @@ namespace skep::membership {
 namespace {
 
 constexpr std::chrono::milliseconds kLockPoll{10};
-// The longest a response waits for the local disk. The change itself continues.
+// How long an API reply waits for a key change to reach this disk. The change continues afterwards.
 constexpr std::chrono::seconds kLockWait{5};
 
 }  // namespace
@@ -65,7 +65,7 @@ asio::awaitable<Status> SwarmLock::reconcile() {
   co_return Status{};
 }
 
-// Requires: a manager whose store has the cluster.
+// The unlock key in the cluster's row, if any. Requires: a running Manager that has that row.
 Result<LockKey> SwarmLock::wanted_key() const {
   const std::string text = manager_->queue().store().cluster()->unlock_key;
   if (text.empty()) return LockKey();
@@ -73,7 +73,7 @@ Result<LockKey> SwarmLock::wanted_key() const {
   return LockKey(std::move(key));
 }
 
-// Also true if there is nothing to sync with.
+// Whether the files on disk use the cluster's unlock key. Also true if there is no cluster state.
 bool SwarmLock::in_sync() const {
   if (!manager_.running() || !state_.member() ||
       state_.identity().role != model::NodeRole::manager) {
@@ -87,7 +87,7 @@ bool SwarmLock::in_sync() const {
 asio::awaitable<Status> SwarmLock::change_key(LockKey wanted) {
   const bool changes = !keyring_.has_only(wanted);
   if (changes) {
-    // The copy of the state is encrypted with the old key. StateCopy writes it again.
+    // Delete raft.copy, which is encrypted with the old key. StateCopy writes it again.
     for (const char* suffix : {"", ".tmp"})
       SKEP_CO_TRY(storage::machine_files()->remove(manager_.copy_path() + suffix));
     keyring_.add_key(wanted);
@@ -95,11 +95,11 @@ asio::awaitable<Status> SwarmLock::change_key(LockKey wanted) {
   }
   const uint64_t start = manager_.starts();
   const Status sealed = co_await manager_->set_unlock_key(wanted);
-  // The node was demoted or left meanwhile, and that code has handled the files.
+  // If the node was demoted or has left meanwhile, its key files are already taken care of.
   if (!manager_.running() || manager_.starts() != start || !state_.member()) co_return Status{};
   SKEP_CO_TRY(sealed);
   keyring_.set_key(wanted);
-  // Write even if nothing changed: a crash may have occurred between the two file updates.
+  // Save even if the key is unchanged: a crash may have updated raft.key but not node.pem.
   if (changes || wanted) SKEP_CO_TRY(keyring_.save_credentials(state_.credentials()));
   synced_start_ = start;
   if (changes) {
@@ -111,7 +111,7 @@ asio::awaitable<Status> SwarmLock::change_key(LockKey wanted) {
 
 asio::awaitable<void> SwarmLock::wait_until_in_sync() {
   const auto end = base::mono_now() + kLockWait;
-  // A follower applies its own write only after the leader has answered it.
+  // Catch up first: a follower applies the key change only after the leader has acknowledged it.
   const Status seen = co_await manager_.fresh();
   while (seen && base::mono_now() < end && !loops_.lock.stopped()) {
     if (in_sync()) co_return;

@@ -1,10 +1,10 @@
-// The swarm lock on this node: waits for the unlock key and tracks key changes.
+// Docker's autolock on this manager: waits for the unlock key at startup, and applies key changes.
 //
-// A manager has two encrypted files: its raft log's data keys (raft.key) and its TLS key
-// (pki/node.pem). They can't be updated atomically, so raft.key is authoritative: at all times, the
-// key that opens raft.key (or no key) also opens node.pem. A key change first encrypts node.pem
-// with both the old and the new key, then updates raft.key, then encrypts node.pem with the new key
-// alone. After a crash at any point, a single key unlocks the manager.
+// The unlock key encrypts two files: the raft log's data keys (raft.key) and the TLS key
+// (pki/node.pem). They can't be updated atomically, so the invariant is: whatever opens raft.key
+// also opens node.pem. A key change first encrypts node.pem with both the old and the new key, then
+// updates raft.key, then encrypts node.pem with the new key alone. After a crash at any point, a
+// single key unlocks the manager.
 //
 // The cluster's row holds the authoritative key. Each manager syncs with it independently,
 // including after each start. A manager that was down during a key change therefore needs its old
@@ -30,9 +30,9 @@ class SwarmLock {
   SwarmLock(State& state, Keyring& keyring, ManagerHost& manager, Lifecycle& lifecycle,
             ReconcileLoops& loops);
 
-  // See manager::Control. If the manager can't start, the node stays locked.
+  // `swarm unlock` with the key in `text`. If the manager can't start, the node stays locked.
   asio::awaitable<Status> unlock(std::string text);
-  // Keeps the disk sealed with the cluster's key until the lock's ReconcileLoop is stopped.
+  // Re-encrypts the key files whenever the cluster's unlock key changes, until `loops.lock` stops.
   asio::awaitable<void> run();
   // Waits until a key change has been written to disk. Logs a warning if that takes too long.
   asio::awaitable<void> wait_until_in_sync();
@@ -48,7 +48,7 @@ class SwarmLock {
   ManagerHost& manager_;
   Lifecycle& lifecycle_;
   ReconcileLoops& loops_;
-  // ManagerHost::starts() when the key was last applied; it is applied again after each start.
+  // The Manager's start count when the unlock key was last applied. Each start applies it again.
   uint64_t synced_start_ = 0;
 };
 

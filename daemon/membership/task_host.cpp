@@ -35,7 +35,7 @@ namespace {
 constexpr std::chrono::seconds kDiscoveryPeriod{1};
 constexpr size_t kDockerPluginsMax = 32;  // each costs a process
 
-// Where the plugin volume-local, configured under `name`, keeps NAME/_data.
+// The folder in which the volume-local plugin that is configured as `name` keeps its volumes.
 std::string local_volumes_folder(const base::Config& config, const std::string& name) {
   const auto section = config.plugins.find(name);
   if (section != config.plugins.end()) {
@@ -87,7 +87,7 @@ asio::awaitable<Status> TaskHost::start_drivers() {
     notify_description_changed();
     co_return swapped;
   };
-  // Posted, because the notifier is in the middle of a state change.
+  // The work is posted, because DriverSet calls this in the middle of a state change.
   options.changed = [this] {
     asio::post(loop_, [this] {
       notify_description_changed();
@@ -115,8 +115,8 @@ Result<drivers::PluginConfig> TaskHost::fresh_config(const std::string& name) co
                                        " any more: removing it needs a restart of skepd");
 }
 
-// The first local driver serves the bridge, and the first global one the overlays. Drivers that
-// don't answer yet get the roles that are left, in that order.
+// Picks the first node-local network driver for bridges, and the first cluster-wide one for
+// overlays. Drivers that don't answer yet fill whichever of the two is still missing, bridge first.
 asio::awaitable<Result<agent::NetworkDrivers>> TaskHost::network_drivers() {
   drivers::NetworkDriver* local = nullptr;
   std::vector<std::string> silent;
@@ -262,8 +262,8 @@ void TaskHost::notify_description_changed() {
   if (!stopping_) events_.description_changed();
 }
 
-// Omits unhealthy drivers, so that tasks that need them aren't scheduled here. Without a runtime,
-// no tasks are. Running tasks continue.
+// Omits unhealthy drivers, so that tasks that need them aren't scheduled here. Without a healthy
+// runtime driver, the node gets no new tasks at all. Running tasks continue.
 model::NodeDescription TaskHost::description() const {
   std::vector<model::EnginePlugin> plugins;
   std::string errors;
@@ -285,7 +285,7 @@ model::NodeDescription TaskHost::description() const {
         if (state.probe == drivers::ProbeState::ready) plugins.push_back({"Volume", state.name});
         continue;
       }
-      // Users may refer to the driver by either name.
+      // Users may refer to the driver by its plugin id or by its configured name.
       plugins.push_back({"Volume", model::volume_driver_name(state.id)});
       if (state.name != state.id) plugins.push_back({"Volume", state.name});
     }
@@ -296,7 +296,7 @@ model::NodeDescription TaskHost::description() const {
   for (const std::string& grant : config_.services_may_use) {
     plugins.push_back({model::kGrantPluginType, grant});
   }
-  // Overlays and published ports each need both drivers.
+  // Overlays and published ports each need both the overlay driver and a balancer.
   if (has_overlay && !balancer.empty()) {
     plugins.push_back({"Network", "overlay"});
     plugins.push_back({"Balancer", balancer});

@@ -1,7 +1,7 @@
-// The components that a node needs to run tasks: the drivers, the resolver and the agent.
+// Owns what a node needs to run tasks: the drivers, the DNS resolver and the agent.
 //
-// They live as long as the daemon, in a cluster or not. This class assembles them, probes the
-// drivers, and derives the node's description from their health. It knows nothing of membership.
+// They live as long as the daemon, whether or not the node is in a cluster. This class assembles
+// them, checks the drivers' health, and builds the description of the node that the scheduler uses.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -52,7 +52,7 @@ class TaskHost {
   // This node's description, for the scheduler.
   model::NodeDescription description() const;
   // Checks that this node can encrypt its networks. Errors: precondition, with the reason. It
-  // replaces the node's key, so call it only outside a cluster.
+  // replaces the node's WireGuard key, so call it only while the node is in no cluster.
   asio::awaitable<Status> can_encrypt();
 
  private:

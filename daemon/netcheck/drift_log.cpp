@@ -1,5 +1,5 @@
-// Tracks the differences that audits find, and their repairs. A difference is identified by its
-// network and its message.
+// Tracks the drift that a node's network checks find, and its repairs. Findings of two checks are
+// the same drift if they have the same network and message.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/netcheck/drift_log.hpp"
 

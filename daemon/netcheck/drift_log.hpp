@@ -1,8 +1,8 @@
-// A node's audit history: current drift, recent repairs, and when to repair again.
+// Records the drift that a node's periodic network checks find, and schedules its repair.
 //
-// A new difference is repaired at once. One that survives its repair is tried again with a growing
-// delay. A difference counts as repaired only when its network could be checked again. No I/O;
-// `now` is a monotonic time.
+// New drift is repaired at once. If it persists, the repair is retried with backoff. Drift counts
+// as repaired only once a successful check of its network no longer finds it. Recent repairs are
+// kept for reports. No I/O; `now` is a monotonic time.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -19,17 +19,17 @@ class DriftLog {
   static constexpr std::chrono::seconds kRetryFirst{2};
   static constexpr std::chrono::seconds kRetryMax{60};
   static constexpr std::chrono::minutes kRepairedKeptFor{10};
-  // Limits on a report's findings per state, and on their length. A flushed table produces
-  // thousands.
+  // The most findings that a report shows for each Finding::State, and the longest text of one.
+  // Flushing a kernel table can produce thousands.
   static constexpr size_t kShownMax = 100;
   static constexpr size_t kTextBytesMax = 1024;
 
-  // Records an audit's result. Returns the new and the resolved differences.
+  // Records the result of a check for drift. Returns the findings that are new or now resolved.
   std::vector<Finding> record(std::set<Finding> found, std::chrono::nanoseconds now);
 
-  // The networks that have differences, if it is time to repair them. Counts as an attempt.
+  // Returns the networks with drift if a repair is due, and counts that as a repair attempt.
   std::set<std::string> take_due(std::chrono::nanoseconds now);
-  // Makes the next attempt due at once.
+  // Makes the next repair attempt due at once.
   void hurry();
 
   // The last audit's findings, then the repairs, the latest first.

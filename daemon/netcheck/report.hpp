@@ -1,8 +1,8 @@
 // The result of `skep net check` for one node.
 //
-// State flows from the store to the kernel in two steps. Each step is checked where both sides are
-// known. A node compares its kernel with its view of the networks; a manager compares that view
-// with the store (view_digest.hpp).
+// Network state flows from the store to a copy in the node's memory (its "view"), and from there to
+// the kernel. The node compares its kernel with its view, and a manager compares digests of that
+// view with the store (view_digest.hpp).
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -36,10 +36,10 @@ struct Finding {
   auto operator<=>(const Finding&) const = default;
 };
 
-// A digest for each topic of the endpoint feed.
+// Hashes of a node's network state: one per network, and one for the list of nodes and networks.
 using ViewDigests = std::map<model::NetworkId, uint64_t>;
 
-// The use of a table in which a node's balancer remembers flows, in entries.
+// How full one of the balancer's flow tables is. All values count entries.
 struct TableUse {
   int64_t used = 0;
   std::optional<int64_t> capacity = {};  // none: no limit
@@ -47,7 +47,7 @@ struct TableUse {
 };
 using TableUses = std::map<std::string, TableUse>;  // by name
 
-// What a node's balancer carries now.
+// The current connection counts and flow table usage of a node's balancer.
 struct Traffic {
   struct Connections {
     std::string service;  // its name
@@ -58,7 +58,7 @@ struct Traffic {
   TableUses tables;
 };
 
-// The differences that a node's audits have found.
+// How many cases of drift a node's periodic network checks have found.
 struct DriftCounts {
   uint64_t open = 0;      // at the last audit
   uint64_t repaired = 0;  // since skepd started

@@ -1,5 +1,5 @@
-// Computes the digests of topics, as FNV-1a over the entries' fields as text. It guards against
-// mistakes, not against an attacker.
+// Hashes each network's state, so that `net check` can compare a node's copy with the store. Uses
+// FNV-1a over the entries' fields as text, which detects bugs but not tampering.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/netcheck/view_digest.hpp"
 

@@ -1,7 +1,8 @@
-// Compares a node's copy of the endpoint feed with the store, using one number per topic.
+// Compares a node's copy of the network state with the store, using one hash per topic. A topic is
+// either one network's services and tasks, or the list of all nodes and networks.
 //
-// Nodes of different versions compare these numbers, so the fields that go into them must not
-// change. An empty topic has the digest 0, like one that is missing.
+// Nodes of different versions compare these hashes, so the fields that go into them must not
+// change. An empty topic hashes to 0, like a missing one.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -11,20 +12,20 @@
 
 namespace skep::netcheck {
 
-// The digest of one topic. Scans the whole table.
+// Hashes all entries (services, tasks, nodes or networks) of the table.
 uint64_t digest_of(const endpoints::Table& table);
 
-// Every network's topic and the directory, derived from the rows. Scans the whole store.
+// Builds each network's table, and the table of nodes and networks. Scans the whole store.
 std::map<endpoints::Topic, endpoints::Table> topics_of(const store::View& store);
 ViewDigests digests_of(const store::View& store);
 
-// The store's digests before the nodes were asked and after they have answered.
+// Hashes of the store's network state, taken before and after `net check` queries the nodes.
 struct StoreDigests {
   ViewDigests before;
   ViewDigests after;
 
-  // Whether `node`'s copy of this topic differs from the store. False if the topic has changed
-  // meanwhile: the change may still have been in flight.
+  // Whether the node's hash for this network (`topic`) differs from the store's. False if the
+  // store's hash changed during the check: that change may still have been in flight.
   bool contradict(const ViewDigests& node, endpoints::Topic topic) const;
 };
 

@@ -202,7 +202,7 @@ Status set_validity(X509* certificate, const identity::CertificateLife& life) {
 Result<model::WallTime> time_of(const ASN1_TIME* time) {
   std::tm utc{};
   if (ASN1_TIME_to_tm(time, &utc) != 1) return openssl_error("read a certificate's life");
-  // A given root that never expires says 9999 (RFC 5280, 4.1.2.5).
+  // Clamp: an operator's root that never expires has the year 9999 (RFC 5280, 4.1.2.5).
   return model::WallTime{std::clamp<int64_t>(timegm(&utc), 0, kSecondsMax) * 1'000'000'000};
 }
 

@@ -1,21 +1,20 @@
 // The cluster's certificates, which prove each node's identity.
 //
-// One self-signed root per cluster (ECDSA P-256) signs node certificates whose subject is
-// the identity: CN = node id, OU = role, O = cluster id. A node generates its own key and sends
-// only a signing request. The signer uses only the request's public key, so a node can't choose its
+// One self-signed root per cluster (ECDSA P-256) signs node certificates whose subject is the
+// identity: CN = node id, OU = role, O = cluster id. A node generates its own key and sends only a
+// signing request. The signer uses only the request's public key, so a node can't choose its
 // identity. Certificates are backdated by an hour to allow for clock skew.
 //
-// Only node certificates have dates that count. All others are valid from 1970 on without an end,
-// so a wrong clock leaves no mark on them. A running manager also signs itself an *authority
-// certificate*, which is never stored. It proves that the manager has the root key
-// (decisions/0089).
+// Only node certificates expire. All others are valid from 1970 on, so it does no harm if the clock
+// is wrong when they are issued. A running manager also issues itself an *authority certificate*,
+// which is never stored. It proves that the manager has the root key (decisions/0089).
 //
 // During a root rotation (core/identity/rotation.hpp), trust stores hold both roots and a
 // certificate's PEM is a chain: the node's certificate, then the new root cross-signed by the old
 // one. Peers that know only the old root need that chain.
 //
-// All text is PEM, and the time is passed in. OpenSSL is confined to the .cpp. Functions block for
-// a fraction of a millisecond, touch no files and may be called from any thread.
+// All text is PEM, and the time is passed in. Only the .cpp includes OpenSSL. Functions block for a
+// fraction of a millisecond, touch no files and may be called from any thread.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -1,20 +1,21 @@
-// skep-ports: keeps published ports reserved while skepd is away, and relays their IPv6 clients.
+// skep-ports: a helper process that keeps published ports bound while skepd is down, and relays
+// IPv6 clients to the ports' IPv4 side.
 //
-// skepd starts it (base/companion.hpp) and makes its sockets, so it needs no rights. It has one
-// thread and no state on disk, and never has to be stopped. Without a linked skepd it closes its
-// sockets as soon as the link's file is gone, and exits when it has neither a socket nor a
+// skepd starts it (base/companion.hpp) and creates its sockets, so it needs no privileges. It has
+// one thread and no state on disk, and never has to be stopped. While skepd is disconnected, it
+// closes its sockets if its control socket's file is deleted, and exits once it has no socket or
 // connection.
 //
-// skepd sends these messages (base/link.hpp). A socket's id is its inode number.
+// skepd sends these messages on the control socket (base/link.hpp). ID is a socket's inode number.
 //
 //   hold ID [TARGET CIDR...]   Keep the attached socket. Clients of an IPv6 socket that are in
 //                              these ranges are relayed to the same port at TARGET (IPv4).
 //   drop ID                    Close it.
-//   sync                       The answer is "done PROGRAM", with the program's file_identity().
-//   list                       The same, after one message "socket" for each socket.
+//   sync                       Reply "done PROGRAM", with this executable's file_identity().
+//   list                       Send one message "socket" for each socket, then reply as to sync.
 //
-// A skep-ports may be older than its skepd, which asks it for its sockets and then replaces it. So
-// `list` and its answer may never change.
+// After an upgrade, skepd fetches the sockets from the old skep-ports and then replaces it. So
+// `list` and its reply must never change.
 // SPDX-License-Identifier: Apache-2.0
 #include <fcntl.h>
 #include <sys/socket.h>
@@ -45,7 +46,7 @@ class PortKeeper {
   PortKeeper(Descriptor link_file, std::string program)
       : link_file_(std::move(link_file)), program_(std::move(program)) {}
 
-  // Returns only if the rights can't be dropped.
+  // Drops privileges and serves until the process exits. Returns only if they can't be dropped.
   Status run() {
     SKEP_TRY(base::enter_sandbox(base::SandboxUser::relay));
     start(loop_.get_executor(), serve_daemons());
@@ -65,7 +66,7 @@ class PortKeeper {
 
   void leave_if_unneeded() {
     struct stat file {};
-    // Calls fstat directly, because the C library would use a system call that the sandbox refuses.
+    // A raw fstat, because libc's wrapper uses a system call that our seccomp filter refuses.
     if (::syscall(SYS_fstat, link_file_.get(), &file) == 0 && file.st_nlink == 0) {
       for (const auto& socket : relay_.sockets()) relay_.drop(socket.first);
     }
@@ -87,7 +88,7 @@ class PortKeeper {
     }
   }
 
-  // Carries out one message. False if the link has ended.
+  // Reads and executes one command from skepd. Returns false if the connection has ended.
   bool obey(int link) {
     if (char next = 0; ::recv(link, &next, 1, MSG_PEEK | MSG_DONTWAIT) < 0 && errno == EAGAIN)
       return true;  // the loop has reported the previous message twice
@@ -112,7 +113,7 @@ class PortKeeper {
     return true;
   }
 
-  // skepd has checked the arguments. A range that can't be parsed admits no client.
+  // Parses "TARGET CIDR..." of a `hold` command, which skepd validated. A bad range admits nobody.
   static Relay::Rule read_rule(std::istream& words) {
     Relay::Rule rule;
     boost::system::error_code error;
@@ -138,7 +139,7 @@ class PortKeeper {
 
 int main(int argc, char** argv) {
   const std::string path = skep::base::companion_path(argc, argv);
-  // Look at the program and the link's file now: without rights, the process could reach neither.
+  // Access the executable and the control socket's file now, before privileges are dropped.
   std::string program = skep::os::file_identity("/proc/self/exe");
   skep::Descriptor link_file(::open(path.c_str(), O_PATH | O_CLOEXEC));
   if (!link_file) return errno;

@@ -1,5 +1,5 @@
-// Relays IPv6 clients to the IPv4 side of a published port. Every iteration of a loop begins with a
-// wait, so a busy client can't starve the others.
+// Relays IPv6 clients to the IPv4 side of a published port. Each coroutine yields to the event loop
+// before every read or accept, so a busy client can't starve the others.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/ports/relay.hpp"
 
@@ -25,8 +25,8 @@ namespace {
 namespace asio = boost::asio;
 namespace ip = boost::asio::ip;
 
-// Each relayed client takes one of the node's 28 000 ephemeral ports. One /64 gets half of the free
-// connections.
+// Limits relayed connections, since each takes one of the node's 28,000 ephemeral ports. The
+// clients of one IPv6 /64 may use at most half of the connections that others leave free.
 constexpr size_t kConnectionsMax = 16'384;
 constexpr size_t kFlowsMax = 4'096;  // a new one replaces the one that was silent longest
 constexpr std::chrono::seconds kFlowSilenceMax{120};
@@ -66,8 +66,8 @@ Descriptor connect_to(const ip::udp::endpoint& target, int type) {
   return socket;
 }
 
-// A datagram with both of its addresses. The kernel's own choice of a reply's source would often be
-// another address than the client has asked (libnetwork 1729). Points into itself.
+// A msghdr for a datagram with both the client's and the local address. Replies need the latter, or
+// the kernel may pick another source address (libnetwork issue 1729). Holds pointers to itself.
 struct Datagram {
   Datagram(char* bytes, size_t size) : data{bytes, size} {
     header.msg_name = client.data();
@@ -261,8 +261,8 @@ asio::awaitable<void> Relay::pump(std::shared_ptr<Connection> connection, Watche
     if (size < 0) break;
     if (size == 0) {
       ::shutdown(to.native_handle(), SHUT_WR);
-      // Nobody reads this side any more, but it may still fail (kubernetes 8891). The wait also
-      // ends when its other direction does.
+      // After EOF, keep watching `from` for errors such as a reset (Kubernetes issue 8891). The
+      // wait also ends when the connection's other direction closes.
       const bool open = co_await ready(from, Watched::wait_error);
       if (open && option_of(from.native_handle(), SO_ERROR) == 0) co_return;
       break;

@@ -1,9 +1,9 @@
-// Keeps the sockets of published ports, and connects the clients of the IPv6 ones to the IPv4 port.
+// Holds the sockets of published ports, and proxies IPv6 clients to the same port on IPv4.
 //
-// Bytes stay in the kernel's buffers until the other side can take them, so a connection has no
-// buffer here, and a slow reader slows its writer. The end of one direction is passed on, and so is
-// a reset. A client that isn't admitted, or for which there is no room or no backend, is reset; its
-// datagrams are dropped. All calls run on one loop.
+// Data stays in the kernel's buffers until the other side can take it, so a connection has no
+// buffer here, and a slow reader slows its writer. Half-closes and resets are passed on. If a
+// client isn't allowed, exceeds the limits or finds no backend, its connection is reset or its
+// datagrams are dropped. All calls run on one event loop.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -24,12 +24,12 @@ namespace skep::ports {
 
 using Watched = boost::asio::posix::stream_descriptor;
 
-// Gives a descriptor to the loop. The result is closed if that fails, or if `socket` is empty.
+// Registers `socket` with the event loop. The result is closed on failure, or if `socket` is empty.
 Watched watch(const boost::asio::any_io_executor& loop, Descriptor socket);
 // Waits for an event. False if the socket is closed. The socket must outlive the wait.
 boost::asio::awaitable<bool> ready(Watched& socket, Watched::wait_type event);
 boost::asio::awaitable<void> rest_for(std::chrono::milliseconds time);
-// Runs a coroutine by itself. An exception ends the process.
+// Starts a detached coroutine. An exception from it ends the process.
 void start(const boost::asio::any_io_executor& loop, boost::asio::awaitable<void> work);
 
 class Relay {
@@ -42,8 +42,8 @@ class Relay {
   // The object must outlive the loop's run.
   explicit Relay(boost::asio::any_io_executor loop) : loop_(std::move(loop)) {}
 
-  // Keeps the socket open. For a known id this only changes the rule, also for the clients that are
-  // connected.
+  // Takes the socket and keeps it open. If `id` is already held, only updates its `rule`, which
+  // also applies to clients that are already connected.
   void hold(uint64_t id, Descriptor socket, Rule rule);
   // Closes the socket. Connections that it has accepted go on.
   void drop(uint64_t id);

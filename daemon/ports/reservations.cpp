@@ -1,7 +1,8 @@
-// Makes the sockets that reserve published ports, and gives copies of them to skep-ports.
+// Creates the sockets that reserve published ports, and passes duplicates to the skep-ports
+// process.
 //
-// A socket is closed only when skep-ports has closed its copy too. So every round that closes one
-// waits for that process before it looks at the port again.
+// A port is free only when skep-ports has closed its duplicate too. So after closing a socket,
+// apply() waits for that process before it examines the port again.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/ports/reservations.hpp"
 
@@ -26,7 +27,7 @@ namespace {
 
 namespace asio = boost::asio;
 
-// How long a process keeps an address after closing it. It may just be restarting.
+// How long a port is left to another process after it stops listening. It may just be restarting.
 constexpr std::chrono::seconds kKeptFor{10};
 
 Address ipv4_address(model::Ipv4 address) {
@@ -37,8 +38,8 @@ void add_taken(Taken& taken, model::Port port, const Address& address) {
   if (address.is_v4()) taken[port].insert(model::Ipv4{address.to_v4().to_uint()});
 }
 
-// Leaves the node half of its source ports and skepd half of its descriptors. Without those it
-// could reach no manager, and nobody could remove the service.
+// Limits reservations to half of the node's ephemeral ports and half of skepd's descriptors. If
+// either ran out, skepd could reach no manager, and nobody could remove the offending service.
 class Quota {
  public:
   Quota() {
@@ -63,9 +64,9 @@ class Quota {
 
 // Finds or starts skep-ports, and tells it which sockets to keep. main.cpp describes the messages.
 //
-// Any failure closes the link. The owner then starts another process and gives it all sockets; the
-// previous process closes its copies, and ends with its last connection. All calls block, for
-// seconds if the process is stalled.
+// Any failure closes the control connection. The caller then starts a new process and gives it all
+// sockets; the old process closes its copies, and exits after its last relayed connection. All
+// calls block, for seconds if the process is stalled.
 class Keeper {
  public:
   explicit Keeper(base::CompanionOptions options) : options_(std::move(options)) {}
@@ -77,8 +78,9 @@ class Keeper {
     return ask("list");
   }
 
-  // Starts a process without sockets, unless one is linked that runs the program on disk. Returns
-  // whether it did. Errors: internal, with the system's reason.
+  // Starts a new skep-ports, unless we are connected to one that runs the currently installed
+  // binary. Returns true if it started one, which has no sockets yet. Errors: internal, with the
+  // reason.
   Result<bool> ensure_current() {
     const std::string on_disk = os::file_identity(options_.program);
     if (sync() && (running_ == on_disk || on_disk.empty())) return false;
@@ -89,12 +91,12 @@ class Keeper {
     return true;
   }
 
-  // Does nothing without a link. `socket` stays the caller's.
+  // Sends a command to skep-ports, if connected. The caller keeps ownership of `socket`.
   void tell(std::string text, int socket = -1) {
     if (link_ && !base::send_on_link(link_.get(), std::move(text), socket)) link_.reset();
   }
 
-  // Waits until the process has done all that it was told. False if there is no link afterwards.
+  // Waits until skep-ports has executed all commands. Returns false if the connection is lost.
   bool sync() {
     ask("sync");
     predecessor_.reset();
@@ -229,7 +231,7 @@ class SocketTable {
     }
   }
 
-  // IPv6 goes first, so that no client is relayed to an address that is free.
+  // Closes the `unwanted` sockets, IPv6 first, so that no client is relayed to an unreserved port.
   template <class Predicate>
   void close_if(Sockets& sockets, Predicate unwanted) {
     for (auto at = sockets.end(); at != sockets.begin();) {
@@ -284,7 +286,7 @@ class SocketTable {
       PortState& state = ports_.at(one.port);
       const model::Ipv4 only = state.wanted->address;
       if (only && one.address != ipv4_address(only) && one.address != ipv4_address({})) continue;
-      // The clients of a port on loopback ask for `localhost`, and try ::1 first.
+      // If a process listens on 127.0.0.1, leave ::1 free too: `localhost` clients try it first.
       if (one.address == Address(asio::ip::address_v4::loopback()))
         state.strangers.insert_or_assign(Address(asio::ip::address_v6::loopback()), now);
       if (!state.strangers.insert_or_assign(one.address, now).second) continue;
@@ -294,7 +296,7 @@ class SocketTable {
     return {};
   }
 
-  // Where the port needs sockets, in the family of the wildcard `any`.
+  // The addresses to bind for this port. `any` is 0.0.0.0 or ::, and selects the address family.
   Result<std::set<Address>> addresses_for(const PortState& state, const Address& any) {
     std::set<Address> addresses;
     if (state.wanted->address) {
@@ -332,8 +334,8 @@ class SocketTable {
         state.sockets.emplace(address, Socket{std::move(*socket), at->inode});
       } else if (socket || socket.error().kind != ErrorKind::unimplemented) {
         state.settled = false;
-        // A conflict is with a connection, which will end, or with a listener that is seen next
-        // time.
+        // Don't report EADDRINUSE. The cause is either a connection, which will end, or a new
+        // listener, which the next apply() will find.
         if (!socket && socket.error().kind != ErrorKind::conflict)
           problems_.push_back(socket.error().message);
       }
@@ -352,8 +354,8 @@ class SocketTable {
     for (auto& [address, socket] : state.sockets) {
       std::string text = "hold " + std::to_string(socket.inode);
       if (address.is_v6()) {
-        // Never relay to an address that another process has: it may listen on loopback to keep
-        // others out.
+        // Relay only to an IPv4 address that we have reserved. Another process may listen on
+        // loopback precisely to keep remote clients out.
         const Address& target = state.sockets.begin()->first;
         text += " " + (target.is_unspecified() ? "127.0.0.1" : target.to_string());
         for (const std::string& range : state.wanted->ipv6_clients) text += " " + range;

@@ -1,11 +1,14 @@
-// The sockets that reserve this node's published ports, as the agent sees them
+// Reserves this node's published ports by binding sockets to them, so that no other process can
 // (docs/decisions/0062).
 //
-// A port gets one wildcard socket for each family. Where a process listened first, it gets one
-// socket for each other address of the node instead. It keeps those when the process has gone,
-// because a local user could bind while they are exchanged. The process skep-ports has copies of
-// all sockets, relays IPv6 clients, and runs only while there is a socket. What an earlier skepd
-// has reserved stays so until the first apply(). All calls run on the loop, and work on a thread.
+// A port gets a wildcard socket for IPv4 and one for IPv6. If a process already listens on one
+// address, the port instead gets a socket on each of the node's other addresses. These stay after
+// that process exits, because a local user could grab the port during a switch to a wildcard
+// socket.
+//
+// The helper process skep-ports holds duplicates of all sockets, relays IPv6 clients, and runs only
+// while there is a socket. So reservations survive a restart of skepd, until the first apply().
+// Calls are made on the event loop, and do their work on another thread.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -28,7 +31,7 @@ struct Wanted {
 };
 using WantedPorts = std::map<model::Port, Wanted>;
 
-// The IPv4 addresses at which other processes have ports. 0.0.0.0 stands for all.
+// For each port, the IPv4 addresses on which other processes listen. 0.0.0.0 stands for all.
 using Taken = std::map<model::Port, std::set<model::Ipv4>>;
 
 struct Reserved {
@@ -40,10 +43,10 @@ class Reservations {
  public:
   virtual ~Reservations() = default;
 
-  // Reserves these ports, frees all others, and repairs. What fails shows in check(). Errors:
-  // internal, if the kernel's tables can't be read.
+  // Reserves these ports, frees all others, and replaces lost sockets. check() reports the ports
+  // that failed. Errors: internal, if the kernel's socket tables can't be read.
   virtual boost::asio::awaitable<Result<Reserved>> apply(WantedPorts wanted) = 0;
-  // Where other processes listen on these ports now. Errors: as above.
+  // The addresses on which other processes listen on these ports now. Errors: as apply().
   virtual boost::asio::awaitable<Result<Taken>> taken(std::set<model::Port> ports) = 0;
   // One message for each thing that the last apply() failed to do, or that was lost since.
   virtual boost::asio::awaitable<Result<std::vector<std::string>>> check() = 0;

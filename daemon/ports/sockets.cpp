@@ -1,5 +1,5 @@
-// Makes the sockets that reserve ports, and finds other processes' listeners. /proc prints an
-// address as 32-bit words of network order, read in the machine's order.
+// Creates the sockets that reserve ports, and finds other processes' listeners in /proc/net. An
+// address there is in network byte order, but is printed in hex as native 32-bit words.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/ports/sockets.hpp"
 
@@ -48,7 +48,7 @@ void add_listeners(std::istream& table, model::PortProtocol protocol, std::vecto
     if (std::sscanf(line.c_str(), "%*u: %32[0-9A-F]:%hx %*s %x", address, &number, &state) != 3) {
       continue;  // header line
     }
-    // TCP's listeners come first, before any number of connections. UDP's are "closed".
+    // /proc lists TCP listeners first, so stop after them. Unconnected UDP sockets are TCP_CLOSE.
     if (tcp && state != TCP_LISTEN) return;
     if (tcp || state == TCP_CLOSE) found.push_back({{number, protocol}, address_in_proc(address)});
   }
@@ -75,16 +75,16 @@ bool bind_to(const Descriptor& socket, const SocketAddress& at) {
 
 bool reserve_ipv4(const Descriptor& socket, bool tcp, const SocketAddress& at) {
   if (!tcp) return set_option(socket, SOL_SOCKET, SO_MARK, kReservedMark) && bind_to(socket, at);
-  // Repair mode binds past connections and TIME_WAIT. The kernel then notes that the port may be
-  // shared, and only listen() makes it forget that.
+  // TCP_REPAIR lets bind() succeed despite open or TIME_WAIT connections on the port. The kernel
+  // then marks the port as shareable, and only listen() clears that mark, so listen briefly.
   return set_option(socket, IPPROTO_TCP, TCP_REPAIR, TCP_REPAIR_ON) && bind_to(socket, at) &&
          ::listen(socket.get(), 0) == 0 && ::shutdown(socket.get(), SHUT_RD) == 0 &&
          set_option(socket, IPPROTO_TCP, TCP_REPAIR, TCP_REPAIR_OFF);
 }
 
 bool reserve_ipv6(const Descriptor& socket, bool tcp, const SocketAddress& at) {
-  // The last two options are how net-bridge's opening in ip6tables knows the socket (decision
-  // 0063).
+  // The net-bridge driver's ip6tables accept rule recognizes this socket by IP_TRANSPARENT and
+  // SO_MARK (decision 0063).
   if (!set_option(socket, IPPROTO_IPV6, IPV6_V6ONLY, 1) ||
       !set_option(socket, IPPROTO_IP, IP_TRANSPARENT, 1) ||
       !set_option(socket, SOL_SOCKET, SO_MARK, kReservedMark)) {
@@ -142,7 +142,7 @@ Result<Descriptor> reserving_socket(model::Port port, const Address& address) {
   const bool tcp = port.protocol == model::PortProtocol::tcp;
   const SocketAddress at(address, port.number);
   Descriptor socket = new_socket(at.protocol().family(), port.protocol);
-  // An address may be tentative, or local by a route only.
+  // IP_FREEBIND allows binding a tentative IPv6 address, or one that is local only by a route.
   if (socket && set_option(socket, IPPROTO_IP, IP_FREEBIND, 1) &&
       (address.is_v4() ? reserve_ipv4(socket, tcp, at) : reserve_ipv6(socket, tcp, at))) {
     return socket;

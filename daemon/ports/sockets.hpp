@@ -1,6 +1,6 @@
-// The kernel's side of a reservation: the sockets that make one, and those that are in its way.
+// Creates the sockets that reserve published ports, and finds other sockets that use those ports.
 //
-// All of it is about the calling thread's network namespace. Listeners are read from /proc, which
+// All functions act on the calling thread's network namespace. Listeners are read from /proc, which
 // every kernel has; sock_diag needs modules that may be missing. [any thread]
 // SPDX-License-Identifier: Apache-2.0
 #pragma once

@@ -1,4 +1,4 @@
-// Writes and reads an archive's header, key and chunks. archive.hpp describes the format.
+// Writes and reads the encrypted archive files of `snapshot save`. archive.hpp has the format.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/storage/archive.hpp"
 
@@ -17,11 +17,11 @@ constexpr std::string_view kMagic = "skep snapshot 1\n";
 constexpr std::string_view kFamily = "skep snapshot ";
 constexpr size_t kHeadBytesMax = 4096;
 constexpr size_t kChunkBytes = 256 << 10;
-// Each guess costs 64 MiB and a few tenths of a second.
+// The scrypt parameters. Each guess at a passphrase costs 64 MiB and a few tenths of a second.
 constexpr uint64_t kScryptLogN = 16;
 constexpr uint64_t kScryptR = 8;
 constexpr uint64_t kScryptP = 2;
-// The highest cost that a file may impose on its reader.
+// The largest scrypt parameters accepted from a file. They bound the reader's time and memory.
 constexpr uint64_t kScryptLogNMax = 20;
 constexpr uint64_t kScryptRMax = 16;
 constexpr uint64_t kScryptPMax = 16;
@@ -94,7 +94,7 @@ Result<Secret> derive(const std::string& passphrase, std::string_view salt, cons
 Result<Secret> key_for(const Lines& head, const std::optional<std::string>& passphrase) {
   const auto key = head.find("key");
   if (key == head.end()) return damaged("its header names no key");
-  // Otherwise an attacker could substitute an unencrypted archive for an encrypted one.
+  // Refuse an unencrypted archive if a passphrase was given: an attacker may have substituted it.
   if (key->second == "none" && passphrase) {
     return fail(ErrorKind::invalid,
                 "the snapshot is not sealed: it can only be restored without a passphrase");

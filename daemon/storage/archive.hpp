@@ -45,11 +45,11 @@ class ArchiveWriter {
  public:
   using Sink = std::function<Status(std::string_view)>;
 
-  // A random passphrase can't be guessed, so its key is derived at no cost.
+  // Whether a user chose the passphrase. A random one can't be guessed, so it gets a cheap scrypt.
   enum class Passphrase : uint8_t { chosen, random };
 
-  // Derives the key (a few tenths of a second, 64 MiB) and writes the header and manifest. See
-  // above for archives without a passphrase.
+  // Derives the key (a few tenths of a second, 64 MiB) and writes the header and manifest. Without
+  // a passphrase the key is all zeros, so anyone can read the archive.
   static Result<ArchiveWriter> begin(const ArchiveManifest& manifest,
                                      const std::optional<std::string>& passphrase, Sink sink,
                                      Passphrase kind = Passphrase::chosen);

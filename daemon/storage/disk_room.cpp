@@ -1,5 +1,5 @@
-// Checks the disk's free space, and creates and deletes the ballast. The ballast is created under a
-// temporary name, so that we never count on a partially allocated one.
+// Checks the disk's free space, and manages the ballast, a file that reserves space for when the
+// disk fills. It is created under a temporary name, so a partly allocated one never counts.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/storage/disk_room.hpp"
 
@@ -32,7 +32,7 @@ void Ballast::check() {
 }
 
 void Ballast::keep() {
-  // A failure here isn't a log failure. The next check retries.
+  // Failing to create the ballast doesn't affect the raft log. The next check() retries.
   const std::string temporary = path_ + ".tmp";
   const Status made = files_.allocate(temporary, limits_.ballast_bytes);
   there_ = made && files_.rename(temporary, path_);

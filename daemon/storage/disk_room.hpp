@@ -1,7 +1,7 @@
-// Tracks free space on the log's disk, and keeps a ballast file to delete when it runs out.
+// Tracks free space on the raft log's disk, and reserves some of it in a ballast file.
 //
-// The store reports `read_only` well before the disk is full. The manager then rejects writes that
-// add objects, and a leader transfers leadership. If other writers fill the disk anyway, the
+// The log reports `read_only` well before the disk is full. The manager then rejects writes that
+// add objects, and a leader transfers leadership. If other programs fill the disk anyway, the
 // ballast is deleted to make space for writes in flight, compaction and a restart. It is recreated
 // automatically once there is space.
 // SPDX-License-Identifier: Apache-2.0
@@ -16,17 +16,17 @@ namespace skep::storage {
 
 struct SpaceLimits {
   uint64_t ballast_bytes = 64 << 20;  // zero: no ballast
-  // The store becomes read-only below this, until free space is 25% above it.
+  // The log becomes read-only when free space falls below this, until it is 25% above it again.
   uint64_t low_bytes = 128 << 20;
 };
 
 struct DiskSpace {
   uint64_t free_bytes = 0;
-  // Why nothing should be proposed (ErrorKind::exhausted).
+  // Set while the disk is too full for new raft proposals. The error's kind is `exhausted`.
   std::optional<Error> read_only;
 };
 
-// One thread at a time.
+// A file that reserves disk space, to be deleted when the disk is full. One thread at a time.
 class Ballast {
  public:
   // `files` must outlive this object.

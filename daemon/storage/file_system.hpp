@@ -1,9 +1,9 @@
-// The file system interface for all of the log's files except SQLite's.
+// The file system interface for all of the raft log's files except SQLite's.
 //
-// Snapshots, the key file and the ballast use it, so tests can inject a disk that loses unsynced
-// data, fills up or fails. SQLite has its VFS for the same purpose. Nothing is durable until
-// synced: a file's content by File::sync, its name by sync_folder. Calls block; one thread at a
-// time. Unless stated otherwise, errors are ErrorKind::unavailable, since a disk may recover.
+// It lets tests inject a disk that loses unsynced data, fills up or fails. SQLite has its VFS for
+// the same purpose. Nothing is durable until synced: a file's content by File::sync, its name by
+// sync_folder. Calls block; one thread at a time. Unless stated otherwise, errors are
+// ErrorKind::unavailable, since a disk may recover.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -17,7 +17,7 @@ constexpr std::string_view kSealed = "skep raft key 1 sealed\n";
 constexpr std::string_view kUnlockPrefix = "SWMKEY-1-";
 constexpr const char* kSpare = ".spare";
 constexpr size_t kKeyRecordBytes = 4 + Secret::kBytes;
-// Each rotation adds a key until the next snapshot. This limit isn't reached in practice.
+// Each rotation adds a key, and old ones stay until the next snapshot. Never reached in practice.
 constexpr size_t kKeysMax = 64;
 
 void put(uint32_t number, std::string* to) {
@@ -47,8 +47,8 @@ Result<std::string> read_keys(FileSystem& files, const std::string& path) {
   return file->read(0, kFileBytesMax);
 }
 
-// A full disk is no error here, because a manager must be able to start on it. The next start
-// writes the spare again.
+// Writes the key file's backup. A full disk is no error here, because a manager must be able to
+// start on it. The next start writes the backup again.
 Status write_spare_keys(FileSystem& files, const std::string& path, std::string_view content) {
   const auto spare = files.create(path + kSpare);
   Status written = spare ? (*spare)->write(0, content) : fail(spare.error());

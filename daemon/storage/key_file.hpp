@@ -1,4 +1,4 @@
-// The keys that encrypt a manager's log, stored in a small file next to it.
+// The data keys, which encrypt a manager's raft log, and the small file that stores them.
 //
 // Data keys are numbered, and each record starts with its key's number. One key is current; older
 // ones are kept while any data on disk uses them. The file holds the keys either in plaintext,
@@ -8,8 +8,8 @@
 // Enabling the lock or changing the unlock key doesn't protect against anyone who already has the
 // data key, so change() also generates a new data key.
 //
-// PATH.spare replaces a missing or damaged file. It is removed before each change, so it never
-// holds keys that the file has dropped, or keys under an earlier unlock key.
+// A backup, PATH.spare, is used if the file is missing or damaged. It is removed before each
+// change, so it never holds keys that the file has dropped, or keys under an earlier unlock key.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -28,7 +28,7 @@ namespace skep::storage {
 struct UnlockKey {
   Secret secret;
   static Result<UnlockKey> random();
-  // ErrorKind::invalid if it is not of that form.
+  // Parses "SWMKEY-1-" plus 43 base64 characters. ErrorKind::invalid for anything else.
   static Result<UnlockKey> parse(std::string_view text);
   std::string text() const;
   bool operator==(const UnlockKey&) const = default;
@@ -39,20 +39,20 @@ struct UnlockKey {
 Result<std::string> wrap(const UnlockKey& key, std::string_view plain);
 Result<std::string> unwrap(const UnlockKey& key, std::string_view wrapped);
 
-// One thread at a time. Every change is durable on return. After a failure the disk may hold either
-// state, and the object keeps the old one.
+// The file of keys that encrypt the raft log. One thread at a time. Every change is durable on
+// return. After a failure the disk has the old or the new keys, and this object keeps the old ones.
 class KeyFile {
  public:
   static constexpr size_t kOverhead = 4 + Seal::kOverhead;
 
-  // Returns nullopt if there is no file and no spare. `files` must outlive the result.
+  // Returns nullopt if neither the file nor its backup exists. `files` must outlive the result.
   static Result<std::optional<KeyFile>> open(FileSystem& files, std::string path);
   // Creates the file with an initial plaintext key. Requires: the file doesn't exist.
   static Result<KeyFile> create(FileSystem& files, std::string path);
 
   // If true, nothing can be encrypted or decrypted until unlock().
   bool locked() const { return !sealed_.empty(); }
-  // The key that the next start requires, or nullopt. Requires: not locked.
+  // The key needed to unlock the file after a restart, or nullopt if none is. Requires: not locked.
   const std::optional<UnlockKey>& unlock_key() const { return unlock_key_; }
   // ErrorKind::conflict if it is not locked, denied if the key is wrong.
   Status unlock(const UnlockKey& key);

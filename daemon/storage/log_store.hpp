@@ -1,14 +1,15 @@
-// The interface between consensus and the disk.
+// The interface between raft and the disk.
 //
-// A LogStore holds one member's log: its identity, hard state, entries, last snapshot and any
-// incoming snapshot. Each call that writes the log is one transaction and one flush. On success,
-// all of it survives a power loss. On failure, none of it is reliable and the store stays `broken`,
-// because a retried flush may "succeed" with the data lost. To recover, close, reopen and load the
-// store. Failures that don't touch the log (a snapshot file, a rejected call) don't break it.
+// A LogStore holds one manager's raft log: its identity, term and vote, entries, last snapshot and
+// any incoming snapshot. Each call that writes the log is one transaction and one flush. On
+// success, all of it survives a power loss. On failure, none of it is reliable and all later writes
+// fail too (broken()), because a retried flush may "succeed" with the data lost. To recover, reopen
+// and load the store. Failures that don't touch the log (a snapshot file, a rejected call) don't
+// break it.
 //
-// No call takes long, regardless of the state's size: long work is split into slices, so the caller
-// can do urgent work in between. Calls block on the disk and come from one thread at a time: the
-// Persister's or, before that exists, the one that opened the store.
+// No call takes long, regardless of the state's size: long work is split over many calls, so the
+// caller can do urgent work in between. Calls block on the disk and come from one thread at a time:
+// the storage thread (persister.hpp) or, before that exists, the one that opened the store.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -24,7 +25,7 @@
 
 namespace skep::storage {
 
-// Identifies the log's owner. Written when the log is created; only the generation may change.
+// Which manager and cluster the log belongs to. Set at creation; only the generation may change.
 struct Identity {
   model::ClusterId cluster;
   model::NodeId node;
@@ -66,8 +67,8 @@ class LogStore {
   // Requires: a prior initialise, or a load that found a log; `install` is a snapshot whose last
   // chunk was stored.
   virtual Status persist(const raft::Persist& batch) = 0;
-  // Like persist(), and sets the log's generation in the same transaction. Call only while the
-  // member isn't running.
+  // Like persist(), and sets the raft group's generation in the same transaction. Call only while
+  // raft isn't running on this log.
   virtual Status persist_with_generation(raft::Generation generation,
                                          const raft::Persist& batch) = 0;
 
@@ -83,19 +84,19 @@ class LogStore {
   // remain. ErrorKind::precondition if the snapshot does not cover them.
   virtual Result<bool> compact(raft::Index through) = 0;
 
-  // These serve ReadChunk and StoreChunk. Consensus sees an error only as no bytes read or nothing
-  // received; see Persister.
+  // Read a snapshot chunk to send to a follower, and store one from the leader. Persister reports
+  // an error to raft only as "no bytes read" or "nothing received".
   virtual Result<raft::ChunkRead> read_chunk(const raft::ReadChunk& read) = 0;
   virtual Result<raft::ChunkStored> store_chunk(const raft::StoreChunk& chunk) = 0;
 
-  // Does deferrable maintenance: checkpointing the write-ahead log, the ballast and old keys. Call
-  // it between other operations, when nothing is waiting for the disk. A failure breaks the store.
+  // Deferred maintenance: checkpoints the write-ahead log, checks free space and drops unused keys.
+  // Call it when nothing is waiting for the disk. After a failure the store accepts no more writes.
   virtual Status tidy() = 0;
   // The disk's free space as of the last tidy().
   virtual DiskSpace room() const = 0;
 
-  // The swarm lock. While locked(), only unlock(), locked() and room() may be called, and load()
-  // fails.
+  // Whether the log still needs its unlock key. Until then, only unlock(), locked() and room() may
+  // be called, and load() fails.
   virtual bool locked() const = 0;
   // ErrorKind::denied if it is the wrong key, conflict if the store is not locked.
   virtual Status unlock(const UnlockKey& key) = 0;

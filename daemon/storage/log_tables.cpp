@@ -92,10 +92,10 @@ Result<LogTables> LogTables::open(const std::string& path, const std::string& vf
   LogTables tables;
   SKEP_TRY_ASSIGN(tables.connection_, Connection::open(path, vfs));
   Connection& connection = tables.connection_;
-  // This comes first, so that a failure below keeps the write-ahead log. Its absence counts as
-  // damage.
+  // Do this first, so that SQLite doesn't delete the write-ahead log on close if a step below
+  // fails. The next start would treat its absence as damage.
   SKEP_TRY(connection.take_over_checkpoints());
-  // This also keeps the WAL index in memory. A mapped index file raises SIGBUS on a full disk.
+  // Exclusive mode also keeps the WAL index in memory; a mapped file raises SIGBUS on a full disk.
   SKEP_TRY(connection.execute("PRAGMA locking_mode=EXCLUSIVE"));
   SKEP_TRY(connection.execute("PRAGMA journal_mode=WAL"));
   SKEP_TRY(connection.execute("PRAGMA synchronous=FULL"));
@@ -206,8 +206,8 @@ Result<SnapshotFile> LogTables::snapshot() {
   if (all.number(7) != checksum(file, all.bytes(6))) {
     return corrupt("the snapshot row fails its checksum");
   }
-  // The configuration is empty until a joining node has the entry that added it, however many
-  // entries it has applied.
+  // Accept an empty raft configuration. A joining manager has none until it gets the entry that
+  // added it, however many other entries it has applied.
   SKEP_TRY_ASSIGN(file.at.configuration, raft::decode_first_configuration(all.bytes(6)));
   return file;
 }
@@ -247,7 +247,7 @@ Result<raft::Index> LogTables::slice(raft::Index first, raft::Index through) {
   uint64_t bytes = 0;
   for (;;) {
     SKEP_TRY_ASSIGN(const bool row, slice_.next());
-    // No more rows than these: the rest of the range is empty.
+    // If the query ended before its row limit, this batch can cover the whole range.
     if (!row) return rows < kSliceRows ? through : last;
     last = {slice_.number(0)};
     ++rows;

@@ -1,10 +1,10 @@
 // The raft log's SQLite tables: `identity`, `hard_state` and `snapshot` with one row each, and
-// `entries` keyed by index. This class reads and writes rows and detects external changes. The
-// store defines the transactions and the consistency between rows.
+// `entries` keyed by index. This class reads and writes rows and detects corrupted ones. Its
+// caller, SqliteLogStore, defines the transactions and keeps the rows consistent with each other.
 //
-// A checksum also covers the row's numeric fields, so a moved or renumbered row is detected. An
-// entry is encrypted with those fields as associated data, which gives at least the same
-// protection.
+// A row's checksum also covers its numeric columns, so a moved or renumbered row is detected.
+// Entries need no checksum: they are encrypted with those columns as associated data, which gives
+// at least the same protection.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -50,9 +50,9 @@ class LogTables {
   Result<std::pair<raft::HardState, raft::Index>> hard_state();
   Result<SnapshotFile> snapshot();
   Result<std::vector<raft::Entry>> entries(KeyFile& keys);
-  // The last index that one compaction step starting at `first` may delete.
+  // The last index that one size-limited compaction transaction, starting at `first`, may delete.
   Result<raft::Index> slice(raft::Index first, raft::Index through);
-  // The number of the key that the first entry needs; nullopt if there are no entries.
+  // The number of the key that encrypts the oldest entry; nullopt if there are no entries.
   Result<std::optional<uint32_t>> oldest_key();
 
  private:

@@ -8,7 +8,7 @@
 namespace skep::storage {
 namespace {
 
-// Runs one slice. Returns true when `to` is complete.
+// Reads the next chunk of the snapshot into `to`. Returns true when it is complete.
 Result<bool> load_some(LogStore& store, Snapshot& to) {
   raft::ReadChunk read;
   read.at = to.at;
@@ -161,7 +161,7 @@ Result<bool> Persister::save_some(LogStore& store, Saving& saving) {
   return true;
 }
 
-// The producer thread exits at its next piece.
+// Stops and joins the thread that serialises the snapshot. It exits when it offers its next piece.
 void Persister::end(Saving& saving) {
   {
     const std::lock_guard lock(mutex_);
@@ -171,7 +171,7 @@ void Persister::end(Saving& saving) {
   saving.thread.join();
 }
 
-// --- the other long work -------------------------------------------------------------------
+// --- loading a snapshot and compacting the log
 
 void Persister::load_snapshot(raft::SnapshotPointer at,
                               std::function<void(Result<Snapshot>)> done) {
@@ -267,9 +267,9 @@ void Persister::run_slice() {
   long_.pop_front();
 }
 
-// Runs after the completions are posted, so it delays only the next job.
+// Does maintenance and reports low disk space. Completions are already posted, so they don't wait.
 void Persister::look_around() {
-  // The store latches a failure, and the next persist reports it.
+  // No need to report a failure here: the store remembers it, and the next persist() returns it.
   const Status tidied = store_->tidy();
   if (!tidied || !space_changed_) return;
   const DiskSpace room = store_->room();

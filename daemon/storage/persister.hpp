@@ -1,11 +1,11 @@
-// The thread that waits for the disk, so that the daemon's loop never does.
+// Runs the raft log's disk I/O on a thread of its own, so that the event loop never blocks on it.
 //
-// Jobs that consensus waits for (persists, chunks) run one at a time, in submission order. Long
-// work (saving or loading a snapshot, compacting) is interleaved in slices, so a persist never
-// waits for more than one slice. Each completion is posted to the loop. After the first failed log
-// write, every later job fails with the same reason without touching the disk (the store's latch).
+// Short jobs that raft waits for (log writes, snapshot chunks) run one at a time, in submission
+// order. Long jobs (saving or loading a snapshot, compacting) run in small slices between them, so
+// a log write waits for one slice at most. Each completion is posted to the loop. After the first
+// failed log write, every later job fails with the same reason without touching the disk.
 //
-// The destructor finishes queued persists and chunks, abandons long work and joins the thread.
+// The destructor finishes the queued short jobs, abandons long ones and joins the thread.
 // Completions already posted still run if the loop does, so their captures must stay valid while it
 // runs.
 // SPDX-License-Identifier: Apache-2.0
@@ -29,7 +29,7 @@ namespace skep::storage {
 
 class Persister {
  public:
-  // Called on the loop at startup and whenever `read_only` is set or cleared.
+  // Called on the loop at startup, and whenever the disk becomes too full for writes or recovers.
   using SpaceChanged = std::function<void(const DiskSpace&)>;
 
   // Takes ownership of the store. `loop` must outlive the persister.
@@ -43,15 +43,15 @@ class Persister {
   using Done = std::function<void(Status)>;
   void persist(raft::Persist batch, Done done);
 
-  // The results are always valid input for consensus. After a disk failure they report no bytes or
-  // nothing received. `why` is for logging.
+  // Read and store snapshot chunks. The result can always be passed to raft: after a disk failure
+  // it says that no bytes were read or received. `why` has the error, for logging.
   void read_chunk(raft::ReadChunk read, std::function<void(raft::ChunkRead, Status why)> done);
   void store_chunk(raft::StoreChunk chunk, std::function<void(raft::ChunkStored, Status why)> done);
 
-  // `write` passes the state to the sink in pieces of any size, and stops if the sink fails. Pieces
-  // are copied, but the whole state is never duplicated. It runs on its own thread, which waits
-  // when the disk falls behind, so serialising a large state delays neither the loop nor a persist.
-  // Its captures must be immutable.
+  // Saves a snapshot. `write` passes the state to the sink in pieces of any size, and stops if the
+  // sink fails. Pieces are copied, but never the whole state. `write` runs on its own thread, which
+  // waits when the disk falls behind, so serialising a large state delays neither the loop nor a
+  // log write. Its captures must be immutable.
   using SnapshotSink = std::function<Status(std::string_view)>;
   using SnapshotWrite = std::function<Status(const SnapshotSink&)>;
   void save_snapshot(raft::SnapshotPointer at, SnapshotWrite write, Done done);
@@ -59,12 +59,12 @@ class Persister {
   // replaced.
   void load_snapshot(raft::SnapshotPointer at, std::function<void(Result<Snapshot>)> done);
   void compact(raft::Index through, Done done);
-  // See LogStore. Does nothing if the key is unchanged. The result is true if some data still uses
-  // an older data key, which lasts until the next snapshot and compaction.
+  // Changes the log's unlock key and rotates its data key, unless `key` is unchanged. The result is
+  // true if some data still uses an older data key, as it does until a snapshot and compaction.
   void set_unlock_key(std::optional<UnlockKey> key, std::function<void(Result<bool>)> done);
 
  private:
-  // Runs one slice. Returns true once the job is done and its completion is posted.
+  // Does a bounded part of a job. Returns true once the job is done and its completion is posted.
   using Step = std::function<bool(LogStore&)>;
   struct Long {
     Step step;
@@ -82,7 +82,7 @@ class Persister {
     std::thread thread;
   };
   static constexpr size_t kPiecesMax = 4;
-  // Exceeding this means that a caller isn't waiting for completions.
+  // The most queued jobs. Exceeding this means that a caller isn't waiting for completions.
   static constexpr size_t kJobsMax = 1024;
   // How often to check whether other writers have filled the disk.
   static constexpr std::chrono::seconds kSpaceCheckPeriod{5};
@@ -91,7 +91,7 @@ class Persister {
   void add_long(Long job);
   void produce(Saving& saving, const SnapshotWrite& write);
   Status hand_over(Saving& saving, std::string_view bytes);
-  // Runs one slice. Returns true when the snapshot is complete.
+  // Writes the next piece of a snapshot. Returns true when the snapshot is complete.
   Result<bool> save_some(LogStore& store, Saving& saving);
   void end(Saving& saving);
   template <class Completion>

@@ -43,7 +43,8 @@ class Secret {
   std::array<char, kBytes> bytes_{};
 };
 
-// The record kind in the associated data; see above. The letters must never change.
+// The first byte of a record's AES-GCM associated data; the comments say what follows it. Stored
+// data depends on the letters, so they must never change.
 enum class RecordKind : char {
   entry = 'e',     // index, term, kind
   chunk = 'c',     // file id, number, 1 for the last
@@ -56,7 +57,7 @@ std::string about(RecordKind kind, std::initializer_list<uint64_t> numbers = {})
 // The CRC-32 of `bytes`. It needs no key, and detects damage but not forgery.
 uint32_t crc_of(std::string_view bytes);
 
-// One thread at a time.
+// Encrypts (close) and decrypts (open) records with one key. One thread at a time.
 class Seal {
  public:
   static constexpr size_t kOverhead = 16 + 8 + 16;

@@ -14,7 +14,7 @@ namespace {
 
 constexpr uint64_t kChunk = raft::kSnapshotChunkBytes;
 constexpr uint64_t kChunkOnDisk = kChunk + KeyFile::kOverhead;
-// Flushing this much takes tens of milliseconds on a slow disk.
+// The file is synced after this many bytes, which takes tens of milliseconds on a slow disk.
 constexpr uint64_t kSyncEveryBytes = 4 << 20;
 
 std::string chunk_about(const SnapshotFile& file, uint64_t number, bool last) {
@@ -40,7 +40,7 @@ SnapshotWriter::SnapshotWriter(FileSystem& files, std::string folder, KeyFile& k
 SnapshotWriter::~SnapshotWriter() {
   if (!file_) return;
   file_.reset();
-  // Leftovers are swept at the next start.
+  // If this fails, the file is removed when the log is next loaded.
   const Status ignored = files_.remove(temporary(snapshot_path(folder_, made_)));
   static_cast<void>(ignored);
 }
@@ -48,7 +48,7 @@ SnapshotWriter::~SnapshotWriter() {
 Status SnapshotWriter::begin() {
   SKEP_TRY_ASSIGN(const Secret random, Secret::random());
   std::memcpy(&made_.id, random.bytes().data(), sizeof made_.id);
-  // SQLite integers are signed, and zero means no file.
+  // Make the id positive: SQLite integers are signed, and zero means no file.
   made_.id = (made_.id >> 1) | 1;
   made_.key = keys_.number();
   SKEP_TRY_ASSIGN(file_, files_.create(temporary(snapshot_path(folder_, made_))));

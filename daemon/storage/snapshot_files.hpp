@@ -23,7 +23,7 @@
 
 namespace skep::storage {
 
-// The contents of the manifest row.
+// Describes a snapshot's file. Stored as the `snapshot` row of the raft log's database.
 struct SnapshotFile {
   raft::SnapshotPointer at;
   uint64_t id = 0;     // random, part of the file's name; zero: no file, the state is empty

@@ -148,7 +148,7 @@ Status Connection::take_over_checkpoints() {
   return {};
 }
 
-// The log has no locks that closing a second descriptor could drop.
+// Closing a second descriptor drops a file's POSIX locks, but SQLite holds none on the WAL file.
 Status Connection::reserve_log(int64_t bytes) {
   const std::string path = std::string(sqlite3_db_filename(connection_.get(), "main")) + "-wal";
   const Descriptor log(::open(path.c_str(), O_WRONLY | O_CLOEXEC));

@@ -80,10 +80,10 @@ class Connection {
   // checkpoint() runs one. The write-ahead log file is kept on close, so the next connection need
   // not grow it again.
   Status take_over_checkpoints();
-  // Allocates the first `bytes` of the open write-ahead log, without changing its size. SQLite
-  // reuses that file and never shrinks it, so commits have this room on a full disk. The blocks of
-  // a deleted ballast would go to the program that has filled the disk. Errors: exhausted, with the
-  // reason.
+  // Preallocates the first `bytes` of the open write-ahead log, without changing its size. SQLite
+  // reuses that file and never shrinks it, so commits have this room on a full disk. Deleting a
+  // reserve file wouldn't do: the program that filled the disk would take its blocks. Errors:
+  // exhausted, with the reason.
   Status reserve_log(int64_t bytes);
   // Pages in the write-ahead log after the last commit.
   int log_pages() const { return log_pages_ ? *log_pages_ : 0; }

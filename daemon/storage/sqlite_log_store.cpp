@@ -1,12 +1,12 @@
-// Keeps a log's rows and files consistent with each other.
+// Keeps the raft log's SQLite rows and its snapshot files consistent with each other.
 //
 // Ordering provides crash safety. A snapshot file is complete and durable before its row refers to
-// it, and the row is durable before the old file or the covered entries are deleted. Failures are
-// latched here, because SQLite forgets a failed flush and continues.
+// it, and the row is durable before the old file or the covered entries are deleted. After a failed
+// write this class refuses all others, because SQLite forgets a failed flush and continues.
 //
-// Only a full disk is retried, once, after deleting the ballast has freed space. That is safe
-// because the write was rejected, nothing was flushed and the transaction was rolled back. A flush
-// is never retried.
+// Only a write to a full disk is retried, once, after deleting the ballast (a file that reserves
+// space). That is safe because the write was rejected, nothing was flushed and the transaction was
+// rolled back. A flush is never retried.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/storage/sqlite_log_store.hpp"
 
@@ -29,8 +29,8 @@ constexpr size_t kLogFileBytes = (kCheckpointPages + 24) * size_t{4096 + 24};
 // Room in the write-ahead log for about two thousand writes on a full disk, when no checkpoint
 // succeeds.
 constexpr int64_t kLogReserveBytes = 32 << 20;
-// Fully received snapshots awaiting installation. A leader change can produce a second one; any
-// more are leftovers.
+// The most fully received snapshots that may await installation. A leader change can produce a
+// second one; any more are leftovers.
 constexpr size_t kReceivedMax = 2;
 
 class SqliteLogStore final : public LogStore {
@@ -60,7 +60,7 @@ class SqliteLogStore final : public LogStore {
   std::optional<Error> broken() const override { return broken_; }
 
  private:
-  // Runs `write` in one transaction; a failure latches.
+  // Runs `write` in one transaction. After a failure the store refuses all further writes.
   template <class Write>
   Status transaction(Write write);
   template <class Write>
@@ -116,29 +116,29 @@ SqliteLogStore::SqliteLogStore(std::string path, StoreOptions options, FileSyste
 
 Status SqliteLogStore::open() {
   ballast_.check();
-  // On a full disk, free the ballast for this restart. It is recreated once there is space.
+  // On a full disk, delete the file that reserves space, so we can start. It is recreated later.
   if (ballast_.room().read_only) ballast_.give_up();
   SKEP_TRY(files_.make_folder(snapshots_));
   // Create the file ourselves so that its mode is right from the start. Sync the folder, or a power
   // loss could lose the whole log.
   SKEP_TRY(files_.touch(path_));
   SKEP_TRY(files_.sync_folder(folder_));
-  // The previous run may have ended with a failed flush.
+  // Drop the page cache: if the last run ended with a failed flush, it holds data the disk lacks.
   SKEP_TRY(files_.forget_cached(path_));
   SKEP_TRY(files_.forget_cached(path_ + "-wal"));
   SKEP_TRY(check_write_ahead_log(files_, path_ + "-wal"));
   SKEP_TRY_ASSIGN(tables_, LogTables::open(path_, vfs_));
-  // Each run starts with an empty write-ahead log, so the next check can tell its frames from older
-  // ones.
+  // Checkpoint, so that each run starts with an empty write-ahead log. At the next start,
+  // check_write_ahead_log() can then tell this run's frames from older ones.
   SKEP_TRY(move_log());
   lengthen_log_file();
   SKEP_TRY_ASSIGN(keys_, KeyFile::open(files_, folder_ + "/raft.key"));
   return {};
 }
 
-// Pads with zeros, which SQLite and our check treat as the end of the log. Must run after SQLite
-// has opened the file, because SQLite deletes any log it finds next to a new database; that once
-// undid the preallocation. Lack of space is harmless, since SQLite grows the file as needed.
+// Pads the WAL file with zeros, which SQLite and check_write_ahead_log() treat as its end. Must run
+// after SQLite has opened the file, because SQLite deletes any WAL that it finds next to a new
+// database. Lack of space is harmless, since SQLite grows the file as needed.
 void SqliteLogStore::lengthen_log_file() {
   if (ballast_.room().read_only) return;
   const Result<std::unique_ptr<File>> file = files_.edit(path_ + "-wal");
@@ -277,7 +277,7 @@ Status SqliteLogStore::write_install(const raft::SnapshotPointer& at) {
   return tables_->cut_all();
 }
 
-// Removes everything that the now durable snapshot replaces.
+// Makes the now durable `file` the current snapshot, and removes the snapshots that it replaces.
 void SqliteLogStore::take_in(SnapshotFile file) {
   reader_.reset();
   making_.reset();
@@ -435,7 +435,7 @@ Status SqliteLogStore::set_unlock_key(const std::optional<UnlockKey>& key) {
   return {};
 }
 
-// A failure is harmless: this is retried after the next compaction.
+// Drops the keys that no stored data needs. On failure it is retried after the next compaction.
 void SqliteLogStore::forget_old_keys() {
   if (!std::exchange(old_keys_, false)) return;
   uint32_t oldest = keys_->number();
@@ -443,7 +443,7 @@ void SqliteLogStore::forget_old_keys() {
   for (const SnapshotFile& file : received_) oldest = std::min(oldest, file.key);
   if (making_) oldest = std::min(oldest, making_->key());
   if (incoming_) oldest = std::min(oldest, incoming_->key());
-  // An entry never uses an older key than the previous entry.
+  // Checking the first entry is enough: later entries never use an older key.
   const Result<std::optional<uint32_t>> first = tables_->oldest_key();
   if (!first) return;
   if (*first) oldest = std::min(oldest, **first);
@@ -506,7 +506,7 @@ Status SqliteLogStore::check_keys(std::string_view key_check) {
     return corrupt("raft.key is not the key of this log");
   }
   if (KeyFile::number_of(key_check) == keys_->number()) return {};
-  // The keys were changed just before a crash.
+  // A crash during a key change left the check record under an old key, so re-encrypt it.
   SKEP_TRY_ASSIGN(const std::string check, keys_->seal(about_check, {}));
   return transaction([&] { return tables_->put_key_check(check); });
 }
@@ -523,7 +523,7 @@ Result<std::string> SqliteLogStore::read_state() {
   return state;
 }
 
-// No durable data may be missing. Continuing without it would drop data that other members rely on.
+// Checks that no entry is missing at either end of the log. Other managers rely on durable entries.
 Status SqliteLogStore::check_ends(const Loaded& loaded, raft::Index durable) const {
   const raft::Index snapshot = loaded.snapshot.at.index;
   const raft::Index last = loaded.entries.empty() ? snapshot : loaded.entries.back().index;

@@ -1,10 +1,10 @@
-// A LogStore in a folder: one SQLite database (WAL mode, synchronous=FULL, so a commit is one
-// flush), `snapshots/`, the key file `raft.key` and the ballast beside it.
+// Stores the raft log in a folder: one SQLite database (WAL mode, synchronous=FULL, so a commit is
+// one flush), `snapshots/`, the key file `raft.key`, and a file that reserves disk space.
 //
-// Entries and snapshots are encrypted with the manager's data key (seal.hpp), which also detects
-// bit flips. The few non-secret rows carry a CRC-32 over their key and content, because SQLite
-// detects torn pages in its write-ahead log but not bit flips in pages at rest. The hard-state row
-// records the highest durable entry, so a lost tail is detected.
+// Entries and snapshots are encrypted with a key from `raft.key` (seal.hpp), which also detects bit
+// flips. The few non-secret rows carry a CRC-32, because SQLite detects torn pages in its
+// write-ahead log but not bit flips in pages at rest. The `hard_state` row records the highest
+// durable entry, so a lost tail is detected.
 //
 // An exclusive lock limits access to one process. All files have mode 0600, because they hold the
 // cluster's CA key.

@@ -80,7 +80,8 @@ Status check_write_ahead_log(FileSystem& files, const std::string& path) {
       if (of_this_run && checksum.is(all, 16)) continue;
       bad = number;
     }
-    // If the bad frame's own header is corrupt, we can't tell whether it was a commit.
+    // Frames after a commit mean corruption, not a torn tail. If the bad frame's own header is
+    // corrupt, we can't tell whether that frame was a commit.
     if (ended && of_this_run) return damaged(path, "frame " + std::to_string(bad));
     if (of_this_run && big_endian(all, 4) != 0) ended = true;
   }

@@ -1,5 +1,5 @@
-// Counts a message's parts before decoding it, by walking the wire format along the message's type.
-// No type contains itself, which bounds the recursion.
+// Counts a protobuf message's strings and nested messages before parsing it, to bound its memory.
+// It walks the wire format by the message's descriptor. No type contains itself, so recursion ends.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/transport/bounded_message.hpp"
 
@@ -13,7 +13,8 @@ namespace {
 
 namespace protobuf = google::protobuf;
 
-// Adds to `parts`. Returns false once they are too many, or if the message is malformed.
+// Adds the number of strings, nested messages and unknown fields to `parts`. Returns false if that
+// exceeds the limit, or if the message is malformed.
 bool count_parts(protobuf::io::CodedInputStream& input, const protobuf::Descriptor& type,
                  size_t& parts) {
   using Wire = protobuf::internal::WireFormatLite;

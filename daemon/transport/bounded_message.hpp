@@ -1,8 +1,8 @@
 // Decodes a large protobuf message from a peer that may be hostile.
 //
-// A limit on its bytes isn't enough: an empty message in a list has two bytes on the wire, and over
-// a hundred in memory. So the fields that take memory of their own are counted first. Pure; any
-// thread.
+// Limiting its size isn't enough: an empty message in a repeated field takes two bytes on the wire,
+// but over a hundred in memory. So the fields that need an allocation are counted, and limited,
+// before parsing. No I/O; any thread.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -14,8 +14,8 @@
 
 namespace skep::transport {
 
-// The limit for strings, inner messages and unknown fields in one message. A full batch of status
-// reports has about 15 000, and one more for each port of the node that a task reserves.
+// The most strings, nested messages and unknown fields in one message. A full batch of task status
+// reports has about 15 000, plus one for each host port that the tasks reserve.
 inline constexpr size_t kMessagePartsMax = 200'000;
 
 // Requires: `bytes` fit into a frame. Errors: too_large; invalid if they are malformed.

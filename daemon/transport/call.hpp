@@ -33,7 +33,7 @@ struct Caller {
   bool expired = false;                       // its certificate had expired when it connected
 };
 
-// Receives the items from a stream's handler.
+// A streaming RPC's handler sends its items to the caller through this interface.
 class ItemSink {
  public:
   virtual ~ItemSink() = default;
@@ -49,7 +49,7 @@ using UnaryHandler = std::function<asio::awaitable<Result<std::string>>(Caller, 
 // A synchronous handler, for calls too small and frequent to justify a coroutine. It must not
 // destroy the server.
 using PromptHandler = std::function<Result<std::string>(const Caller&, const std::string&)>;
-// The sink lives as long as the coroutine.
+// The handler of a streaming RPC. The ItemSink lives as long as the handler's coroutine.
 using StreamHandler = std::function<asio::awaitable<Status>(Caller, std::string, ItemSink&)>;
 
 }  // namespace skep::transport

@@ -1,7 +1,6 @@
-// A connection's two chains of asynchronous operations, for reading and for writing, and their
-// shutdown.
+// The asynchronous read loop and write loop of a TLS connection between nodes, and their shutdown.
 //
-// Each chain starts an operation only after its previous one has completed. The read chain waits
+// Each loop starts an operation only after its previous one has completed. The read loop waits
 // until the socket is readable, so an idle connection needs no buffer.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/transport/connection.hpp"
@@ -63,7 +62,7 @@ void Connection::take(std::shared_ptr<Listener> listener, boost::system::error_c
   close(reason);
 }
 
-// Delivers the buffered frames, then waits: for more input or, if paused, for the next write.
+// Delivers the buffered frames, then waits for more input or, under back pressure, for a write.
 void Connection::resume(std::shared_ptr<Listener> listener) {
   deliver(*listener);
   if (closed()) return;
@@ -219,7 +218,8 @@ void Connection::close_with_goodbye(const Error& reason) {
   write();
 }
 
-// Closing a socket with unread bytes resets it, and a reset can discard the Goodbye in flight.
+// Discards input until the peer closes. Closing a socket with unread bytes would reset it, and the
+// peer might lose our Goodbye frame.
 void Connection::drain() {
   socket_->tcp().async_wait(asio::socket_base::wait_read,
                             [self = shared_from_this()](const boost::system::error_code& code) {
@@ -234,7 +234,7 @@ void Connection::end(const Error& reason) {
   drained_.cancel();
   const std::shared_ptr<Listener> listener = listener_.lock();
   if (!listener) return;  // never started
-  // Posted, because this may run inside either callback, and the callbacks keep our owner alive.
+  // Posted, because this may run inside on_frame or on_closed, which keep our owner alive.
   asio::post(socket_->tcp().get_executor(),
              [self = shared_from_this(), listener] { listener->on_closed(*self->reason_); });
 }

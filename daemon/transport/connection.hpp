@@ -1,18 +1,18 @@
-// A TLS connection, used by both client and server. It sends and receives frames and records why it
-// closed.
+// A TLS connection between nodes, used by both the RPC client and the server. It sends and receives
+// frames and records why it closed.
 //
 // Writes are queued and performed one at a time, and each received frame goes to `on_frame`. The
 // queue is bounded, so a peer that doesn't read can't fill our memory: at the limit `send` closes
 // the connection, while `send_wait` waits for space. A write that makes no progress for kStall also
-// closes it. `on_closed` is called once, asynchronously, and nothing is delivered after it. On
-// invalid input, a Goodbye with the reason is sent first.
+// closes it. So does invalid input, after a Goodbye frame has told the peer why. `on_closed` is
+// called once, asynchronously, and nothing is delivered after it.
 //
 // With `back_pressure`, no frame is read or delivered while output is queued, so a peer that
 // doesn't read its answers can't ask for more. Only one end may use it, or both could wait forever.
 //
 // Everything runs on the loop. Pending operations hold a shared_ptr to the connection, so it must
-// be closed explicitly. The two callbacks usually hold the connection's owner. They belong to the
-// pending read rather than the connection, so no reference cycle remains if the loop stops first.
+// be closed explicitly. The callbacks usually capture the object that owns the connection. So the
+// pending read stores them, not the connection, and no reference cycle remains if the loop stops.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -62,7 +62,7 @@ class Connection : public std::enable_shared_from_this<Connection> {
   void close(const Error& reason);
   // Like close(), but first sends the reason to the peer.
   void close_with_goodbye(const Error& reason);
-  // Like close(), but also cuts short a Goodbye in progress: the socket is closed on return.
+  // Like close(), but doesn't wait for a Goodbye frame being sent: the socket is closed on return.
   void abort(const Error& reason);
   bool closed() const { return reason_.has_value(); }
   const Error& reason() const { return *reason_; }  // Requires: closed()

@@ -1,5 +1,5 @@
-// Grants connection slots, and chooses the connection to evict. The sources are scanned only when
-// all slots are taken.
+// Admits connections up to a limit, and chooses which one to evict for a newcomer. The scan for the
+// peer with the most connections runs only when the total limit is reached.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/transport/connection_slots.hpp"
 

@@ -1,11 +1,11 @@
-// A limited number of connections, shared fairly among their sources (addresses or nodes).
+// Limits the number of connections, and shares it fairly among their sources (addresses or nodes).
 //
-// A plain limit would let one source take every slot and keep it. Always evicting the oldest
-// connection would be no better: when thousands of nodes reconnect at once, no handshake would
-// live long enough to finish. So at a limit, a new connection
-//   1. replaces the oldest one of the busiest source, if that evens out their shares;
-//   2. else replaces the oldest one of all, if that is stale;
-//   3. else is refused, and its client retries.
+// A plain limit would let one source take all connections and keep them. Always evicting the oldest
+// connection would be no better: when thousands of nodes reconnect at once, no handshake would live
+// long enough to finish. So at the limit, a new connection
+//  1. replaces the oldest one of the source that has the most, if that evens out their shares;
+//  2. else replaces the oldest one of all, if that is stale (older than a configured age);
+//  3. else is refused, and its client retries.
 // A source at its own limit can replace only its own stale connections.
 //
 // Does no I/O; the time is passed in.
@@ -39,8 +39,8 @@ class ConnectionSlots {
   // Requires: both limits are above zero.
   explicit ConnectionSlots(SlotLimits limits) : limits_(limits) {}
 
-  // Returns nullopt if the connection is refused. A later acquire() that takes the slot away calls
-  // `evict`, which must close the connection.
+  // Admits a connection, or returns nullopt if it is refused. If a later connection displaces this
+  // one, acquire() calls `evict`, which must close it.
   std::optional<Id> acquire(const std::string& source, TimePoint now, std::function<void()> evict);
   // Does nothing if the slot was evicted.
   void release(Id id);

@@ -1,14 +1,13 @@
-// Decides which connections a server works on when it can't keep up with all of them.
+// Schedules TLS handshakes and socket reads when a manager's RPC server is overloaded.
 //
-// A step of a handshake takes most of a millisecond, so only a few run in each iteration of the
-// loop. The others wait. Managers go first, so that an election gets through a crowd of nodes. Then
-// come handshakes that have begun, so that no work is lost. Of the rest the newest goes first: in
-// the order of arrival, each would get its turn just when its client gives up.
+// Processing one handshake message takes most of a millisecond, so only a few are processed per
+// loop iteration. Managers go first, so that an election succeeds while many nodes are connecting.
+// Then come handshakes that have begun, so that no work is lost. Of the rest the newest goes first:
+// in order of arrival, each would get its turn just when its client gives up.
 //
-// The kernel reports ready sockets in the order of arrival, and Asio takes 128 in each iteration.
-// Raft's sockets and all timers wait in that same queue. So while that queue is long, the workers'
-// reads are only collected, and run later. A slow loop looks like a long queue, so collecting has a
-// time limit.
+// The kernel queues ready sockets in order of arrival, and Asio takes 128 per iteration. Raft's
+// sockets and all timers wait in that same queue. To drain it quickly when it is long, reads from
+// workers are deferred. A slow loop looks the same as a long queue, so deferring has a time limit.
 //
 // A server that isn't busy delays nothing. Runs on the loop; own it with a shared_ptr.
 // SPDX-License-Identifier: Apache-2.0
@@ -30,7 +29,7 @@ class HandshakeQueue : public std::enable_shared_from_this<HandshakeQueue> {
  public:
   static constexpr int kStepsPerIteration = 12;
   static constexpr int kReadsPerIteration = 256;
-  // With this many new reads in one iteration, more are likely to wait in the kernel.
+  // If this many sockets become readable in one iteration, more are probably queued in the kernel.
   static constexpr int kReadsOfLongLine = 96;
 
   // The priority of a waiting handshake. The highest rank goes first.
@@ -41,12 +40,12 @@ class HandshakeQueue : public std::enable_shared_from_this<HandshakeQueue> {
     auto operator<=>(const Rank&) const = default;
   };
 
-  // After collecting reads for `collect_max`, the server runs them for one iteration.
+  // Under overload, reads are deferred for at most `collect_max`, and then run for one iteration.
   HandshakeQueue(boost::asio::any_io_executor loop, std::chrono::milliseconds collect_max)
       : loop_(std::move(loop)), collect_max_(collect_max) {}
 
-  // Returns when a step of a handshake may run. To give up earlier, notify `wake`.
-  // Requires: no waiter has `rank`.
+  // Returns when a handshake may process its next message. To give up earlier, notify `wake`.
+  // Requires: no other waiter has the same `rank`.
   boost::asio::awaitable<void> wait(Rank rank, async::Signal& wake) {
     refill_soon();
     if (steps_left_-- > 0) co_return;

@@ -51,8 +51,8 @@ asio::awaitable<Result<std::string>> fetch_root(asio::any_io_executor loop, std:
   co_return reply->root_pem();
 }
 
-// Requires exactly one certificate, because an extra one after the correct root would also be
-// trusted.
+// Checks the root CA certificate against the token's digest. The PEM must hold exactly one
+// certificate, because an extra one after the correct root would also be trusted.
 Status check_root(const std::string& root_pem, const identity::JoinToken& token) {
   SKEP_TRY(pki::single_certificate(root_pem));
   SKEP_TRY_ASSIGN(const identity::Digest digest, pki::certificate_digest(root_pem));
@@ -111,7 +111,7 @@ asio::awaitable<Result<pki::NodeCredentials>> attempt(asio::any_io_executor loop
       co_await (*client)->call(Method::issue_certificate, payload, step_time(end));
   const Result<rpc::IssueCertificateReply> issued = parse<rpc::IssueCertificateReply>(answer);
   if (!issued) {
-    // After too many joins or without a leader, another manager may still succeed.
+    // If this manager is rate-limiting joins or has no leader, another one may still succeed.
     is_final = issued.error().kind != ErrorKind::unavailable;
     co_return fail(issued.error());
   }

@@ -1,9 +1,9 @@
-// Joining a cluster: obtains node credentials from a token and an address.
+// Joining a cluster: obtains node credentials from a join token and a manager's address.
 //
-// The joining node fetches the root from a still untrusted manager and compares its digest with the
-// token's. It then redials with that root pinned, sends the token and a signing request for a new
-// key, and polls until the certificate is issued. The token's secret is never sent to a peer whose
-// root doesn't match. Certificate renewal, which repeats the last two steps, is also here.
+// The node fetches the root CA certificate from the still untrusted manager, and compares its
+// digest with the one in the token. It then redials, trusting only that root, sends the token and a
+// signing request for a new key, and polls until its certificate is issued. So the token's secret
+// never goes to a peer whose root doesn't match. Certificate renewal is also here.
 //
 // Runs on the loop.
 // SPDX-License-Identifier: Apache-2.0

@@ -1,4 +1,4 @@
-// A token bucket that limits the rate of expensive requests, and a log that is limited by one.
+// A token bucket that limits the rate of expensive requests, and a rate-limited logger.
 //
 // The caller passes in the time. The bucket starts full.
 // SPDX-License-Identifier: Apache-2.0
@@ -56,9 +56,9 @@ class PermitBucket {
 // lines. Lines over the limit are counted, and the next line that passes reports the count.
 class LimitedLog {
  public:
-  // The burst shows an incident in full; a lasting flood writes a line a second.
+  // A burst of 100 lines shows an incident in full; a lasting flood writes one line per second.
   static constexpr Rate kLines = {1, 100};
-  // Enough for any sentence of ours. A peer's text, such as a Goodbye, can be much longer.
+  // Longer lines are truncated. Our own messages fit, but text from a peer can be much longer.
   static constexpr size_t kLineBytesMax = 512;
 
   // `sink` may be null.

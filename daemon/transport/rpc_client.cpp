@@ -201,7 +201,7 @@ asio::awaitable<Result<std::string>> RpcClient::State::ask(
   }
   send_request(stream, method, std::move(payload), deadline);
 
-  // A waiter may be destroyed instead of resumed when the loop is torn down.
+  // Clean up in a destructor: at shutdown this coroutine may be destroyed instead of resumed.
   struct Forget {
     std::shared_ptr<State> state;
     uint64_t stream;

@@ -1,11 +1,11 @@
 // The RPC client: one connection to one manager, carrying any number of calls and streams.
 //
-// The peer is trusted if the pinned root signed its certificate and that is an authority
-// certificate (pki.hpp) of the expected cluster. Without a pinned root (the first step of a join)
-// the peer is unauthenticated, and only GetRoot may be called.
+// The server must present an authority certificate (pki.hpp), which proves that it is a manager of
+// the expected cluster, signed by the trusted root CA. A joining node has no root yet. Its server
+// is then unauthenticated, and only the GetRoot method may be called.
 //
 // The client never reconnects. When the connection is lost, every call fails with the reason and
-// the owner must redial. Everything runs on the loop. Destroying the client closes the connection
+// the caller must redial. Everything runs on the loop. Destroying the client closes the connection
 // and fails calls in flight with `cancelled`.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
@@ -41,8 +41,8 @@ struct ClientOptions {
   // Optional. Called if the server takes the connection but breaks off the handshake, as a busy one
   // does.
   std::function<void()> on_turned_away{};
-  // Optional. The manager with this id may show its node certificate, since a new manager has no
-  // root key yet.
+  // Optional. This manager may present its ordinary node certificate instead of proving that it has
+  // the root CA's key. A newly promoted manager doesn't have that key yet.
   model::NodeId known_manager{};
 };
 
@@ -70,8 +70,8 @@ class RpcClient {
   // Sends a one-way call; neither delivery nor the response is reported. Does nothing on a closed
   // connection. Sending faster than the peer reads eventually closes the connection.
   void notify(Method method, std::string payload);
-  // Like notify(), but first waits while much is queued. Errors: the reason why the connection has
-  // closed.
+  // Like notify(), but first waits for room in the send queue. If the connection has closed, fails
+  // with the reason.
   asio::awaitable<Status> notify_when_ready(Method method, std::string payload);
   // Returns when the stream ends: with success, the server's error, or an error from on_item (which
   // ends the stream).
@@ -82,7 +82,7 @@ class RpcClient {
   // Waits until the connection closes and returns the reason.
   asio::awaitable<Error> closed();
   void close(const std::string& why);
-  // The manager's identity; nullopt without a pinned root.
+  // The manager's identity; nullopt if there was no root certificate to verify it with.
   const std::optional<pki::PeerIdentity>& server() const;
 
  private:

@@ -25,16 +25,16 @@ namespace {
 
 using asio::ip::tcp;
 constexpr std::chrono::milliseconds kAcceptPause{100};
-// The connections accepted in one iteration of the loop. A full backlog would drop the managers'
-// connections too.
+// The most connections accepted per loop iteration. Accepting in batches keeps the listen backlog
+// from filling, which would drop the managers' connections too.
 constexpr int kAcceptsMax = 128;
-// A client's second message may come in pieces. A handshake that needs more steps loses its
-// precedence.
+// A TLS handshake that needs more reads than this loses its priority over new ones. A few are
+// normal, since the client's second message may arrive in pieces.
 constexpr int kHandshakeStepsMax = 4;
 const Connection::Limits kAnonymousLimits = {.frame_bytes_max = kAnonymousFrameBytesMax,
                                              .queue_bytes_max = 128 * 1024,
                                              .back_pressure = true};
-// The kernel would otherwise buffer megabytes of answers for a peer that doesn't read.
+// A small send buffer keeps the kernel from holding megabytes for a peer that doesn't read.
 constexpr int kAnonymousSendBufferBytes = 16 * 1024;
 // This TCP segment size fits an MTU of 1280, in both directions. On a path that drops larger
 // packets without an ICMP error, a node still keeps its session, and can report that path.
@@ -46,8 +46,8 @@ std::string source_of(const asio::ip::address& address) {
   return asio::ip::network_v6(address.to_v6(), 64).network().to_string();
 }
 
-// A connection that holds its slot until it is destroyed. A closed connection still uses memory
-// while it sends its Goodbye, so it must still count.
+// A connection that counts against the connection limit until it is destroyed, not just closed. A
+// closed connection still uses memory while it sends its final Goodbye frame.
 class CountedConnection final : public Connection {
  public:
   using Connection::Connection;
@@ -150,7 +150,7 @@ Status RpcServer::State::listen(const std::string& address) {
 
 Status RpcServer::State::set_credentials(pki::NodeCredentials credentials) {
   SKEP_TRY_ASSIGN(tls_, server_context(credentials));
-  // Roots are canonical PEM, and a new one is appended (identity::trusted_roots).
+  // A prefix test suffices: roots are canonical PEM, and identity::trusted_roots appends new ones.
   const bool keeps_roots = credentials.root_pem.starts_with(context->options.credentials.root_pem);
   context->options.credentials = std::move(credentials);
   if (!keeps_roots) close_all("this manager no longer trusts an earlier root certificate");
@@ -170,7 +170,7 @@ asio::awaitable<void> RpcServer::State::accept() {
       co_await pause.async_wait(asio::redirect_error(asio::use_awaitable, code));
       continue;
     }
-    // A lasting error comes again from async_accept.
+    // Accept more of the backlog. An error just ends the batch; async_accept reports a lasting one.
     for (int count = 1; !code; ++count) {
       async::spawn(loop_, welcome(std::move(socket)), shared_from_this());
       if (count == kAcceptsMax) break;
@@ -239,7 +239,7 @@ asio::awaitable<void> RpcServer::State::welcome(tcp::socket socket) {
 
 void RpcServer::State::enter(std::unique_ptr<TlsSocket> secured, Caller caller,
                              const std::string& source) {
-  // An old key must not use up the connections of its node.
+  // An expired certificate counts as anonymous, so an old key can't use up its node's connections.
   const bool anonymous = !caller.identity || caller.expired;
   if (anonymous) {
     boost::system::error_code ignored;  // fails only on a closed socket, which the first read finds

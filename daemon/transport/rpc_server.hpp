@@ -1,12 +1,12 @@
-// The managers' server for the node RPC.
+// A manager's server for RPCs from other nodes.
 //
 // Accepts TLS connections, identifies each peer by its certificate, and dispatches requests to
-// their handlers. It first checks, in this order: protocol version, cluster, method, removal,
-// expiry, access table, size. A handler therefore never sees an unauthorized caller. A method
-// without a handler returns "unimplemented".
+// their handlers. It first checks, in order: the protocol version, the cluster, that the method
+// exists, that the node wasn't removed, certificate expiry, the caller's permission, and the size.
+// So handlers never see an unauthorized caller. A method without a handler returns "unimplemented".
 //
-// Handshakes, anonymous connections (no certificate, or an expired one) and members' connections
-// are limited separately, so a flood of one kind doesn't use up the slots of another.
+// Handshakes, anonymous connections (no certificate, or an expired one) and authenticated
+// connections have separate limits, so a flood of one kind can't crowd out another.
 //
 // Everything runs on the executor's loop; the server has no thread of its own.
 // SPDX-License-Identifier: Apache-2.0
@@ -30,24 +30,24 @@ struct ServerOptions {
   // Returns true if the node was removed and its certificate must be rejected. Called for every
   // request.
   std::function<bool(model::NodeId)> removed;
-  // Returns true if a manager has this IP address. Handshakes from there have slots of their own,
-  // and go first.
+  // Returns true if a manager has this IP address. Handshakes from managers count against a
+  // separate limit, and are processed first.
   std::function<bool(const std::string&)> is_manager_address;
-  // Optional. Called for each connection that is refused because all handshake slots are taken.
+  // Optional. Called for each connection that is refused because too many handshakes are running.
   std::function<void()> on_crowded;
-  // Optional. Called when a node connects. If it returns true, the node may only ask for a renewal.
+  // Optional. Whether a connecting node's certificate has expired. If so, it may only renew it.
   std::function<bool(const pki::PeerIdentity&)> has_expired;
   Log log;
-  // Handshakes are limited by address. A handshake holds its slot for about one round trip, so this
-  // doesn't limit how many members may share an address.
+  // Limits concurrent handshakes, in total and per address. A handshake lasts about one round trip,
+  // so this doesn't limit how many nodes may share an address.
   SlotLimits handshakes = {.total = 512, .per_source = 256, .stale_after = std::chrono::seconds(2)};
-  // Anonymous connections are limited by address. A joining node gives up on a call after five
-  // seconds.
+  // Limits connections without a valid certificate, in total and per address. They may be evicted
+  // after five seconds, when a joining node would have given up on its call.
   SlotLimits anonymous = {.total = 256, .per_source = 128, .stale_after = std::chrono::seconds(5)};
-  // Members' connections are limited by node. Each node has one for its session, and may have one
-  // for tunnels. A manager needs a few connections to each other manager.
+  // Limits authenticated connections, in total and per node. A node has one for its session, and
+  // may have one for API tunnels. A manager needs a few connections to each other manager.
   SlotLimits members = {.total = 32'768, .per_source = 256, .guaranteed = 8, .stale_after = {}};
-  // A worker needs two or three connections, and each can hold 20 MiB of frames.
+  // Kept low, since each connection can buffer 20 MiB of frames. A worker needs two or three.
   size_t connections_per_worker = 8;
   std::chrono::milliseconds handshake_timeout{10'000};
   std::chrono::milliseconds collect_max{50};         // see HandshakeQueue

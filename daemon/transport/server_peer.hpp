@@ -1,7 +1,7 @@
-// The server side of one connection: its running calls and the checks before each.
+// The server side of one RPC connection: authorizes each request and tracks the running calls.
 //
-// Internal to the transport. A peer is kept alive by its connection and its running calls. It is
-// destroyed once the connection is closed and the last handler has returned.
+// Internal to the transport. A ServerPeer is kept alive by its connection and its running calls. It
+// is destroyed once the connection is closed and the last handler has returned.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -21,7 +21,7 @@ namespace skep::transport {
 struct ServerContext {
   explicit ServerContext(ServerOptions given) : options(std::move(given)) {}
   ServerOptions options;
-  // Two limits, so that anonymous peers can't suppress the lines about members.
+  // Separate rate limits, so that anonymous peers can't suppress log lines about cluster nodes.
   LimitedLog anonymous_log{options.log};
   LimitedLog member_log{options.log};
   std::map<Method, UnaryHandler> unary;

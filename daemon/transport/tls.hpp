@@ -25,7 +25,8 @@ using TlsStream = asio::ssl::stream<asio::ip::tcp::socket>;
 using TlsContext = std::shared_ptr<asio::ssl::context>;
 
 Result<TlsContext> server_context(const pki::NodeCredentials& credentials);
-// An empty root trusts any server. Use that only to fetch the root, which the token then verifies.
+// An empty `root_pem` trusts any server. Use that only to fetch the root CA certificate, which is
+// then checked against the join token.
 Result<TlsContext> client_context(const std::string& root_pem,
                                   const pki::NodeCredentials* credentials);
 

@@ -1,8 +1,8 @@
-// Runs a TLS session on a TCP socket. OpenSSL reads and writes through a BIO over two members of
-// the socket.
+// Runs a TLS session on a TCP socket. OpenSSL reads and writes through a custom BIO, which is
+// backed by in-memory input and output buffers.
 //
-// Only the handshake reads from the descriptor itself. It takes no more than its own records, so a
-// request that follows it stays in the kernel and makes the socket readable.
+// Only during the handshake does OpenSSL read from the socket directly. It reads just the
+// handshake's records, so a request that follows stays in the kernel and makes the socket readable.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/transport/tls_socket.hpp"
 
@@ -32,7 +32,7 @@ bool peer_has_closed(int descriptor) {
 TlsSocket::TlsSocket(asio::ip::tcp::socket socket, asio::ssl::context& context)
     : socket_(std::move(socket)), session_(SSL_new(context.native_handle())) {
   SKEP_ASSERT(session_ != nullptr, "there is memory for a TLS session");
-  // An automatic chain would add the root, which the peer has. Building and parsing it is costly.
+  // NO_AUTO_CHAIN omits the root certificate, which the peer has. Adding and parsing it is costly.
   SSL_set_mode(session_, SSL_MODE_RELEASE_BUFFERS | SSL_MODE_NO_AUTO_CHAIN);
   SSL_set0_wbio(session_, new_bio());
 }
@@ -92,9 +92,9 @@ asio::awaitable<Status> TlsSocket::handshake(BeforeStep before_step) {
   for (bool peers_turn = server; !code; peers_turn = true) {
     if (peers_turn) co_await socket_.async_wait(asio::socket_base::wait_read, token());
     if (before_step && socket_.is_open()) co_await before_step();
-    // The number of a closed descriptor may belong to another socket by now.
+    // OpenSSL must not read a closed descriptor: its number may belong to another socket by now.
     if (!socket_.is_open()) code = asio::error::operation_aborted;
-    // A client may have given up while its first message waited.
+    // Skip the costly handshake if the client gave up while its first message was queued.
     if (!code && server && SSL_in_before(session_) && peer_has_closed(socket_.native_handle())) {
       code = asio::error::eof;
     }
@@ -132,7 +132,7 @@ boost::system::error_code TlsSocket::receive(const std::function<void(std::strin
   if (code) return code == asio::error::would_block ? boost::system::error_code() : code;
   std::array<char, SSL3_RT_MAX_PLAIN_LENGTH> plain;
   ERR_clear_error();
-  // Each call takes one record. OpenSSL keeps an incomplete one.
+  // Each SSL_read_ex() decrypts one TLS record. OpenSSL buffers an incomplete record.
   while (!code && !input_.empty()) {
     size_t size = 0;
     const int result = SSL_read_ex(session_, plain.data(), plain.size(), &size);

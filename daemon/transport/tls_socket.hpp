@@ -1,8 +1,8 @@
 // A TCP socket and its TLS session, for connections between nodes.
 //
-// A leader has one such socket for each node, so a socket has no buffer while it is idle. Asio's
-// TLS stream keeps 68 KiB, and sends each record by itself. Here the owner waits on the socket and
-// writes to it; this class only performs the handshake, decrypts and encrypts. Runs on the loop.
+// It replaces Asio's TLS stream, which keeps 68 KiB of buffers and sends each record separately. A
+// leader has a socket for every node, so this one has no buffer while idle. It only handshakes,
+// decrypts and encrypts; the caller waits on the socket and writes to it. Runs on the loop.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -16,7 +16,7 @@ namespace skep::transport {
 
 class TlsSocket {
  public:
-  // Awaited when the peer's bytes have arrived, before the costly work on them.
+  // Awaited before each handshake message is processed, so a busy server can delay the costly work.
   using BeforeStep = std::function<asio::awaitable<void>()>;
 
   // The context decides whether this is the client or the server.
@@ -34,10 +34,10 @@ class TlsSocket {
   // The peer's verified identity after the handshake, or nullopt if it presented no certificate.
   Result<std::optional<pki::PeerIdentity>> peer_identity() const;
 
-  // Decrypts some of what has arrived, maybe nothing, and passes it to `take`. Doesn't wait.
-  // Returns eof once the peer has closed. What was taken before an error is valid.
+  // Decrypts some of the received bytes, maybe none, and passes them to `take`. Doesn't wait.
+  // Returns eof once the peer has closed. Data passed to `take` before an error is valid.
   boost::system::error_code receive(const std::function<void(std::string_view)>& take);
-  // The records for `plain`, which must be sent next; nullopt if the session has failed.
+  // Encrypts `plain` into TLS records, which the caller must send next; nullopt if TLS has failed.
   std::optional<std::string> encrypt(std::string_view plain);
 
  private:

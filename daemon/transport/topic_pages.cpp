@@ -1,5 +1,5 @@
-// Converts endpoint entries to and from their wire format, with one function for each kind and
-// direction.
+// Converts the network entries that the leader sends to nodes (the endpoint feed) to and from
+// protobuf. Each type of entry has one function to write it and one to read it.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/transport/topic_pages.hpp"
 

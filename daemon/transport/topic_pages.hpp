@@ -1,7 +1,8 @@
-// Encodes endpoint feed changes as pages of bytes, and decodes them.
+// Encodes and decodes the endpoint feed: the leader's updates to nodes about the addresses of
+// nodes, services and tasks. A large update is split into several messages, called pages.
 //
-// Protobuf merges messages that are concatenated. So the manager encodes an entry once for all
-// nodes, and a page is any number of such parts together with its own fields.
+// Protobuf merges concatenated messages. So the leader encodes each entry once for all nodes, and
+// builds a page by concatenating encoded entries and the page's own fields.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -13,10 +14,10 @@
 
 namespace skep::transport {
 
-// The parts of a serialised rpc::TopicPage.
+// Each returns a fragment of a serialised rpc::TopicPage. Concatenate fragments to build a page.
 std::string encode_entry(const endpoints::Entry& entry);
 std::string encode_removal(model::IdBits key);
-// The page leads from generation `base` to the next one. With 0 it is part of the full state.
+// Encodes a page's own fields. It is a delta from generation `base`, or full state if that is 0.
 std::string encode_page_fields(endpoints::Topic topic, uint64_t base, bool more);
 
 struct TopicPage {

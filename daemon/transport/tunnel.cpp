@@ -1,6 +1,6 @@
-// Moves a tunnel's bytes within its windows. Bytes wait in two queues of pieces. Small pieces are
-// joined, so a queue's memory stays below twice its bytes, and many small writes become one
-// message.
+// Buffering and flow control for an API tunnel, a byte stream between a manager and a node. Each
+// direction has a queue of chunks. Small chunks are merged, so a queue's memory stays below twice
+// its payload, and many small writes become one message.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/transport/tunnel.hpp"
 

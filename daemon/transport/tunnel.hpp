@@ -1,13 +1,12 @@
-// One end of a tunnel: a two-way byte stream between a manager and a node's Engine API.
+// One end of an API tunnel: a two-way byte stream between a manager and a node's Docker Engine API.
 //
-// A tunnel has no socket. A carrier moves its messages to the other end: between nodes that is the
-// RPC, on a connection that carries nothing but tunnels. See docs/decisions/0052.
+// A tunnel has no socket. Other code, the carrier, moves its messages to the other end: between
+// nodes it uses RPCs, on a connection reserved for tunnels. See docs/decisions/0052.
 //
-// Each direction has a window. An end sends only what the other has room for, and gets credit back
-// as that is read. So a stalled reader holds one window and delays no other tunnel, and the carrier
-// can always deliver, including the message that an end has closed. A window is small until its
-// reader widens it, because credit can't be taken back and one reader may have a tunnel to every
-// node.
+// Each direction has a flow-control window. A sender may fill it, and gets credit back as the data
+// is read. So a stalled reader buffers one window at most and delays no other tunnel, and every
+// message can be delivered at once, including a close. A window starts small until its reader
+// widens it, because credit can't be taken back and one reader may have a tunnel to every node.
 //
 // Runs on the loop. One read and one write may be in progress at a time. Both can be cancelled.
 // SPDX-License-Identifier: Apache-2.0
@@ -36,7 +35,7 @@ namespace asio = boost::asio;
 
 class Tunnel {
  public:
-  // At a round trip of 20 ms, the widest window allows 13 MB/s, and the first one 200 KB/s.
+  // The largest and the initial flow-control window: 13 MB/s and 200 KB/s at a 20 ms round trip.
   static constexpr size_t kWindowBytes = 256 * 1024;
   static constexpr size_t kFirstWindowBytes = 4 * 1024;
   static constexpr size_t kPieceBytes = 64 * 1024;  // per message and per read
@@ -45,27 +44,27 @@ class Tunnel {
   Tunnel(const asio::any_io_executor& loop, std::string ticket)
       : ticket_(std::move(ticket)), changed_(loop), sendable_(loop) {}
 
-  // Lets the other end send `bytes` ahead of read(), or kWindowBytes if that is less. Never
-  // narrows.
+  // Grows the receive window to `bytes`, at most kWindowBytes, so that the other end may send that
+  // much ahead of read(). Never shrinks it.
   void widen(size_t bytes);
-  // The next bytes, from one to a quarter of the window, or nullopt after the other end's
-  // end_output(). What arrived before a failure is read first. Errors: unavailable.
+  // Returns between one byte and a quarter of the receive window, or nullopt after the other end's
+  // end_output(). Data that arrived before a failure is returned first. Errors: unavailable.
   asio::awaitable<Result<std::optional<std::string>>> read(size_t bytes_max = kPieceBytes);
-  // Waits until all of `bytes` fit into the window. Errors: unavailable.
+  // Queues all of `bytes`, waiting for flow-control credit as needed. Errors: unavailable.
   asio::awaitable<Status> write(std::string_view bytes);
   // Ends this direction only. No write may follow.
   void end_output();
-  // Ends all waits. What was written is still delivered. Idempotent.
+  // Closes this end and wakes all waiters. Data already written is still delivered. Idempotent.
   void close();
   bool closed() const { return closed_; }
-  // Returns once either end has closed or the carrier is lost.
+  // Returns once either end has closed or the connection between them is lost.
   asio::awaitable<void> wait_until_gone();
 
-  // For the carrier: the next serialised TunnelMessage, or nullopt if there will be no more.
+  // The next serialised TunnelMessage to carry to the other end; nullopt if there will be no more.
   asio::awaitable<std::optional<std::string>> next_message();
-  // For the carrier. Errors: invalid if the message breaks the rules, which loses the tunnel.
+  // Handles a message from the other end. A protocol violation returns invalid and ends the tunnel.
   Status receive(const rpc::TunnelMessage& message);
-  // Cuts this end off. Reads and writes fail with the first `why`.
+  // Marks the tunnel as broken. Reads and writes then fail with the `why` of the first such call.
   void lose(std::string why);
 
  private:
@@ -92,7 +91,7 @@ struct TunnelCloser {
   std::shared_ptr<Tunnel> shared;  // with the carrier
   void operator()(Tunnel* tunnel) const { tunnel->close(); }
 };
-// The user's handle. Destroying it closes the tunnel.
+// The handle for the code that reads and writes the tunnel. Destroying it closes the tunnel.
 using OwnedTunnel = std::unique_ptr<Tunnel, TunnelCloser>;
 
 inline OwnedTunnel own_tunnel(const std::shared_ptr<Tunnel>& tunnel) {

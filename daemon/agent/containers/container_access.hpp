@@ -1,9 +1,9 @@
-// Access to a container of this node other than by exec: the streams of its main process, and its
-// files.
+// The interface behind `docker attach` and `docker cp`: access to the standard streams of a local
+// container's main process, and to the container's files.
 //
 // The calls work alike for tasks and standalone containers, and take full container ids. Runs on
-// the loop. Errors: those of containers.hpp; unimplemented if the runtime driver lacks the
-// interface.
+// the event loop. Errors: those of containers.hpp; unimplemented if the runtime driver lacks the
+// feature.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -28,9 +28,9 @@ class ContainerAccess {
  public:
   virtual ~ContainerAccess() = default;
 
-  // The streams of the process that runs now, or else of the next one, from its first byte. They
-  // end after its exit, or when the container is removed. While the caller doesn't read, the
-  // process waits. Errors: exhausted if the container has too many clients attached.
+  // Attaches to the container's main process or, if none is running, to the next one from its first
+  // byte. The streams end when it exits or the container is removed. The process blocks while the
+  // caller doesn't read. Errors: exhausted if the container has too many clients attached.
   virtual asio::awaitable<Result<std::unique_ptr<ExecStreams>>> attach(std::string id,
                                                                        WithInput input) = 0;
   // Sets the size of the container's terminal. If the container isn't running, the size is kept for

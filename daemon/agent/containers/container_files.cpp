@@ -1,4 +1,4 @@
-// Writes a container's files in /etc. The files are plain text, each written in a single write.
+// Writes the hosts, hostname and resolv.conf files that are mounted into a container's /etc.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/containers/container_files.hpp"
 
@@ -12,20 +12,20 @@
 namespace skep::agent {
 namespace {
 
-// The container can take a lease on its file, for which a blocking open would wait 45 s.
+// Uses O_NONBLOCK, or a container holding a file lease (F_SETLEASE) could block the open for 45 s.
 Status write_file(const std::string& path, std::string_view text) {
   return or_error(ErrorKind::internal, os::write_file(path, text, O_CREAT | O_NONBLOCK));
 }
 
 Status copy_container_file(const std::string& from, const std::string& to) {
-  // The container can make its file as large as it likes.
+  // Limit the read, because the container can make its file arbitrarily large.
   const auto text = os::read_file(from, {.bytes_max = (1 << 20) - 1, .flags = O_NONBLOCK});
   if (text) return write_file(to, *text);
   if (text.error().number != EFBIG) return fail(text.error());
   return fail(ErrorKind::invalid, from + " has 1 MiB or more; restart its container");
 }
 
-// Only the loopback interface matters: a task's other interfaces never have IPv6.
+// Whether the spec's sysctls leave IPv6 enabled on loopback. Other interfaces never have IPv6.
 bool has_ipv6_loopback(const model::ContainerSpec& spec) {
   for (const char* name : {"net.ipv6.conf.lo.disable_ipv6", "net.ipv6.conf.all.disable_ipv6"}) {
     if (spec.sysctls.contains(name)) return spec.sysctls.at(name) == "0";

@@ -42,8 +42,8 @@ Status remove_folder(const std::string& folder);
 // The paths of a folder's entries, as far as it can be read.
 std::vector<std::filesystem::path> entries_of(const std::string& folder);
 
-// Copies /etc/hosts and resolv.conf in place. Blocks. Errors: invalid if one is too large;
-// internal.
+// Overwrites the hosts and resolv.conf files of `to` with those of `from`, in place. Blocks.
+// Errors: invalid if a file is too large; internal.
 Status copy_network_files(const ContainerFiles& from, const ContainerFiles& to);
 
 }  // namespace skep::agent

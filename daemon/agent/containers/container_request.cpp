@@ -1,5 +1,5 @@
-// Converts a container's configuration into the runtime's request and into the row that the API
-// shows.
+// Converts a ContainerConfig into a create request for the runtime driver, and into the Container
+// record that the API shows.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/containers/container_request.hpp"
 
@@ -65,7 +65,7 @@ std::vector<model::Mount> all_mounts(const ContainerConfig& config,
   for (model::Mount& mount : mounts) {
     if (mount.type != model::MountType::volume || !mount.source.empty()) continue;
     mount.source = model::anonymous_volume_name(config.anonymous_volume_prefix, mount.target);
-    // Without a driver's name, the node would first ask all its drivers for this volume.
+    // Default to the local driver, or the node would first ask all its drivers for this volume.
     if (!mount.volume) mount.volume.emplace();
     if (!mount.volume->driver) mount.volume->driver.emplace().name = model::kLocalVolumeDriver;
   }
@@ -109,8 +109,8 @@ Container container_record(const ContainerConfig& config, const ImageConfig& ima
   container.spec = config.spec.container;
   const auto check = health::effective_check(container.spec.health_check, image.health_check);
   if (check) container.spec.health_check = check;
-  // Tools recreate a container from what `inspect` shows, so the entrypoint and its arguments stay
-  // apart.
+  // Keep the entrypoint and its arguments separate, because tools recreate containers from the
+  // output of `inspect`.
   if (container.spec.command.empty()) {
     container.spec.command = image.entrypoint;
     if (container.spec.args.empty()) container.spec.args = image.command;

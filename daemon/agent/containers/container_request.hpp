@@ -1,7 +1,7 @@
-// What an owner asks of a container, and its translation into a runtime request and into the record
-// that the API shows.
+// Defines ContainerConfig, the settings of a container to be created, and converts it into a
+// request to the runtime driver and into the Container record that the API shows.
 //
-// Pure. Nothing here knows about tasks.
+// All functions are pure, and treat tasks and standalone containers alike.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -65,18 +65,18 @@ drivers::ContainerMount runtime_mount(const model::Mount& mount);
 // otherwise hide it. For equal targets the spec's mount goes last and wins.
 void put_mounts(std::vector<drivers::ContainerMount> mounts, drivers::ContainerRequest* request);
 
-// The node's paths that replace Docker's socket and folders in the container's binds.
+// The paths on this node to substitute when the container bind-mounts Docker's socket or folders.
 model::NodePaths node_paths(const ContainerConfig& config, const AgentOptions& options);
 
 // The initial row for the container table, before any state from the runtime.
 Container container_record(const ContainerConfig& config, const ImageConfig& image);
 
-// Updates the row with what the runtime made of the image and the spec: the command, for example.
+// Copies the settings that the runtime derived from image and spec, such as argv, into `container`.
 void apply_process(const drivers::ContainerState& state, Container* container);
 // Like apply_process(), and also copies the state, exit code and times that the runtime reports.
 void apply_state(const drivers::ContainerState& state, Container* container);
 
-// The grace period for stopping a container.
+// How long a container has to exit after its stop signal, before it is killed.
 int64_t stop_grace_ms(const model::ContainerSpec& spec);
 
 }  // namespace skep::agent

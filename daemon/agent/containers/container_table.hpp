@@ -22,7 +22,7 @@
 
 namespace skep::agent {
 
-// The refusal to remove a running container, in Docker's words: clients look for them.
+// The error for removing a running container. Uses Docker's wording, which clients match on.
 inline Error still_runs(const std::string& name) {
   return {ErrorKind::conflict, "cannot remove container \"/" + name +
                                    "\": container is running: "

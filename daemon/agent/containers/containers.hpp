@@ -106,7 +106,7 @@ struct LogQuery {
   std::optional<uint64_t> tail;  // absent: all
   model::WallTime since;
   model::WallTime until;
-  // Called whenever a follower has been given all that a running container has written. Optional.
+  // Optional. With `follow`, called each time all of a running container's output was delivered.
   std::function<void()> caught_up{};
 };
 

@@ -1,4 +1,4 @@
-// The FIFOs of an exec: creates them, reads and writes them, and drains them after a detach.
+// Creates, reads and writes the stdio FIFOs of a `docker exec`, and drains them after a detach.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/containers/exec_streams.hpp"
 

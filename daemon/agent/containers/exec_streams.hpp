@@ -27,7 +27,7 @@
 
 namespace skep::agent {
 
-// State shared with the process's waiter. The process may exit before or after its streams close.
+// Shared by an exec's streams and the coroutine that awaits its exit. Either may finish first.
 struct ExecProgress {
   explicit ExecProgress(asio::any_io_executor loop) : changed(loop) {}
   ExecState state;

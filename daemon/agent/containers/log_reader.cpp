@@ -41,7 +41,7 @@ using namespace asio::experimental::awaitable_operators;
 
 namespace {
 
-// Small, because `service logs` has a reader for each task, and each parses a chunk in its turn.
+// Bytes per read. Small, because `service logs` has a reader per task, and they take turns parsing.
 constexpr size_t kLogChunk = size_t{16} << 10;
 constexpr off_t kTailBytesFirst = 4 << 10;      // where the search for the last lines begins
 constexpr size_t kRecordMax = size_t{1} << 20;  // longer ones are skipped as corrupt
@@ -80,7 +80,7 @@ ino_t inode_of(const std::string& path) {
   return stat(path.c_str(), &about) == 0 ? about.st_ino : 0;
 }
 
-// Oldest first.
+// Lists the current and rotated log files in `folder`, oldest first.
 std::vector<LogFile> list_files(const std::string& folder) {
   std::map<int, LogFile, std::greater<>> by_number;
   for (const std::filesystem::path& path : entries_of(folder)) {
@@ -113,8 +113,8 @@ std::vector<LogFile> log_files(const std::string& folder) {
 // Whether some process has the file open for writing. Also true if we can't tell, because another
 // user owns the file or its file system has no leases.
 bool may_have_writer(int fd) {
-  // A writer that opens the file during the lease causes a signal. The default, SIGIO, would end
-  // skepd.
+  // The kernel signals us if a writer opens the file while we hold the file lease. Ask for SIGURG,
+  // because the default, SIGIO, would kill skepd.
   fcntl(fd, F_SETSIG, SIGURG);
   if (fcntl(fd, F_SETLEASE, F_RDLCK) != 0) return true;
   fcntl(fd, F_SETLEASE, F_UNLCK);
@@ -127,8 +127,8 @@ struct Record {
   bool partial = false;  // continued in the stream's next record
 };
 
-// Decodes the usual record of skep-log: a whole line, without attributes or rare escapes. Returns
-// nullopt for any other. With the JSON parser alone, parsing is most of the time of `docker logs`.
+// A fast path for the usual log record: a whole line, without attributes or rare escapes. Returns
+// nullopt for any other. Without it, `docker logs` spends most of its time in the JSON parser.
 std::optional<Record> parse_usual_record(std::string_view text) {
   const auto take = [&text](std::string_view start) {
     const bool found = text.starts_with(start);
@@ -185,7 +185,7 @@ std::optional<Record> parse_record(std::string_view text) {
   return record;
 }
 
-// Joins pieces into lines.
+// Joins partial log records into whole lines, separately for stdout and stderr.
 class Joiner {
  public:
   void add(Record record, std::deque<LogLine>* lines) {
@@ -213,7 +213,7 @@ class Joiner {
   std::array<std::optional<LogLine>, kStreams> begun_;
 };
 
-// One pass over the log, file after file.
+// Reads a container's log files in order, from older to newer.
 class Reader {
  public:
   explicit Reader(std::string folder) : folder_(std::move(folder)) {}
@@ -249,8 +249,8 @@ class Reader {
     return open(files[back + 1 >= files.size() ? 0 : files.size() - 1 - back]);
   }
 
-  // Leaves only the last `bytes` of the file to be read. Returns false if it is no longer than
-  // that, or compressed. The rest of a record that is cut isn't valid JSON, so it is skipped.
+  // Seeks to `bytes` before the end of the file. Returns false if the file is compressed or not
+  // longer than that. If this lands inside a record, the fragment is skipped as invalid JSON.
   bool skip_to_last(off_t bytes) {
     struct stat about {};
     return !unpacked_ && fstat(file_->get(), &about) == 0 && about.st_size > bytes &&
@@ -373,7 +373,7 @@ bool matches(const LogLine& line, const LogQuery& query) {
   return !query.until || line.time <= query.until;
 }
 
-// Selects whole lines: all that match, except the first `passed_over`.
+// A filter that accepts the log lines that match `query`, except for the first `passed_over`.
 class Choice {
  public:
   explicit Choice(const LogQuery& query, uint64_t passed_over = 0)
@@ -427,7 +427,7 @@ asio::awaitable<Result<bool>> drain(Reader& reader, Take take, Between between =
       if (reader.bytes_read() >= end && !reader.is_compressed()) co_return true;
       co_await yield_to_loop();
     } else if (!rotated) {
-      // One more pass reads anything written between this EOF and the rotation.
+      // If the file was rotated, read it once more: it may have grown between EOF and rotation.
       rotated = reader.has_next();
       if (!rotated) co_return true;
     } else {
@@ -464,7 +464,7 @@ asio::awaitable<Result<uint64_t>> find_last(Reader& reader, const std::string& f
     mark();
     SKEP_CO_TRY(co_await drain(reader, look, mark));
     for (const LogLine& line : reader.unfinished()) choice.takes(line);
-    // What was read may start with one partial line per stream. Those don't count.
+    // The first line read from each stream may lack its beginning, so those two don't count.
     const bool enough = choice.count() >= kStreams && choice.count() - kStreams >= count;
     if (!enough && (skipped || back + 1 < log_files(folder).size())) {
       if (skipped) bytes *= 8;
@@ -476,7 +476,7 @@ asio::awaitable<Result<uint64_t>> find_last(Reader& reader, const std::string& f
   }
 }
 
-// The logger of a container that has just exited may still hold its last output.
+// Waits briefly for the logger of an exited container to write its last output and close the file.
 asio::awaitable<void> await_writer_end(std::string folder) {
   const base::MonoTime limit = base::mono_time() + kWriterBehindMax;
   while (base::mono_time() < limit) {
@@ -520,7 +520,7 @@ asio::awaitable<Status> read_log(LogSource source, LogQuery query, LogSink sink)
   const auto give = [&](const LogLine& line) -> asio::awaitable<bool> {
     if (query.until && line.time > query.until) co_return false;
     if (!choice.takes(line)) co_return true;
-    // Only a follower gets lines written after the count.
+    // Without `follow`, stop after `tail` lines, even if more were written since they were counted.
     if (query.tail && !query.follow && choice.count() > *query.tail) co_return false;
     co_return co_await sink(line);
   };
@@ -549,7 +549,7 @@ FolderWatch::FolderWatch(std::shared_ptr<Shared> shared, const std::string& fold
   pass_events(shared_);
 }
 
-// The kernel gives two watches of one folder the same number, so the last one removes it.
+// Watches of the same folder share an inotify watch descriptor, so only the last one removes it.
 FolderWatch::~FolderWatch() {
   if (number_ < 0) return;
   auto own = shared_->watches_.lower_bound(number_);

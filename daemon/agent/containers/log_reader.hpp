@@ -1,26 +1,24 @@
-// Reads a container's log back: DATA_DIR/logs/ID/ID-json.log and its rotated predecessors, which
-// end in .1 (newer) to .N (older), one JSON object per line with log, stream and time.
+// Reads a container's log: DATA_DIR/logs/ID/ID-json.log and its rotated predecessors, which end in
+// .1 (newer) to .N (older). Each line of a file is a JSON record with log, stream and time.
 //
 // Lines are returned oldest first. Files are tracked by inode, because rotation renames them during
-// a read. The next file is the one numbered just below the current inode's present number, or the
-// oldest file if that inode is gone. An unterminated last line is held back until it is complete.
-// A rotated file may be replaced by NAME.gz, which is known by having the same time of
-// modification. A file that is truncated is read again from its start. Following uses inotify and
-// never polls.
+// a read. After the file now named .N, the reader opens .N-1, or the oldest file if its own was
+// deleted. A rotated file may be replaced by NAME.gz, which is recognized by its equal modification
+// time. A truncated file is read again from its start. An unterminated last record is held back
+// until it is complete. Following uses inotify and never polls.
 //
-// A line too long for one object is stored in pieces, all but the last marked "partial": true. The
-// reader joins them into a single line with the first piece's timestamp. It buffers at most 1 MiB
-// per stream. A longer line (a gigabyte, say) is delivered in pieces of that size, and only the
-// first has `begins` set. So a line is delivered when it is complete, when it reaches that size, or
-// when the log ends.
+// A line too long for one record is stored in pieces, all but the last marked "partial": true. The
+// reader joins them into one line with the first piece's timestamp, and delivers it when it is
+// complete or the log ends. It buffers at most 1 MiB per stream: a longer line is delivered in
+// pieces of that size, and only the first has LogLine::begins set.
 //
-// For a tail, lines are counted first and then read again, to avoid buffering them. The count
-// starts near the end, and further back each time that it finds too few. Without follow, the caller
-// gets the log as of the request, plus at most one chunk.
+// For `--tail`, lines are counted first and then read again, to avoid buffering them. Counting
+// starts near the end, and restarts further back if it finds too few. Without `--follow`, the
+// caller gets the log as of the request, plus at most one 16 KiB chunk.
 //
-// Note that the log can grow after the container exits, because the writer process lags slightly. A
-// reader therefore waits, for a limited time, until the file has no writer (detected with a
-// read lease). The reader yields to the loop after each chunk.
+// The log can grow after the container exits, because the writer process lags slightly. A reader
+// therefore waits, for a limited time, until the file has no writer (detected with F_SETLEASE). The
+// reader yields to the event loop after each chunk.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -87,7 +85,7 @@ std::string current_log_file(const std::string& folder);
 
 using LogSink = std::function<asio::awaitable<bool>(const LogLine&)>;
 
-// Errors: internal if an existing file can't be read. No files means an empty log.
+// Passes the matching lines to `sink`; none if no file exists. Errors: internal if a read fails.
 asio::awaitable<Status> read_log(LogSource source, LogQuery query, LogSink sink);
 
 }  // namespace skep::agent

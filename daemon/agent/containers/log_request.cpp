@@ -1,5 +1,5 @@
-// Builds the log settings of a runtime request.
-// Patterns are matched by RE2, which has Go's syntax and takes linear time.
+// Builds the log settings with which the runtime creates a container. Regular expressions in log
+// options are matched by RE2, which has Go's syntax and takes linear time.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/containers/log_request.hpp"
 
@@ -17,8 +17,8 @@ namespace {
 
 constexpr size_t kLogProblemBytesMax = 600;
 
-// Matching runs on the event loop. At worst it takes each step of a pattern for each byte of a
-// name.
+// Limits the cost of matching a log option's regex against label or variable names, which runs on
+// the event loop. The worst case is the size of the compiled regex times the bytes in the names.
 constexpr int64_t kLogPatternStepsMax = 10'000'000;
 
 RE2::Options log_pattern_options() {
@@ -93,7 +93,7 @@ Status put_log_driver(const model::LogDriver& driver, const model::LogTagFacts& 
 }
 
 std::string read_log_problem(const std::string& log_folder) {
-  // A task can bind this folder, and put anything there.
+  // Don't trust the file: a task can bind-mount this folder and put a symlink or a FIFO there.
   const std::string path = log_folder + "/problem";
   const Descriptor file(open(path.c_str(), O_RDONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK));
   char bytes[kLogProblemBytesMax];

@@ -1,7 +1,7 @@
-// Turns a container's log driver into the runtime's request: its tag is expanded, and its labels
-// and environment are chosen. From then on the runtime's logger needs nothing from skepd.
-//
-// The logger reports its errors through the file `problem` in the log folder.
+// Translates a container's `--log-driver` and `--log-opt` settings for the runtime: expands the
+// `tag` template, and selects the labels and environment variables to log. After that, the
+// runtime's logger process needs nothing from skepd. It reports its errors through the file
+// `problem` in the log folder.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -16,8 +16,8 @@ namespace skep::agent {
 // Errors: invalid, starting with `field`.
 Status check_log_patterns(const std::string& field, const model::LogDriver& driver);
 
-// Adds the driver's settings to a request that has the node's defaults. In `facts`, a later entry
-// of the environment overrides an earlier one. Errors: invalid, for a bad option or tag.
+// Adds the log driver's settings to `request`, which holds the node's defaults. If an environment
+// variable appears twice in `facts`, the last one wins. Errors: invalid, for a bad option or tag.
 Status put_log_driver(const model::LogDriver& driver, const model::LogTagFacts& facts,
                       drivers::ContainerRequest* request);
 

@@ -46,7 +46,7 @@ Settings parse_settings(const std::string& text) {
   return settings;
 }
 
-// To libc, 0.0.0.0 is the machine itself.
+// Whether a container can't reach this name server: IPv6, loopback, or 0.0.0.0 (local, to libc).
 bool is_unreachable(const std::string& server) {
   return !model::Ipv4::parse(server).value_or(model::Ipv4()) || server.starts_with("127.");
 }
@@ -57,7 +57,7 @@ bool is_bad_ndots(const std::string& option) {
          (option == kName || option.find_first_not_of("0123456789", kName.size()) != option.npos);
 }
 
-// With ndots:0 a service's name is tried before the search domains. A value that was set stays.
+// Selects skep's resolver. Defaults to ndots:0, so service names are tried before search domains.
 void use_resolver(Settings& settings) {
   settings.nameservers = {kOwnResolver};
   std::erase_if(settings.options, is_bad_ndots);

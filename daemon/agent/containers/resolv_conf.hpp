@@ -1,9 +1,9 @@
-// The content of a task's /etc/resolv.conf: the node's settings, each list replaced by the spec's.
+// Builds a task's /etc/resolv.conf from the node's. DNS settings in the spec override the node's.
 //
-// A task on an overlay asks the node's resolver at 127.0.0.11. Any other task asks the node's name
-// servers itself, unless it can reach none of them: it has no IPv6, and its loopback is its own.
-// Then it gets the resolver too, which forwards from the node's namespace. A task on the host
-// network can reach them all.
+// A task on an overlay uses skep's resolver at 127.0.0.11. Other tasks query the node's name
+// servers directly. If all of those have IPv6 or loopback addresses, which a container can't reach,
+// the task also gets skep's resolver, which forwards from the node's network namespace. A task on
+// the host network can reach any server.
 //
 // The rules: docs/networks.md#names
 // SPDX-License-Identifier: Apache-2.0
@@ -22,7 +22,7 @@ struct NodeResolver {
   bool has_own = true;      // this node can answer at 127.0.0.11
 };
 
-// Reads both files; one that is missing counts as empty.
+// Reads /etc/resolv.conf and systemd-resolved's server list. A missing file counts as empty.
 NodeResolver read_node_resolver(bool has_own);
 
 struct ResolvConf {

@@ -1,5 +1,5 @@
-// Connects clients to the standard streams of containers' main processes.
-// A link is one client's socket and FIFO. skep/runtime.h has their protocol.
+// Connects clients to the standard streams of containers' main processes. Each client has a Link: a
+// socket for output and a FIFO for input. skep/runtime.h describes their protocol.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/containers/stdio_streams.hpp"
 
@@ -124,8 +124,8 @@ asio::awaitable<Result<std::unique_ptr<ExecStreams>>> StdioStreams::attach(std::
   links_.push_back(link);
   const Status connected = co_await connect(*link);
   if (!connected && !says_no_process(connected.error())) {
-    // Before a start the client can wait. If refused, `docker run --rm` leaves its container
-    // behind.
+    // If the container hasn't started and the error is temporary, let the client wait. A failed
+    // attach would make `docker run --rm` leave its container behind.
     const std::shared_ptr<const Container> row = table_.get(id);
     if (!row || row->has_process() || !is_temporary(connected.error().kind))
       co_return fail(connected.error());
@@ -194,7 +194,7 @@ asio::awaitable<void> StdioStreams::end_input(Link& link) {
 
 asio::awaitable<void> StdioStreams::send_end_of_input(const Link& link) {
   async::Signal never(co_await asio::this_coro::executor);
-  // After an exit, the call could reach the container's next process.
+  // Stop retrying once the process exits, or we could close the stdin of a restarted container.
   for (int tries = 1; !link.exited; ++tries) {
     const Status closed = co_await runtime_.attach_close_stdin(link.id);
     // The call is cancelled if the output ends first.
@@ -224,7 +224,7 @@ asio::awaitable<Status> StdioStreams::resize(std::string id, uint16_t rows, uint
 asio::awaitable<void> StdioStreams::before_start(std::string id) {
   const std::vector<std::shared_ptr<Link>> links = links_of(id);
   const auto has_input = [](const auto& link) { return link->input.is_open() && !link->exited; };
-  // Removes the mark of an earlier run.
+  // If no client has stdin now, remove any "stdin is attached" marker file of the previous run.
   if (std::ranges::none_of(links, has_input)) ::unlink(input_mark(id).c_str());
   for (const std::shared_ptr<Link>& link : links) {
     if (link->output.is_open() || link->exited) continue;
@@ -233,7 +233,7 @@ asio::awaitable<void> StdioStreams::before_start(std::string id) {
   }
   const auto size = sizes_.extract(id);
   if (size.empty()) co_return;
-  // A failure affects only the layout.
+  // A failed resize is only logged, because it affects only the terminal's layout.
   const Status sized =
       co_await runtime_.attach_resize(id, size.mapped().first, size.mapped().second);
   if (!sized) base::log_debug("agent", "container " + id + ": " + sized.error().message);

@@ -1,14 +1,13 @@
-// The clients that are attached to the main processes of this node's containers.
+// Tracks the clients that are attached to the main processes of this node's containers.
 //
-// `docker run` attaches before the start, when a standalone container has no process yet. Such a
-// client waits here, and the controller has it connected after the runtime has created the process
-// and before it starts. Each client has its own socket to the runtime, and nothing is buffered
-// here.
+// `docker run` attaches before the container has a process. Such a client waits here, and is
+// connected after the runtime has created the process but before it starts. Each client has its own
+// socket to the runtime, and nothing is buffered here.
 //
-// With StdinOnce a process's input ends with its client, and no client outlives skepd. So a file in
-// the container's folder tells the next skepd that a client had the input.
+// With Docker's StdinOnce option, stdin must close when the client disconnects, which also happens
+// when skepd exits. So a marker file in the container's folder tells a restarted skepd to close it.
 //
-// Runs on the loop.
+// Runs on the event loop.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -30,16 +29,16 @@ class StdioStreams {
   StdioStreams(drivers::RuntimeDriver& runtime, ContainerTable& table, const AgentOptions& options)
       : runtime_(runtime), table_(table), options_(options) {}
 
-  // As in ContainerAccess. The streams may be destroyed after this object, but not used.
+  // These implement ContainerAccess. Once this object is gone, the streams may only be destroyed.
   asio::awaitable<Result<std::unique_ptr<ExecStreams>>> attach(std::string id, WithInput input);
   asio::awaitable<Status> resize(std::string id, uint16_t rows, uint16_t columns);
 
-  // Connects the waiting clients, and sets the terminal's size. A client gets its own error.
+  // Connects the waiting clients and sets the terminal's size. Errors go to the affected client.
   asio::awaitable<void> before_start(std::string id);
-  // Has the runtime send each client the rest of the output, and then its end.
+  // Call when the process has exited. Each client then gets the remaining output, followed by EOF.
   void note_exit(const std::string& id);
-  // For a process adopted after a restart of skepd: closes its input if it has StdinOnce and a
-  // client of the previous skepd had that input.
+  // Call for a container adopted after a restart of skepd. Closes its stdin if it has StdinOnce and
+  // a client was attached to stdin before the restart.
   asio::awaitable<void> end_abandoned_input(std::string id);
 
  private:

@@ -1,5 +1,5 @@
-// Backs up and restores volumes. First come the steps of a copy, then the handling of the volume's
-// containers, then the cleanup.
+// Backs up and restores volumes. The file has three parts: transferring the data, pausing or
+// stopping the containers that use the volume, and cleaning up afterwards.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/copies/node_copies.hpp"
 
@@ -28,7 +28,7 @@ NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(CopyRecord, volume, holder, of_cluster, creat
 namespace {
 
 constexpr size_t kVolumeCopiesMax = 16;  // each is a process
-// How long to wait for the volume's previous copy, whose client may just have been interrupted.
+// How long to wait for a volume's previous backup or restore, which may just have been interrupted.
 constexpr std::chrono::seconds kEarlierCopyWait{10};
 // How long to retry the mount of a cluster volume. The client may hear of a volume lease before
 // this node does.
@@ -41,7 +41,7 @@ bool excludes_users(VolumeUsers users) {
   return users != VolumeUsers::warn && users != VolumeUsers::refuse_standalone;
 }
 
-// Why a copy can't begin while `user` runs, or null.
+// Why the running container `user` prevents a backup or restore, as an error's suffix; or null.
 const char* objection(VolumeUsers rule, const Container& user) {
   switch (rule) {
     case VolumeUsers::warn:
@@ -196,7 +196,7 @@ asio::awaitable<Status> NodeCopies::set_spare(std::string volume, bool spare) {
   co_return co_await node_.volumes.relabel(volume, found.labels);
 }
 
-// --- the users
+// --- pausing and stopping the containers that use the volume
 
 std::vector<std::shared_ptr<const Container>> NodeCopies::users_of(
     const std::string& volume) const {
@@ -266,9 +266,10 @@ asio::awaitable<Status> NodeCopies::set_stopped(std::string id, bool stopped) {
   co_return done ? Status() : fail(done.error().within("container " + name));
 }
 
-// --- the cleanup
+// --- cleaning up after a backup or restore
 
-// A backup must work on a full disk. It changes no files, so its record need not survive a reboot.
+// Stores the undo record. On a full disk, a backup's record goes to the run folder instead: a
+// backup changes no files, so its record need not survive a reboot.
 asio::awaitable<Status> NodeCopies::save(CopyRecord record) {
   const std::string name = record.volume + kRecordSuffix;
   return node_.disk.run(

@@ -1,8 +1,8 @@
 // Implements VolumeCopies: backs up, restores and moves this node's volumes.
 //
-// A copy mounts its volume as a container does, under its own user id. Before it changes anything,
-// it records what will have to be undone, in a file in DATA/copies that is named after the volume.
-// The same code undoes those changes at the end of the copy and after a crash.
+// Each such operation (a "copy") mounts its volume as a container would, under its own holder id.
+// Before it changes anything, such as pausing a container, it writes an undo record to
+// DATA_DIR/copies/VOLUME.json. The same code applies that record after the copy and after a crash.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -17,7 +17,7 @@
 
 namespace skep::agent {
 
-// The stored record of what must be undone after a copy.
+// What must be undone after a volume's backup, restore or move. Stored, to survive a crash.
 struct CopyRecord {
   std::string volume;
   std::string holder;
@@ -34,16 +34,16 @@ class NodeCopies final : public VolumeCopies {
   NodeCopies(NodeContext& node, StandaloneContainers& standalone)
       : node_(node), standalone_(standalone) {}
 
-  // Reserves the volumes of interrupted copies. Call once, before any container is started.
+  // Reserves the volumes of interrupted backups and restores. Call once, before containers start.
   Status load();
-  // Finishes the interrupted copies in the background. Call once, when the containers have been
-  // adopted.
+  // Cleans up after interrupted backups and restores, in the background. Call once, after the
+  // existing containers have been adopted.
   void begin();
 
   asio::awaitable<Status> run(VolumeCopy copy) override;
   asio::awaitable<Status> set_spare(std::string volume, bool spare) override;
 
-  // The ids under which the running copies use their volumes. The sweep must not release them.
+  // The holder ids of running backups and restores. The orphan sweep must not release their mounts.
   std::set<std::string> holders() const;
 
  private:
@@ -74,7 +74,7 @@ class NodeCopies final : public VolumeCopies {
   asio::awaitable<Status> recover_files(CopyRecord& record);
   asio::awaitable<Status> resume_users(CopyRecord& record);
   asio::awaitable<void> recover_later(CopyRecord& record);
-  // Destroys the record, and lets the volume's next copy begin.
+  // Drops the volume's CopyRecord and reservation, so that its next backup or restore can begin.
   void forget(std::string volume);
 
   NodeContext& node_;

@@ -33,14 +33,14 @@ struct ImageConfig {
 // keeps copies of it.
 inline constexpr size_t kImageConfigBytesMax = 256 * 1024;
 
-// `json` is Image::config_json. Anything else gives an empty configuration.
+// Parses Image::config_json. Malformed input gives an empty configuration.
 ImageConfig parse_image_config(const std::string& json);
 
-// Errors: invalid, if it is too large, if no container can have the image's volumes, or if `spec`
-// leaves the stop signal to an image that names an unknown one.
+// Fails with `invalid` if the image's configuration is too large, if its volumes can't be mounted,
+// or if it names an unknown stop signal that `spec` doesn't override.
 Status validate_image_config(const ImageConfig& image, const model::ContainerSpec& spec);
 
-// `mounts`, and an anonymous volume for each of the image's volumes whose path has no mount.
+// Returns `mounts` plus an anonymous volume for each VOLUME path of the image that has no mount.
 std::vector<model::Mount> with_image_volumes(std::vector<model::Mount> mounts,
                                              const ImageConfig& image);
 

@@ -40,7 +40,7 @@ struct Image {
 using PullProgress = drivers::PullProgress;
 using RegistryAuth = drivers::RegistryAuth;
 
-// What a registry says of a reference.
+// An image's digest and platforms, as reported by its registry.
 struct RemoteImage {
   struct Platform {
     std::string os;
@@ -61,8 +61,8 @@ struct ImageRemoval {
 using OnPullProgress = std::function<void(const PullProgress&)>;  // may be empty
 
 enum class StoredByManagers : uint8_t { no, yes, unknown };  // unknown: no manager can be asked
-// If the managers store the image and this node may read it, brings it into the runtime under that
-// name. Errors: the runtime's; unavailable if no manager can supply it.
+// Pulls a stored image from the managers into the runtime, if they have it and this node may read
+// it. Errors: the runtime's; unavailable if no manager can supply it.
 using PullFromManagers =
     std::function<asio::awaitable<Result<StoredByManagers>>(model::ImageReference, OnPullProgress)>;
 

@@ -1,5 +1,5 @@
-// The node's images. This file converts between the two name forms and leaves the rest to the
-// runtime.
+// Lists, pulls and removes this node's images through the runtime driver, converting between short
+// image names ("httpd:2") and full ones ("docker.io/library/httpd:2").
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/images/node_images.hpp"
 
@@ -197,7 +197,7 @@ asio::awaitable<Result<ImageRemoval>> NodeImages::remove(std::string reference, 
   if (!named.digest.empty()) named.tag.clear();  // it is stored under the digest alone
   const bool by_name = std::ranges::count(target.tags, named.familiar()) > 0 ||
                        std::ranges::count(target.digests, named.familiar()) > 0;
-  // A digest finds the image under any name, but removes it only under one that it has.
+  // find() ignores the NAME in NAME@DIGEST, but a removal requires that the image has that name.
   if (!by_name && !named.digest.empty()) co_return no_such_image(reference);
   const std::string wanted = by_name ? named.full() : target.id;
   SKEP_CO_TRY_ASSIGN(drivers::RemovedImage removed, co_await runtime_.image_remove(wanted, force));
@@ -269,7 +269,7 @@ asio::awaitable<Status> ImageCollector::remove_some() {
   const auto is_wanted = [&wanted](const std::string& key) { return wanted.contains(key); };
   for (const images::LocalImage& next : unused) {
     const Image& image = *std::ranges::find(all, next.id, &Image::id);
-    // A container may have begun to use the image during an earlier wait.
+    // Check again: a container may have begun to use the image while this coroutine was suspended.
     const bool is_unused = !images::removable({facts_of(image)}).empty();
     if (!is_unused || std::ranges::any_of(images::keys_of(next), is_wanted)) continue;
     const Result<ImageRemoval> gone = co_await remove_whole(store_, image);

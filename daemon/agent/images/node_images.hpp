@@ -1,9 +1,8 @@
-// Implements Images with the runtime driver.
+// Implements the Images interface (list, pull, remove) on top of the runtime driver.
 //
-// The driver gets full image names, and callers get the familiar ones
-// (core/rules/image_reference.hpp). The number of images is cached, so that `docker info` never
-// waits for the driver. Every image event refreshes it, including the event of a pull that a task
-// started.
+// The driver gets full image names ("docker.io/library/httpd:2"), and callers get short ones
+// ("httpd:2"); see core/rules/image_reference.hpp. The number of images is cached, so that `docker
+// info` never waits for the driver. Every image event refreshes it, including a task's pull.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -18,10 +18,10 @@
 namespace skep::agent {
 namespace {
 
-// Once layers arrive, the tag is known to have a new build. The timeout then grows by this factor.
+// A pull's stall timeout grows by this factor once layers arrive, which proves a new build exists.
 constexpr int kDownloadTimeoutFactor = 6;
 
-// As in Docker, the name is case-insensitive and the last duplicate wins.
+// Returns a JSON string field. As in Docker, `name` ignores case and the last duplicate wins.
 std::string text_field(const nlohmann::json& object, const char* name) {
   std::string text;
   for (const auto& item : object.items()) {
@@ -39,7 +39,7 @@ struct Downloads {
     if (known.current != progress.current) advanced_at = base::mono_time();
     known = progress;
   }
-  // Unpacking shows no progress, but needs no registry either.
+  // Whether all layers are downloaded. Unpacking reports no progress, but isn't a registry stall.
   bool only_unpacks() const {
     return !layers.empty() && std::ranges::all_of(layers, [](const auto& layer) {
       return layer.second.status == "Download complete";
@@ -77,7 +77,7 @@ asio::awaitable<Result<TaskImage>> TaskImages::ensure(ImageNeed need) {
     const async::NameLocks::Guard lock = co_await locks_.hold("find " + need.image);
     image = co_await images_.find(need.image);
   }
-  // A runtime may keep no images. Its create then finds the image by its own means.
+  // A runtime driver without an image store locates the image itself when it creates the container.
   if (!image && image.error().kind == ErrorKind::unimplemented) co_return here;
   const bool is_id = model::is_image_id(need.image);
   const bool is_one_build = is_id || need.image.find('@') != std::string::npos;
@@ -112,7 +112,7 @@ asio::awaitable<Result<Image>> TaskImages::shared_pull(ImageNeed need, Timeout t
   } else {
     pulled = co_await pull_unless_stalled(need);
   }
-  // If this task gave up, the next one pulls.
+  // Share the result with the waiting tasks, unless it was cancelled: then the next task pulls.
   if (pulled || pulled.error().kind != ErrorKind::cancelled) *outcome = pulled;
   co_return pulled;
 }

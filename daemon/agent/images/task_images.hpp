@@ -1,9 +1,9 @@
 // Decides when a task's image is pulled.
 //
-// A digest or an id names one build, so a node that has it never asks the registry. A bare tag may
-// have moved: a task of a create or an update pulls it, and takes the node's image if that fails or
-// stalls. A restart takes the node's image at once, so that healing doesn't depend on a registry.
-// An image that the node lacks is always pulled, however long that takes.
+// An image that the node lacks is always pulled, however long that takes. A local image named by
+// digest or id is never pulled again. A tag may point to a newer build, so creating or updating a
+// service pulls it, and falls back to the local image if the pull fails or stalls. A restarted task
+// uses the local image at once, so that recovery doesn't depend on a registry.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -38,7 +38,7 @@ struct TaskImage {
   std::string id{};         // sha256:...; empty if the runtime keeps no images
 };
 
-// Runs on the loop.
+// Finds or pulls the images that tasks need. Runs on the event loop.
 class TaskImages {
  public:
   // The arguments must outlive this object.

@@ -1,5 +1,5 @@
-// Runs one container's steps and follows its process.
-// The owner's calls come first, then the two activities in the background: watch() and describe().
+// Sets up, starts, stops and removes one container. The public methods come first, then two
+// background coroutines: watch() waits for the exit, and describe() inspects an exited container.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/lifecycle/container_controller.hpp"
 
@@ -28,7 +28,7 @@ namespace {
 constexpr std::chrono::seconds kExitEventWaitMax{2};
 constexpr int64_t kUnknownExitCode = 255;  // as in Docker
 
-// Runs both to their end. If both fail, the error is that of `first`.
+// Runs `first` and `second` concurrently to completion. If both fail, returns the error of `first`.
 asio::awaitable<Status> both(asio::awaitable<Status> first, asio::awaitable<Status> second) {
   std::tuple<Status, Status> done = co_await (std::move(first) && std::move(second));
   SKEP_CO_TRY(std::move(std::get<0>(done)));
@@ -207,8 +207,8 @@ Container ContainerController::new_row() const {
   return row;
 }
 
-// Updates the row from the runtime's state. For a stopped container that keeps its files, only the
-// process's settings are taken: its owner knows its state better.
+// Copies the runtime's state into the ContainerTable. For a stopped standalone container, copies
+// only settings such as argv, because its stored state is more accurate than the runtime's.
 void ContainerController::show_state(const drivers::ContainerState& state) {
   using State = drivers::ContainerState::State;
   const bool runs = state.state == State::running || state.state == State::paused;

@@ -1,12 +1,12 @@
-// One container's life on this node: prepare, start, watch, stop, undo.
+// Controls one container on this node: prepares, starts, watches, stops and removes it.
 //
-// The owner decides what happens when, and retries. Each call here makes one attempt and is
-// idempotent. The controller runs the steps (steps.hpp), follows the main process across outages of
-// the runtime, has its health checked, and keeps its row and events. It never restarts anything.
+// The caller is the container's owner: a task's controller or a standalone container. It decides
+// what happens when, and retries; each call here is one idempotent attempt. This class runs the
+// setup steps (steps.hpp), watches the main process across runtime outages, runs health checks,
+// updates the ContainerTable and publishes events. It never restarts anything.
 //
-// A container is owned, and so safe from the sweep, as long as its controller exists.
-//
-// Runs on the loop. The owner awaits one call at a time.
+// While its controller exists, a container is not removed as an orphan. Runs on the event loop. The
+// caller awaits one call at a time.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -31,7 +31,7 @@ struct ProcessExit {
 
 class ContainerController {
  public:
-  // What the owner last knew of a container that was fully prepared.
+  // The last stored state of a fully prepared container, for adopt() after a restart of skepd.
   enum class Phase : uint8_t { prepared, running, ended };
 
   // The references must outlive this object. It may be destroyed after undo(Undo::remove) has
@@ -45,10 +45,11 @@ class ContainerController {
   // Takes over a container from an earlier run of skepd. Call it first, if at all.
   void adopt(Phase phase);
 
-  // Prepares only what takes nothing from another container. Errors: the steps'.
+  // Pulls the image and checks binds and templates. Acquires no volume or port, which another
+  // container may still hold. Errors: those of the failed setup step.
   asio::awaitable<Status> prefetch();
-  // Creates the container and shows it. Requires: the stored endpoints are reserved. Errors: the
-  // steps'.
+  // Runs all setup steps, which creates the container, and adds it to the ContainerTable. Requires:
+  // the stored endpoints are reserved. Errors: those of the failed step.
   asio::awaitable<Status> prepare();
   // Like prepare(), but without a network and a process, so prepare() must still precede each
   // start. Requires: ContainerConfig::keeps_files.
@@ -59,13 +60,13 @@ class ContainerController {
   // Starts the process and returns its PID, which is above 0. Errors: a temporary error, or the
   // reason why the container will never start.
   asio::awaitable<Result<int64_t>> start();
-  // Returns once the process has ended, or if there is none. The defaults are the spec's. Errors:
-  // the runtime's.
+  // Stops the process, if any, and waits for its exit. `signal` and `grace` default to the spec's
+  // values. Errors: the runtime's.
   asio::awaitable<Status> stop(std::string signal = {},
                                std::optional<model::Nanoseconds> grace = {});
-  // Undoes the steps, as far as `extent` says. Requires: the process doesn't run. Errors: the
-  // drivers'; the other steps are undone all the same. After Undo::remove the owner saves or
-  // deletes what it stores.
+  // Releases what prepare() set up, as far as `extent` says. Requires: the process isn't running.
+  // Errors: the drivers'; the other resources are still released. After Undo::remove the caller
+  // saves or deletes the container's database row.
   asio::awaitable<Status> undo(Undo extent);
 
   const ContainerConfig& config() const { return shared_.config; }
@@ -73,21 +74,21 @@ class ContainerController {
   const std::optional<ProcessExit>& exit() const { return exit_; }
   std::optional<bool> binds_files_only() const { return shared_.binds_files_only; }
   const std::string& probe_error() const { return shared_.probe_error; }
-  // Whether the owner wants the container to run, now or later.
+  // Whether the container is meant to run, now or later.
   bool is_wanted() const { return shared_.owner.intent() == ContainerOwner::Intent::run; }
-  // Whether the container may exist although users can't see it: it was never fully prepared, or
-  // they have removed it.
+  // Whether the container may exist although `docker ps` doesn't list it: it was never fully
+  // prepared, or a user has removed it.
   bool is_hidden() const;
   // The ways in which the container differs from what was asked for. Usually empty.
   std::string warnings() const;
-  // The source to store for a task that shows the latest result of warnings().
+  // The value for StoredTask::error_source when the task's error is the last result of warnings().
   ErrorSource warnings_source() const {
     return shared_.has_log_problem ? ErrorSource::log_driver : ErrorSource::other;
   }
-  // Notified when the container's exit, health or background work changes. The owner also notifies
-  // this signal when its intent changes.
+  // Notified when the container exits, its health changes, or a background coroutine ends. The
+  // ContainerOwner also notifies it when its intent() changes.
   async::Signal& changed() { return shared_.changed; }
-  // Announces an event of the container, if it has a row.
+  // Publishes an event for `docker events`, if the container is in the ContainerTable.
   void publish(std::string action, model::Labels more = {});
   // Announces that the kernel has killed one of the container's processes for lack of memory.
   void note_oom();

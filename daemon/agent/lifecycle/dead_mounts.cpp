@@ -1,14 +1,14 @@
 // Stops the containers that have a volume whose FUSE server has died.
 //
-// Such a mount never works again, and a running container doesn't see a new one. So the container
-// fails, and its restart policy gives it a fresh mount. A server that is only slow stops nothing.
+// Such a mount never works again, and a running container doesn't see a remount. So the container
+// is failed, and gets a fresh mount when it restarts. A server that is merely slow is tolerated.
 // docs/decisions/0094-a-dead-mount-fails-its-container.md has the reasons.
 //
-// Looks through /proc/PID/root, because the node's own path may have a new mount already.
+// Mounts are checked through /proc/PID/root, because the node's own path may be remounted already.
 //
-// Each check costs a process. So only FUSE mounts are checked, and a working mount only once in a
-// round. A dead mount is checked again for each container, because a container can change where its
-// own paths lead.
+// Each check spawns a process. So the periodic scan covers only FUSE mounts, and checks a working
+// mount once, however many containers share it. A mount that looks dead is checked for each
+// container, because a container can redirect its own paths.
 // SPDX-License-Identifier: Apache-2.0
 #include <fstream>
 #include <set>
@@ -24,8 +24,8 @@ namespace skep::agent {
 namespace {
 
 constexpr std::chrono::seconds kMountRoundPeriod{5};
-// A mount must look dead in this many rounds in a row, because GlusterFS gives the same error while
-// it reconnects.
+// A mount must look dead in this many consecutive scans, because GlusterFS gives the same error
+// while it reconnects.
 constexpr int kDeadRoundsMin = 3;
 
 // The device numbers of all FUSE mounts of a process, as one text. Empty if it has none, or has
@@ -42,8 +42,8 @@ std::string fuse_devices(const std::string& process) {
   return devices;
 }
 
-// The name of a dead volume of the container, or "". `alive` has the mounts that passed in this
-// round.
+// Returns the name of a volume of the container whose FUSE server has died, or "". `alive` caches
+// the mounts that the current scan has found to work.
 asio::awaitable<std::string> dead_volume(NodeContext& node, PathProbes& paths, const Container& row,
                                          std::set<std::string>& alive) {
   const std::string process = "/proc/" + std::to_string(row.pid);
@@ -79,7 +79,7 @@ asio::awaitable<void> stop_for_dead_volume(NodeContext& node, Containers& contai
 }  // namespace
 
 asio::awaitable<void> watch_for_dead_mounts(NodeContext& node, Containers& containers) {
-  // Separate from node.paths, so that a hung server doesn't delay the checks of binds.
+  // Separate from node.paths, so that a hung FUSE server doesn't delay the checks of bind mounts.
   PathProbes paths(node.loop);
   std::map<int64_t, int> dead_rounds;  // in a row, by the container's PID
   while (true) {

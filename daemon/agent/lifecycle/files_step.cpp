@@ -1,6 +1,6 @@
-// The container's own folders on the node: the three files in /etc, and its logs.
-//
-// They stay until the container is removed. The network's step adds the address to /etc/hosts.
+// The container setup step that writes the container's hosts, hostname and resolv.conf files. They
+// and the log folder are deleted when the container is removed. network_step.cpp later adds the
+// container's address to the hosts file.
 // SPDX-License-Identifier: Apache-2.0
 #include <functional>
 
@@ -33,7 +33,7 @@ class FilesStep final : public ContainerStep {
     if (extent < Undo::remove) co_return Status();
     const std::string files = container_files_folder(container_.node.options, container_.config.id);
     const std::string logs = container_log_folder(container_.node.options, container_.config.id);
-    // The task may have ended too soon for its status to show the log driver's error.
+    // Log any error of the log driver: the task may have ended before its status could show it.
     if (const std::string problem = warning(); !problem.empty()) {
       base::log_warning("agent", "container " + container_.config.name + " is removed; " + problem);
     }

@@ -1,10 +1,10 @@
-// Decides whether a container has a health check, and runs it. core/health/health.hpp has the
-// rules.
+// Decides whether a container has a health check, and runs it by the rules of
+// core/health/health.hpp.
 //
-// The decision is made once, when the container is prepared, so an upgrade of skepd never begins to
-// check a container that runs. A probe without a result, as during an outage of the runtime,
-// doesn't count, but is reported. After a restart of skepd, probes go on with the stored state and
-// the container's real age.
+// The decision is made once, when the container is prepared, so an upgrade of skepd never starts
+// checking a running container. A probe (one run of the check) that gives no result, as during a
+// runtime outage, is reported but doesn't affect the health. After a restart of skepd, probing
+// resumes from the stored state, and the start period still counts from the container's start.
 // SPDX-License-Identifier: Apache-2.0
 #include <fcntl.h>
 #include <sys/stat.h>
@@ -36,8 +36,8 @@ namespace {
 // How long to wait for the exit of a killed probe. containerd waits 2 s for the output of its
 // children.
 constexpr std::chrono::seconds kKillWaitMax{3};
-// If the runtime takes longer for a simple call, a late probe is blamed on the runtime and not on
-// the container.
+// When a health probe is slow to start, we time a simple runtime call. If that takes longer than
+// this, the delay is blamed on the runtime and not on the container.
 constexpr std::chrono::seconds kPromptAnswerMax{1};
 
 // Runs a health check's command in a container, one probe at a time.
@@ -109,12 +109,12 @@ class Prober {
   }
 
  private:
-  // Returns why the container can't start the command, or nullopt if it has. Errors: as probe().
+  // Starts the health command. Returns nullopt, or why the container can't. Errors: as probe().
   asio::awaitable<Result<std::optional<std::string>>> start(int64_t pids_max) {
     using Reason = std::optional<std::string>;
     if (pids_max > 0) {
-      // The kernel lets the runtime add a process beyond the limit, so the command could pass. If
-      // the processes can't be counted, the start below reports any error.
+      // Check the PID limit here: the kernel lets the runtime exceed it, so the probe could pass in
+      // a container that can't fork. If counting fails, the exec below reports any error.
       const Result<int64_t> count = co_await runtime_.process_count(request_.id);
       if (count.value_or(0) >= pids_max)
         co_return Reason(fmt::format("the container is at its limit of {} processes", pids_max));
@@ -140,7 +140,7 @@ class Prober {
     co_return Reason(pid.error().message);
   }
 
-  // Returns the exit code, or nullopt at the limit. Errors: the runtime's.
+  // Waits for the probe's exit code; returns nullopt if `limit` expires. Errors: the runtime's.
   asio::awaitable<Result<std::optional<int64_t>>> await_exit(model::Nanoseconds limit) {
     using namespace asio::experimental::awaitable_operators;
     std::variant<Result<int64_t>, std::monostate> first =
@@ -230,11 +230,11 @@ void note_no_result(StepContext& container, const Error& error) {
   container.changed.notify();
 }
 
-// Secrets are hidden in a probe's output, because it is stored, logged and sent to the managers. A
-// secret is looked for line by line, because a program may print a part of it. Shorter lines than
-// this would match by chance.
+// The shortest line of a secret that is redacted from a health probe's output; shorter ones would
+// match by chance. The output is stored, logged and sent to the managers. Secrets are matched line
+// by line, because a program may print only part of one.
 constexpr size_t kHiddenLineBytesMin = 4;
-// Bounds the search for secrets. Each line of a secret costs its own size plus the output's size.
+// Limits the work of redacting secrets. Each line of a secret costs its size plus the output's.
 constexpr size_t kSearchedBytesMax = 2 * 1024 * 1024;
 
 using SecretTexts = std::vector<std::shared_ptr<const std::string>>;
@@ -275,7 +275,7 @@ std::string hide_secrets(const std::optional<SecretTexts>& secrets, std::string 
   return output;
 }
 
-// The image's configuration is missing only if agent.db was lost.
+// Fetches the image's configuration from the runtime if it is missing because agent.db was lost.
 asio::awaitable<void> recover_image_config(StepContext& container, std::string image_id) {
   while (container.stored.image_config.empty()) {
     const Result<drivers::ImageInfo> image =
@@ -293,7 +293,7 @@ asio::awaitable<void> probe_forever(StepContext& container, model::HealthCheck c
   const std::vector<std::string> shell = parse_image_config(container.stored.image_config).shell;
   Prober prober(node.loop, node.runtime, node.options, container.config.id,
                 health::probe_argv(check, shell));
-  // The wall clock is read once: setting the clock later changes no pause and no start period.
+  // Converts wall times to monotonic ones, so that setting the clock doesn't shift the probes.
   const auto moment = [wall = node.options.clock(), mono = base::mono_time()](model::WallTime at) {
     return mono - (wall - std::min(at, wall));
   };
@@ -337,7 +337,7 @@ asio::awaitable<void> monitor_health(StepContext& container) {
   if (const std::shared_ptr<const Container> row = container.node.table.get(container.config.id)) {
     co_await recover_image_config(container, row->image_id);
     if (const std::optional<model::HealthCheck> check = check_of(container)) {
-      // A runtime driver need not report the start.
+      // Fall back to the current time, because a runtime driver need not report the start time.
       const model::WallTime start =
           row->started_at ? row->started_at : container.node.options.clock();
       co_await probe_forever(container, *check, start);

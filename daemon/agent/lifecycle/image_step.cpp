@@ -1,6 +1,6 @@
-// Brings the container's image to the node. images/task_images.hpp says when that needs a pull.
+// The container setup step that finds or pulls the image. images/task_images.hpp says when to pull.
 //
-// There is nothing to undo: images are shared, and stay.
+// There is nothing to undo: images are shared, and stay on the node.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/lifecycle/steps.hpp"
 
@@ -29,7 +29,7 @@ asio::awaitable<Status> ensure_image(StepContext& container) {
         .reference = need.image, .config_json = container.stored.image_config, .id = need.image};
     co_return Status();
   }
-  // A container that had its image before skepd restarted has asked the registry already.
+  // Don't ask the registry again if the container got its image before skepd restarted.
   if (!container.stored.image_config.empty()) need.is_restart = true;
   SKEP_CO_TRY_ASSIGN(
       TaskImage image,

@@ -1,7 +1,7 @@
-// The mounts of the spec and the volumes of the image: checks each bind and publishes each volume.
+// The container setup step that checks bind sources and mounts the volumes of the spec and image.
 //
-// A volume that another node may need is unmounted as soon as the container has stopped. The
-// container stays a user of its volumes, so that nobody removes them, until it is removed itself.
+// A volume that another node may need is unmounted as soon as the container has stopped. Until the
+// container is removed, its volumes still count as in use, so nobody can remove them.
 // SPDX-License-Identifier: Apache-2.0
 #include <fmt/core.h>
 #include <algorithm>
@@ -19,7 +19,7 @@
 namespace skep::agent {
 namespace {
 
-// The sorted names in the node's /run. Links are left out: a bind would follow them on the node.
+// Lists the node's /run, sorted. Skips symlinks, which a bind mount would resolve on the node.
 Status list_run_folder(const std::string& path, std::vector<std::string>* names) {
   std::error_code error;
   std::filesystem::directory_iterator entry(path, error);
@@ -94,8 +94,8 @@ class MountsStep final : public ContainerStep {
     return container_.config.awaits_expected_volumes && is_expected(volume);
   }
 
-  // Fails if a node that has joined again lacks a volume that the task had here. The error is
-  // temporary, so the task waits whatever its restart policy says.
+  // Fails if this node has rejoined the cluster and lacks a volume that the task's slot had here.
+  // The error is temporary, so the task waits regardless of its restart policy.
   Status check_not_lost(const model::Mount& mount) const {
     const std::string &name = mount.source, &node = container_.node.options.hostname;
     if (mount.type != model::MountType::volume || !is_awaited(name) ||
@@ -109,8 +109,8 @@ class MountsStep final : public ContainerStep {
                     name, node));
   }
 
-  // Refuses to mount the outdated copy that a move has left here. The exception is a copy in which
-  // the managers expect the data: at the end of a move, and after `move --no-copy`.
+  // Refuses to mount the outdated copy that `volume move` has left on this node, unless the
+  // managers expect the data to be here: at the end of a move, and after `move --no-copy`.
   Status check_not_spare(const std::string& name) const {
     const Result<Volume> volume = container_.node.volumes.find(name);
     if (is_expected(name) || !volume || !volume->labels.contains(kSpareVolumeLabel)) return {};
@@ -145,8 +145,8 @@ class MountsStep final : public ContainerStep {
     co_return Status();
   }
 
-  // As in Docker, a volume stays if another container or its driver needs it. Any other user soon
-  // releases the volume: it is a copy in progress, or a copy that a crash interrupted.
+  // Whether another container or the driver needs the volume; as in Docker, it is then kept. Other
+  // holders are running or interrupted copy operations, which soon release it.
   bool is_used_for_long(const std::string& name) const {
     const Result<Volume> volume = container_.node.volumes.find(name);
     return !volume || volume->holders.empty() ||
@@ -180,7 +180,7 @@ class MountsStep final : public ContainerStep {
                      " are bound one by one: links and new entries aren't shared";
     const std::vector<model::Mount> parts = model::split_bind(*folder, *names);
     mounts->erase(mounts->begin() + (folder - mounts->data()));
-    // In front, so that a mount of the user's at the same target wins.
+    // Insert at the front, so that a user's mount at the same target comes later and wins.
     mounts->insert(mounts->begin(), parts.begin(), parts.end());
     co_return Status();
   }

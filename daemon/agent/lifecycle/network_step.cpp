@@ -1,10 +1,10 @@
-// The container's network namespace and its interfaces, for the endpoints that its owner reserved.
+// The container setup step that creates the network namespace and an interface for each endpoint.
 //
-// The runtime needs only the namespace, so the interfaces are added while it unpacks and sets up.
-// They stay after the process has ended, until its sockets have sent what it wrote.
+// The runtime needs only the namespace, so the interfaces are added while it creates the container.
+// They stay after the process has ended, until its sockets have sent their remaining data.
 //
-// A container that uses another's network has no namespace and no endpoints. It gets copies of the
-// other's /etc/hosts and resolv.conf, and its process keeps the namespace alive.
+// A container with `--network container:X` has no namespace or endpoints of its own. It gets copies
+// of X's /etc/hosts and resolv.conf, and its process keeps X's namespace alive.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/rules/networks.hpp"
 #include "daemon/agent/containers/container_files.hpp"

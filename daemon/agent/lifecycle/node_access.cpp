@@ -1,9 +1,9 @@
-// Implements ContainerAccess: attaches to containers, and copies their files.
+// Implements ContainerAccess: `docker attach` and `docker cp`.
 //
-// A running container's files are what its process sees. A stopped container has no mounts, so a
-// copy borrows its volumes, under a user id of its own: the container's own use of them is never
-// touched. A task that has ended may have handed a disk over to another node, so such a volume
-// stays unmounted.
+// For a running container, `cp` sees the same files as the container's process. A stopped container
+// has no mounts, so `cp` mounts its volumes temporarily, under a separate holder id that leaves the
+// container's own hold unchanged. It doesn't mount a volume that an ended task may have handed over
+// to another node.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/errors.hpp"
 #include "daemon/agent/identity_text.hpp"
@@ -42,7 +42,7 @@ class NodeAccess final : public ContainerAccess {
     std::shared_ptr<void> guard(nullptr, at_the_end);
     const Status done = co_await copy_as(holder, std::move(id), std::move(wanted));
     guard.reset();
-    // The client may remove the volumes as soon as it has the answer.
+    // Wait for the release, because the client may remove the volumes as soon as it has the reply.
     while (node_.file_copies.contains(holder)) co_await given_back_.changed();
     co_return done;
   }

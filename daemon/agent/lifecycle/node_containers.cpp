@@ -269,7 +269,7 @@ class NodeContainers final : public Containers {
     co_return std::unique_ptr<ExecStreams>(std::move(streams));
   }
 
-  // Errors: exhausted if all tracked execs are running.
+  // If the exec table is full, drops the oldest exec that isn't running. Errors: exhausted if none.
   Status forget_old_execs() {
     if (exec_order_.size() < kExecsMax) return {};
     const auto over = [this](const std::string& id) {
@@ -287,7 +287,7 @@ class NodeContainers final : public Containers {
     return {};
   }
 
-  // The streams may outlive this object during daemon shutdown.
+  // Returns a callback that drains a detached exec. Guarded: at shutdown it may outlive `this`.
   FifoExecStreams::OnDetach detach_handler(std::string exec_id,
                                            std::shared_ptr<ExecProgress> exec) {
     return node_.background.guard([this, exec_id, exec](std::shared_ptr<DetachedStreams> remains) {

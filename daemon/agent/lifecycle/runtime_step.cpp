@@ -1,7 +1,6 @@
-// Has the runtime create the container, from what the earlier steps have made.
-//
-// The controller, not this step, removes the container, because the removal must succeed before any
-// step is undone.
+// The last container setup step: asks the runtime driver to create the container, with the image,
+// mounts and network namespace that the earlier steps prepared. ContainerController itself removes
+// the container, because that must succeed before any step is undone.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/containers/log_request.hpp"
 #include "daemon/agent/lifecycle/steps.hpp"
@@ -30,7 +29,7 @@ class RuntimeStep final : public ContainerStep {
   asio::awaitable<Status> undo(Undo extent) override {
     if (extent != Undo::release || released_ || !container_.stored.intended) co_return Status();
     const Status done = co_await container_.node.runtime.release(container_.config.id);
-    // The operation is optional for a driver.
+    // A driver need not implement release(), so `unimplemented` counts as success.
     released_ = done || done.error().kind == ErrorKind::not_found ||
                 done.error().kind == ErrorKind::unimplemented;
     co_return released_ ? Status() : done;
@@ -39,7 +38,7 @@ class RuntimeStep final : public ContainerStep {
   std::string warning() const override { return warning_; }
 
  private:
-  // The call is cancelled if the owner gives up, because populating a volume can take minutes.
+  // Creates the container. Cancelled once it is unwanted: populating a volume can take minutes.
   asio::awaitable<Result<drivers::CreatedContainer>> create() {
     NodeContext& node = container_.node;
     SKEP_CO_TRY_ASSIGN(const std::string netns, namespace_of(container_));

@@ -1,8 +1,8 @@
-// The container's secrets and configs: files in a tmpfs of its own, each bound read-only at its
-// target.
+// The container setup step that provides secrets and configs. They are files in a per-container
+// tmpfs, each bind-mounted read-only at its target.
 //
 // Nothing is written to a disk. The tmpfs outlives skepd, so a running container keeps its files
-// through a restart of the daemon. It goes when the container has ended.
+// through a restart of the daemon. It is removed when the container has ended.
 // SPDX-License-Identifier: Apache-2.0
 #include <sys/mount.h>
 #include <sys/stat.h>
@@ -27,7 +27,7 @@ namespace {
 
 // The tmpfs allows execution, because configs are often scripts.
 Status mount_memory(const std::string& folder) {
-  // Linux has known "noswap" since 6.4.
+  // Fall back to mounting without "noswap", which needs Linux 6.4.
   for (const char* options : {"mode=0700,noswap", "mode=0700"}) {
     if (mount("tmpfs", folder.c_str(), "tmpfs", MS_NOSUID | MS_NODEV, options) == 0) return {};
   }
@@ -89,9 +89,9 @@ class SecretsStep final : public ContainerStep {
   }
 
  private:
-  // Expands the templates in the secrets and configs. The limits on a spec don't cover their cost.
-  // So after a slow expansion, the next waits as long again, which leaves the loop time for other
-  // work.
+  // Expands the templates in the secrets and configs. That can be slow, and no limit on the spec
+  // bounds it. So a slow expansion is followed by an equally long pause before the node's next one,
+  // which leaves the event loop time for other work.
   asio::awaitable<Result<std::vector<SecretFile>>> expand_files() {
     constexpr std::chrono::milliseconds kCostly{1};
     base::MonoTime& next = container_.node.next_expansion;

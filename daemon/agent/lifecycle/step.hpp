@@ -1,12 +1,12 @@
-// The interface of a step. A step prepares one thing that a container needs, such as its network or
-// its mounts, and later undoes that.
+// The interface of a container setup step. A step prepares one thing that a container needs, such
+// as its network or its mounts, and later undoes that. Steps run on the event loop.
 //
-// Each container has its own object of each step (steps.hpp has their order). A step may be asked
-// again at any point: after an error, and after a restart of skepd, when it remembers only what is
-// in StoredContainer. So every call is idempotent, and undo() also works without a prepare().
+// Each container has its own instance of each step (steps.hpp has their order). A call may be
+// repeated after an error, or after a restart of skepd, which only StoredContainer survives. So
+// every call is idempotent, and undo() also works without a prepare().
 //
-// An error is one sentence for the user. After a temporary one (errors.hpp) the owner
-// shows it and tries again; any other ends the container's preparation. Runs on the loop.
+// An error message is one sentence for the user. A temporary error (errors.hpp) is shown and
+// retried; any other ends the container's preparation.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -40,15 +40,15 @@ class ContainerOwner {
   // The image and its credentials. Asked before each pull, because credentials may change while a
   // container waits.
   virtual ImageNeed image_need() const = 0;
-  // The container's secrets and configs, with their data. Errors: as a step's.
+  // The container's secrets and configs, with their data. Temporary errors are retried.
   virtual Result<std::vector<SecretFile>> secret_files() const = 0;
   // Writes the StoredContainer to disk. Errors: internal.
   virtual Status save_container() = 0;
-  // Adds to a new row of the table what only the owner knows.
+  // Fills in the fields of a new ContainerTable entry that only this ContainerOwner knows.
   virtual void complete_row(Container&) const {}
 };
 
-// What the steps of one container share.
+// The state shared by the setup steps (image, network, mounts and so on) of one container.
 struct StepContext {
   NodeContext& node;
   ContainerOwner& owner;
@@ -65,8 +65,8 @@ struct StepContext {
   bool has_log_problem = false;            // the latest warnings include one about the log server
 };
 
-// How much to undo. Each extent includes the ones before it. The container's process has always
-// ended before.
+// How much of a container's setup to undo, after its process has ended. Each level includes the
+// ones before it.
 enum class Undo : uint8_t {
   hand_over,   // the volumes that a successor may wait for; the owner then reports the stop
   disconnect,  // its networks and secrets
@@ -79,10 +79,10 @@ class ContainerStep {
   explicit ContainerStep(StepContext& container) : container_(container) {}
   virtual ~ContainerStep() = default;
 
-  // Does work in advance that takes nothing from another container, such as a pull. prepare() can't
-  // assume that this was called.
+  // Does early work, such as pulling the image, but acquires nothing that another container may
+  // still hold, such as a volume. prepare() can't assume that this was called.
   virtual asio::awaitable<Status> prefetch() { co_return Status(); }
-  // Runs after the prepare() of all earlier steps.
+  // Sets up this step's part of the container. Runs after the prepare() of all earlier steps.
   virtual asio::awaitable<Status> prepare() { co_return Status(); }
   // Runs after this step's prepare(), at the same time as the later steps.
   virtual asio::awaitable<Status> prepare_concurrently() { co_return Status(); }
@@ -102,7 +102,7 @@ inline asio::awaitable<void> until_unwanted(StepContext& container) {
   }
 }
 
-// Awaits work that can take minutes. Errors: its own; cancelled once the owner gives up.
+// Awaits slow `work`. Fails with `cancelled` as soon as the container is no longer meant to run.
 template <class T>
 asio::awaitable<Result<T>> while_wanted(StepContext& container, asio::awaitable<Result<T>> work) {
   using asio::experimental::awaitable_operators::operator||;

@@ -1,7 +1,7 @@
-// The steps that make a container, in the order in which they prepare. Each is in a file of its
-// name.
+// Lists the steps that set up a container (files, network, image, mounts and so on) in the order in
+// which they run. Each has its own file, such as image_step.cpp.
 //
-// The runtime's step is the last, because it uses what the others have made.
+// runtime_step comes last, because it creates the container from what the others have prepared.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -25,17 +25,17 @@ inline constexpr MakeStep* kContainerSteps[] = {
     runtime_step,  // creates the container
 };
 
-// Sets StepContext::image and stores the image's configuration, unless StepContext::image is set
-// already. Errors: those of TaskImages and while_wanted(); invalid if no container can have that
-// image.
+// Finds or pulls the image, sets StepContext::image and stores the image's configuration. Does
+// nothing if the image is set already. Errors: those of TaskImages and while_wanted(); invalid if
+// the image's configuration is unusable.
 asio::awaitable<Status> ensure_image(StepContext& container);
 
-// Probes the running container, and keeps its stored health, its row and its owner up to date. Ends
-// only by cancellation. Requires: the stored container has a health state, and its row is current.
+// Runs the container's health checks until cancelled, and stores and announces the results.
+// Requires: `container.stored.health` is set, and the container's ContainerTable entry is current.
 asio::awaitable<void> monitor_health(StepContext& container);
 
-// The path of the network namespace that the container runs in. Errors: conflict if that is another
-// container's, which doesn't run.
+// The path of the network namespace that the container runs in. Errors: conflict if it shares the
+// namespace of another container that isn't running.
 Result<std::string> namespace_of(const StepContext& container);
 
 // The FIFO for the output of a container's health probes. It exists once the container was probed.

@@ -1,5 +1,5 @@
-// Parses the kernel's tables of sockets and routes.
-// The kernel prints an address as 32-bit words of network order, read in the machine's order.
+// Parses the tables of sockets and routes in /proc/net. An address there is in network byte order,
+// but is printed in hex as native 32-bit words.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/networks/kernel_tables.hpp"
 
@@ -21,7 +21,8 @@ namespace {
 
 // Routes are part of the node's row. A router's full table would be too large for it.
 constexpr size_t kRoutesMax = 512;
-// Retransmissions or window probes in a row without an answer. The fourth comes after 3 s or later.
+// A TCP peer counts as gone after more unanswered retransmissions or window probes than this. The
+// fourth is sent after 3 s or later.
 constexpr unsigned kUnansweredMax = 3;
 
 bool is_loopback(const char* hex) {
@@ -68,7 +69,7 @@ Result<std::set<model::Port>> listening_ports(const std::set<model::Port>& ports
   return found;
 }
 
-// bind() alone proves nothing: with ip_nonlocal_bind it accepts any address, and connect() fails.
+// Tests with connect() as well as bind(), because with ip_nonlocal_bind any address can be bound.
 model::Ipv4 local_address_for(model::Ipv4 address) {
   for (const bool bound : {true, false}) {
     const Descriptor probe(socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0));
@@ -93,7 +94,7 @@ std::vector<model::Cidr> machine_routes() {
     if (std::sscanf(line.c_str(), "%*s %x %*x %*x %*d %*d %*d %x", &destination, &mask) != 2)
       continue;
     if (IN_BADCLASS(ntohl(destination))) continue;  // reserved; lb-ipvs has routes there
-    // VPNs replace the default route by its two halves.
+    // Skip the default route, and the two /1 routes with which VPNs replace it.
     const auto prefix = static_cast<uint8_t>(std::popcount(mask));
     if (destination != 0 && prefix > 1) routes.insert({{ntohl(destination)}, prefix});
   }

@@ -21,8 +21,9 @@ Result<std::set<model::Port>> listening_ports(const std::set<model::Port>& ports
 // milliseconds. Errors: internal if /proc can't be read.
 Result<bool> has_unsent_data();
 
-// `address` if the machine has it, or else the source of the route to it: behind one-to-one NAT,
-// the address that is translated to it. None without a route. Sends nothing, and doesn't block.
+// Returns `address` if it is local, or else the source address of the route to it. Behind 1:1 NAT
+// this maps the public address to the private one. Unset without a route. Sends nothing, and
+// doesn't block.
 model::Ipv4 local_address_for(model::Ipv4 address);
 
 // The first 512 IPv4 routes of the main table, sorted, without the default route. None when /proc

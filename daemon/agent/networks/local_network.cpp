@@ -52,7 +52,7 @@ asio::awaitable<Result<StoredEndpoint>> LocalNetwork::attach(StoredEndpoint endp
   SKEP_CO_TRY(co_await ensure());
   StoredEndpoint asked{endpoint.network, endpoint.endpoint, "", std::move(address), endpoint.mac};
   if (join.confined) {
-    // The id is a hash in hex, so its first digits are as good as random ones.
+    // The MAC's last four bytes come from the endpoint id, a hash that is as good as random.
     asked.mac = drivers::kConfinedMacPrefix;
     for (size_t at = 0; at < 8; at += 2) asked.mac += ":" + endpoint.endpoint.substr(at, 2);
   }
@@ -86,7 +86,7 @@ asio::awaitable<Status> LocalNetwork::rejoin(StoredEndpoint endpoint, drivers::J
   co_return Status();
 }
 
-// Our network is listed even if it doesn't exist, because it is recreated right afterwards.
+// Lists what the driver must restore. Includes the node's bridge even if it isn't recreated yet.
 drivers::RestorePlan LocalNetwork::plan(KnownEndpoints known) {
   restored_ = !known.endpoints.empty();
   drivers::RestorePlan plan;

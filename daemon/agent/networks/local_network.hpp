@@ -29,8 +29,8 @@ namespace skep::agent {
 
 // The next two functions serve bridges and overlays. Both return the driver's errors.
 
-// Requests the endpoint's address and MAC, if set. Returns the endpoint with the driver's response
-// filled in.
+// Creates the endpoint in the driver, with its address and MAC if they are set. Returns it with the
+// driver's response filled in.
 asio::awaitable<Result<StoredEndpoint>> create_endpoint(drivers::NetworkDriver& driver,
                                                         StoredEndpoint endpoint);
 
@@ -58,14 +58,14 @@ class LocalNetwork {
   // Removes an endpoint, from this bridge or from a user-defined bridge.
   asio::awaitable<Status> detach(StoredEndpoint endpoint, std::string netns_path);
 
-  // One message for each discrepancy in the kernel, including endpoints.
+  // Checks the bridge and its endpoints for drift, and returns one message for each difference.
   asio::awaitable<Result<std::vector<std::string>>> check() const { return driver_.check(id_, ""); }
-  // These repeat the calls that created the network and an attached endpoint. Addresses don't
-  // change.
+  // These repair drift by repeating the driver calls that created the network or attached an
+  // endpoint. Addresses don't change.
   asio::awaitable<Status> repair();
   asio::awaitable<Status> rejoin(StoredEndpoint endpoint, drivers::JoinEndpoint join);
-  // Returns true once after the driver has restored endpoints. It can't check them before a
-  // rejoin().
+  // Whether the driver has restored endpoints since the last call. They need a rejoin() before the
+  // driver can check them for drift.
   bool take_restored() { return std::exchange(restored_, false); }
 
   struct KnownEndpoints {

@@ -1,6 +1,5 @@
-// The checks and repairs of the network audit.
-// Networks and the balancer may be removed during any wait, so they are looked up again after each
-// one.
+// Periodically checks this node's networks for drift, and repairs it. A network or the balancer may
+// be removed during any co_await, so they are looked up again after each one.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/networks/network_audit.hpp"
 
@@ -17,15 +16,15 @@ namespace {
 
 using netcheck::Finding;
 
-// Pause between the two checks that must agree. Longer than attaching a task takes.
+// Drift counts only if two checks this far apart find it. Longer than attaching a task takes.
 constexpr std::chrono::milliseconds kConfirmPause{100};
 // Time allowed for a network to send its pending changes to the drivers.
 constexpr std::chrono::seconds kSettleLimit{2};
 constexpr std::chrono::seconds kReportLimit{10};
-// An audit reads every entry back from the kernel. The period is for this many, and grows with
-// more.
+// A drift check reads every node and task entry back from the kernel. So the interval between
+// checks grows by one `audit_period` for each this many entries.
 constexpr size_t kEntriesPerAuditPeriod = 1'000;
-// The digest of this many tasks blocks the loop for a quarter of a second.
+// With more tasks, `net check` skips comparing them with the store: hashing them blocks for 250 ms.
 constexpr size_t kComparedTasksMax = 100'000;
 // Maximum log lines per audit.
 constexpr size_t kLoggedMax = 20;
@@ -205,7 +204,7 @@ asio::awaitable<NetworkAudit::Findings> NetworkAudit::check_all() {
   const std::vector<std::string> probe_namespaces = cluster_.probes().probe_namespaces();
   for (const std::string& probe_namespace : probe_namespaces) {
     const auto drift = co_await cluster_.plane().overlay().check(probe_namespace, "");
-    // A driver that has just started learns of the probe namespace with the next probe.
+    // Ignore not_found: a restarted driver learns of the probe namespace only with the next probe.
     if (drift || drift.error().kind != ErrorKind::not_found)
       add_drift(drivers::kIngressScope, drift, found);
   }
@@ -237,7 +236,7 @@ asio::awaitable<void> NetworkAudit::check_network(model::NetworkId id, Findings&
   if (scope == drivers::kIngressScope) sockets = co_await cluster_.reserved().sockets().check();
   if (!wanted(id)) co_return;
   add_drift(name, sockets, found);
-  // The outcome has already said why a driver doesn't know the network.
+  // Skip not_found if the network's setup has failed: that failure was reported above.
   for (const auto* drift : {&balanced, &overlay}) {
     if (*drift || set_up || drift->error().kind != ErrorKind::not_found)
       add_drift(name, *drift, found);

@@ -28,7 +28,7 @@ class NetworkAudit {
   // seconds. Concurrent callers share one audit.
   asio::awaitable<netcheck::NodeReport> report();
   netcheck::DriftCounts drift() const { return log_.counts(); }
-  // Asks the balancer about each network.
+  // Collects the balancer's connection counts and table usage for all networks.
   asio::awaitable<netcheck::Traffic> traffic();
 
  private:
@@ -38,7 +38,7 @@ class NetworkAudit {
   asio::awaitable<Findings> check_all();
   asio::awaitable<void> check_network(model::NetworkId id, Findings& found);
   asio::awaitable<void> repair(std::set<std::string> names);
-  // Null unless the network should exist here. Valid until the next suspension.
+  // The network's reconciler, or null if it shouldn't exist here. Valid until the next co_await.
   NetworkReconciler* wanted(model::NetworkId id);
   bool has_wanted_network() const;
   bool idle();
@@ -50,7 +50,7 @@ class NetworkAudit {
   netcheck::DriftLog log_;
   uint64_t requests_ = 0;
   uint64_t requests_served_ = 0;
-  // The findings for the served requests, before the repair.
+  // The findings that report() returns: those of the last requested audit, before any repair.
   std::vector<netcheck::Finding> answer_;
   netcheck::TableUses tables_;  // the use of the balancer's tables at that time
   async::Signal requested_;

@@ -1,6 +1,6 @@
 // The drivers that the agent uses to connect its tasks. Each must outlive the agent.
 //
-// A node runs tasks with `local` alone. Overlay networks and published ports need all the rest.
+// The bridge driver is enough to run tasks. Overlays and published ports need all the others.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

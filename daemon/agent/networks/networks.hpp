@@ -35,8 +35,8 @@ class Networks {
     model::Labels auxiliary{};  // likewise
   };
   virtual std::vector<Local> local_networks() const = 0;
-  // Returns the new network's id. Errors: those of UserBridges::create(); unavailable on a node
-  // that can't serve names.
+  // Creates a user-defined bridge and returns its id. Errors: those of UserBridges::create();
+  // unavailable on a node without skep's DNS resolver.
   virtual boost::asio::awaitable<Result<std::string>> create_bridge(model::NetworkSpec spec) = 0;
   // Errors: not_found; conflict while a running container is on it; the driver's.
   virtual boost::asio::awaitable<Status> remove_bridge(std::string id) = 0;

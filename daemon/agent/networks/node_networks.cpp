@@ -1,4 +1,4 @@
-// The start of a node's networking, and its networks as the API shows and changes them.
+// Starts a node's networking, and implements the API calls that list, create and remove networks.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/networks/node_networks.hpp"
 

@@ -19,7 +19,7 @@ class NodeNetworks final : public Networks {
   asio::awaitable<Status> start(const std::vector<StoredSandbox>& stored, bool all_known);
   // Applies changes from the managers.
   void take(const NetworkChanges& changes);
-  // The node is in no cluster, until the next take().
+  // Marks the node as being in no cluster and drops the cluster's networks, until the next take().
   void take_nothing();
 
   std::vector<Local> local_networks() const override;
@@ -30,7 +30,7 @@ class NodeNetworks final : public Networks {
 
   // A task's networks, as `docker inspect` shows them.
   std::vector<ContainerNetwork> shown(const Endpoints& endpoints) const;
-  // The same for a standalone container. It has no `endpoints` unless it runs.
+  // A standalone container's networks, for `docker inspect`. `endpoints` is empty unless it runs.
   std::vector<ContainerNetwork> shown(const Sandbox& sandbox, const Endpoints& endpoints) const;
 
   LocalNetwork bridge;

@@ -1,9 +1,9 @@
-// The receiving end of the assignment stream. Turns stream items into tasks and network changes.
+// Turns the messages ("items") of the leader's assignment stream into tasks and network changes.
 //
-// Keeps the last full state. A full item replaces it. A delta applies only to the generation it
-// names; a mismatch is a gap. A malformed item leaves the tasks unchanged. A state that spans
-// several items is `complete` once the last one arrives, and must not be acted on before that. No
-// I/O.
+// Keeps the last full state. An item either replaces it, or is a delta against a named generation;
+// if that isn't the current one, an item was missed and the stream must be reopened. A malformed
+// item leaves the tasks unchanged. A state may span several items, and must not be acted on until
+// complete() is true. No I/O.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -22,15 +22,15 @@ class AssignmentsRequest;
 
 namespace skep::agent {
 
-// The digests of the topics that the node has. They outlast a stream, so that the next one can go
-// on from them.
+// A digest of each network's state (its "topic") that this node has received. They are kept across
+// reconnects, so that the leader need not resend what the node already has.
 class CachedTopics {
  public:
-  // Call for each item. Its digests count once its state is complete.
+  // Records a stream item's digests. They take effect with the last item of a multi-item update.
   void note(const rpc::AssignmentsItem& item);
   // Lists the digests in the request for a new stream.
   void offer(rpc::AssignmentsRequest& request) const;
-  // 0 if the node doesn't have the topic.
+  // The digest of one network's state, or 0 if the node hasn't received that state.
   uint64_t digest(endpoints::Topic topic) const;
 
  private:
@@ -40,12 +40,12 @@ class CachedTopics {
 
 class AssignmentState {
  public:
-  // `offered` is what the stream's request has listed.
+  // `offered` has the digests of cached network state that the node sent when it opened the stream.
   explicit AssignmentState(CachedTopics offered) : offered_(std::move(offered)) {}
   AssignmentState() = default;
 
-  // Errors: conflict for a gap, invalid for a malformed item. In both cases the caller must reopen
-  // the stream, which then starts with the full state.
+  // Applies one item of the stream. Errors: conflict if an earlier item was missed, invalid if this
+  // one is malformed. The caller must then reopen the stream, which starts with the full state.
   Status apply(const rpc::AssignmentsItem& item);
   bool complete() const { return has_full_ && !more_; }
   AssignmentSet set() const;

@@ -1,9 +1,9 @@
-// When this node asks for its next certificate: by the certificate's dates, or because the managers
-// want another role or root (core/identity/renewal.hpp).
+// Decides when this node renews its certificate: as it nears expiry, or when the managers want the
+// node to have another role or root certificate (core/identity/renewal.hpp).
 //
-// The leader issues certificates and judges them, so only its clock counts. A node whose own clock
-// is wrong renews neither too late nor all the time. When the leader's clock is set, the plan is
-// made again, and a certificate from the future is replaced.
+// All times use the leader's clock, because the leader issues and validates certificates. So a node
+// with a wrong clock renews neither too late nor constantly. If the leader's clock jumps, the
+// renewal is rescheduled, and a certificate that is now dated in the future is replaced.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -18,13 +18,13 @@ class RenewalPlan {
   explicit RenewalPlan(const SessionOptions& options)
       : renewal(options.credentials.life, options.credentials.draw), options_(options) {}
 
-  // The leader's time; this node's own until a leader has told it.
+  // The current time by the leader's clock, or by this node's until a leader has sent its time.
   model::WallTime now() const {
     return told_ ? told_ + (base::mono_now() - told_at_) : options_.clock();
   }
 
-  // Takes the time from a leader's message, and ignores zero. Returns whether the plan is a new
-  // one.
+  // Records the time from a leader's message; zero is ignored. Returns true if the renewal was
+  // rescheduled, because this is the first such message or the leader's clock has jumped.
   bool take_time(model::WallTime time) {
     if (!time) return false;
     const bool stepped = !told_ || std::chrono::abs(time - now()) > kStepMin;
@@ -34,8 +34,8 @@ class RenewalPlan {
     return stepped;
   }
 
-  // Plans for the present certificate. If that isn't the wanted one, a renewal is due after
-  // `delay`.
+  // Reschedules the renewal from the current certificate. If that has the wrong role or issuer, or
+  // is dated in the future, the renewal is due after `delay`.
   void start_over(model::Nanoseconds delay = kRetryDelay) {
     const pki::NodeCredentials& mine = options_.credentials;
     renewal = identity::Renewal(mine.life, mine.draw);
@@ -44,7 +44,8 @@ class RenewalPlan {
     compare_with_wanted(delay);
   }
 
-  // An issuer change can wait, since it reaches all nodes at once. A role change is urgent.
+  // Schedules a renewal if the role or issuer is wrong. A role change is urgent. An issuer change
+  // waits the full `delay`, since it reaches all nodes at once.
   void compare_with_wanted(model::Nanoseconds delay) {
     const pki::NodeCredentials& mine = options_.credentials;
     if (wanted_role && *wanted_role != mine.identity.role) {
@@ -63,8 +64,8 @@ class RenewalPlan {
   std::optional<model::Issuer> wanted_issuer;
 
  private:
-  // The pause after a renewal that didn't return the wanted certificate. The rows may still be
-  // propagating.
+  // The pause after a renewal that returned the wrong role or issuer. The change may still be
+  // propagating among the managers.
   static constexpr model::Nanoseconds kRetryDelay = std::chrono::seconds(10);
   static constexpr model::Nanoseconds kStepMin =
       std::chrono::minutes(1);  // no message is this late

@@ -1,15 +1,15 @@
-// The dial loop, and the four coroutines that share a connection.
+// Implements the agent's session: finds the leader, connects to it, and reconnects after a failure.
 //
-// `run` lives as long as the session. While it isn't connected, it begins one attempt after
-// another, without waiting for attempts that hang. The first attempt that a manager accepts ends
-// the others.
+// While disconnected, run() dials one manager after another, without waiting for attempts that
+// hang. The first attempt that a manager accepts cancels the others.
 //
-// A Link lives as long as one connection. A link's coroutines know only that link. The first to hit
-// an error closes it with the reason, the others then fail and exit, and so does the attempt.
+// A Link holds one connection, shared by several coroutines such as heartbeats and status reports.
+// The first to hit an error closes the Link with the reason, and the others then fail and exit.
 //
-// In a large cluster the managers name a spread (core/dispatcher/timing.hpp). Pauses and timeouts
-// grow by it. The node then also tries the leader again before it asks a follower: a busy leader
-// refuses handshakes, and each redirect costs one more.
+// In a large cluster the managers send a "spread", the interval over which nodes stagger their
+// reconnects (core/dispatcher/timing.hpp). Pauses and timeouts grow with it. The node then also
+// retries the leader before it asks a follower: a busy leader refuses TLS handshakes, and each
+// redirect by a follower costs another handshake.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/session/session.hpp"
 
@@ -48,8 +48,8 @@ constexpr milliseconds kFirstItem{5'000};     // until the manager has accepted 
 constexpr milliseconds kCallDeadline{5'000};  // leave, renew
 constexpr milliseconds kAwayDeadline{2'000};  // never commits without a quorum
 constexpr milliseconds kStatusDeadline{10'000};
-// The deadline of a status report grows by this many spreads, because it may wait behind the
-// reports of all other nodes. Heartbeats show meanwhile that the leader is alive.
+// A status report's deadline grows by this many times `spread` (a large cluster's reconnect
+// interval): it may queue behind all other nodes' reports. Heartbeats still detect a dead leader.
 constexpr int kSpreadsPerStatus = 12;
 constexpr int kSpreadsPerFirstItem = 3;
 constexpr int kLeaderRetries = 2;              // dials of a busy leader, in a large cluster
@@ -215,7 +215,7 @@ asio::awaitable<void> AgentSession::State::run() {
   }
 }
 
-// A majority of the managers knows the leader. So one of the next size/2 + 1 dials finds it.
+// The longest pause between dials. A majority knows the leader, so size/2 + 1 dials will find it.
 milliseconds AgentSession::State::longest_pause() const {
   const auto dials = static_cast<int64_t>(options.managers.size() / 2 + 1);
   return std::min(options.pause_max, dispatcher::kSearchMax / dials);
@@ -280,7 +280,7 @@ asio::awaitable<void> AgentSession::State::attempt(std::string address) {
   end_attempt(address, link);
 }
 
-// `link` is null if there was no connection.
+// Logs a failed or lost session and runs the callbacks. `link` is null if the dial itself failed.
 void AgentSession::State::announce_failure(const std::string& address, const LinkPtr& link,
                                            Error reason) {
   if (stopped || (current && current != link)) return;
@@ -294,9 +294,9 @@ void AgentSession::State::announce_failure(const std::string& address, const Lin
   }
 }
 
-// Decides when the next attempt begins. While another attempt is in progress, the time isn't
-// brought forward: a busy leader is slow to answer, and its followers must not be dialled all the
-// more.
+// Cleans up after a connection attempt, and schedules the next. That isn't moved earlier while
+// another attempt is pending: a busy leader is slow to answer, which must not cause extra dials to
+// its followers.
 void AgentSession::State::end_attempt(const std::string& address, const LinkPtr& link) {
   attempts.erase(address);
   dial_order[address] = ++last_rank;
@@ -316,8 +316,8 @@ void AgentSession::State::end_attempt(const std::string& address, const LinkPtr&
     dial_leader(address);
     next_dial = base::mono_time();
   } else if (stood && spread.count() > 0) {
-    // If all nodes have lost their sessions, they dial as evenly as they sent heartbeats. If only
-    // this node has, it is back before its lease ends.
+    // Redial `spread` after the last heartbeat. If all nodes lost their sessions, that staggers
+    // their dials. If only this node did, it is back before its lease ends.
     dial_first(address);
     next_dial = link->renewed + spread;
   } else if (stood || (attempts.empty() && !hurry)) {
@@ -459,7 +459,7 @@ asio::awaitable<Status> AgentSession::State::renew(RpcClient& client, std::strin
 }
 
 Status AgentSession::State::adopt(pki::NodeCredentials fresh) {
-  // The callback may end this session, so it holds on to everything it needs.
+  // The callback may stop this session, which is why `stopped` is checked afterwards.
   if (events.certificate_changed) SKEP_TRY(events.certificate_changed(fresh));
   const pki::NodeCredentials before = std::exchange(options.credentials, std::move(fresh));
   tls = std::make_shared<transport::TlsCache>();
@@ -647,7 +647,7 @@ asio::awaitable<void> AgentSession::State::send_description(LinkPtr link) {
   if (!answer) link->close(answer.error());
 }
 
-// The address comes from the list of managers, so no other node is ever dialled.
+// Opens an API tunnel to a manager. Dials only addresses from the known list of managers.
 void AgentSession::State::open_tunnel(const rpc::TunnelOrder& order) {
   if (stopped || !events.on_tunnel) return;
   const auto manager = std::ranges::find_if(options.managers, [&](const ManagerAddress& known) {
@@ -773,7 +773,7 @@ asio::awaitable<Status> AgentSession::leave() {
   co_return Status{};
 }
 
-// Without a session an attempt fails at once, and sends nothing.
+// Retrying often is cheap: while disconnected, away() fails at once and sends nothing.
 asio::awaitable<Status> announce_restart(const std::unique_ptr<AgentSession>& session) {
   constexpr std::chrono::milliseconds kRetryPause{50};
   const base::MonoTime end = base::mono_time() + dispatcher::kAnnounceMax;

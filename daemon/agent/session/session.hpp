@@ -61,12 +61,13 @@ struct ManagerAddress {
 struct SessionOptions {
   pki::NodeCredentials credentials;
   std::vector<ManagerAddress> managers;  // at least one
-  // Where this node reaches its own manager, whatever a list says: the address in its row may be an
-  // old one, or one behind NAT. Empty: as listed.
+  // On a manager, the address at which the agent dials its own node. It overrides the advertised
+  // address, which may be outdated or behind NAT. Empty: use the advertised address.
   std::string own_address;
   model::Ipv4 source{};  // the address to dial from; none: the route's
-  // The last known generation of the manager group. The node rejects an abandoned generation, whose
-  // managers may have returned unaware that they were replaced.
+  // The last known generation of the raft group, which grows when a new group is forced. The node
+  // rejects managers of an older generation, which may have returned unaware that they were
+  // replaced.
   raft::Generation generation;
   std::chrono::milliseconds spread{};  // as a manager last said (core/dispatcher/timing.hpp)
   model::NodeDescription description;
@@ -75,8 +76,8 @@ struct SessionOptions {
   std::chrono::milliseconds pause_max{1'000};
   std::chrono::milliseconds connect_timeout{1'500};
   std::function<model::WallTime()> clock = base::wall_now;
-  // Optional. The credentials with which an expired certificate is renewed; by default, with
-  // itself.
+  // Optional. Returns the credentials that authenticate the renewal of an expired certificate. By
+  // default the expired certificate itself is used.
   std::function<pki::NodeCredentials()> renewal_credentials;
 };
 
@@ -86,17 +87,17 @@ struct SessionEvents {
   // If set, it replaces on_assignments and on_networks: it receives the stream's items as they are,
   // and the session keeps nothing of them. For the light agents of tests/bench/scale.
   std::function<void(const rpc::AssignmentsItem&)> on_item;
-  // Receives each tunnel that a manager has asked for. If empty, none is opened.
+  // Receives each tunnel to this node's API that a manager asks for. If empty, none is opened.
   transport::TunnelHandler on_tunnel;
   // Receives the node's row at the start of each session and when its role or availability changes.
   std::function<void(const model::Node&)> on_node;
   // Receives the list of managers when it changes. The callback should persist it.
   std::function<void(const std::vector<ManagerAddress>&)> on_managers;
-  // Called when the managers have a newer generation. Must persist it before returning.
+  // Called when the raft group has a newer generation. Must persist it before returning.
   std::function<Status(raft::Generation)> on_generation;
-  // The spread is the time over which a large cluster's nodes spread their dials. Called when the
-  // spread changes. The callback should persist it: after a power cut, all nodes dial before a
-  // manager can tell them.
+  // Called when the managers change the "spread": the interval over which a large cluster's nodes
+  // stagger their reconnects. The callback should persist it, because after a power cut all nodes
+  // dial before a manager can tell them.
   std::function<void(std::chrono::milliseconds)> on_spread;
   // Called when a manager rejects this node because it was removed, its description is too large,
   // or its certificate isn't accepted. Not called again until a session has been established. The
@@ -137,8 +138,8 @@ class AgentSession {
   // Makes a unary call on the session's connection. Errors: unavailable if not connected.
   asio::awaitable<Result<std::string>> call(transport::Method method, std::string payload,
                                             std::chrono::milliseconds deadline);
-  // Replaces this node's standalone containers on overlays, and returns them as the leader has
-  // stored them. Errors: those of call(), and of requests::set_overlay_endpoints().
+  // Replaces the leader's list of this node's overlay endpoints, and returns the list as stored.
+  // Errors: those of call(), and of requests::set_overlay_endpoints().
   asio::awaitable<Result<std::vector<model::OverlayEndpoint>>> set_overlay_endpoints(
       std::vector<model::OverlayEndpoint> overlay_endpoints);
   // Returns once the leader has committed the report, or found it outdated. Errors: those of
@@ -156,14 +157,13 @@ class AgentSession {
   std::shared_ptr<State> state_;
 };
 
-// Tells the leader that this daemon stops while its tasks keep running.
+// Tells the leader that this daemon is stopping while its tasks keep running.
 //
-// Daemons are often restarted together, so the session may have just ended with the leader's own
-// restart. This waits a few seconds for the next one. If there is no leader for that long, the next
-// leader assumes that any node may be restarting
-// (docs/decisions/0095-a-restart-needs-no-leader.md). Runs on the loop. `session` is its owner's
-// pointer, which must outlive the call and may change during it; with null there is nothing to
-// announce. Stop the session afterwards. Errors: those of the last AgentSession::away().
+// Daemons are often restarted together, so the leader may be restarting too. This waits a few
+// seconds for a new session. If there is no leader for that long, the next leader assumes that any
+// node may be restarting (docs/decisions/0095-a-restart-needs-no-leader.md). Runs on the event
+// loop. `session` must outlive the call, and may be reassigned during it; if null, nothing is
+// announced. Stop the session afterwards. Errors: those of the last AgentSession::away().
 asio::awaitable<Status> announce_restart(const std::unique_ptr<AgentSession>& session);
 
 }  // namespace skep::agent

@@ -1,5 +1,5 @@
-// Dials managers for tunnels.
-// The manager's messages are the items of a Tunnel stream, and the node's are one-way calls.
+// Dials a manager to open a tunnel through which it can call this node's Engine API. Data from the
+// manager arrives on a streaming RPC, and data to it is sent as one-way calls.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/session/tunnel_dialer.hpp"
 
@@ -12,8 +12,8 @@
 namespace skep::agent {
 namespace {
 
-// How long a connection without tunnels stays open. Short, because after `net check` a manager has
-// a connection from every node.
+// How long a connection to a manager stays open after its last API tunnel. Short, because after
+// `net check` the manager has a connection from every node.
 constexpr std::chrono::seconds kLineIdleMax{5};
 
 asio::awaitable<void> send_messages(transport::RpcClient& client,

@@ -1,10 +1,11 @@
-// The node's side of tunnels: dials the manager that the leader names, and carries their messages.
+// The node's side of API tunnels: byte streams through which a manager calls this node's Engine
+// API. The leader names the manager, and the node dials it.
 //
-// All tunnels to one manager share a connection, which is never the session's. It closes a few
+// All tunnels to one manager share a connection, separate from the session's. It closes a few
 // seconds after its last tunnel, so the requests of one `docker exec` need one handshake. Tunnels
 // outlive a lost session: an election doesn't interrupt a backup.
 //
-// Owned by a shared pointer, which its coroutines retain. Runs on the loop.
+// Owned by a shared pointer, which its coroutines retain. Runs on the event loop.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -32,8 +33,8 @@ class TunnelDialer : public std::enable_shared_from_this<TunnelDialer> {
   TunnelDialer(asio::any_io_executor loop, transport::TunnelHandler handler, transport::Log warn)
       : loop_(std::move(loop)), handler_(std::move(handler)), warn_(std::move(warn)) {}
 
-  // Opens the tunnel in the background and gives it to the handler. A failure is only a warning:
-  // the manager stops waiting by itself.
+  // Opens an API tunnel in the background and passes it to the handler. A failure is only logged,
+  // because the waiting manager times out.
   void open(Order order);
   // Ends all tunnels. No callback runs afterwards.
   void stop();

@@ -1,6 +1,5 @@
-// Creates and names standalone containers.
-// A name is taken by a row of the table, or by a container that is being created and has no row
-// yet.
+// Creates and renames standalone containers. A name is in use if the ContainerTable has it, or if
+// it belongs to a container that is still being created and isn't in that table yet.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/standalone/node_standalone_containers.hpp"
 
@@ -20,7 +19,7 @@ namespace {
 
 constexpr size_t kStandaloneNameBytesMax = 255;
 
-// Unlike a task's anonymous volumes, these outlive the container unless the user says otherwise.
+// Names the container's anonymous volumes. Unlike a task's, they outlive the container by default.
 void name_anonymous_volumes(const StandaloneRequest& request, ImageConfig image,
                             StandaloneRecord* record) {
   for (const std::string& path : request.volumes) {
@@ -68,7 +67,7 @@ StandaloneContainer& NodeStandaloneContainers::add(StoredStandalone stored) {
   return *added;
 }
 
-// No manager remembers a standalone container, so its row must soon be safe from a power loss.
+// Syncs agent.db on request. No manager could restore a standalone container after a power loss.
 asio::awaitable<void> NodeStandaloneContainers::flush_when_asked() {
   while (true) {
     while (!std::exchange(flush_due_, false)) co_await flush_asked_.changed();
@@ -99,7 +98,7 @@ asio::awaitable<Result<CreatedStandalone>> NodeStandaloneContainers::create(
   const AgentOptions& options = node_.options;
   const std::string reference = request.spec.task.container.image;
   const Result<Image> image = co_await node_.images.find(reference);
-  // A runtime may keep no images. Its create then finds the image by its own means.
+  // A runtime driver without an image store locates the image itself when it creates the container.
   if (!image && image.error().kind != ErrorKind::unimplemented) co_return fail(image.error());
   StoredStandalone stored;
   StandaloneRecord& record = stored.record;
@@ -166,7 +165,7 @@ Result<std::string> NodeStandaloneContainers::free_name(std::string name) const 
     if (record.stage == StandaloneStage::creating && record.name == name) holder = id;
   }
   if (holder.empty()) return name;
-  // Clients look for these words.
+  // Use Docker's exact wording, which clients match on.
   return fail(
       ErrorKind::conflict,
       "Conflict. The container name \"/" + name + "\" is already in use by container \"" + holder +

@@ -1,8 +1,7 @@
-// Implements StandaloneContainers: keeps a StandaloneContainer for each standalone container, and
-// their names unique.
+// Creates this node's standalone containers, owns their objects, and keeps their names unique.
 //
-// A request is completed here before it is stored: its image becomes an id, and each anonymous
-// volume gets a name. So nothing about a container depends on what a tag means later.
+// Before a create request is stored, its image is resolved to an id, and each anonymous volume gets
+// a name. So a container is unaffected if its tag later points to another image.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -20,8 +19,8 @@ class NodeStandaloneContainers final : public StandaloneContainers {
  public:
   // `node` must outlive this object.
   explicit NodeStandaloneContainers(NodeContext& node) : node_(node) {}
-  // Creates the owner of a container, which does nothing yet. Add the stored containers before
-  // begin().
+  // Creates the StandaloneContainer object for `stored`, without running it. At startup, add all
+  // stored containers before begin().
   StandaloneContainer& add(StoredStandalone stored);
   // Call once, after the drivers' state is restored.
   void begin();

@@ -1,5 +1,5 @@
-// The state machine of one standalone container.
-// The requests come first, then the work that they share.
+// The state machine of one standalone container. The handlers of users' requests (start, stop and
+// so on) come first, then their shared helpers.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/standalone/standalone_container.hpp"
 
@@ -49,7 +49,7 @@ std::vector<model::PortConfig> open_ports(const StandaloneRecord& record) {
   return ports;
 }
 
-// A container keeps its ports from its start until it stays stopped.
+// Keeps the published ports reserved while the container runs or restarts, and then frees them.
 void keep_or_free_ports(Sandboxes& sandboxes, const StoredStandalone& stored) {
   const StandaloneStage stage = stored.record.stage;
   if (stage == StandaloneStage::running || stage == StandaloneStage::restarting) {
@@ -96,7 +96,7 @@ StandaloneContainer::StandaloneContainer(NodeContext& node, std::function<void()
 asio::awaitable<Status> StandaloneContainer::create() {
   const Lock lock = co_await locks_.hold(record().id);
   Status made = co_await container_.create();
-  // Another node may need a volume that was mounted only to be filled.
+  // Unmount the volumes, now that the image's files are copied in: another node may need them.
   if (made) made = co_await container_.undo(Undo::hand_over);
   if (made) made = enter(StandaloneStage::idle);
   if (made) co_return made;
@@ -116,7 +116,7 @@ void StandaloneContainer::adopt() {
     own.stopped_by_user = false;
     own.stage = StandaloneStage::restarting;
   }
-  // A run, a stop or a restart was interrupted, and its client won't come back.
+  // An idle `--rm` container is left from an interrupted run, stop or restart. Its client is gone.
   if (own.stage == StandaloneStage::idle && own.spec.auto_remove)
     own.stage = StandaloneStage::removing;
   keep_or_free_ports(node_.sandboxes, stored_);
@@ -138,7 +138,7 @@ asio::awaitable<void> StandaloneContainer::run() {
         const Status started = co_await launch();
         if (started) continue;
         base::log_warning("agent", record().name + " isn't restarted: " + started.error().message);
-        // An outage, as after a reboot, uses up no attempts and is soon tried again.
+        // A temporary error, as after a reboot, doesn't count as a restart, and is retried soon.
         if (is_temporary(started.error().kind)) {
           --stored_.record.restarts;
           delay_ = std::min(delay_, node_.options.retry_max / 2);
@@ -247,7 +247,7 @@ asio::awaitable<Status> StandaloneContainer::update(std::function<Status(Standal
   SKEP_CO_TRY(edit(spec));
   if (record().stage == StandaloneStage::restarting && !wants_restart(wanted.record))
     wanted.record.stage = StandaloneStage::idle;
-  // The record comes first, because the runtime can't take a new limit off a running container.
+  // Store the spec first, because a new limit on a running container can't be rolled back.
   SKEP_CO_TRY(node_.db->put(wanted));
   if (has_process() && spec.task != record().spec.task) {
     drivers::ContainerRequest limits;
@@ -297,14 +297,14 @@ asio::awaitable<Status> StandaloneContainer::set_networks(model::TaskSpec wanted
   const Status written = has_process() && moved ? write_network_files() : Status();
   const bool connected = address.empty() || stored_.container.endpoints.size() > endpoints;
   if (written || connected) co_return written;
-  // A container can make the write fail, and must not be able to stay on a network that way.
+  // Don't fail a disconnect, or a container could stay connected by making the write to /etc fail.
   base::log_warning("agent", record().name + ": " + written.error().message);
   co_return Status();
 }
 
 void StandaloneContainer::note_endpoints() {
-  // Without a process, the container's network is being released. If the container is being removed
-  // too, a write would bring its files back.
+  // Do nothing after an exit: the network is being released. If the container is being removed too,
+  // writing its /etc files would recreate their folder.
   if (!has_process()) return;
   const model::TaskSpec& spec = record().spec.task;
   const std::string address = own_address(spec, stored_.container.endpoints);
@@ -397,7 +397,7 @@ asio::awaitable<Status> StandaloneContainer::begin_process() {
     for (const model::PortConfig& port : ports)
       stored_.record.port_numbers.push_back(port.published);
   }
-  // A client that sees the event "start" asks for the addresses and ports at once.
+  // Record the addresses and ports first: clients ask for them right after the "start" event.
   if (!record().port_numbers.empty()) SKEP_CO_TRY(save_container());
   node_.table.change(record().id, [this](Container& row) { complete_row(row); });
   // The runtime has created the process, and the network is attached. Nothing runs yet.
@@ -411,7 +411,7 @@ asio::awaitable<Status> StandaloneContainer::release() {
   stored_.record.port_numbers.clear();
   Status done = co_await container_.undo(Undo::release);
   if (!done && done.error().kind == ErrorKind::precondition) {
-    // A start took effect although it reported a failure.
+    // The process is running although its start reported a failure. Stop it and try again.
     SKEP_CO_TRY(co_await node_.runtime.stop(record().id, "", 0));
     done = co_await container_.undo(Undo::release);
   }

@@ -1,17 +1,17 @@
-// The owner of one standalone container. It carries out users' requests, and restarts the container
-// according to its restart policy.
+// The state machine of one standalone container. It carries out users' requests (start, stop,
+// remove and so on), and restarts the container according to its restart policy.
 //
 //   creating -> idle -> starting -> running -> idle | restarting -> starting ...;  any -> removing
 //
 // An idle container has its files and reserves its volumes, but has no process and no network. Each
-// start prepares it again, with the steps that tasks use. A user's request makes one attempt, and
-// its error is the answer. Work that no user waits for is retried by run().
+// start repeats the setup, with the same code as for tasks. A user's request is tried once, and
+// returns any error. Work that no user waits for is retried by run().
 //
-// Changes run one at a time: each holds the container's lock, and first does what is due after an
-// exit. So a client that has seen the container exit can start or remove it at once.
+// Requests run one at a time under the container's lock, and each first finishes any cleanup after
+// an exit. So a client that has seen the container exit can start or remove it at once.
 //
 // Errors of all requests: not_found once the container is being removed; conflict if its state
-// forbids them; the steps' and the runtime's. Runs on the loop.
+// forbids the request; those of the setup and the runtime. Runs on the event loop.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -41,20 +41,20 @@ class StandaloneContainer final : private ContainerOwner {
     bool volumes = false;  // with its anonymous volumes
   };
 
-  // `flush_db` has the rows written to the disk soon, and doesn't wait.
+  // `flush_db` schedules a sync of agent.db to disk, and doesn't wait for it.
   StandaloneContainer(NodeContext& node, std::function<void()> flush_db, StoredStandalone stored);
 
   // Call create() or adopt() first, and then run(). After a failed create(), run() removes what is
   // left.
   asio::awaitable<Status> create();
   void adopt();  // from an earlier run of skepd
-  // Follows the process, and does what is due after its exit. Returns once the container is gone
-  // and no request is left.
+  // Cleans up after each exit of the process, and applies the restart policy. Returns once the
+  // container is removed and no request is pending.
   asio::awaitable<void> run();
 
   // start() and stop() return false if there was nothing to do.
   asio::awaitable<Result<bool>> start();
-  // A grace of zero doesn't wait for an earlier stop to end.
+  // With a grace period of zero, kills the process at once, even if another stop() is in progress.
   asio::awaitable<Result<bool>> stop(Stop how);
   asio::awaitable<Status> restart(Stop how);
   asio::awaitable<Status> remove(Removal how);
@@ -65,7 +65,7 @@ class StandaloneContainer final : private ContainerOwner {
   // the container runs.
   using NetworksEdit = std::function<Status(std::vector<model::NetworkAttachment>&, bool runs)>;
   asio::awaitable<Status> change_networks(NetworksEdit edit);
-  // Stores and shows the endpoints that the container's sandbox has now.
+  // Copies the sandbox's current endpoints to agent.db and to what `docker inspect` shows.
   void note_endpoints();
   // Requires: the name is valid and free.
   Status rename(std::string name);
@@ -83,14 +83,15 @@ class StandaloneContainer final : private ContainerOwner {
   Status save_container() override;
   void complete_row(Container& row) const override;
 
-  // Waits for the lock, and for settle(). If `kills`, first ends a process that a stop waits for.
+  // Takes the container's lock and calls settle(). With `kills`, first sends SIGKILL if the lock is
+  // held, so as not to wait for a slow stop.
   asio::awaitable<Result<Lock>> take_lock(bool kills = false);
 
   // All of the following require the lock.
 
-  // Does what is due: notes an exit, releases an ended container, or removes it.
+  // Does pending work: records an exit, releases an exited container's resources, or removes it.
   asio::awaitable<Status> settle();
-  // Changes the interfaces, then the record, then the files. An error may come after any of them.
+  // Updates the interfaces, then the stored spec, then the files in /etc. May fail partway.
   asio::awaitable<Status> set_networks(model::TaskSpec wanted);
   // Starts the container, for a user or by its restart policy. After a failure, settle() cleans up.
   asio::awaitable<Status> launch();
@@ -99,13 +100,13 @@ class StandaloneContainer final : private ContainerOwner {
   // After each exit or failed start: releases the runtime's resources, the network and the ports.
   asio::awaitable<Status> release();
   asio::awaitable<Status> start_for_user();
-  // Ends the process, and leaves the container idle, also if it is to be removed after its exit.
+  // Stops the process and leaves the container in the idle stage, even if it has `--rm`.
   asio::awaitable<Status> halt(Stop how);
   Status write_network_files();
   void note_exit();
   // Chooses the stage that follows an exit or a failed start, and the time of a restart.
   void plan_next();
-  // Stores and shows the record with this stage.
+  // Sets the container's stage, and writes its record to agent.db and the ContainerTable.
   Status enter(StandaloneStage stage);
   void enter_or_warn(StandaloneStage stage);
   bool has_process() const;

@@ -23,9 +23,9 @@ class StandaloneContainers {
   virtual ~StandaloneContainers() = default;
 
   // Creates a container, but never pulls its image. Requires: the spec is valid. Errors: not_found
-  // "No such image: X"; invalid or conflict for the name; the steps'.
+  // "No such image: X"; invalid or conflict for the name; any error of the container's setup.
   virtual boost::asio::awaitable<Result<CreatedStandalone>> create(StandaloneRequest request) = 0;
-  // Finds a container's owner by the full id. The pointer is good for one request, which must be
+  // Finds a standalone container by its full id. The pointer is valid for one call, which must be
   // awaited at once. Errors: not_found.
   virtual Result<StandaloneContainer*> owner(const std::string& id) = 0;
   // Errors: not_found; invalid or conflict for the name.

@@ -1,8 +1,7 @@
-// What a user asks of a standalone container, which is one that belongs to no service, and what the
-// node stores about it.
+// The spec, the create request and the stored record of a standalone container (`docker run`).
 //
-// The container itself is described by a TaskSpec, so that the steps can't tell it from a task's.
-// The rest is what a service would otherwise decide: when it is restarted, and when removed.
+// The container itself is described by a TaskSpec, so that it shares its setup code with tasks. The
+// other fields cover what a service would otherwise decide: when it is restarted, and when removed.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -19,13 +18,13 @@ namespace skep::agent {
 // agent.db stores the numbers of this enum and of StandaloneStage, so only append to them.
 enum class RestartRule : uint8_t { no, on_failure, unless_stopped, always };
 
-// For `-p 8000-8010:80`: the first and the last number that a port without one may get, by the
-// port's place in `host_ports`.
+// Published port ranges, as in `-p 8000-8010:80`. Maps an index into `host_ports` to the first and
+// last port number from which the node may choose.
 using PortRanges = std::map<size_t, std::pair<uint16_t, uint16_t>>;
 
 struct StandaloneSpec {
-  // core/rules/network_attachments.hpp explains `task.networks`. The published ports are
-  // `task.host_ports`.
+  // The container's settings. Its published ports are `task.host_ports`. For `task.networks`, see
+  // core/rules/network_attachments.hpp.
   model::TaskSpec task;
   RestartRule restart = RestartRule::no;
   int64_t restarts_max = 0;  // with on_failure; 0: no limit

@@ -1,5 +1,5 @@
-// Derives a task's container, sandbox and files from its assignment.
-// The rewrites run in the order of their table. The first error ends them.
+// Derives a task's container, sandbox and secret files from its assignment. The functions in
+// kSpecRewrites adapt the service's spec to the task; they run in order, up to the first error.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/tasks/task_container.hpp"
 
@@ -56,7 +56,7 @@ Status name_after_node(const AssignedTask&, const AgentOptions& options, model::
   return {};
 }
 
-// The variables are appended, so they override the service's own variables of the same names.
+// Adds environment variables for the task's generic resources. They come last, to override others.
 Status name_generic_resources(const AssignedTask& assigned, const AgentOptions&,
                               model::TaskSpec* spec) {
   for (std::string& variable : model::resource_variables(assigned.task.generic_resources)) {
@@ -65,8 +65,8 @@ Status name_generic_resources(const AssignedTask& assigned, const AgentOptions&,
   return {};
 }
 
-// Checks the task's access to the host again, because the scheduler may have seen an older
-// configuration of this node.
+// Checks that this node's `services_may_use` setting allows the host access that the task needs.
+// The scheduler checks that too, but may have seen an older configuration.
 Status check_grants(const AssignedTask&, const AgentOptions& options, model::TaskSpec* spec) {
   for (const std::string& grant : model::grants_needed(spec->container)) {
     if (std::ranges::count(options.grants, grant) > 0) continue;
@@ -81,8 +81,9 @@ constexpr SpecRewrite kSpecRewrites[] = {
     name_after_node,   name_generic_resources, check_grants,
 };
 
-// The result refers to both arguments. Requires: `files` has all that `container` refers to.
-// The maps are shared, because a template copies a function for each use.
+// The functions for templates in secrets and configs. Both arguments must outlive the result, and
+// `files` must have all that `container` refers to. Each use copies a function, hence the shared
+// maps.
 templates::Functions file_functions(const model::ContainerSpec& container,
                                     const AssignedFiles& files) {
   templates::Functions functions = templates::spec_functions();

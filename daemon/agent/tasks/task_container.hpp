@@ -1,7 +1,7 @@
-// The container that a task gets on this node: its id, its name, and the spec after every rewrite.
+// Derives a task's container from its assignment: the container's id, name and final spec.
 //
-// The managers' spec is shared by all tasks of a service, and is what agent.db stores. Whatever
-// depends on the task or on the node is filled in here, once, before any step sees it. Pure.
+// All tasks of a service share the managers' spec, which is also what agent.db stores. Values that
+// depend on the task or node, such as templates and labels, are filled in here, before setup. Pure.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -20,22 +20,22 @@ struct TaskContainer {
   Status usable;  // otherwise the task is rejected with this error, before anything is made
 };
 
-// What this task's templates can name: .Service, .Node and .Task.
+// The values that templates in this task's spec can refer to: .Service, .Node and .Task.
 templates::Value template_context(const AssignedTask& assigned, const AgentOptions& options);
 
 TaskContainer task_container(const AssignedTask& assigned, const AgentOptions& options);
 
-// What the task needs from the networks, and its network state when it was stored.
+// These return the task's network configuration, without and with its stored endpoints and ports.
 Sandbox sandbox_of(const AssignedTask& assigned);
 StoredSandbox stored_sandbox_of(const StoredTask& stored);
 
 // The files that a task's container gets for its secrets and configs, with templates expanded.
 //
-// As in Docker, a template can name the task, a variable of the container (`env "NAME"`), and
-// another of its files by target (`secret "TARGET"`, `config "TARGET"`). That file isn't expanded
-// in turn. All templates of a task share one budget. Pure. `container` is the task's, with its own
-// templates expanded; `context` is model::template_context(). Errors, which never quote the data:
-// busy (no manager has sent the files yet), not_found (one was removed), invalid (a template).
+// As in Docker, a template can refer to the task, an environment variable (`env "NAME"`), or the
+// unexpanded content of another file (`secret "TARGET"`, `config "TARGET"`). All templates of a
+// task share one cost limit. Pure. `container` is the task's spec, with its own templates expanded;
+// `context` is model::template_context(). Errors, which never quote the data: busy (no manager has
+// sent the files yet), not_found (a file was removed), invalid (a bad template).
 Result<std::vector<SecretFile>> task_files(const AssignedTask& assigned,
                                            const model::ContainerSpec& container,
                                            const templates::Value& context);

@@ -1,5 +1,5 @@
-// The state machine of one task.
-// step() makes the decisions. Each *_step does one state's work and makes at most one transition.
+// The state machine of one task. step() picks the handler for the current state, such as
+// prepare_step(). Each handler does that state's work and makes at most one transition.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/tasks/task_controller.hpp"
 
@@ -27,8 +27,8 @@ namespace {
 // Interval for polling whether a task is listening. Doubles each time.
 constexpr std::chrono::milliseconds kListenPauseFirst{5};
 constexpr std::chrono::milliseconds kListenPauseMax{200};
-// The least time between two reports about failed probes. Each report is a write on every manager,
-// and a check's output may differ every time.
+// The minimum time between two status reports about failed health checks. Each report is a write on
+// every manager, and a check's output may differ every time.
 constexpr std::chrono::seconds kProbeReportPauseMin{5};
 
 std::string exit_error(const ProcessExit& exit) {
@@ -60,7 +60,7 @@ bool is_predecessor(const Container& other, const model::Task& task, const Owned
          (owner == owned.end() || !owner->second->is_wanted());
 }
 
-// Requires: the container is prepared, or else the volumes of its image are missing.
+// The spec's mounts plus the image's volumes, which are known only once the container is prepared.
 std::vector<model::Mount> mounts_of(const ContainerController& container) {
   return all_mounts(container.config(), container.config().spec.container.mounts,
                     parse_image_config(container.stored().image_config));
@@ -77,9 +77,9 @@ std::vector<std::string> kept_anonymous_volumes(const ContainerController& conta
   return names;
 }
 
-// Fails as busy while a predecessor that writes to the same mount still runs: an old database may
-// still be saving what its successor is about to load. The managers don't wait for a task that they
-// have rejected, given up with its node, or removed with its service.
+// Fails as busy while a task that this one replaces still runs and writes to the same mount: an old
+// database may still be saving its data. The managers don't wait for the old task if it was
+// rejected, its node was declared down, or its service was removed.
 Status await_predecessor(const model::Task& task, const std::vector<model::Mount>& mounts,
                          const NodeContext& node) {
   const auto is_written = [](const model::Mount& mount) {
@@ -136,7 +136,8 @@ asio::awaitable<Result<Listens>> listens_on_ports(NodeContext& node, const Assig
   for (const model::PortConfig& port : ports) {
     if (port.protocol == model::PortProtocol::tcp) targets.insert({port.target, port.protocol});
   }
-  // Right after a restart the ports are unknown, and no manager would receive the result anyway.
+  // If the published ports aren't known yet, as after a restart of skepd, keep waiting. No manager
+  // would receive the result anyway.
   if (targets.empty())
     co_return node.networks.cluster.awaits_ports() ? Listens::on_some : Listens::enough;
   SKEP_CO_TRY_ASSIGN(const auto open, co_await node.sandboxes.listening(sandbox, targets));
@@ -165,13 +166,13 @@ TaskController::TaskController(NodeContext& node, Report report, StoredTask stor
       stored_(std::move(stored)),
       usable_(std::move(container.usable)),
       container_(node_, *this, stored_.container, std::move(container.config)) {
-  // The transaction that stops a task also assigns its successor, so a port passes without a gap.
+  // Reserve the ports now. The same update stops the old task, so they stay bound throughout.
   if (!unwanted()) node_.sandboxes.ports().keep(sandbox_of(stored_.assigned));
   if (adopted) return;
   // If our database was lost, the managers may know more. Start from their status and verify it.
   stored_.status = stored_.assigned.task.status;
   if (has_process(stored_.status) && !stored_.status.error.empty()) {
-    // The managers don't know the error's source. This guess has the error checked again.
+    // The managers don't store the error's source. Guess it, so that the error is rechecked.
     stored_.error_source =
         stored_.status.health_checked ? ErrorSource::health_check : ErrorSource::log_driver;
   }
@@ -365,7 +366,7 @@ bool TaskController::must_leave_volumes_to_predecessor() const {
              [this](const model::Mount& mount) { return node_.volumes.may_be_exclusive(mount); });
 }
 
-// The ports are opened this late because a task may be prepared beside a task that still has them.
+// Host-mode ports open here and not in prepare(), when the task being replaced may still own them.
 asio::awaitable<Result<int64_t>> TaskController::start() {
   SKEP_CO_TRY(await_predecessor(stored_.assigned.task, mounts_of(container_), node_));
   if (!stored_.assigned.spec->host_ports.empty() && stored_.status.host_ports.empty()) {
@@ -408,7 +409,7 @@ asio::awaitable<void> TaskController::starting_step() {
   if (!checked) not_listening = co_await await_listening();
   if (!goes_on()) co_return;
   if (!not_listening.empty()) warn({ErrorKind::deadline, not_listening});
-  // The error is the only text that `service ps` shows.
+  // Put warnings in the status's error field, which is the only text that `service ps` shows.
   const std::string warnings = container_.warnings();
   advance(TaskState::running, "started", warnings.empty() ? not_listening : warnings);
   set_error_source(container_.warnings_source());
@@ -509,7 +510,7 @@ void TaskController::end_by_exit() {
   }
 }
 
-// The transaction that stops a task also withdraws it. The wait lets all nodes catch up.
+// Stops the container, after a delay in which all nodes' balancers learn that the task is leaving.
 asio::awaitable<Status> TaskController::drain_and_stop() {
   // A task whose volume now belongs to another node is killed at once, so that it writes nothing
   // more.
@@ -519,11 +520,11 @@ asio::awaitable<Status> TaskController::drain_and_stop() {
     const Result<model::Nanoseconds> time = model::drain_time(stored_.assigned.service_labels);
     if (!time) warn(time.error());
     model::Nanoseconds wait = time.value_or(model::Nanoseconds(0));
-    // A longer drain is meant for proxies that poll the API. It wouldn't help here, because they
-    // still see an unhealthy task as running.
+    // Cap the delay for an unhealthy task. A longer drain time is meant for proxies that poll the
+    // API, and they would still see this task as running.
     if (stored_.status.unhealthy) wait = std::min(wait, model::kDrainDefault);
     const auto end = base::mono_time() + wait;
-    // Once its service is removed, no other task could take over the requests.
+    // Stop waiting if the service is removed, since no other task could take over the requests.
     while (!container_.exit() && base::mono_time() < end &&
            !node_.networks.cluster.lost_its_service(stored_.assigned.task)) {
       const model::Nanoseconds left = end - base::mono_time();
@@ -541,14 +542,14 @@ asio::awaitable<void> TaskController::shut_down_step() {
     co_return;
   }
   note_exit_code();
-  // The successor starts on this report, so its volumes must be free by then. After a failure,
-  // ended_step() tries again.
+  // Unmount the volumes before reporting the stop, because that report lets the successor start. If
+  // the unmount fails, ended_step() tries again.
   const Status handed_over = co_await container_.undo(Undo::hand_over);
   if (!handed_over) warn(handed_over.error());
   if (stored_.status.unhealthy) {
     advance(TaskState::failed, stored_.status.message, stored_.status.error);
   } else {
-    // Ending the runtime's helper processes would compete with the start of the replacement.
+    // Delay the cleanup: ending the runtime's helper processes would slow the replacement's start.
     constexpr std::chrono::seconds kReleaseDelay{3};
     release_at_ = base::mono_time() + kReleaseDelay;
     advance(TaskState::shutdown, "shutdown", "");
@@ -597,11 +598,11 @@ asio::awaitable<Status> TaskController::erase_once() {
 
 void TaskController::advance(TaskState state, std::string_view message, std::string error) {
   if (state <= stored_.status.state) return;
-  // This keeps the task's connections on all nodes until its network is released.
+  // While reserves_addresses is set, all nodes keep the ended task's connections open.
   if (state > TaskState::running && container_.exit() &&
       node_.networks.cluster.is_backend(stored_.assigned.task))
     stored_.status.reserves_addresses = !stored_.container.endpoints.empty();
-  // A successor starts on this report, so the ports must be free by then.
+  // Free the host-mode ports before reporting the task's end, which lets its successor start.
   if (state > TaskState::running && !stored_.assigned.spec->host_ports.empty()) {
     node_.sandboxes.ports().close(sandbox());
     stored_.status.host_ports.clear();

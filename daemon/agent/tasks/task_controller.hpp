@@ -53,8 +53,8 @@ class TaskController final : private ContainerOwner {
 
   void assign(const AssignedTask& assigned);  // new desired state
   void unlist();                              // no longer assigned
-  // Withdraws the error of a step that is being retried. The next try may take long: the runtime
-  // first undoes a create that its outage interrupted.
+  // Call when the runtime is back. Clears the reported error now, because the retry may take long:
+  // the runtime first rolls back a create that its outage interrupted.
   void note_runtime_recovery();
 
   const StoredTask& stored() const { return stored_; }
@@ -84,19 +84,19 @@ class TaskController final : private ContainerOwner {
   asio::awaitable<Status> await_cluster_volumes();
   bool has_lost_a_volume() const;
   // Whether the task is blocked, and has a volume that its predecessor may still need on another
-  // node. It is then READY once it has its image; the rest is prepared when it is told to run.
+  // node. Such a task is READY once it has its image, and finishes its setup when told to run.
   bool must_leave_volumes_to_predecessor() const;
   // Waits until the task listens on its published ports. Returns a warning if it listens on none of
   // them in time.
   asio::awaitable<std::string> await_listening();
-  // Whether the process runs, and nothing says that it has to stop.
+  // Whether the task's process is running and is meant to keep running.
   bool goes_on() const;
   // Brings the status up to date with the container's health.
   void note_health();
   // Shows in the status whether the task's lines reach its log server. A failing health check takes
   // precedence.
   void note_log_problem();
-  // Stores where the status's error comes from, so that the next skepd can withdraw that error.
+  // Stores where status.error comes from, so that it can still be cleared after skepd restarts.
   void set_error_source(ErrorSource source);
   asio::awaitable<Status> drain_and_stop();
   asio::awaitable<Status> erase_once();
@@ -112,8 +112,8 @@ class TaskController final : private ContainerOwner {
   model::TaskId id() const { return stored_.assigned.task.id; }
   SandboxId sandbox() const { return container_.config().sandbox; }
   bool unwanted() const { return intent() != Intent::run; }
-  // Whether the container was ever fully prepared, in this run or an earlier one. If so, users may
-  // inspect it, and what it left is part of the task's history. Stored with the status.
+  // Whether the container was ever fully prepared, even before skepd restarted. If so, users may
+  // inspect it, and it is kept as part of the task's history. Stored with the status.
   bool was_prepared() const { return stored_.status.container.has_value(); }
 
   NodeContext& node_;

@@ -29,7 +29,7 @@ void TaskSet::add_task(const StoredTask& stored, bool adopted) {
   auto task = std::make_unique<TaskController>(node_, std::bind_front(&TaskSet::collect, this),
                                                stored, adopted);
   if (!adopted && task->stored().container.intended) {
-    // Adopted because the managers assigned it. Persist it for the next start.
+    // The managers say this task has a container here, but agent.db had no row for it. Store one.
     const Status kept = node_.db->put(task->stored());
     if (!kept) base::log_error("agent", kept.error().message);
   }
@@ -49,7 +49,7 @@ void TaskSet::assign(const AssignmentSet& wanted) {
   const bool first = !first_wanted_;
   first_wanted_ = wanted;
   if (!first) return;
-  // The ingress network arrives with the assignment, and closes the ports that it doesn't know.
+  // Register the tasks' host-mode ports now, or the first sync of the ingress network closes them.
   for (const AssignedTask& task : wanted.tasks) {
     if (!tasks_.contains(task.task.id) && !task.task.ended())
       node_.sandboxes.adopt_ports(stored_sandbox_of(StoredTask{task, task.task.status}));
@@ -125,8 +125,8 @@ asio::awaitable<Status> TaskSet::all_removed(base::MonoTime deadline) {
 std::set<model::TaskId> TaskSet::lost_tasks() const {
   std::set<model::TaskId> lost;
   for (const auto& [id, task] : tasks_) {
-    // The managers have already withdrawn unwanted tasks. The list travels in a probe's packet,
-    // which has no room for a node's whole history.
+    // Skip tasks that the managers are stopping: those get no traffic anyway. The list must fit in
+    // one network probe packet, which has no room for all the node's old tasks.
     if (!task->stored().assigned.task.wanted()) continue;
     const model::TaskStatus& status = task->stored().status;
     if (status.state > model::TaskState::running || status.unhealthy) lost.insert(id);

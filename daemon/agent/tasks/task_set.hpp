@@ -26,7 +26,7 @@ class TaskSet {
   asio::awaitable<Status> all_removed(base::MonoTime deadline);
 
   const std::map<model::TaskId, std::unique_ptr<TaskController>>& all() const { return tasks_; }
-  // The wanted tasks that have ended or are unhealthy.
+  // The tasks that are meant to run, but have ended or are unhealthy.
   std::set<model::TaskId> lost_tasks() const;
   // Whether the database may have lost tasks. The local state is then unknown until the first
   // assignment has arrived and the agent has taken inventory.

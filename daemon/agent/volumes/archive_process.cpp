@@ -1,5 +1,5 @@
-// Starts skep-archive and exchanges messages with it.
-// The program's messages hold file names, which containers choose. So they are made printable.
+// Starts skep-archive, the helper for volume backups, and exchanges messages with it. Its messages
+// contain file names that containers choose, so unprintable characters are sanitized.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/volumes/archive_process.hpp"
 

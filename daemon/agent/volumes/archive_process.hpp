@@ -1,7 +1,7 @@
-// skepd's side of sdk/archive/protocol.hpp: runs skep-archive, and passes its messages on.
+// Runs skep-archive, the helper program that packs and unpacks volumes, and relays data between it
+// and the API client. sdk/archive/protocol.hpp defines the messages.
 //
-// Every wait for the program or the client has a limit, because containers may be paused meanwhile.
-// Runs on the loop.
+// Every wait has a timeout, because containers may be paused meanwhile. Runs on the event loop.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -18,16 +18,17 @@ namespace skep::agent {
 
 namespace asio = boost::asio;
 
-// Errors of all calls: the program's; deadline. After an error or a cancellation, call only end().
+// One skep-archive process. Any call may fail with the program's error or `deadline`. After an
+// error or a cancellation, call only end().
 class ArchiveProcess {
  public:
   explicit ArchiveProcess(const asio::any_io_executor& loop) : socket_(loop), reaper_(loop) {}
 
   // Starts the process. The first argument is the program's path. Call once.
   Status start(std::vector<std::string> arguments);
-  // For measure and pack: passes everything to the callbacks of `copy`.
+  // For the `measure` and `pack` commands: passes the program's output to the callbacks of `copy`.
   asio::awaitable<Status> send_to(const VolumeCopy& copy);
-  // For unpack and verify: passes the archive in, and returns once it is staged.
+  // For `unpack` and `verify`: sends the archive, and returns once it is in the staging folder.
   asio::awaitable<Status> stage(const drivers::Source& source);
   asio::awaitable<Status> commit();
   // Returns the next message of this kind.
@@ -35,7 +36,7 @@ class ArchiveProcess {
   // Kills the process if it still runs, and waits a few seconds at most for its exit.
   asio::awaitable<void> end();
 
-  // The time limit for one step of reading or writing.
+  // The time limit for a single read or write, to skep-archive or to the client.
   static constexpr std::chrono::minutes kStepMax{2};
   // The time limit for syncing or deleting all files, which reports no progress.
   static constexpr std::chrono::minutes kFlushMax{60};

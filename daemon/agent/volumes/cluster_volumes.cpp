@@ -1,8 +1,8 @@
-// The calls to a driver for the steps of cluster volumes.
+// Calls the volume drivers to attach, mount, unmount and detach cluster volumes.
 //
-// A step and a publish each hold the volume's lock. A publish checks the grant again in the same
-// iteration of the loop in which it records the new user. So no unmount is confirmed for a user
-// that mounts afterwards.
+// These calls hold the volume's lock, as does mounting the volume for a container. Such a mount
+// rechecks the managers' permission and records the new holder with no co_await in between. So the
+// node never confirms an unmount to the managers and then mounts for the same user.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/volumes/cluster_volumes.hpp"
 
@@ -14,8 +14,8 @@ namespace {
 
 using model::VolumeAction;
 
-// A volume's row has this label from before a stage until a manager has confirmed that the node
-// still had the volume.
+// A label on a cluster volume's row in agent.db. It is set before the volume is mounted (staged),
+// and removed once a manager has confirmed that the volume is still attached to this node.
 constexpr const char* kUnconfirmedStageLabel = "skep.unconfirmed-stage";
 
 bool stands_for(const std::string& holder, model::TaskId user) {
@@ -50,7 +50,7 @@ VolumeQueues::Hooks ClusterVolumes::queue_hooks() {
 
 asio::awaitable<model::VolumeReport> ClusterVolumes::run_step(VolumeQueues::VolumeRow volume,
                                                               model::VolumeStep step) {
-  // The managers may have forgotten a volume that the fence covers.
+  // Drop stale mounts first: the fence may also cover volumes that are no longer assigned here.
   if (step.action == VolumeAction::unfence) co_await unstage_orphans(VolumeAction::discard);
   const async::NameLocks::Guard lock = co_await table_.lock(volume->spec.name);
   const Result<model::VolumeReport> done = co_await perform(*volume, step);
@@ -68,7 +68,8 @@ asio::awaitable<Result<model::VolumeReport>> ClusterVolumes::perform(
   SKEP_CO_TRY(co_await drivers_.ready(**owner, name));
   const StoredVolume* stored = table_.find(name);
   const bool is_ours = stored && stored->cluster;
-  // A row with the same name and driver is the same volume, from before the managers knew it.
+  // Whether another volume here has this name. An unused one with the same driver doesn't count: it
+  // is this volume, from before the managers knew it.
   const bool is_taken =
       stored && (stored->driver != (*owner)->named.name || (!is_ours && !stored->holders.empty()));
   const bool unstages =
@@ -104,9 +105,9 @@ asio::awaitable<Result<model::VolumeReport>> ClusterVolumes::perform(
   co_return report;
 }
 
-// A node that was frozen may not know that its volume went to another node. But a node that was
-// declared down has lost its session. So if the leader accepts a report after the stage, the volume
-// wasn't taken away for that reason.
+// A node that was frozen may not know that it was declared down and its volume went to another
+// node. But it would have lost its session. So after mounting we send a no-op report: if the leader
+// accepts it, that hasn't happened.
 asio::awaitable<Result<model::VolumeReport>> ClusterVolumes::stage_and_confirm(
     Driver& driver, const model::ClusterVolume& volume, model::VolumeStep step) {
   StoredVolume row = table_.at(volume.spec.name);

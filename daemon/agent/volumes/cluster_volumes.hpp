@@ -1,7 +1,8 @@
-// Stages and unstages the cluster volumes that the managers have assigned to this node.
+// Mounts ("stages") and unmounts the cluster volumes that the managers have assigned to this node.
 //
-// A cluster volume has a row only while it is staged here, and is published only to the users that
-// the managers have granted it to. Its steps come from volume_queues.hpp. Runs on the loop.
+// A cluster volume is in agent.db only while it is staged here. Only the volume users that the
+// managers have approved may use it. VolumeQueues schedules the driver calls. Runs on the event
+// loop.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -28,8 +29,8 @@ class ClusterVolumes {
   VolumeQueues& assigned() { return queues_; }
   // Unstages the unused cluster volumes that aren't assigned any more. `how` is unstage or discard.
   asio::awaitable<void> unstage_orphans(model::VolumeAction how);
-  // Stages the volume again for `holder`, because a reboot may have ended its mount, and returns
-  // its row. Requires: the volume's lock. Errors: busy without a grant; the driver's.
+  // Mounts the volume on the node again, in case of a reboot, and returns its row. Requires: the
+  // volume's lock. Errors: busy unless the managers let `holder` use it; the driver's.
   asio::awaitable<Result<StoredVolume>> ensure_staged(std::string name, std::string holder);
 
  private:
@@ -40,11 +41,11 @@ class ClusterVolumes {
                                                 model::VolumeStep step);
   // Errors: busy, unless the managers let `holder` mount this cluster volume now.
   Status check_holder(const std::string& name, const std::string& holder) const;
-  // Requires: the volume's lock.
+  // Makes the driver call for `step`, such as attach or stage. Requires: the volume's lock.
   asio::awaitable<Result<model::VolumeReport>> perform(const model::ClusterVolume& volume,
                                                        model::VolumeStep step);
-  // Stages the volume, and has a manager confirm that this node still has it. For drivers whose
-  // stage may take the disk from another node. Errors: busy without the confirmation; the driver's.
+  // Mounts the volume, then has a manager confirm that it is still attached here. For drivers whose
+  // mount may take the disk from another node. Errors: busy without the confirmation; the driver's.
   asio::awaitable<Result<model::VolumeReport>> stage_and_confirm(Driver& driver,
                                                                  const model::ClusterVolume& volume,
                                                                  model::VolumeStep step);

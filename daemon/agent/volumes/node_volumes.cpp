@@ -1,4 +1,4 @@
-// Creates, removes and publishes volumes, each under its own lock.
+// Creates, removes and mounts this node's volumes. Each operation holds its volume's lock.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/volumes/node_volumes.hpp"
 
@@ -180,7 +180,7 @@ asio::awaitable<Result<StoredVolume>> NodeVolumes::ensure(VolumeSpec wish, std::
     const Status made = co_await make(name, *chosen, Attempt::repeated);
     if (made) co_return table_.at(name);
     if (table_.find(name)) co_return fail(made.error());
-    // The earlier request can't be fulfilled. Treat this one as new.
+    // The earlier, unfinished create has failed for good. Start over with this request's options.
   }
   StoredVolume row{name, chosen->named.name, wish.options, wish.labels, options_.clock()};
   row.owner = std::move(owner);
@@ -196,7 +196,7 @@ asio::awaitable<Status> NodeVolumes::make(std::string name, Driver& driver, Atte
   const Result<std::string> handle = co_await driver.named.driver->create(std::move(request));
   if (!handle) {
     const ErrorKind kind = handle.error().kind;
-    // An earlier attempt may have left something behind, unless this one fails permanently.
+    // Drop the row only if the volume can't exist. On a retry, only a permanent error proves that.
     const bool nothing_left =
         attempt == Attempt::first ? !outcome_unknown(kind) : !is_temporary(kind);
     if (nothing_left) SKEP_CO_TRY(table_.forget(name));
@@ -260,8 +260,8 @@ asio::awaitable<Status> NodeVolumes::destroy(std::string name, Driver& driver, b
     co_return Status();
   }
   const Error error = gone.error().within(driver.title());
-  // Some data may already be deleted, so the volume can't be used again. settle() finishes the
-  // removal.
+  // If the removal may have begun, some data may be gone, so the volume can't be used again.
+  // settle() finishes the removal later.
   const bool begun = outcome_unknown(error.kind) ||
                      (before == VolumeStage::leaving && error.kind == ErrorKind::unavailable);
   if (begun) {
@@ -280,7 +280,7 @@ asio::awaitable<Result<int64_t>> NodeVolumes::usage(std::string name) {
   co_return co_await owner->named.driver->usage(name);
 }
 
-// --- in use
+// --- mounting and releasing volumes
 
 std::string NodeVolumes::name_of(const std::string& container, const model::Mount& mount) {
   if (!mount.source.empty()) return mount.source;
@@ -325,7 +325,7 @@ asio::awaitable<Result<PublishedVolume>> NodeVolumes::publish(std::string contai
   }
   if (row.cluster) {
     const Status whole = co_await recover_files(*path, container);
-    // A new restore repairs the volume, so it may go on. Its mount is writable and has no target.
+    // On failure, allow only a new restore (a writable mount without a target), which repairs it.
     if (!whole && (mount.read_only || !mount.target.empty()))
       co_return fail(whole.error().within("volume " + name));
     if (!whole) base::log_warning("agent", "volume " + name + ": " + whole.error().message);
@@ -489,7 +489,7 @@ asio::awaitable<Status> NodeVolumes::admit(std::string holder, model::Mount moun
   co_return co_await relabel(name, volume->labels);
 }
 
-// The managers grant the volume to no other user during a restore, so none is in progress.
+// This can't disturb a running restore: during one, the managers let nobody else mount the volume.
 asio::awaitable<Status> NodeVolumes::recover_files(std::string path, std::string holder) {
   if (options_.archive_program.empty()) co_return Status();
   ArchiveProcess process(loop_);
@@ -540,7 +540,7 @@ asio::awaitable<bool> NodeVolumes::sweep(std::function<std::set<std::string>()> 
   }
   bool complete = true;
   for (const std::string& name : names) {
-    // As in settle(). The row still lists the stale holder, so the next sweep checks it again.
+    // Skip a locked volume, which may be busy for minutes. The next sweep checks it again.
     if (table_.is_locked(name)) {
       complete = false;
       continue;

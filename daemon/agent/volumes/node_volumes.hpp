@@ -51,9 +51,9 @@ class NodeVolumes final : public Volumes {
   asio::awaitable<Result<int64_t>> usage(std::string name) override;
   std::vector<std::string> drivers() const override;
 
-  // Creates the mount's volume if it is missing and publishes it to `container`, which becomes a
-  // holder. Idempotent. Requires: a mount of a volume. The holder of a cluster volume is a
-  // granted task's container, or a volume lease's id. Errors name the volume and the driver.
+  // Mounts a volume for `container`, which becomes a holder, and creates it if missing. Idempotent.
+  // Requires: `mount` is a volume mount. For a cluster volume, `container` is an approved task's
+  // container id or a volume lease's id. Errors name the volume and the driver.
   asio::awaitable<Result<PublishedVolume>> publish(std::string container, model::Mount mount);
   // Whether a mount's volume may be a disk that only one node can have at a time. That is any named
   // volume but a plain folder of the local driver.
@@ -70,7 +70,7 @@ class NodeVolumes final : public Volumes {
   // Replaces a volume's labels, and waits for the disk.
   asio::awaitable<Status> relabel(std::string name, model::Labels labels);
 
-  // Completes unfinished operations, which may take minutes.
+  // Finishes interrupted creations and removals of volumes. May take minutes.
   asio::awaitable<void> settle();
   // Releases volumes used by containers that `existing` doesn't return. Returns false if it skipped
   // a volume that was busy.
@@ -90,17 +90,17 @@ class NodeVolumes final : public Volumes {
   // Whether an earlier create may have been attempted, with an unknown outcome.
   enum class Attempt : uint8_t { first, repeated };
 
-  // Fails if the volume is reserved for another user. A container's mount also removes the labels
-  // that a move has left. The mount of a backup or restore, which has no target, doesn't.
+  // Fails if the volume is reserved for another holder. Also removes the labels that `volume move`
+  // has set, unless the mount is for a backup or restore, which has no target path.
   asio::awaitable<Status> admit(std::string holder, model::Mount mount);
-  // Completes or undoes a restore that was interrupted in the cluster volume at `path`, on any
-  // node.
+  // Completes or rolls back an interrupted restore in the cluster volume mounted at `path`. The
+  // restore may have run on another node.
   asio::awaitable<Status> recover_files(std::string path, std::string holder);
 
   // These require the caller to hold the volume's lock, which protects its row. choose() returns a
   // ready driver: `wanted`, or else the volume's current driver, or else the default.
   asio::awaitable<Result<Driver*>> choose(std::string name, std::string wanted);
-  // Creates the volume if needed and returns its row. `owner` is as in StoredVolume.
+  // Creates the volume if needed; returns its row. `owner` is an anonymous volume's container.
   asio::awaitable<Result<StoredVolume>> ensure(VolumeSpec wish, std::string owner);
   asio::awaitable<Status> make(std::string name, Driver& driver, Attempt attempt);
   asio::awaitable<Status> destroy(std::string name, Driver& driver, bool force);
@@ -122,8 +122,8 @@ class NodeVolumes final : public Volumes {
   VolumeDrivers drivers_;
   ClusterVolumes cluster_;
   std::map<std::string, std::string> reserved_;  // by volume: the only user that may mount it
-  // (volume, container) pairs of holders that haven't received the volume yet, so no event has been
-  // published.
+  // The (volume, container) pairs whose mount hasn't completed, so that no "mount" event has been
+  // published for them yet.
   std::set<std::pair<std::string, std::string>> arriving_;
 };
 

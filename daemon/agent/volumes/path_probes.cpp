@@ -1,6 +1,5 @@
-// The processes that check users' paths.
-// Uses clone3 and a pidfd. The child's exit code is 0 for a folder, kNoFolder, kShared, or an
-// errno.
+// Checks user-supplied paths in child processes (clone3 with a pidfd), since a check may hang. The
+// child's exit code is the result: 0 for a folder, or else kNoFolder, kShared or an errno.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/volumes/path_probes.hpp"
 
@@ -37,8 +36,8 @@ namespace {
 constexpr int kNoFolder = 255;  // above every errno
 constexpr int kShared = 254;
 
-// FUSE stands for GlusterFS and object stores. The numbers are those of GFS2, Lustre, GPFS and
-// BeeGFS.
+// The statfs types of file systems that several machines may mount. FUSE covers GlusterFS and
+// object stores. The bare numbers are GFS2, Lustre, GPFS and BeeGFS.
 constexpr uint32_t kSharedFileSystems[] = {NFS_SUPER_MAGIC,  CIFS_SUPER_MAGIC, SMB2_SUPER_MAGIC,
                                            CEPH_SUPER_MAGIC, FUSE_SUPER_MAGIC, OCFS2_SUPER_MAGIC,
                                            V9FS_MAGIC,       0x01161970,       0x0bd00bd0,
@@ -58,7 +57,7 @@ constexpr uint32_t kSharedFileSystems[] = {NFS_SUPER_MAGIC,  CIFS_SUPER_MAGIC, S
     }
   }
   struct statx about {};
-  // The kernel's cache would go on answering for a server that has died.
+  // FORCE_SYNC bypasses the kernel's cache, which would hide that the file server has died.
   const long missed = syscall(SYS_statx, AT_FDCWD, path, AT_STATX_FORCE_SYNC, STATX_TYPE, &about);
   const int found = S_ISDIR(about.stx_mode) ? 0 : kNoFolder;
   for (;;) syscall(SYS_exit_group, missed == 0 ? found : errno);
@@ -137,7 +136,7 @@ PathProbes::PathProbes(asio::any_io_executor loop, std::chrono::milliseconds lim
     : limit_(limit), state_(std::make_shared<State>(std::move(loop))) {}
 
 PathProbes::~PathProbes() {
-  // The release aborts the pending waits, whose handlers then don't touch the table.
+  // release() aborts the pending async waits, so their handlers won't touch state_->running.
   for (const auto& [query, probe] : state_->running) end_process(probe->process.release());
   state_->running.clear();
 }
@@ -161,9 +160,9 @@ Result<std::shared_ptr<PathProbes::Probe>> PathProbes::begin(const Query& query)
   return probe;
 }
 
-// A wake-up doesn't prove that the process has ended. Asio reuses its record of a closed
-// descriptor, with any event that is still queued for it, and reaping the previous process queues
-// one.
+// Waits again after a spurious wake-up. Those occur because Asio reuses the internal state of a
+// closed descriptor, including queued events, and reaping the previous child queues an event on its
+// pidfd.
 void PathProbes::watch(std::shared_ptr<State> state, std::shared_ptr<Probe> probe, Query query) {
   probe->process.async_wait(asio::posix::stream_descriptor::wait_read,
                             [state, probe, query](const boost::system::error_code& aborted) {

@@ -28,7 +28,7 @@ namespace skep::agent {
 // `other` is a file, a socket or a device. `disconnected` is in a FUSE mount whose server has died.
 // `shared` is anything on a file system that several machines may mount.
 enum class PathKind { missing, folder, other, disconnected, shared };
-// Only `sharing` can have the answer `shared`. It costs the path's server a second request.
+// `sharing` also checks for PathKind::shared, which costs a second request to the file server.
 enum class PathQuestion { kind, sharing };
 
 class PathProbes {
@@ -55,7 +55,7 @@ class PathProbes {
   struct Probe;
   struct State;
   using Query = std::pair<std::string, PathQuestion>;
-  // Errors: unavailable.
+  // Starts a child process that checks the path. Errors: unavailable.
   Result<std::shared_ptr<Probe>> begin(const Query& query);
   // Reaps the process when it has ended, and passes its answer on.
   static void watch(std::shared_ptr<State> state, std::shared_ptr<Probe> probe, Query query);

@@ -1,9 +1,9 @@
-// Backups and restores of this node's volumes, as tar with zstd. A move is a backup on one node and
-// a restore on another.
+// Backups and restores ("copies") of this node's volumes, as tar with zstd. A move is a backup on
+// one node and a restore on another.
 //
-// A volume has one copy at a time. Whatever a copy has paused, stopped or half written is recovered
-// when it ends, or else at the next start of skepd. Tasks are never stopped here: the managers do
-// that, for a volume lease. Runs on the loop.
+// Only one copy runs per volume. When it ends, or at the next start of skepd after a crash, paused
+// or stopped containers are resumed and partial files are cleaned up. Tasks are never stopped here:
+// the managers stop them for a volume lease. Runs on the event loop.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -21,8 +21,8 @@ struct VolumeSize {
   uint64_t files = 0;
 };
 
-// What a copy does about the running containers that mount its volume. With the last three, no
-// other container can mount it meanwhile.
+// What a backup or restore does about running containers that mount the volume. With `refuse`,
+// `pause` and `stop`, no other container can mount it meanwhile.
 enum class VolumeUsers : uint8_t {
   warn,
   refuse_standalone,  // tasks may run
@@ -45,17 +45,17 @@ struct VolumeCopy {
   // Runs the part of the work that may be cancelled, and cancels it if the client leaves.
   std::function<boost::asio::awaitable<Status>(boost::asio::awaitable<Status>)> while_wanted;
 
-  // For measure and backup. Each returns false if the client has left.
+  // Output callbacks for Action::measure and Action::backup. Each returns false if the client left.
   drivers::Sink data;
   drivers::Sink warning;
   std::function<boost::asio::awaitable<bool>(VolumeSize)> progress;
 
-  // For check and restore.
+  // The inputs of Action::check and Action::restore. `source` supplies the archive.
   drivers::Source source;
   VolumeSize needs;      // the space that must be free in the volume
   bool replace = false;  // whether existing data may be replaced
-  // In a move, the restored files are verified, and may replace a spare copy. The volume gets the
-  // labels of `volume`, and must have the same options.
+  // Set for `volume move`. The restored files are then verified, and may replace the leftover of an
+  // earlier move. The target gets the labels of `volume`, and must have the same options.
   bool is_move = false;
 };
 
@@ -63,11 +63,11 @@ class VolumeCopies {
  public:
   virtual ~VolumeCopies() = default;
 
-  // Makes the copy, and returns once the volume's containers run again. Requires: the coroutine
-  // isn't cancelled. Errors: not_found; conflict for its users or its data; busy; exhausted;
+  // Runs a backup or restore, and returns once the volume's containers run again. Must not be
+  // cancelled. Errors: not_found; conflict if the volume is in use or has data; busy; exhausted;
   // invalid for a bad archive; deadline if the storage or the client hangs; the driver's.
   virtual boost::asio::awaitable<Status> run(VolumeCopy copy) = 0;
-  // Adds or removes kSpareVolumeLabel. Errors: not_found; conflict if it is added while in use.
+  // Marks or unmarks a volume as a move's leftover. Errors: not_found; conflict if marked in use.
   virtual boost::asio::awaitable<Status> set_spare(std::string volume, bool spare) = 0;
 };
 

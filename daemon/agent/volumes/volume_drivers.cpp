@@ -1,7 +1,7 @@
-// Restores each driver's volumes after startup, and after each restart of the driver.
+// Tells each volume driver its volumes and their holders, after skepd or the driver has restarted.
 //
-// No volume lock is taken while a driver is being restored, because the lock's owner may be waiting
-// for that driver. This is safe: all other users of its rows wait for ready().
+// This takes no volume locks, because a coroutine that holds one may be waiting for that driver.
+// That is safe, since all other code waits for ready() before it touches the driver's volumes.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/volumes/volume_drivers.hpp"
 
@@ -164,8 +164,8 @@ asio::awaitable<Status> VolumeDrivers::restore_again(Driver& driver) {
   const VolumeHolders before = holders_at(driver);
   drivers::RestoreSource source = [this, &driver] { return plan(driver); };
   SKEP_CO_TRY(co_await driver.named.driver->restore_from(std::move(source)));
-  // A container that was releasing a volume during the restore was sent to the driver as a holder
-  // again.
+  // If a container released a volume during the restore, the driver was sent a stale list of
+  // holders, and the restore must be repeated.
   driver.outdated = before != holders_at(driver);
   co_return Status();
 }
@@ -240,7 +240,7 @@ drivers::RestorePlan VolumeDrivers::plan(Driver& driver) const {
     plan.objects.push_back(drivers::restored_volume(name, row.handle, holders));
   }
   plan.ids = std::move(ids);
-  // A driver's restore may report after this object is destroyed.
+  // Handles each volume's result. Guarded below, since it may run after this object is destroyed.
   const auto told = [&driver, staged](const std::string& name, const Status& back) {
     const auto at = driver.withheld.find(name);
     const std::string before = at == driver.withheld.end() ? "" : at->second;
@@ -286,8 +286,8 @@ void VolumeDrivers::refresh_all() {
   }
 }
 
-// The driver's previous answer stays valid meanwhile. A failure needs no warning, because the
-// driver's probe reports it.
+// Rereads the driver's capabilities; the old ones stay valid meanwhile. A failure needs no warning,
+// because the driver's health probe reports it.
 asio::awaitable<void> VolumeDrivers::refresh(Driver& driver) {
   const Status read = co_await read_cluster_support(driver);
   if (!read) base::log_debug("agent", "driver " + driver.named.name + ": " + read.error().message);

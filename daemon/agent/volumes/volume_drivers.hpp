@@ -1,12 +1,12 @@
-// This node's volume drivers: restores the volumes of each, and says when it may be used.
+// Tracks this node's volume drivers. After a restart of skepd or a driver, tells the driver its
+// volumes and their holders again. That is called a "restore", and is unrelated to backups.
 //
-// A driver is used only after its volumes have been restored (restore, restore_done), and a volume
-// whose restore is still pending is not used. No volume is restored until the existing containers
+// A driver or a volume is used only after its restore, which waits until the existing containers
 // are known. A slow or unavailable driver delays only its own volumes.
 //
-// A driver may have volumes with no row, because the database was lost or another node created
-// them. They are adopted as they are. Data is never removed or hidden because the agent forgot
-// about it. Runs on the loop.
+// A driver may have volumes that agent.db lacks, because the database was lost or another node
+// created them. They are adopted as they are: data is never removed or hidden because the agent
+// forgot about it. Runs on the event loop.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -62,7 +62,7 @@ class VolumeDrivers {
     for (const auto& driver : drivers_) driver->named.driver->forget_source();
   }
 
-  // Reads which of the drivers so far have listed their volumes before. Errors: the database's.
+  // Reads from agent.db which drivers have had their volumes imported. Errors: the database's.
   Status load();
   // Restores every driver's volumes in the background, retrying until that succeeds, and again
   // after each driver restart. `found` lists holders known to exist in addition to the stored ones.
@@ -75,8 +75,8 @@ class VolumeDrivers {
   bool inventory_incomplete() const;
   // Records why begin_restore() is delayed. Callers that need a volume get this reason.
   void set_wait_reason(const std::string& why);
-  // Keeps the restore from recording a removed container as a volume's user again, which nothing
-  // would ever undo.
+  // Notes that a container was removed, so that a pending driver restore doesn't record it as a
+  // volume's holder again. Nothing would ever release that holder.
   void note_released(const std::string& container);
 
   const std::vector<std::unique_ptr<Driver>>& all() const { return drivers_; }
@@ -87,7 +87,7 @@ class VolumeDrivers {
   asio::awaitable<Status> ready(Driver& driver, std::string name);
   // Waits a limited time until every driver has listed its volumes once. Errors: unavailable.
   asio::awaitable<Status> await_inventories();
-  // The drivers that can have cluster volumes, as they last said.
+  // The drivers that support cluster volumes, according to their last reported capabilities.
   std::vector<model::ClusterDriver> cluster_drivers() const;
   // Asks the drivers for their capabilities again in the background. A reload or a plugin's start
   // may have changed the answer.

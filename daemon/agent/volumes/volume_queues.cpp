@@ -1,5 +1,5 @@
-// The coroutine that carries out one cluster volume's steps. It stores no steps, but derives them
-// from the volume's row after every wait.
+// One coroutine per cluster volume runs its pending operations, such as attach and mount. They
+// aren't stored, but derived again from the volume's latest assignment after every wait.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/volumes/volume_queues.hpp"
 

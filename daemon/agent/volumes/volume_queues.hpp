@@ -1,11 +1,12 @@
-// Carries out the steps that cluster volumes need from this node (core/rules/volume_steps.hpp).
+// Runs the operations ("steps": attach, mount, detach and so on) that cluster volumes need from
+// this node. core/rules/volume_steps.hpp decides which are due. Runs on the event loop.
 //
-// Each volume has its own queue: one step at a time, and a pause after each failure that doubles up
-// to half a minute. So storage that hangs delays no other volume, and gets no flood of calls.
+// Each volume has its own queue: one step at a time, with a backoff of up to 30 s after failures.
+// So storage that hangs delays no other volume, and gets no flood of calls.
 //
-// Two rules guard against a node that acts on outdated rows. Without a session it begins nothing
-// and grants nothing. And a step that has succeeded is only reported again, never repeated: a
-// second unfence could lift a newer fence. Runs on the loop.
+// Two rules keep a node from acting on stale assignments. Without a session it starts no step and
+// allows no mount. And a step that has succeeded may be reported again, but is never repeated:
+// lifting a fence twice could lift a newer fence.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -23,11 +24,11 @@ class VolumeQueues {
   using VolumeRow = std::shared_ptr<const model::ClusterVolume>;
 
   struct Hooks {
-    // Makes the step's call to the driver.
+    // Performs one operation on the volume, such as attach or stage, by calling its driver.
     std::function<boost::asio::awaitable<model::VolumeReport>(VolumeRow, model::VolumeStep)>
         perform;
     std::function<boost::asio::awaitable<Status>(model::VolumeReport)> report;
-    // Whether the user has the volume mounted; no id means any user. Call wake() after an unmount.
+    // Whether the task (any task, if the id is unset) has it mounted. Call wake() after an unmount.
     std::function<bool(const model::ClusterVolume&, model::TaskId)> is_mounted;
   };
 
@@ -36,7 +37,7 @@ class VolumeQueues {
       : group_(group), hooks_(std::move(hooks)), changed_(std::move(loop)) {}
 
   void assign(const AssignmentSet& set);
-  // The session has ended. Everything waits for the next assign().
+  // Call when the session has ended. No volume operation or mount begins until the next assign().
   void suspend() { current_ = false; }
   bool is_current() const { return current_; }
   void wake() { changed_.notify(); }
@@ -47,9 +48,9 @@ class VolumeQueues {
   const model::VolumeAttachment* own_attachment(std::string_view name) const;
   // Whether `user` may mount the volume now. Errors: as model::check_grant().
   Status check_grant(std::string_view name, model::TaskId user) const;
-  // Tells the leader that the storage refused the stage before a mount, so that it lifts the fence.
-  // `volume` is the row that granted the mount. Doesn't wait. If the report is lost, the next mount
-  // repeats it.
+  // Tells the leader that the storage refused to let this node mount the volume, so that the leader
+  // has the fence lifted. `volume` is the row that allowed the mount. Doesn't wait. If the report
+  // is lost, the next mount repeats it.
   void report_refusal(const model::ClusterVolume& volume);
 
  private:

@@ -1,7 +1,7 @@
-// The rows of this node's volumes, in memory and in agent.db, and the lock of each.
+// The table of this node's volumes, kept in memory and in agent.db, with a lock for each volume.
 //
 // A change that can't be persisted isn't applied in memory either, because an operation reported as
-// failed must not take effect later. Errors: the database's. Runs on the loop.
+// failed must not take effect later. Errors: the database's. Runs on the event loop.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

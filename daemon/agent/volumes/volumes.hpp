@@ -44,7 +44,7 @@ struct VolumeSpec {
 
 // Docker's label for anonymous volumes. By default `volume prune` removes only these.
 inline constexpr const char* kAnonymousVolumeLabel = "com.docker.volume.anonymous";
-// Marks a copy that a move has left behind, and that no container has mounted since.
+// Labels the old copy that `volume move` leaves on the source node, until a container mounts it.
 inline constexpr const char* kSpareVolumeLabel = "skep.spare-copy";
 
 class Volumes {

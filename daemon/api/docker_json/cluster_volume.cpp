@@ -1,7 +1,8 @@
 // Parses and prints cluster volumes in Docker's JSON.
 //
-// Docker's client asks for a BlockVolume unless it is told otherwise, and then mounts it as a
-// folder. So both access types are accepted, and every volume is shown as a MountVolume.
+// Docker has two access types: BlockVolume (a device) and MountVolume (a file system). Its CLI
+// sends BlockVolume by default, even for a volume that is mounted as a directory. So skep accepts
+// both, and shows every volume as a MountVolume.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/docker_json/tables.hpp"
 

@@ -1,8 +1,8 @@
-// Finds where two specs differ by comparing the JSON that the field table prints for them.
+// Finds the fields in which two service specs differ, by printing both as JSON and comparing that.
 //
-// The comparison is semantic. Defaults are filled in on both sides first, and null, absent and
-// empty are equal, because clients use them interchangeably. New table rows are compared
-// automatically.
+// Defaults are filled in on both sides first. Null, absent and empty values count as equal, because
+// clients use them interchangeably. A field that is added to a spec's JSON is compared without any
+// change to this file.
 // SPDX-License-Identifier: Apache-2.0
 #include <algorithm>
 
@@ -16,8 +16,8 @@ std::string below(const std::string& path, const std::string& key) {
   return path.empty() ? key : path + "." + key;
 }
 
-// Whether a field with this value means the same as an absent field. An empty string doesn't: the
-// tables omit empty strings, so it can only be a label without a value.
+// Whether a field with this value means the same as an absent field. An empty string doesn't: empty
+// string fields are never printed, so it must be the value of a label, and that label exists.
 bool means_nothing(const Json& member) {
   if (member.is_string()) return false;
   return member.is_object() ? std::ranges::all_of(member, means_nothing) : is_empty_value(member);

@@ -1,12 +1,11 @@
-// The objects of the Engine API as JSON. Requests are parsed and responses printed from one field
-// table per object.
+// Converts between skep's structs and the JSON of the Docker Engine API. Each struct has one table
+// of its JSON fields, which is used both to parse requests and to print responses.
 //
-// Parsing a *request* (parse_service_spec, parse_swarm_init ...) is strict: a wrong type is
-// `invalid` and names the path ("TaskTemplate.RestartPolicy.Delay: expected an integer, got a
-// string"); a non-empty value for a Docker key that skep doesn't support yet is `unimplemented` and
-// names the field; an unknown key is ignored.
+// Requests are parsed strictly. A value of the wrong type fails with `invalid`, and the message has
+// its path ("TaskTemplate.RestartPolicy.Delay: expected an integer, got a string"). Setting a
+// Docker field that skep doesn't support yet fails with `unimplemented`. Unknown keys are ignored.
 //
-// Everything is pure: text in, value out, any thread. The JSON library stays in the .cpp files.
+// All functions are pure and may run on any thread. This header doesn't expose the JSON library.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -65,7 +64,7 @@ struct ServiceView {
   bool operator==(const ServiceView&) const = default;
 };
 
-// The request's spec. An absent Mode or Replicas means one replica.
+// Parses the service spec in a request's body. An absent Mode or Replicas means one replica.
 Result<model::ServiceSpec> parse_service_spec(std::string_view json);
 std::string service_to_json(const ServiceView& service);
 
@@ -73,10 +72,10 @@ std::string service_to_json(const ServiceView& service);
 // endpoint and stop grace period.
 model::ServiceSpec with_defaults(model::ServiceSpec spec);
 
-// The path of the first field, in table order, in which two task templates differ
-// ("TaskTemplate.ContainerSpec.Image"), or nullopt if they are equivalent. Null, absent, empty and
-// default are equal. Placement.Constraints is ignored, because changing it restarts nothing. The
-// registry credential is not part of the template.
+// Returns the JSON path of the first field in which two task templates differ, such as
+// "TaskTemplate.ContainerSpec.Image", or nullopt if they are equivalent. Null, absent, empty and
+// default values count as equal. Placement.Constraints is ignored, because changing it restarts no
+// task. The registry credential is not compared either.
 std::optional<std::string> first_template_difference(const model::TaskSpec& before,
                                                      const model::TaskSpec& after);
 // A field in which two specs differ.
@@ -88,7 +87,7 @@ struct Difference {
 // whole spec, including the constraints.
 std::vector<Difference> spec_differences(const model::ServiceSpec& before,
                                          const model::ServiceSpec& after);
-// Puts the mounts into the order of `wanted`, which has the same targets.
+// Reorders the mounts of `spec` to match `wanted`. Requires: both have the same target paths.
 void reorder_mounts(model::ServiceSpec& spec, const std::vector<model::Mount>& wanted);
 
 // --- task
@@ -111,7 +110,7 @@ std::string task_to_json(const TaskView& task);
 // --- swarm
 
 struct SwarmView {
-  // Keys are never printed. Only swarm_to_json prints the tokens.
+  // The cluster's secret keys are never printed. Only swarm_to_json() prints its join tokens.
   model::Cluster cluster;
   TrustView trust;
   bool operator==(const SwarmView&) const = default;
@@ -121,12 +120,13 @@ std::string swarm_to_json(const SwarmView& swarm);         // GET /swarm: with J
 std::string cluster_info_to_json(const SwarmView& swarm);  // /info's Swarm.Cluster: no tokens
 Result<model::ClusterSpec> parse_cluster_spec(std::string_view json);
 
-// Body of POST /swarm/unlock and response of GET /swarm/unlockkey. Empty means no lock.
+// The body of POST /swarm/unlock and the response of GET /swarm/unlockkey. An empty key means that
+// autolock is off.
 Result<std::string> parse_unlock_key(std::string_view json);
 std::string unlock_key_to_json(const std::string& key);
 
-// CAConfig in a request's cluster spec: a root to replace the current one. As in Docker it is never
-// printed, so a client that sends back what it read requests no change.
+// A new root CA certificate and key, from the field CAConfig of a request's cluster spec. As in
+// Docker they are never printed, so a client that sends back the spec it read keeps the current CA.
 struct SigningRoot {
   std::string certificate_pem;
   std::string key_pem;  // secret
@@ -243,8 +243,9 @@ struct VolumeCreate {
 };
 Result<VolumeCreate> parse_volume_create(std::string_view json);
 
-// Prints a cluster volume. Its field `Status` has what Docker's API lacks: the real states of the
-// volume attachments, errors and snapshots. Only tasks that have a name in `users` are listed.
+// cluster_volume_to_json() prints a cluster volume. The JSON field `Status` holds the details that
+// Docker's API has no fields for: the exact states of the volume attachments, errors and snapshots.
+// A task that uses the volume is listed only if `users` has a name for it.
 using VolumeUserNames = std::map<model::TaskId, std::string>;
 std::string cluster_volume_to_json(const model::ClusterVolume& volume,
                                    const VolumeUserNames& users = {});

@@ -1,7 +1,7 @@
-// The JSON tables for how a service is reached: its published ports, the networks it joins, and its
-// addresses there.
+// Parses and prints a service's published ports, its network attachments, and its addresses in
+// those networks.
 //
-// A port always shows its protocol and its mode, as with Docker.
+// As in Docker, a port's Protocol and PublishMode are printed even if they have the default value.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/docker_json/tables.hpp"
 

@@ -1,4 +1,5 @@
-// Parsing and printing of JSON documents, and small responses that belong to no resource.
+// The non-template parts of field_table.hpp: parsing a JSON document within size limits, finding
+// its fields, and the JSON Writer. Also prints small generic responses, such as an error's body.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/docker_json/field_table.hpp"
 
@@ -12,9 +13,9 @@
 namespace skep::docker_json {
 namespace {
 
-// The body of a deploy is ten levels deep, and a service with the most ports has 25 000 values.
-// These bounds are tight, because most bodies are parsed on the event loop, and each value may
-// become a large struct.
+// Limits on a request's JSON. A stack deploy nests ten levels deep, and a service with the maximum
+// number of ports has 25 000 values. The limits aren't much higher, because most bodies are parsed
+// on the event loop, and each value may become a large struct.
 constexpr JsonBounds kBodyBounds{.depth = 16, .values = 100'000, .members = 4096};
 
 }  // namespace
@@ -122,15 +123,15 @@ bool Writer::is_shown(size_t start, Show show) const {
 
 // --- fields as they were given
 //
-// Preserves the difference between fields that a client set to an empty value and fields it
-// omitted.
+// Preserves the difference between a field that a client set to an empty value and an omitted one.
 //
 // Ansible and other tools compare what they sent with what they read back. A restart policy sent
-// with "Window": 0 and returned without it looks changed, and is resent on every run. Specs don't
-// distinguish 0 from absent, since nothing else needs to. So parsing records, by JSON pointer, the
-// empty fields that the tables would omit ("/UpdateConfig/Delay": "0"), and the Writer restores
-// them. A list element's pointer contains its index, so reordering a list must move its records.
-// "null" marks an omitted field for which the tables would print a default.
+// with "Window": 0 and returned without it looks changed, and is resent on every run. skep's
+// structs don't distinguish 0 from absent. So the parser records in ServiceSpec::as_given the empty
+// fields that printing would omit, by JSON pointer ("/UpdateConfig/Delay": "0"), and the Writer
+// prints them again. The value "null" marks the opposite: a field that the client omitted, and
+// whose default must not be printed. Pointers contain list indices, so code that reorders a list
+// must update them.
 
 void note_given(const Path& path, const Json& value) {
   std::string pointer;
@@ -139,7 +140,7 @@ void note_given(const Path& path, const Json& value) {
       at->given->insert_or_assign(std::move(pointer), value.dump());
       return;
     }
-    // An element of a list is named "[3]".
+    // A Path names a list element "[3]", but a JSON pointer needs just "3".
     std::string_view name = at->name;
     if (name.starts_with('[')) name = name.substr(1, name.size() - 2);
     pointer = "/" + std::string(name) + pointer;

@@ -1,16 +1,16 @@
-// The machinery behind the field tables: one row per JSON key, used to parse and to print.
+// Field tables, which map a C++ struct to a JSON object for both parsing and printing. A table has
+// one row (a Field) per JSON key:
 //
 //   SKEP_TABLE(model::Platform) = {
 //       {"Architecture", SKEP_AT(architecture)},
 //       {"OS", SKEP_AT(os), Show::if_not_empty},
 //   };
 //
-// The type of a struct's member chooses its Codec, so a table reads like the API documentation.
-// The constructors of Field are the other kinds of row.
+// SKEP_AT names a member of the struct. A member of type T is converted by Codec<T>. Field also has
+// constructors for nested objects, for print-only keys, and for keys with custom functions.
 //
-// Parsing treats null and absent alike and leaves the member unchanged. Field names are
-// case-insensitive. This header is internal to this folder and is the only one that includes the
-// JSON library.
+// Parsing ignores the case of keys, and leaves a member unchanged if its key is absent or null.
+// This header is internal to this folder, and the only one here that includes the JSON library.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -39,11 +39,11 @@ namespace skep::docker_json {
 
 // --- printing
 //
-// Prints JSON straight into a string. Building a tree first takes several times as long, which a
-// list of thousands of objects can't afford.
+// Writer prints JSON straight into a string. Building a JSON tree first takes several times as
+// long, which is too slow for a list of thousands of objects.
 //
-// A field that turns out to be blank is removed again after it was printed, so no type needs a
-// test for emptiness. Inside as_given(), fields appear as the client sent them (field_table.cpp).
+// To omit an empty field, Writer prints it and then erases the text, so that no type needs a test
+// for emptiness. Writer::as_given() prints selected fields exactly as the client sent them.
 
 // When a field is printed. Empty values are null, false, 0, "", [] and {}.
 enum class Show : uint8_t { always, if_not_empty, if_not_null };
@@ -110,10 +110,10 @@ class Writer {
     text += ']';
   }
 
-  // Fields as the client sent them: JSON text by JSON pointer. "null" means that the field is left
-  // out.
+  // Fields to print exactly as the client sent them. Maps a field's JSON pointer, such as
+  // "/UpdateConfig/Delay", to its value as JSON text. The text "null" omits the field.
   using Given = std::map<std::string, std::string>;
-  // Prints `value`, but takes the fields that `given` lists from `given`. Calls can't be nested.
+  // Prints `value`, with the fields in `given` overriding its own. Calls can't be nested.
   template <class V>
   void as_given(const Given& given, const V& value) {
     given_ = &given;
@@ -127,14 +127,14 @@ class Writer {
     size_t pointer_size;
   };
 
-  // Puts `key` before the value printed from `start` on. Most fields are blank and never need their
-  // key.
+  // Inserts `key` before the value that begins at offset `start` of `text`. The key is written last
+  // because most fields turn out to be empty and are dropped.
   void insert_key(size_t start, std::string_view key);
-  // Moves to a field or an element. Returns the place that leave() goes back to.
+  // Descends into the field or list element `name`. Returns the previous position, for leave().
   Place enter(std::string_view name);
   void leave(const Place& outer);
   const std::string* given_here() const;
-  // Whether the value printed from `start` on is to be kept.
+  // Whether `show` says to keep the value that begins at offset `start` of `text`.
   bool is_shown(size_t start, Show show) const;
 
   const Given* given_ = nullptr;  // null if no given field is at or below this place
@@ -143,14 +143,15 @@ class Writer {
 
 // --- tables
 
-// Preserves the order of fields.
+// A JSON value whose objects keep their fields in insertion order.
 using Json = nlohmann::ordered_json;
 
 // The current position in the document, for error messages. Lives on the parser's stack.
 struct Path {
   const Path* parent = nullptr;
   std::string_view name;
-  // Where note_given records fields. Set for objects that must be printed as they were given.
+  // If set, note_given() records here the empty fields that the client sent below this position, so
+  // that they can be printed back.
   std::map<std::string, std::string>* given = nullptr;
 
   std::string text() const {
@@ -170,8 +171,8 @@ inline tl::unexpected<Error> wrong_type(const Path& path, std::string_view wante
   return wrong_value(path, "expected " + std::string(wanted) + ", got " + got.type_name());
 }
 
-// Converts any value with the Codec of its type. A custom codec for one row derives from this
-// struct, and replaces one function or both.
+// The default converter for a table row: it uses the Codec of the member's type. A custom converter
+// derives from this struct, and replaces parse(), print() or both.
 struct ByType {
   template <class V>
   static Status parse(const Json& json, V& out, const Path& path) {
@@ -180,12 +181,14 @@ struct ByType {
   static void print(const auto& value, Writer& out) { out.print(value); }
 };
 
-// A member of a table's struct: `Get` finds it, and `As` converts it.
+// Refers to a struct member in a table row. `Get` is a lambda that returns the member, and `As` has
+// the static functions parse() and print() that convert it.
 template <class As, class Get>
 struct Member {
   constexpr Member(As, Get) {}
 };
-// `member` may be nested: SKEP_AT(node.status.state).
+// These macros name the struct member of a table row. SKEP_AS converts it with `As`, and SKEP_AT
+// with the Codec of its type. `member` may be nested: SKEP_AT(node.status.state).
 #define SKEP_AS(As, member) \
   Member(                   \
       As(), [](auto& whole) -> auto& { return whole.member; })
@@ -196,7 +199,7 @@ struct Field;
 template <class T>
 using Rows = std::initializer_list<Field<T>>;
 
-// One row of T's table.
+// One row of the field table of the struct T: a JSON key, and how to parse and print its value.
 template <class T>
 struct Field {
   using Parse = Status (*)(const Json& value, T& object, const Path& path);
@@ -211,7 +214,7 @@ struct Field {
     };
     print = [](const T& object, Writer& out) { As::print(Get()(object), out); };
   }
-  // A JSON object with no struct of its own: its rows belong to T too.
+  // A key whose value is a nested JSON object. `rows` maps that object's keys to members of T.
   constexpr Field(std::string_view name, const Rows<T>* rows, Show when = Show::always)
       : key(name), show(when), group(rows) {}
   // A key that is printed for clients, and ignored when parsing.
@@ -233,7 +236,7 @@ template <class T>
 struct Table {
   static const Rows<T> kRows;
 };
-// Declares the table of an object type, or with "= {rows}" defines it.
+// Declares the field table of the struct `Type`. Followed by "= {rows}", it defines the table.
 #define SKEP_TABLE(Type) \
   template <>            \
   const Rows<Type> Table<Type>::kRows
@@ -290,13 +293,13 @@ const Json* find_field(const Json& json, std::string_view name);
 // Like find_field(), for a dotted path such as "CAConfig.ExternalCAs".
 const Json* find_path(const Json& json, std::string_view path);
 
-// True for null, false, 0, "", [] and {}, which an if_not_empty row omits. A label without a value
-// doesn't count as blank.
+// True for null, false, 0, "", [] and {}: the values that Show::if_not_empty omits. Unlike with
+// is_empty_value(), an object that has only empty values, such as {"label": ""}, doesn't count.
 inline bool is_blank(const Json& value) {
   return value.is_structured() ? value.empty() : is_empty_value(value);
 }
 
-// Records that the client sent an empty value. `path` is the field's path.
+// Records that the client sent the empty `value` at `path`, so that it can be printed back.
 void note_given(const Path& path, const Json& value);
 
 template <class T>
@@ -318,7 +321,8 @@ template <class T>
 void print_fields(const T& object, Rows<T> fields, Writer& out) {
   out.object([&] {
     for (const Field<T>& field : fields) {
-      // Even a row without a printer goes to field(), which may print what the client sent.
+      // out.field() is called even if the row has no print function, because the Writer may have a
+      // recorded value from the client to print for this key.
       const auto value = [&] {
         if (field.print) return field.print(object, out);
         if (field.group) print_fields(object, *field.group, out);

@@ -14,7 +14,8 @@ const Rows<model::FileReference> kFileTargetRows = {
     {"Mode", SKEP_AT(mode)},
 };
 
-// The rows of a reference to a secret or a config. Their keys differ: "SecretID", "ConfigID".
+// Returns the JSON fields of a container's reference to a secret or config. The keys depend on
+// `File`: "SecretID" and "SecretName", or "ConfigID" and "ConfigName".
 template <class File>
 Rows<model::FileReference> reference_rows() {
   const std::string_view key = model::kKindOf<File>.field;

@@ -1,8 +1,8 @@
 // Parses and prints the mounts of a task template, and the volumes of a node.
 //
-// A mount's type is checked before its table is parsed. A Docker type that skep lacks is reported
-// by name as `unimplemented`, like any other missing feature. Note that a mount without a type is a
-// bind, as in Docker's swarm conversion.
+// A mount's Type is checked before its other fields, so that a type that Docker has but skep lacks
+// fails with `unimplemented`, like any other missing feature. As in Docker Swarm, a mount without a
+// Type is a bind mount.
 // SPDX-License-Identifier: Apache-2.0
 #include <algorithm>
 #include <array>
@@ -79,7 +79,7 @@ SKEP_TABLE(model::VolumeOptions) = {
     {"DriverConfig", SKEP_AT(driver), Show::if_not_null},
 };
 
-// Each option is a list of a name and perhaps a value. Docker knows only exec and noexec.
+// Parses a list of tmpfs options, each [NAME] or [NAME, VALUE]. Docker knows only exec and noexec.
 static Status parse_tmpfs_options(const Json& json, model::TmpfsOptions& out, const Path& path) {
   std::vector<std::vector<std::string>> options;
   SKEP_TRY(Codec<decltype(options)>::parse(json, options, path));

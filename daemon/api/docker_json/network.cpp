@@ -1,7 +1,7 @@
-// A network as Docker lists it, and the request that creates one.
+// Prints networks in Docker's JSON, and parses the requests to create them and to connect to them.
 //
-// A network's id has the key "Id", not "ID". The first subnet of IPAM.Config goes into the spec's
-// own members, and the others into `more_subnets`.
+// A network's id has the key "Id", not "ID". Docker lists all subnets in IPAM.Config, whereas
+// model::NetworkSpec stores the first subnet directly and any others in `more_subnets`.
 // SPDX-License-Identifier: Apache-2.0
 #include <algorithm>
 #include <array>
@@ -61,7 +61,7 @@ Status parse_ipam(const Json& json, model::NetworkSpec& spec, const Path& path) 
   return {};
 }
 
-// Checks that the scope fits the driver. So the row "Scope" must follow the row "Driver".
+// Checks that Scope fits the network's driver, so "Scope" must follow "Driver" in the field table.
 Status parse_scope(const Json& json, model::NetworkSpec& spec, const Path& path) {
   std::string scope;
   SKEP_TRY(Codec<std::string>::parse(json, scope, path));
@@ -136,7 +136,8 @@ Result<NetworkCreate> parse_network_create(std::string_view text) {
   return request;
 }
 
-// A link is "NAME" or "NAME:ALIAS", or as Docker's `inspect` shows it, "/NAME:/CONTAINER/ALIAS".
+// Each entry of Links (`docker run --link`) is "NAME" or "NAME:ALIAS", or has the form that `docker
+// inspect` shows, "/NAME:/CONTAINER/ALIAS".
 Status parse_links(const Json& object, model::NetworkAttachment& network, const Path& path) {
   const Json* json = find_field(object, "Links");
   if (!json || is_empty_value(*json)) return {};

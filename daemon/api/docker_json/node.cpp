@@ -1,5 +1,5 @@
-// Parses and prints Node and NodeSpec. A certificate's issuer is in base64. A node without labels
-// shows {}, because client libraries compare whole specs.
+// Parses and prints Docker's Node and NodeSpec. A certificate's issuer is printed in base64. Empty
+// Labels are printed as {} rather than omitted, because client libraries compare whole specs.
 // SPDX-License-Identifier: Apache-2.0
 
 #include "daemon/api/docker_json/tables.hpp"

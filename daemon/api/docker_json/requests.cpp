@@ -1,7 +1,7 @@
-// Requests about this node's containers and images: the exec bodies and the registry login.
+// Parses the requests of `docker exec`, and the registry login in the header X-Registry-Auth.
 //
-// An exec's body may be missing entirely. ConsoleSize is [rows, columns]. Any other value is
-// ignored, since clients without a terminal send all sorts of things there.
+// An exec request may have no body. Its field ConsoleSize should be [rows, columns]; any other
+// value is ignored, because clients without a terminal send arbitrary values there.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/docker_json/tables.hpp"
 

@@ -1,5 +1,5 @@
-// Parses and prints Service and ServiceSpec. A request without a mode or count means one replica. A
-// mode's numbers are always printed, because clients need them for their displays.
+// Parses and prints Docker's Service and ServiceSpec. A request without Mode or Replicas means one
+// replica. The counts in Mode, such as Replicas, are always printed, because clients display them.
 //
 // Endpoint, UpdateStatus and JobStatus are set by the managers, and ignored in requests.
 // SPDX-License-Identifier: Apache-2.0
@@ -185,7 +185,7 @@ model::ServiceSpec with_defaults(model::ServiceSpec spec) {
   if (!spec.task.container.stop_grace_period) {
     spec.task.container.stop_grace_period = std::chrono::seconds(10);
   }
-  // Clients send this spec back, and a job with update settings would be refused.
+  // A job gets no default update settings: clients send this spec back, and it would be refused.
   if (!model::is_job(spec.mode)) {
     if (!spec.update) spec.update.emplace();
     if (!spec.rollback) spec.rollback.emplace();

@@ -1,5 +1,5 @@
-// Parses the body of a stack's deploy. Each object goes to the parser of the route that creates
-// such an object alone, so that both routes accept the same input.
+// Parses the body of a request to deploy a stack. Its services, networks, configs and secrets go
+// through the same parsers as in POST /services/create and so on, so the same input is accepted.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/docker_json/stack.hpp"
 
@@ -70,8 +70,8 @@ Result<StackDeploy> parse_stack_deploy(std::string_view text) {
     return fail(ErrorKind::invalid, "ResolveImage: must be always, changed or never");
   for (size_t i = 0; i < deploy.change.services.size(); ++i) {
     model::ServiceSpec& spec = deploy.change.services[i];
-    // The login is moved, not copied: a body may repeat a service's name thousands of times, and
-    // duplicates are refused only later.
+    // The registry login is moved, not copied, to bound memory use: a body may list the same
+    // service thousands of times, and duplicates are refused only later.
     spec.task.registry_auth = std::exchange(logins[spec.name], "");
     if (!std::holds_alternative<model::Replicated>(spec.mode) ||
         find_path(json["Services"][i], "Mode.Replicated.Replicas"))

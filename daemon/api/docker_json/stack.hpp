@@ -1,4 +1,5 @@
-// The body of a deploy: a whole stack. Each object has the form that Docker's create route takes.
+// Parses the body of a request to deploy a stack. The body lists the stack's services, networks,
+// configs and secrets, each in the JSON that Docker's API takes to create it.
 //
 // The fields are described in docs/api.md#stacks
 // SPDX-License-Identifier: Apache-2.0
@@ -22,10 +23,12 @@ struct StackDeploy {
   std::vector<std::string> keep;         // services that `prune` spares
 };
 
-// Any thread. Errors: invalid or unimplemented, starting with the object's name.
+// Parses the body of a stack deploy, on any thread. Fails with `invalid` or `unimplemented`; the
+// message starts with the name of the faulty service, network, config or secret.
 Result<StackDeploy> parse_stack_deploy(std::string_view json);
 
-// Body of POST /skep/v1/volume-nodes, with which an import says where a stack's data is.
+// Parses the body of POST /skep/v1/volume-nodes. When a stack is imported, this request records
+// which node already has a slot's local volumes.
 Result<model::VolumeClaim> parse_volume_node(std::string_view json);
 
 }  // namespace skep::docker_json

@@ -1,5 +1,6 @@
-// Parses the requests to create and to update a standalone container. The tables read into
-// AskedContainer. What Docker writes as text ("-v", "--tmpfs") is parsed next.
+// Parses the requests to create and to update a standalone container. The JSON fields are first
+// read into the struct AskedContainer. Then the strings that have a syntax of their own, such as
+// the arguments of `-v` and `--tmpfs`, are parsed into the container's spec.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/docker_json/standalone_container.hpp"
 
@@ -30,8 +31,8 @@ constexpr size_t kPortRangeMax = 1024;  // starting a container searches each ra
 // The prefix of NetworkMode "container:NAME".
 constexpr std::string_view kSharedNetwork = "container:";
 
-// A request while it is parsed. Fields that need no conversion go straight into the inherited spec;
-// the others wait in the members below.
+// A partly parsed request to create or update a container. Fields that need no conversion go
+// straight into the inherited `spec`. The others are read into these members and converted later.
 struct AskedContainer : agent::StandaloneRequest {
   model::DnsConfig dns;
   model::LogDriver logs;
@@ -46,8 +47,8 @@ struct AskedContainer : agent::StandaloneRequest {
 };
 using AskedRows = Rows<AskedContainer>;
 
-// Fields of HostConfig, each with a value that is accepted because skep behaves so anyway. An empty
-// value here accepts any value: only the client uses that field.
+// HostConfig settings (field, value) that are accepted and ignored, because skep behaves that way
+// anyway. "" matches any value, and marks a field that only the client acts on.
 constexpr std::pair<std::string_view, std::string_view> kHarmlessSettings[] = {
     {"ContainerIDFile", ""}, {"IpcMode", "private"}, {"IpcMode", "shareable"},
     {"UsernsMode", "host"},  {"Runtime", "runc"},
@@ -216,15 +217,15 @@ const Rows<AskedContainer> kAskedConfigRows = {
     {"WorkingDir", SKEP_AT(spec.task.container.working_dir)},
 };
 
-// Reads the rows of all `tables`, and refuses any other field unless its value is empty or
-// harmless.
+// Parses the fields that `tables` list. Refuses any other field, unless its value is empty or the
+// setting is in kHarmlessSettings.
 Status parse_all_fields(const Json& json, AskedContainer& asked, const Path& path,
                         std::initializer_list<AskedRows> tables) {
   for (const AskedRows rows : tables) SKEP_TRY(parse_fields(json, asked, path, rows));
   for (const auto& item : json.items()) {
     const std::string key = item.key();
     const Json& value = item.value();
-    // For these two fields an empty list is a real request: it lifts the default protection.
+    // For these two fields, [] doesn't mean "unset": it asks to remove the default protection.
     const bool lifts =
         value.is_array() && (same_word(key, "MaskedPaths") || same_word(key, "ReadonlyPaths"));
     bool passes = is_empty_value(value) && !lifts;
@@ -292,7 +293,8 @@ Result<model::Mount> bind_text_mount(const std::string& text, const std::string&
     mount.volume = model::VolumeOptions();
     if (!volume_driver.empty()) mount.volume->driver = model::VolumeDriverConfig{volume_driver, {}};
   }
-  // Containers get no SELinux label unless they ask for one, so nothing needs relabelling.
+  // Options that are ignored. "z" and "Z" ask for SELinux relabelling, which isn't needed, because
+  // containers get no SELinux label by default.
   const TextList no_effect = {"rw", "z", "Z", "consistent", "cached", "delegated"};
   for (const std::string& option : split_at(parts[2], ',')) {
     if (option == "ro") {
@@ -307,7 +309,7 @@ Result<model::Mount> bind_text_mount(const std::string& text, const std::string&
   return mount;
 }
 
-// `options` is as for mount(8): "rw,size=1m".
+// Parses an entry of Tmpfs (`--tmpfs`). `options` is as for mount(8): "rw,size=1m".
 Result<model::Mount> tmpfs_text_mount(const std::string& target, const std::string& options) {
   model::Mount mount{.type = model::MountType::tmpfs, .target = target};
   model::TmpfsOptions tmpfs;
@@ -429,7 +431,7 @@ Status apply_links(const Json& host, AskedContainer& asked, const Path& path) {
   return {};
 }
 
-// Older clients send the MAC for the first network beside the container's own settings.
+// Applies the body's top-level MacAddress, which older clients send, to the first network.
 Status apply_mac(const Json& json, std::vector<model::NetworkAttachment>& networks) {
   model::NetworkAttachment given{model::kBridgeNetwork};
   SKEP_TRY(parse_mac(json, given, Path()));
@@ -533,7 +535,7 @@ Result<agent::StandaloneRequest> parse_container_create(std::string_view text) {
   Json given = Json::object();
   given["Config"] = given_fields(json, kGivenConfig);
   given["HostConfig"] = given_fields(host, kGivenHostConfig);
-  // `inspect` shows the other container's id instead.
+  // Don't keep the text "container:NAME": `inspect` shows the other container's id, not its name.
   if (shares) given["HostConfig"].erase("NetworkMode");
   asked.spec.as_given = document_text(given);
   return static_cast<const agent::StandaloneRequest&>(asked);
@@ -545,7 +547,8 @@ Status apply_container_update(std::string_view text, agent::StandaloneSpec& spec
   asked.spec = spec;
   const Path top;
   SKEP_TRY(parse_all_fields(json, asked, top, {kAskedUpdateRows}));
-  // A limit can't be lifted: if an update omits it, the runtime may keep the old limit.
+  // A negative quota asks to remove the CPU limit. That is refused, because the container runtime
+  // may keep the old limit if an update just omits it.
   if (asked.cpu_quota < 0) return not_honoured("an update that lifts CpuQuota");
   SKEP_TRY(apply_limits(asked));
   spec = std::move(asked.spec);

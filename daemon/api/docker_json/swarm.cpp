@@ -1,7 +1,7 @@
-// Parses and prints the cluster: its spec, its tokens, and the bodies of init and join.
+// Parses and prints the JSON of /swarm: the cluster's spec, its join tokens, and init and join.
 //
-// A 0 in a request means "the default", because the clients' structs can't express "absent". The
-// raft ticks are skep constants, printed because clients expect the fields.
+// A 0 in a request means "the default", because the clients' structs can't express "absent". Raft's
+// ElectionTick and HeartbeatTick are fixed in skep, and printed only because clients expect them.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/docker_json/tables.hpp"
 
@@ -16,8 +16,8 @@ const Rows<Spec> kOrchestrationRows = {
     {"TaskHistoryRetentionLimit", SKEP_AT(task_history_limit)},
 };
 
-// A row for a tick count that can't be changed. Clients send back what they have read from skep or
-// from Docker, so both values are accepted.
+// Defines the JSON field for a raft tick count, which can't be changed. Clients send back a spec
+// that they read from skep or Docker, so both skep's value (`Own`) and Docker's are accepted.
 template <int64_t Own, int64_t Dockers>
 constexpr Field<Spec> fixed_ticks(std::string_view key) {
   return {key,

@@ -1,5 +1,5 @@
-// The tables and codecs that several files use. Each table is defined in the .cpp file named after
-// its object type.
+// Declares the field tables (mappings of a struct's members to JSON keys) and the JSON converters
+// that the files of this folder share. Each table is defined in the .cpp file for its object type.
 //
 // Internal to this folder.
 // SPDX-License-Identifier: Apache-2.0
@@ -58,23 +58,24 @@ struct Codec<A> {
   static void print(const A& value, Writer& out) { out.string(value ? value.str() : ""); }
 };
 
-// {"DiscreteResourceSpec": {"Kind", "Value"}}, or the same with "NamedResourceSpec".
+// A generic resource, such as a GPU. Its JSON is {"DiscreteResourceSpec": {"Kind": K, "Value": V}},
+// or has the key "NamedResourceSpec" instead.
 template <>
 struct Codec<model::GenericResource> {
   static Status parse(const Json& json, model::GenericResource& out, const Path& path);
   static void print(const model::GenericResource& value, Writer& out);
 };
 
-// Uses the table, with special handling for a missing type.
+// Parses a mount by its field table. A mount without a Type is a bind mount.
 template <>
 Status Codec<model::Mount>::parse(const Json& json, model::Mount& out, const Path& path);
 
-// Uses the table, with special handling for absent fields.
+// Parses an UpdateConfig. As in Docker, an absent Parallelism means 0: all tasks at once.
 template <>
 Status Codec<model::UpdateConfig>::parse(const Json& json, model::UpdateConfig& out,
                                          const Path& path);
 
-// Uses the table, and preserves the form that the client sent.
+// Converts a service spec. Remembers which empty fields the client sent, and prints them back.
 template <>
 struct Codec<model::ServiceSpec> {
   static Status parse(const Json& json, model::ServiceSpec& out, const Path& path);
@@ -97,7 +98,7 @@ struct Base64 {
   static void print(const std::string& bytes, Writer& out) { out.string(model::to_base64(bytes)); }
 };
 
-// A value for which 0 keeps the member's default.
+// Converts a field in which 0 means "use the default": parsing 0 leaves the member unchanged.
 struct DefaultIfZero : ByType {
   template <class V>
   static Status parse(const Json& json, V& out, const Path& path) {
@@ -118,7 +119,8 @@ struct Indexed {
   }
 };
 
-// The rows that follow the id in every stored object.
+// The JSON fields that every stored object has after its id, as rows for its field table.
+// clang-format off
 // clang-format off
 #define SKEP_META_ROWS(meta)                   \
   {"Version", SKEP_AS(Indexed, meta.version)}, \
@@ -135,13 +137,13 @@ Field<model::ContainerSpec> references_row();
 
 // Reads a container's settings for one network, which may be null. Defined in network.cpp.
 Status parse_endpoint_config(const Json& json, model::NetworkAttachment& network, const Path& path);
-// Reads the field Links of `object`, if it has any, into the network's options.
+// Reads the field Links (`--link`) of `object`, if it has one, into the options of `network`.
 Status parse_links(const Json& object, model::NetworkAttachment& network, const Path& path);
 // Reads the object's MacAddress, if it has one, into the option kMacOption.
 Status parse_mac(const Json& object, model::NetworkAttachment& network, const Path& path);
 
-// Fails with `unimplemented`, naming the first key that is set in `json` and listed in
-// unsupported.cpp. `noun` is "ServiceSpec", "SwarmSpec", ...
+// Fails with `unimplemented` if `json` sets a Docker field that skep doesn't support. `noun` is the
+// type of `json`, such as "ServiceSpec", and selects the fields from the list in unsupported.cpp.
 Status refuse_unsupported(std::string_view noun, const Json& json);
 // Calls refuse_unsupported() for each element of the list at `path` in `json`, if there is such a
 // list.
@@ -150,7 +152,7 @@ Status refuse_unsupported_in_list(std::string_view noun, const Json& json, std::
 Status refuse_unsupported_mounts(const Json& json,
                                  std::string_view path = "TaskTemplate.ContainerSpec.Mounts");
 
-// Parses a request's body with T's table, after refuse_unsupported().
+// Parses a request's body into a T. Fails if it sets a Docker field that skep doesn't support.
 template <class T>
 Result<T> parse_supported(std::string_view noun, std::string_view text) {
   SKEP_TRY_ASSIGN(const Json json, parse_document(text));

@@ -1,5 +1,5 @@
-// Prints a task, as read by the clients' ps and progress displays. Spec.ContainerSpec is always
-// present, since the CLI's templates fail without it.
+// Prints a task in Docker's JSON, which clients read for `docker service ps` and progress bars.
+// Spec.ContainerSpec is always printed, because the CLI's output templates fail without it.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/docker_json/tables.hpp"
 
@@ -24,7 +24,7 @@ struct Codec<model::TaskState> {
 
 namespace {
 
-// Inside a task, a network has the shape of a cluster object and not that of /networks.
+// Prints a network as Docker embeds it in a task (ID, Version, Spec...), unlike in GET /networks.
 void print_network_fields(const model::Network& network, Writer& out) {
   const NetworkView view = cluster_network_view(network);
   const auto driver = [&](std::string_view key, const model::Labels& options) {

@@ -1,8 +1,8 @@
-// The JSON tables of the task template and its parts: container, resources, restart policy,
-// placement.
+// Parses and prints a service's TaskTemplate and its parts: container, resources, restart policy
+// and placement.
 //
-// Empty fields are omitted when printing, because clients send back what they read and it must
-// compare equal.
+// Empty fields are omitted when printing. Clients send back the template that they have read, and
+// it must then compare equal to the stored template.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/docker_json/tables.hpp"
 

@@ -1,12 +1,12 @@
-// The table of Docker features that skep doesn't support yet.
+// Lists the fields of Docker's API that skep doesn't support yet. A request that sets such a field
+// fails with an error that names it, so that a mount or port is never dropped silently. Remove a
+// field from the list when its feature is implemented.
 //
-// A listed key with a non-empty value is rejected by name, so that a mount or port is never dropped
-// silently. Remove a row when its feature is implemented.
-//
-// A service's unsupported features have three reasons. Credential specs and their runtime configs
-// have no use on Linux. Plugin tasks, secret drivers and CSI's settings belong to Docker's managed
-// plugins, which skep's drivers replace. Network attachment tasks aren't needed in skep. Besides,
-// SCTP ports and mounts of images are rare, and not planned.
+// Why some features of services are missing:
+// - Credential specs and their runtime configs have no use on Linux.
+// - Plugin tasks, secret drivers and CSI settings need Docker's plugins; skep has drivers instead.
+// - Network attachment tasks aren't needed in skep.
+// - SCTP ports and image mounts are rarely used, and not planned.
 // SPDX-License-Identifier: Apache-2.0
 #include <array>
 
@@ -76,7 +76,7 @@ bool refused(const Json& value, Refuse refuse) {
   return true;
 }
 
-// The message text that follows the path.
+// Names the refused value. The error message has this text after the field's path.
 std::string_view detail(Refuse refuse) {
   if (refuse == Refuse::sctp) return " sctp";
   if (refuse == Refuse::when_false) return " false";

@@ -1,7 +1,7 @@
-// The endpoints of `docker cp`: describe a path of a container, read it as a tar archive, and
-// extract one there. Archives pass through in pieces, and only the runtime driver looks into them.
+// The endpoints of `docker cp`: stat a path in a container, download it as a tar archive, or upload
+// an archive to extract there. Archives are streamed, and only the runtime driver parses them.
 //
-// Reading is audited too, because a container's files include its secrets.
+// Downloads go into the audit log like uploads, because a container's files include its secrets.
 // SPDX-License-Identifier: Apache-2.0
 #include <sys/stat.h>
 
@@ -16,7 +16,7 @@ namespace {
 
 constexpr size_t kCopiedPathMax = 4095;  // bytes, as in the kernel
 
-// Clients expect the bits of Go's os.FileMode.
+// Converts a POSIX st_mode to the bits of Go's os.FileMode, which clients expect.
 uint32_t go_file_mode(uint32_t mode) {
   const std::pair<bool, int> bits[] = {
       {S_ISDIR(mode), 31},         {S_ISLNK(mode), 27},  {S_ISBLK(mode) || S_ISCHR(mode), 26},

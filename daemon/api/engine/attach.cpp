@@ -1,8 +1,8 @@
-// Attaching to a container's main process, and resizing its terminal.
+// The endpoints that attach a client to a container's main process and resize its terminal.
 //
-// The client is attached before it gets the header, so a start that follows loses no output. As in
-// Docker, the end of the client's input closes the process's input only with StdinOnce and without
-// a terminal. Otherwise it ends the session.
+// The client is attached before the response header is sent, so it misses no output if it then
+// starts the container. As in Docker, EOF from the client closes the process's stdin only if the
+// container has StdinOnce and no terminal. Otherwise EOF just detaches the client.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/handler/process_streams.hpp"
 #include "daemon/api/http/http.hpp"
@@ -10,7 +10,8 @@
 namespace skep::api {
 namespace {
 
-// A manager that relays this stream buffers each frame until it is whole, and refuses large frames.
+// Long log lines are split into frames of at most this size, because a manager that relays the
+// stdio stream buffers whole frames and refuses large ones.
 constexpr size_t kLoggedFrameBytesMax = size_t{64} << 10;
 
 Result<StreamRules> attach_rules(const Request& request, const agent::Container& container) {

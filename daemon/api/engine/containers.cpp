@@ -1,7 +1,7 @@
-// This node's containers: list, inspect, logs, wait. The requests that change them are in
-// standalone_containers.cpp.
+// The read-only endpoints for this node's containers: list, inspect, logs and wait. The endpoints
+// that change containers are in standalone_containers.cpp.
 //
-// `wait` sends its headers before the result, since clients block until they arrive.
+// The `wait` endpoint sends its response header at once, because clients block until it arrives.
 // SPDX-License-Identifier: Apache-2.0
 #include <algorithm>
 #include <cstdlib>
@@ -25,7 +25,7 @@ bool same_image(const agent::Container& container, const std::string& wanted) {
          (image.starts_with(wanted + ":") && wanted.find(':') == std::string::npos);
 }
 
-// `port` is "80/tcp", and `range` is "80", "80/udp" or "80-90/tcp".
+// Whether `port`, such as "80/tcp", is within `range`, such as "80", "80/udp" or "80-90/tcp".
 bool in_port_range(const std::string& port, const std::string& range) {
   const auto protocol = [](const std::string& text) {
     return text.find('/') == text.npos ? std::string("tcp") : text.substr(text.find('/') + 1);
@@ -38,7 +38,7 @@ bool in_port_range(const std::string& port, const std::string& range) {
          number(port) <= number(last);
 }
 
-// `named` is the name filter, compiled once for all containers.
+// Whether the container passes `filters`. `named` is the filter `name`, compiled by the caller.
 bool listed(const Filters& filters, const std::function<bool(std::string_view)>& named,
             const agent::Container& container) {
   const auto is_ancestor = [&](const std::string& wanted) { return same_image(container, wanted); };
@@ -77,7 +77,7 @@ bool listed(const Filters& filters, const std::function<bool(std::string_view)>&
          filters.allows("publish", publishes) && filters.allows("expose", exposes);
 }
 
-// before=X and since=X: created earlier or later than container X.
+// Applies the filters before=X and since=X: keeps containers created before or after container X.
 Status keep_by_age(const Context& context, const Filters& filters, ContainerRows& rows) {
   for (const std::string& reference : filters.values("before")) {
     SKEP_TRY_ASSIGN(const ContainerRow other, context.containers.find(reference));
@@ -141,8 +141,8 @@ Answer inspect_container(Context& context, const Request& request, Exchange&) {
   co_return Response::json(container_to_json(shown));
 }
 
-// Streams the container's log to the client. The references point into the frame of the handler,
-// which waits for this coroutine.
+// Streams the container's log to the client. The reference parameters stay valid because the
+// calling handler waits for this coroutine.
 asio::awaitable<void> send_logs(Context& context, const std::string& id,
                                 const agent::LogQuery& query, LogFormat format,
                                 Exchange& exchange) {

@@ -1,7 +1,7 @@
-// The endpoints that show and free this node's disk space: `system df`, and pruning images.
+// The endpoints that show and free this node's disk space: `docker system df` and image pruning.
 //
-// An image's size is that of its blobs, as pulled. A layer of several images counts once in a
-// total. There is no build cache, but `docker system prune` fails unless pruning it succeeds.
+// An image's size is that of its blobs, as pulled. Totals count a layer once, even if images share
+// it. skep has no build cache, but pretends to prune one, or `docker system prune` would fail.
 // SPDX-License-Identifier: Apache-2.0
 #include <algorithm>
 #include <nlohmann/json.hpp>
@@ -28,7 +28,7 @@ bool has_unknown_labels(const agent::Image& image) {
 // Adds up the sizes of a set of images, counting each shared blob once.
 class BlobUse {
  public:
-  // An image whose blobs aren't known counts as one blob.
+  // Adds the image's blobs. If its manifest can't be read, the whole image counts as one blob.
   asio::awaitable<void> add(Context& context, const agent::Image& image) {
     const Result<drivers::ImageManifest> found =
         co_await context.images.content().manifest(image.id);
@@ -36,8 +36,8 @@ class BlobUse {
     int64_t rest = image.size;
     if (found) {
       for (const drivers::Blob& blob : found->blobs) {
-        // An image's size counts a repeated layer each time. The repeats stay in `rest`, and so in
-        // the total, because clients subtract the image's size from the total.
+        // If a layer occurs twice in one image, image.size counts it twice. The total must do so
+        // too, because clients subtract image.size from it. So the duplicate is left in `rest`.
         if (sizes.emplace(blob.digest, blob.size).second) rest -= blob.size;
       }
     }
@@ -69,7 +69,7 @@ int64_t containers_of(const agent::Image& image, const ContainerRows& containers
                                [&](const auto& row) { return row->image_id == image.id; });
 }
 
-// A size that can't be measured is -1, as in Docker.
+// Lists this node's volumes with their sizes. A size that can't be measured is -1, as in Docker.
 asio::awaitable<Json> volumes_with_usage(Context& context) {
   Json rows = Json::array();
   const std::vector<agent::Volume> volumes = context.volumes.list();
@@ -155,7 +155,7 @@ Answer prune_images(Context& context, const Request& request, Exchange&) {
         containers_of(image, context.containers.list()) > 0) {
       continue;
     }
-    // An unknown label may protect it.
+    // Keep an image whose labels are unknown: it may have a label that `label!` exempts.
     if (filters.has("label!") && has_unknown_labels(image)) continue;
     if (filters.has("label!") && image.config_json == "{}") {  // a list may leave out huge labels
       const Result<agent::Image> whole = co_await context.images.find(image.id);

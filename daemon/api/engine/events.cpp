@@ -1,4 +1,4 @@
-// The event stream: retained events first, then live ones.
+// GET /events (`docker events`): streams the past events that this node has kept, then new ones.
 // SPDX-License-Identifier: Apache-2.0
 #include <nlohmann/json.hpp>
 
@@ -16,12 +16,10 @@
 namespace skep::api {
 namespace {
 
-// --- other managers
+// --- fetching the other managers' audit events, for a client that follows events here
 //
-// Fetches the other managers' audit events for a client that follows this manager's events.
-//
-// The pause before a manager is asked again. The new request starts after the last event received,
-// so no event arrives twice.
+// How long to wait before requesting a manager's event stream again. The new request starts after
+// the last event received, so no event arrives twice.
 
 constexpr std::chrono::seconds kAuditRetryPeriod{2};
 constexpr size_t kAuditLineBytesMax = 64 * 1024;  // far above the longest event
@@ -96,10 +94,10 @@ void follow_other_managers(Context& context, const Request& request, EventSpan s
 
 // --- the stream
 
-// How long a request for the past waits for other managers' audit events.
+// How long a request whose `until` is in the past waits for the other managers' audit events.
 constexpr std::chrono::seconds kPastAuditsWait{5};
 
-// The types of object. Each is also the name of a filter.
+// The values of an event's Type. Each is also the name of a filter, as in `--filter service=web`.
 #define SKEP_FILE_OBJECT_TYPE(Type, noun) noun,
 #define SKEP_EVENT_TYPES                 \
   SKEP_FILE_KINDS(SKEP_FILE_OBJECT_TYPE) \
@@ -109,7 +107,7 @@ std::string line_of(const Event& event) {
   using Json = nlohmann::ordered_json;
   Json json = Json::object();
   if (event.type == "container") {
-    // Legacy fields for clients that predate the actor format.
+    // Legacy fields, for old clients that don't read Action and Actor.
     json["status"] = event.action;
     json["id"] = event.id;
     const auto image = event.attributes.find("image");
@@ -136,7 +134,7 @@ bool named(const Filters& filters, std::string_view type, const Event& event) {
 
 bool wanted(const Filters& filters, const Event& event) {
   if (event.type == kAuditEvent && !filters.has("type")) return false;
-  // The action of "exec_start: sh" is exec_start.
+  // Strip the details after the colon, so that event=exec_start matches "exec_start: sh".
   const std::string_view action = std::string_view(event.action).substr(0, event.action.find(':'));
   if (!filters.allows("event",
                       [&](const std::string& w) { return w == action || w == event.action; })) {

@@ -1,8 +1,7 @@
-// Exec endpoints, for running a command in a container: create, start with streams, resize,
-// inspect.
+// The endpoints of `docker exec`: create, start, resize and inspect.
 //
-// Start hijacks the connection (process_streams.hpp). The exit code is known before the connection
-// closes, because that is when clients ask for it.
+// The start request takes over its HTTP connection for the process's input and output. The exit
+// code is recorded before that connection closes, because clients ask for it right afterwards.
 // SPDX-License-Identifier: Apache-2.0
 #include <nlohmann/json.hpp>
 #include <utility>
@@ -81,7 +80,7 @@ Answer start(Context& context, const Request& request, Exchange& exchange) {
     SKEP_CO_TRY(co_await context.containers.exec_resize(id, console.rows, console.columns));
   }
   if (asked.detach) {
-    // Dropping the streams detaches the process.
+    // The returned streams are discarded, which leaves the process running in the background.
     SKEP_CO_TRY(co_await context.containers.exec_start(id));
     co_return Response::empty(200);
   }

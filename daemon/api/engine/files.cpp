@@ -1,7 +1,7 @@
-// Configs and secrets: create, list, inspect, update, remove. `File` is either of them.
+// The endpoints for configs and secrets: create, list, inspect, update and remove. The handlers are
+// templates whose parameter `File` is model::Config or model::Secret.
 //
-// Every response is printed by file_json(). It never includes a secret's data, and hides a config's
-// data from the role `read`.
+// Responses never include a secret's data. A config's data is hidden from the role `read`.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/rules/validate.hpp"
 #include "daemon/api/docker_json/docker_json.hpp"

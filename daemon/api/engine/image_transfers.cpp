@@ -1,8 +1,8 @@
-// The endpoints that transfer and name this node's images: load, save, tag and push.
+// The endpoints of `docker load`, `save`, `tag` and `push`, for this node's images.
 //
-// Archives pass between the client and the runtime driver piece by piece. `load` and `tag` need the
-// role admin: they decide which image a name stands for on this node, also for a privileged service
-// that restarts. A push, like a pull, answers 200 at once and reports a failure in its stream.
+// Archives are streamed between the client and the runtime driver. `load` and `tag` need the role
+// admin, because they can replace the image that a privileged service runs at its next restart. A
+// push, like a pull, answers 200 at once and reports a failure in its progress stream.
 // SPDX-License-Identifier: Apache-2.0
 #include <fmt/core.h>
 
@@ -26,7 +26,8 @@ Status refuse_platform(const Request& request) {
   return fail(ErrorKind::unimplemented, "not implemented yet: choosing a platform");
 }
 
-// The full tags that this node has in the repository of `name`.
+// Returns this node's image tags that match `name`, as REGISTRY/REPOSITORY:TAG. A `name` without a
+// tag matches the whole repository.
 asio::awaitable<Result<std::vector<std::string>>> tags_of(Context& context,
                                                           const model::ImageReference& name) {
   SKEP_CO_TRY_ASSIGN(const std::vector<agent::Image> all, co_await context.images.list());

@@ -1,8 +1,8 @@
-// This node's images: list, pull with progress, inspect, remove. And what clients ask of a
-// registry through the daemon: a tag's digest, and whether a login is right.
+// The endpoints that list, pull, inspect and remove this node's images. Also the endpoints that
+// query a registry for the client, to look up a tag's digest or to check a login.
 //
-// A pull returns 200 immediately and reports failures in the stream, as clients expect. An invalid
-// reference is rejected before that.
+// A pull of a malformed image name gets an HTTP error. Any other pull returns 200 immediately and
+// reports failures in its progress stream, as clients expect.
 // SPDX-License-Identifier: Apache-2.0
 #include <fnmatch.h>
 
@@ -26,9 +26,9 @@ namespace {
 
 using Json = nlohmann::ordered_json;
 
-// Drops the image's names that the filter `reference` doesn't match. Clients print a row for each
-// name, and scripts remove the images in those rows. Returns false if the filter matches no name.
-// "httpd" matches all tags of httpd. "http*" and "httpd:2.[45]" are shell patterns.
+// Drops the image's names that the filter `reference` doesn't match, because scripts pass every
+// listed name to `docker rmi`. Returns false if the filter matches no name. The filter "httpd"
+// matches all tags of httpd; shell patterns such as "http*" and "httpd:2.[45]" work too.
 bool keep_wanted_names(const Filters& filters, agent::Image& image) {
   const auto is_unwanted = [&filters](const std::string& name) {
     const std::string repository = name.substr(0, std::min(name.find('@'), name.rfind(':')));
@@ -84,7 +84,8 @@ Answer list_images(Context& context, const Request& request, Exchange& exchange)
 Answer inspect_image(Context& context, const Request& request, Exchange&) {
   SKEP_CO_TRY_ASSIGN(const agent::Image image,
                      co_await context.images.find(request.parameter("name")));
-  // An image may have 100 000 labels or ports, and parsing those in order takes quadratic time.
+  // Use the parser that sorts keys: the order-preserving parser takes quadratic time, and an image
+  // may have 100 000 labels or ports.
   Json config = parse_json(image.config_json);
   if (!config.is_object()) config = Json::object();
   if (request.principal.role == Role::read) config.erase("Env");
@@ -177,7 +178,7 @@ Answer remove_image(Context& context, const Request& request, Exchange&) {
 
 Answer resolve_image(Context& context, const Request& request, Exchange&) {
   const std::string name = request.parameter("name");
-  // As for a service, a login that can't be read counts as none.
+  // An X-Registry-Auth header that can't be parsed counts as no login, as it does for a service.
   const std::optional<agent::RegistryAuth> auth =
       parse_registry_auth(request.registry_auth.value_or("")).value_or(std::nullopt);
   Result<agent::RemoteImage> found;
@@ -202,7 +203,7 @@ Answer resolve_image(Context& context, const Request& request, Exchange&) {
   co_return Response::json(json_text(json));
 }
 
-// The body is the same JSON that the header X-Registry-Auth carries in base64.
+// Handles `docker login`. The body is the JSON that the header X-Registry-Auth carries in base64.
 Answer check_login(Context& context, const Request& request, Exchange&) {
   const auto auth = parse_registry_auth(model::to_base64(request.body));
   if (!auth && auth.error().kind != ErrorKind::invalid) co_return fail(auth.error());
@@ -212,7 +213,7 @@ Answer check_login(Context& context, const Request& request, Exchange&) {
   }
   const Status right = co_await context.images.login(**auth);
   if (right) co_return Response::json(R"({"Status":"Login Succeeded","IdentityToken":""})");
-  // After a 401 the docker client asks for the password again.
+  // Report a denied login as 401, so that Docker's CLI asks for the password again.
   const ErrorKind kind = right.error().kind;
   co_return fail(kind == ErrorKind::denied ? ErrorKind::unauthenticated : kind,
                  "login failed: " + right.error().message);

@@ -1,10 +1,10 @@
-// Networks: this node's own and the cluster's, in one list.
+// The endpoints of `docker network`, for both this node's local networks and the cluster's.
 //
-// Every node answers reads: a manager from its store, any other node from the list that its agent
-// was last sent. So `network ls` and `docker inspect` work without a quorum too. Any node
-// creates and removes bridges of its own. Cluster networks need a manager; the leader decides
-// whether a name or a subnet is free and whether a network is in use. A network lists this node's
-// containers only.
+// Every node can list and inspect networks, even without a quorum: a manager reads its store, and a
+// worker the list that its agent last received. Only this node's containers are shown in a network.
+//
+// Any node can create and remove its own bridge networks. Changing cluster networks needs a
+// manager; the leader checks whether a name or subnet is free, and whether a network is in use.
 // SPDX-License-Identifier: Apache-2.0
 #include <fmt/core.h>
 
@@ -46,8 +46,7 @@ NetworkView network_view(const agent::Networks::Local& network) {
   return view;
 }
 
-// The data from which NetworkViews are built. It is copied on the loop; any thread may then read
-// it.
+// A copy of the data needed to list networks. It is made on the event loop; any thread may read it.
 struct NetworkSources {
   NetworkSources(const Context& context, const LargeRead& read)
       : snapshot(read.store().value_or(nullptr)),
@@ -74,7 +73,7 @@ std::vector<NetworkView> all_networks(const NetworkSources& sources) {
   std::ranges::for_each(sources.sent, add);
   for (const auto& container : sources.containers) {
     for (const agent::ContainerNetwork& end : container->networks) {
-      // A cluster network's name may have passed to a new network while the container stops.
+      // Match cluster networks by id only: the name may be reused while a container is stopping.
       const auto view = std::ranges::find_if(views, [&](const NetworkView& network) {
         return network.id == end.network_id ||
                (network.scope == "local" && network.name == end.name);
@@ -140,7 +139,8 @@ Answer list_networks(Context& context, const Request& request, Exchange& exchang
 
 Result<NetworkView> pick_view(const NetworkSources& sources, const std::string& reference,
                               std::string_view scope) {
-  // Docker's CLI resolves a service's --network this way, and puts the id into the spec.
+  // Docker's CLI looks up a service's --network with scope=swarm, and puts the returned id into the
+  // service's spec. So the networks that every node has, such as "host", use their name as id.
   if (scope == "swarm") SKEP_TRY(model::refuse_local_network(reference));
   if (scope == "swarm" && model::is_node_network(reference)) {
     NetworkView view;
@@ -186,8 +186,8 @@ Answer inspect_network(Context& context, const Request& request, Exchange&) {
   co_return Response::json(docker_json::network_to_json(view));
 }
 
-// Publishes an event of this node. The creation and removal of a cluster network need no call:
-// those events come from the store.
+// Publishes a network event on this node. Don't call it when a cluster network is created or
+// removed: those events are generated from changes to the store.
 void record_network_event(Context& context, const char* action, const NetworkView& network,
                           const std::string& container = "") {
   model::Labels attributes = {{"name", network.name}, {"type", network.driver}};
@@ -195,8 +195,8 @@ void record_network_event(Context& context, const char* action, const NetworkVie
   context.events.record("network", action, network.id, std::move(attributes));
 }
 
-// Checks that the user may choose the spec's subnets. Returns the warning of
-// check_chosen_subnets().
+// Checks that the user may choose the subnets in `spec`. Returns a warning if an administrator's
+// subnet overlaps a node's route, and otherwise "".
 asio::awaitable<Result<std::string>> check_subnets(Context& context, const Request& request,
                                                    const model::NetworkSpec& spec) {
   std::string warning;
@@ -214,7 +214,7 @@ asio::awaitable<Result<std::string>> check_subnets(Context& context, const Reque
   co_return warning;
 }
 
-// The warning is logged too, because Docker's client doesn't show it.
+// Builds the response for a new network. Also logs `warning`, because Docker's CLI doesn't show it.
 Response network_created(const std::string& id, const std::string& warning) {
   if (!warning.empty()) base::log_warning("api", "network " + id + ": " + warning);
   return Response::json(docker_json::created_network_to_json(id, warning), 201);
@@ -267,7 +267,7 @@ Answer remove_network(Context& context, const Request& request, Exchange&) {
   }
   if (view.ingress)
     SKEP_CO_TRY(model::admin_only(request.principal, "removing the ingress network"));
-  // Only a bridge can be removed without a leader.
+  // Removing a cluster network needs a leader; removing a local bridge network doesn't.
   if (view.scope != "local") SKEP_CO_TRY(co_await context.control.fresh());
   SKEP_CO_TRY(co_await remove_view(context, view));
   co_return Response::empty(204);
@@ -318,12 +318,12 @@ Answer prune_networks(Context& context, const Request& request, Exchange&) {
   co_return Response::json(docker_json::pruned_networks_to_json(names));
 }
 
-// How a standalone container's spec names the network.
+// The string by which a standalone container's spec refers to `network`.
 std::string target_of_view(const NetworkView& network) {
   return predefined(network) ? network.name : network.id;
 }
 
-// Checks a container's settings for joining `network`, and fills in their target.
+// Checks that a container may join `network` with `settings`, and sets settings.target to it.
 Status aim_at(const NetworkView& network, model::NetworkAttachment& settings) {
   if (network.scope != "local" && !network.attachable) {
     return fail(ErrorKind::denied, "network " + network.name +

@@ -19,7 +19,7 @@ bool listed(const Filters& filters, const model::Node& node) {
          filters.allows_label("node.label", node.spec.labels) &&
          filters.allows_equal("role",
                               node.role == model::NodeRole::manager ? "manager" : "worker") &&
-         // Every node is accepted, since it joined with a token.
+         // Docker also has the membership "pending", but skep accepts any node with a join token.
          filters.allows_equal("membership", "accepted");
 }
 

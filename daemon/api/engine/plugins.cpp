@@ -1,8 +1,8 @@
-// This node's drivers as `docker plugin ls` and `docker plugin inspect` show them.
+// The endpoints of `docker plugin ls` and `docker plugin inspect`.
 //
-// Docker lists only plugins that it installed from images. skep has none of those, and lists its
-// drivers instead, with the Docker volume plugins that it found. "Enabled" means ready; if a driver
-// is not, its description says why.
+// Docker lists the plugins that it installed from images. skep installs no such plugins, and
+// instead lists this node's drivers and the Docker volume plugins found on the node. A driver is
+// "Enabled" if it is ready; otherwise its description says what is wrong.
 // SPDX-License-Identifier: Apache-2.0
 #include <nlohmann/json.hpp>
 
@@ -19,7 +19,7 @@ bool is_enabled(const drivers::DriverState& state) {
   return state.run.state == drivers::RunState::serving && state.probe == drivers::ProbeState::ready;
 }
 
-// "skep.volume/1" is "volumedriver", as in Docker; the other kinds follow that pattern.
+// The driver's plugin capability in Docker's naming: "volumedriver" for "skep.volume/1", and so on.
 std::string capability_of(const drivers::DriverState& state) {
   for (const std::string kind : {"volume", "network", "runtime", "lb"}) {
     if (std::ranges::count(state.interfaces, "skep." + kind + "/1") > 0) return kind + "driver";

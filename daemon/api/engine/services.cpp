@@ -31,7 +31,7 @@ Result<model::ServiceSpec> requested_spec(const Request& request) {
   return spec;
 }
 
-// Adds to the JSON object `answer` what the client should show to the user.
+// Adds the field "Warnings", which clients show to the user, to the JSON object `answer`.
 std::string with_warnings(std::string answer, const std::vector<std::string>& warnings) {
   if (warnings.empty()) return answer;
   nlohmann::json json = parse_json(answer);
@@ -92,8 +92,8 @@ Answer inspect_service(Context& context, const Request& request, Exchange&) {
   co_return Response::json(docker_json::service_to_json(view));
 }
 
-// Returns the request's credentials (empty ones clear them), or else those of the spec that the
-// client names.
+// Returns the registry login for an updated service: the request's X-Registry-Auth (empty clears
+// the login), or else the login of the current or previous spec, as `registryAuthFrom` selects.
 Result<std::string> credentials(const store::View& store, const model::Service& service,
                                 const Request& request, const std::string& image) {
   if (request.registry_auth) return *request.registry_auth;
@@ -110,8 +110,8 @@ Result<std::string> credentials(const store::View& store, const model::Service& 
 
 Status may_roll_back(const store::View& store, const model::Service& service, uint64_t version,
                      const model::Principal& principal) {
-  // Refuse a future version. The leader compares versions too, but by then a guessed version could
-  // be current, with another previous spec than the one checked here.
+  // Refuse a version newer than the stored one. Otherwise a client could guess the next version,
+  // and have the leader roll back to a spec other than the one whose permissions are checked below.
   if (version > service.meta.version) return fail(ErrorKind::conflict, "update out of sequence");
   const auto previous = store.spec({service.id, service.previous_spec_version});
   return previous ? model::admin_only(principal, model::host_access(*previous)) : Status();
@@ -146,7 +146,7 @@ Answer update_service(Context& context, const Request& request, Exchange&) {
   }
   SKEP_CO_TRY_ASSIGN(after.task.registry_auth,
                      credentials(*store, *service, request, after.task.container.image));
-  // Stored specs hold ids: a network that is given by name must not look like a change.
+  // Replace network names with ids, as in stored specs, so that a name doesn't look like a change.
   for (model::NetworkAttachment& attachment : after.task.networks) {
     if (model::is_node_network(attachment.target)) continue;
     SKEP_CO_TRY(model::refuse_local_network(attachment.target));
@@ -155,7 +155,7 @@ Answer update_service(Context& context, const Request& request, Exchange&) {
   }
   const store::Row<model::Cluster> cluster = store->cluster();
   pin_stored_image(*store, &before->task, after.task);
-  // The store must not be used after this wait.
+  // The pointer `store` must not be used after this co_await.
   std::vector<std::string> warnings =
       co_await context.image_lookups.complete(context.images, &before->task, &after.task);
   SKEP_CO_TRY(keep_data_settings(after, *before, warnings));

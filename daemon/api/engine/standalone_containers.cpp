@@ -1,8 +1,8 @@
-// The life cycle of standalone containers: create, start, stop, pause, rename, update, remove,
-// prune.
+// The endpoints that create, start, stop, pause, rename, update, remove and prune standalone
+// containers.
 //
-// A task's container can be stopped, killed and removed too, and its service then replaces it. The
-// other requests are refused for it, because the managers decide when it runs and with what.
+// Stop, kill and remove also work on a task's container, which its service then replaces. The other
+// requests are refused for a task's container, because the managers control its state and settings.
 // SPDX-License-Identifier: Apache-2.0
 #include <algorithm>
 #include <nlohmann/json.hpp>
@@ -76,8 +76,9 @@ Status add_volumes_from(const Context& context, agent::StandaloneRequest& asked)
   return {};
 }
 
-// Replaces the name in `network_of` with the id of the container that has the namespace. If that
-// container is on the host network, the new container is put there too, which needs the role admin.
+// Handles `--network container:NAME`: replaces the name in spec.network_of with the id of the
+// container that owns the network namespace. If that container is on the host network, the new
+// container is put there too, which needs the role admin.
 Status resolve_shared_network(const Context& context, const Request& request,
                               agent::StandaloneSpec& spec) {
   if (spec.network_of.empty()) return {};
@@ -176,8 +177,8 @@ Answer stop_container(Context& context, const Request& request, Exchange&) {
   co_return Response::empty(stopped ? 204 : 304);
 }
 
-// Only SIGKILL counts as a stop. After a HUP that reloads a program, the container's restart rule
-// still applies (moby 41302).
+// Handles `docker kill`. Only SIGKILL counts as a manual stop, which suspends the restart policy.
+// After another signal, such as a SIGHUP to reload, the policy still applies (moby issue 41302).
 Answer kill_container(Context& context, const Request& request, Exchange&) {
   SKEP_CO_TRY_ASSIGN(const ContainerRow row, context.containers.find(request.parameter("id")));
   SKEP_CO_TRY_ASSIGN(const std::string signal, signal_query(request));
@@ -236,7 +237,8 @@ Answer update_standalone(Context& context, const Request& request, Exchange&) {
   co_return Response::json(R"({"Warnings":[]})");
 }
 
-// The containers of ended tasks stay: `service logs` reads them, and the managers remove them.
+// Handles `docker container prune`, for standalone containers only. The containers of ended tasks
+// are kept for `docker service logs` until the managers remove them.
 Answer prune_standalone(Context& context, const Request& request, Exchange&) {
   SKEP_CO_TRY_ASSIGN(const Filters filters, Filters::parse(request, {"label", "label!", "until"}));
   SKEP_CO_TRY_ASSIGN(const std::optional<model::WallTime> until,

@@ -1,7 +1,7 @@
-// `docker stats` and `docker top` for this node's containers. The kernel is read on worker threads.
+// `docker stats` and `docker top` for this node's containers. Worker threads read the cgroups.
 //
-// A container that doesn't run has empty statistics, so no client waits for it (moby 14216, 27772).
-// A stream ends when its container is removed.
+// A container that isn't running reports empty statistics, so that clients don't hang waiting for
+// it (moby issues 14216, 27772). A stream of statistics ends when its container is removed.
 // SPDX-License-Identifier: Apache-2.0
 #include <algorithm>
 #include <nlohmann/json.hpp>
@@ -21,7 +21,7 @@ namespace skep::api {
 namespace {
 
 constexpr std::chrono::seconds kStatsPeriod{1};
-// The time between the two readings for a request that doesn't stream. Docker's client waits 2 s.
+// With stream=false, CPU usage comes from two samples this far apart. Docker's CLI waits only 2 s.
 constexpr std::chrono::milliseconds kStatsOnceInterval{500};
 
 struct StatsReading {
@@ -83,7 +83,8 @@ std::string stats_text(const agent::Container& container, const StatsReading& no
   return json_line(json);
 }
 
-// Returns the next object of a stream, and replaces `last`. Errors: not_found; conflict.
+// Samples the container's usage, and returns the next JSON line of its statistics. `last` holds the
+// previous sample, and is updated. Errors: not_found; conflict.
 asio::awaitable<Result<std::string>> next_stats(Context& context, const std::string& id,
                                                 StatsReading* last) {
   SKEP_CO_TRY_ASSIGN(const ContainerRow container, context.containers.find(id));

@@ -1,6 +1,6 @@
-// _ping, version, info: the calls that clients make before their real request.
+// The endpoints /_ping, /version and /info, which clients call before their actual request.
 //
-// /info reads only memory, because nearly every command calls it (`node ls` twice).
+// /info is answered from memory, because nearly every CLI command calls it, some even twice.
 // SPDX-License-Identifier: Apache-2.0
 #include <nlohmann/json.hpp>
 

@@ -1,13 +1,13 @@
-// Tasks: list with all filters, inspect.
+// The endpoints that list and inspect tasks.
 //
-// Waiting clients use `_up-to-date` to select tasks created from the service's current spec. A task
-// with an older spec version but an equivalent template also matches, so that scaling doesn't drop
-// running tasks from the count. Those clients wait for every node that has a global task in the
-// list, and for every job's task that hasn't ended. So tasks that were given up don't match.
-// For the same reason, a named service's global tasks that aren't created yet are listed as
-// pending.
+// A client that waits for a service to converge polls the list with the filter `_up-to-date`, which
+// selects the tasks of the service's current spec. To make such a client stop at the right time:
+// - A task of an older spec matches if its template is equivalent, as it is after scaling.
+// - An abandoned task of a job or global service doesn't match: the client would wait forever.
+// - With the filter `service`, global tasks that aren't created yet are listed as pending.
 //
-// With `fold=1` the list stays short for a service of any size (docs/api.md#waiting-for-tasks).
+// `fold=1` shortens a long list by showing one slot for all slots whose tasks are in the same
+// states (docs/api.md#waiting-for-tasks).
 // SPDX-License-Identifier: Apache-2.0
 #include <map>
 #include <set>
@@ -31,7 +31,7 @@ constexpr size_t kSlotsUnfolded = 32;  // per service; more than clients display
 
 using TaskRows = std::vector<store::Row<model::Task>>;
 
-// The service and node filters, resolved once. Unknown names match nothing.
+// The ids that the filters `service` and `node` refer to. Unknown names match nothing.
 struct Selection {
   std::set<model::ServiceId> services;
   std::set<model::NodeId> nodes;
@@ -59,7 +59,7 @@ bool up_to_date(const store::View& store, const model::Task& task) {
          !docker_json::first_template_difference(made_from->task, present->task);
 }
 
-// Whether this task was given up, so that a client that waits for it would wait for ever.
+// Whether the cluster has abandoned this task, so that a client would wait for it forever.
 bool is_left_behind(const store::View& store, const model::Task& task) {
   const auto service = store.service(task.service);
   if (!service) return true;
@@ -135,7 +135,8 @@ struct AlikeSlots {
   uint64_t count = 0;
 };
 
-// Keeps one slot of each group of alike slots. Returns its tasks, each with the size of the group.
+// Implements `fold=1`. Groups each service's slots, except the first few, by their tasks' states.
+// Returns the tasks of one slot per group, each paired with the number of slots in the group.
 std::vector<std::pair<store::Row<model::Task>, uint64_t>> fold_slots(const store::View& store,
                                                                      const TaskRows& tasks) {
   using States = std::multiset<std::tuple<model::TaskState, model::TaskState, bool, bool>>;

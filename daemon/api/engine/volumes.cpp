@@ -1,9 +1,9 @@
-// This node's volumes: create, list, inspect, remove, prune. As in Docker, a manager also serves
-// the cluster volumes on these routes, and never prunes them.
+// The endpoints that create, list, inspect, remove and prune this node's volumes. As in Docker, on
+// a manager they also cover cluster volumes, except that those are never pruned.
 //
-// Lists come from the agent's table; only create, remove and size queries wait for a driver.
-// `prune` removes what it can. Volumes that it couldn't remove or measure are logged and reported
-// in `Warnings`, an extension that Docker's clients ignore.
+// Local volumes are listed from the agent's memory; only creating, removing and measuring a volume
+// wait for its driver. A prune continues if it can't remove or measure a volume. It logs the
+// failure and reports it in `Warnings`, an extra field that Docker's clients ignore.
 // SPDX-License-Identifier: Apache-2.0
 #include <algorithm>
 
@@ -37,7 +37,8 @@ using model::VolumeChange;
 constexpr std::chrono::seconds kStorageWaitMax{20};  // below the clients' timeouts
 constexpr std::chrono::milliseconds kStoragePollPause{20};
 
-// The errors so far of the step that `change` still waits for. Null once the change is complete.
+// Returns null if `change` is complete. Otherwise returns the failure record (count and last error)
+// of the storage operation that is still pending.
 const model::VolumeFailure* open_step(const ClusterVolume& volume, const VolumeChange& change) {
   const auto snapshot =
       std::ranges::find(volume.snapshots, change.snapshot, &model::VolumeSnapshot::name);
@@ -133,7 +134,7 @@ Answer change_cluster_volume(Context& context, const Request& request, Exchange&
   co_return Response::empty(200);
 }
 
-// Prints the volume without what `role` may not see. Any thread.
+// Prints a cluster volume as JSON, hiding its options from the role `read`. Runs on any thread.
 std::string cluster_volume_json(const store::View& view, ClusterVolume volume, Role role) {
   if (role == Role::read) volume.spec.options.clear();  // may hold passwords
   docker_json::VolumeUserNames users;
@@ -148,9 +149,9 @@ std::string cluster_volume_json(const store::View& view, ClusterVolume volume, R
   return docker_json::cluster_volume_to_json(volume, users);
 }
 
-// This function and the next return the route's response. Errors: those of
-// requests::change_volume(); invalid if the driver refuses; unavailable if the change isn't
-// complete and is still being retried.
+// Creates a cluster volume, waits for the storage, and returns the HTTP response. This and the
+// removal below fail with `invalid` if the driver refuses, with `unavailable` if the cluster is
+// still retrying, or with an error of requests::change_volume().
 Answer create_cluster_volume(Context& context, model::ClusterVolumeSpec spec) {
   SKEP_CO_TRY(need_store(context));
   if (spec.name.empty()) co_return fail(ErrorKind::invalid, "a cluster volume needs a name");
@@ -215,7 +216,8 @@ Answer create_volume(Context& context, const Request& request, Exchange&) {
   co_return Response::json(docker_json::volume_to_json(view_of(volume, request)), 201);
 }
 
-// `view` is null on a worker.
+// Lists the local `volumes` and the cluster volumes that pass the request's filters. `view` is the
+// store, or null on a worker.
 Result<List> select_volumes(std::vector<agent::Volume> volumes, const store::View* view,
                             const Request& request) {
   const auto add = [&](const store::Row<model::ClusterVolume>& row) {
@@ -275,7 +277,7 @@ Answer remove_volume(Context& context, const Request& request, Exchange&) {
   co_return Response::empty(204);
 }
 
-// Parses the `all` filter: a single boolean in Go syntax.
+// Whether a prune also removes named volumes: the filter `all`, a single boolean in Go's syntax.
 Result<bool> takes_named(const Filters& filters, const Request& request) {
   std::vector<std::string> given = filters.values("all");
   const bool old = request.minor_version && *request.minor_version < kPruneSparesNamedSince;
@@ -293,8 +295,8 @@ Result<bool> takes_named(const Filters& filters, const Request& request) {
                                       given.front() + "\": invalid syntax");
 }
 
-// Docker's rule: the volume is unused, local, has no options, and is anonymous (unless
-// `named_too`).
+// As in Docker, a volume may be pruned if it is unused, local and without options. It must also be
+// anonymous, unless `named_too` is set.
 bool may_be_pruned(const agent::Volume& volume, const Filters& filters, bool named_too) {
   if (volume.labels.contains(agent::kMovedHereLabel)) return false;  // a task will mount it soon
   const bool anonymous = volume.labels.contains(agent::kAnonymousVolumeLabel);
@@ -308,8 +310,8 @@ struct Pruned {
   std::vector<std::string> warnings;
 };
 
-// A failure on one volume doesn't block the others. `may_remove` is checked again after measuring
-// the size, which can be slow: the volume may have been removed and recreated meanwhile.
+// Measures and removes one volume; a failure only adds a warning to `pruned`. `may_remove` is
+// checked after the measuring, which can be slow: the volume may have been recreated meanwhile.
 asio::awaitable<void> prune_one(Context& context, const agent::Volume& volume,
                                 const std::function<bool(const agent::Volume&)>& may_remove,
                                 Pruned& pruned) {

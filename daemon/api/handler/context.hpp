@@ -1,8 +1,8 @@
-// The context shared by all handlers, and each resource's routes.
+// Declares Context, through which API handlers reach the rest of the daemon, and the route tables.
 //
-// A handler is a coroutine from (Context, Request, Exchange) to a Result<Response>; an Error it
-// returns becomes {"message": ...} with the status of its kind. Handlers hold no state: whatever
-// outlives a request is in the Context, which lives as long as the server.
+// A handler is a coroutine that serves one HTTP request and returns a Result<Response>. An Error is
+// sent as {"message": ...}, with the HTTP status for its ErrorKind. Handlers hold no state:
+// anything that outlives a request is in the Context, which lives as long as the server.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -60,14 +60,14 @@ struct Context {
 
 using Handler = Answer (*)(Context& context, const Request& request, Exchange& exchange);
 
-// The handler that answers with the list that `Select` takes from the store.
+// A generic handler for list endpoints. It responds with the rows that `Select` finds in the store.
 template <LargeRead::Select Select>
 Answer list_route(Context& context, const Request& request, Exchange& exchange) {
   return LargeRead::send_selected(context, request, exchange, Select);
 }
 
-// Whether a manager's store must hold everything that any manager has acknowledged before the
-// handler runs. Catching up costs a round trip to the leader, and a quorum.
+// Whether a manager catches up with the leader before it runs a handler, so that its store has
+// every write acknowledged so far. Catching up costs a round trip, and needs a quorum.
 enum class Fresh : uint8_t {
   no,         // the handler looks nothing up in the store, or accepts this node's state
   required,   // without a leader the request fails
@@ -80,8 +80,8 @@ using model::Role;
 // Exchange::read_body().
 inline constexpr uint64_t kStreamedBody = UINT64_MAX;
 
-// A pattern is "/nodes/{id}/update"; {name...} takes several segments. Of two patterns that match,
-// the earlier one wins.
+// Maps a method and a path pattern, such as "/nodes/{id}/update", to a handler. {name} matches one
+// path segment, and {name...} several. If two routes match, the earlier one wins.
 struct Route {
   std::string_view method;
   std::string_view pattern;
@@ -128,28 +128,27 @@ extern const Routes kUserRoutes;
 extern const Routes kPageRoutes;
 extern const Routes kStoredImageRoutes;
 extern const Routes kDockerPluginRoutes;
-// Docker's other endpoints, which answer 501.
+// The Docker endpoints that skep doesn't implement. They answer 501.
 extern const Routes kAbsentRoutes;
 
-// The committed state, or Docker's 503 when this node is not a manager. Use it only to read single
-// rows; code that walks a table must use a LargeRead.
+// Returns the store, or an error (HTTP 503, as in Docker) if this node is not a manager. Use it
+// only to read single rows; scan tables in a LargeRead, which runs off the event loop.
 Result<const store::View*> need_store(const Context& context);
 
-// Turns the networks that a client named for a new standalone container into the list of its spec
-// (core/rules/network_attachments.hpp). Errors: not_found; denied (an overlay that isn't
-// attachable); invalid.
+// Looks up the networks that a client named for a new standalone container, and rewrites `networks`
+// to the form stored in its spec (core/rules/network_attachments.hpp). Errors: not_found; denied
+// (an overlay that isn't attachable); invalid.
 asio::awaitable<Status> resolve_standalone_networks(
     Context& context, std::vector<model::NetworkAttachment>& networks);
 
-// The standalone container that `reference` names, or else the route's {id}. The user needs the
-// role that it takes to create such a container. Use the pointer for one call, with no other
-// co_await before it. Errors: not_found; conflict for a task's container; denied.
+// Finds the standalone container named by `reference`, or by the path's {id} if that is empty.
+// Checks that the user's role could create such a container. Use the pointer for one call, with no
+// other co_await before it. Errors: not_found; conflict for a task's container; denied.
 Result<agent::StandaloneContainer*> standalone_owner(Context& context, const Request& request,
                                                      const std::string& reference = "");
 
-// Writes an audit line, at any log level, that the request's user did `what`. Every request that
-// may change something gets such a line when it ends. Handlers call this only to log something
-// earlier.
+// Logs an audit line saying that the request's user did `what`, regardless of the log level. A
+// modifying request is audited automatically when it ends; handlers call this only to log earlier.
 void audit(const Request& request, std::string_view what);
 
 // Parses the query's `version`, which every update of a cluster object must have.

@@ -1,5 +1,5 @@
-// The retained events and their readers. A reader waits on a timer that never expires. Cancelling
-// it resumes the coroutine on the loop.
+// Implements EventLog, which keeps recent events for `docker events`. Each reader has its own queue
+// of events, and its coroutine sleeps until an event is added to that queue.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/handler/event_log.hpp"
 

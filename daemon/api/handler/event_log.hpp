@@ -1,8 +1,8 @@
-// Recent node and cluster events, and the readers waiting for new ones.
+// Keeps the recent events for `docker events`, and delivers new events to subscribed readers.
 //
-// Keeps the last 256 events for `since`, and as many audit events. A reader that falls more than
-// kBacklogMax behind is closed to bound memory. Its client sees the stream end and reconnects with
-// `since`. Runs on the loop.
+// The last 256 ordinary events and the last 256 audit events are kept, for requests with `since`.
+// To bound memory, a reader that falls more than kBacklogMax events behind is closed. Its client
+// sees the stream end, and can reconnect with `since`. Runs on the event loop.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -33,7 +33,7 @@ struct Event {
   model::WallTime time;
 };
 
-// The type of the events that tell who changed what. Docker's clients don't know it.
+// The Type of audit events, which record which user changed what. Docker has no such type.
 inline constexpr char kAuditEvent[] = "audit";
 
 // A range of time. A `since` of zero means from now on, and an `until` of zero means for ever.

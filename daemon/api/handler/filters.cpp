@@ -1,4 +1,4 @@
-// Parses what narrows a request: both encodings of the `filters` parameter, and times.
+// Parses and applies the query parameter `filters`, and parses the times in `since` and `until`.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/handler/filters.hpp"
 
@@ -20,14 +20,14 @@ namespace {
 // Bounds the work, since each filter value is compared with each listed object. It is enough to
 // name all 256 services of a stack.
 constexpr size_t kFilterValuesMax = 1024;
-// The next three limits apply to all regular expressions of a request together. RE2 parses without
-// a limit, and three bytes such as \pL become 5 KiB.
+// The next three limits apply to all regular expressions of a request together. Their text must be
+// short because RE2's parser has no memory limit, and expands the three bytes \pL to 5 KiB.
 constexpr size_t kExpressionBytesMax = 2048;
 constexpr int64_t kExpressionMemoryBytesMax = 4 << 20;  // programs and their caches
-// RE2 instructions; each may run for each byte of a name.
+// The most compiled RE2 instructions per request. Each may run for every byte of a matched name.
 constexpr int kExpressionStepsMax = 10'000;
-// The memory of one compiled expression. It is enough for kExpressionStepsMax instructions.
-// Compiling a larger expression can take quadratic time.
+// The memory limit for one compiled regular expression; enough for kExpressionStepsMax
+// instructions. Compiling a larger expression can take quadratic time.
 constexpr int64_t kProgramBytesMax = 128 << 10;
 
 const std::vector<std::string> kNone;
@@ -176,7 +176,7 @@ namespace {
 
 constexpr int64_t kSecond = 1'000'000'000;
 
-// "1700000000.123456789": more than nine decimals are cut off.
+// Converts seconds such as "1700000000.123" to nanoseconds. Decimals beyond nine are ignored.
 std::optional<int64_t> parse_seconds(std::string_view text) {
   const int64_t seconds = model::take_number<int64_t>(text).value_or(INT64_MAX);
   constexpr int64_t kSecondsMax = 9'000'000'000;  // the range of 64-bit nanoseconds

@@ -28,30 +28,31 @@ class Filters {
  public:
   using Matcher = std::function<bool(std::string_view)>;
 
-  // `invalid` for bad JSON or too many values, and "invalid filter 'x'" for a name not in `known`.
+  // Parses the request's `filters`. Errors: invalid, for bad JSON, too many values, or a filter
+  // whose name isn't in `known` ("invalid filter 'x'").
   static Result<Filters> parse(const Request& request,
                                std::initializer_list<std::string_view> known);
 
   bool has(std::string_view name) const;
-  // Empty if there is no such filter.
+  // The values given for the filter `name`. Empty if the request doesn't use that filter.
   const std::vector<std::string>& values(std::string_view name) const;
 
-  // These return whether a value of the filter `name` matches, and true if there is no such filter.
+  // These return true if any value of the filter `name` matches, or if the filter isn't used.
   bool allows(std::string_view name, const std::function<bool(const std::string&)>& fits) const;
   bool allows_equal(std::string_view name, std::string_view value) const;
   bool allows_prefix(std::string_view name, std::string_view value) const;
-  // Returns a reusable matcher. It accepts a value that equals a filter value or contains a match
-  // for it as a regular expression (RE2 syntax, as in Go). Matching is linear in the value for any
-  // expression. The matcher may outlive the filters. Errors: invalid, if the expressions together
-  // would take too much memory or time.
+  // Compiles the filter `name` into a predicate, which may outlive this object. A string passes if
+  // it equals one of the filter's values, or contains a match for it as a regular expression (RE2
+  // syntax, as in Go). Matching takes time linear in the string's length. Errors: invalid, if the
+  // expressions together would take too much memory or time.
   Result<Matcher> pattern(std::string_view name) const;
-  // Parses "0", "1", "false" or "true"; nullopt if there is no such filter. Errors: invalid, with
-  // Docker's message, also if both values are given.
+  // Parses the filter `name` as a boolean: "0", "1", "false" or "true". Returns nullopt if it isn't
+  // used. Errors: invalid, with Docker's message, for any other value or for both true and false.
   Result<std::optional<bool>> truth(std::string_view name) const;
-  // Values are "key" or "key=value", and all must match, as in Docker (MatchKVList). Adding a
-  // second label narrows a prune.
+  // Whether `labels` match every value of the filter `name`, each "key" or "key=value". As in
+  // Docker (MatchKVList), the values are ANDed, so a prune with a second label removes less.
   bool allows_label(std::string_view name, const model::Labels& labels) const;
-  // Whether a prune may take the object: it matches `label`, and doesn't match `label!`.
+  // Whether `labels` allow pruning: they match the filter `label`, and not the filter `label!`.
   bool allows_prune(const model::Labels& labels) const;
 
  private:
@@ -74,7 +75,7 @@ std::optional<model::WallTime> parse_moment(std::string_view text, model::WallTi
 Result<model::WallTime> time_query(const Request& request, std::string_view name,
                                    model::WallTime now);
 
-// The filter `until` of a prune; nullopt without one. Errors: invalid.
+// Parses a prune request's filter `until` as a time; nullopt if it is absent. Errors: invalid.
 Result<std::optional<model::WallTime>> until_filter(const Filters& filters, model::WallTime now);
 
 }  // namespace skep::api

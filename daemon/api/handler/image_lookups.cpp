@@ -29,10 +29,10 @@ void set_platforms(model::TaskSpec& task, std::vector<model::Platform> platforms
   if (task.placement) task.placement->platforms = std::move(platforms);
 }
 
-// Keeps the task's platforms consistent with its image's digest. A client that doesn't look the
-// image up again either omits the platforms (stack deploy), which would replace every task, or
-// sends back those of the old image (service update). It also sends the old platforms if its lookup
-// of the new image found none.
+// Corrects the task's platforms after an update in which the client skipped the image lookup.
+// `docker stack deploy` then omits the platforms, which would replace every task, so they are
+// restored if the image is unchanged. `docker service update` sends the old image's platforms (also
+// if its lookup found none), so they are cleared if the image has changed.
 void follow_digest(const model::TaskSpec& before, const std::deque<std::string>& without_platforms,
                    model::TaskSpec& task) {
   if (!is_pinned(before)) return;
@@ -70,8 +70,8 @@ void pin_stored_image(const store::View& store, const model::TaskSpec* before,
   if (const auto held = resolve_stored_image(&store, task.container.image)) pin_image(task, *held);
 }
 
-// Writes the digest and the platforms exactly as clients do, so that their next deploy changes
-// nothing.
+// Writes the digest and the platforms exactly as Docker's clients would, so that a later deploy by
+// such a client produces an identical spec.
 void pin_image(model::TaskSpec& task, const agent::RemoteImage& found) {
   task.container.image += "@" + found.digest;
   std::vector<model::Platform> platforms;
@@ -129,8 +129,8 @@ boost::asio::awaitable<std::vector<std::string>> ImageLookups::complete(
   const std::string image = task->container.image;
   std::optional<Error> failure = take_failure(image);
   const Result<std::optional<agent::RegistryAuth>> auth = parse_registry_auth(task->registry_auth);
-  // Without --with-registry-auth a client asks anonymously, although the service has a login. Some
-  // registries then deny that the image exists.
+  // If the registry refused the client's lookup, retry with the service's login: clients look up
+  // anonymously without --with-registry-auth. Some registries refuse by answering "not found".
   const bool refused =
       failure && (failure->kind == ErrorKind::denied || failure->kind == ErrorKind::not_found);
   if (refused && before != nullptr && auth && *auth) {

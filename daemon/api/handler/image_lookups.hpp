@@ -1,9 +1,9 @@
-// Keeps a service on its digest when a redeploy can't look its tag up.
+// Keeps a service's image pinned to its old digest if the registry lookup fails during a redeploy.
 //
-// Clients pin an image themselves: they ask /distribution, and put the digest into the spec. If
-// that fails they send the bare tag, exactly as for --no-resolve-image. Only the failed lookup just
-// before tells the two apart. So each failure is remembered briefly, and the next create or update
-// that names the tag uses it up. See docs/decisions/0026.
+// Docker's clients resolve a tag to a digest with GET /distribution, and put the digest into the
+// spec. If that lookup fails they send the bare tag, just as for --no-resolve-image, where the user
+// wants no digest. To tell the two cases apart, the daemon remembers each failed lookup briefly,
+// until the next service create or update that names the tag. See docs/decisions/0026.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -27,20 +27,22 @@ Result<std::optional<agent::RegistryAuth>> parse_registry_auth(const std::string
 std::optional<agent::RemoteImage> resolve_stored_image(const store::View* store,
                                                        const std::string& reference);
 
-// Records the digest of a stored image in `task`, unless `before` (null for a new service) names
-// the same image. This needs no registry, so it is done even if the client skipped the lookup.
+// If `task` uses a stored image, pins it to its digest, unless the old template `before` (null for
+// a new service) names the same image. This needs no registry, so it is done even if the client
+// skipped its own digest lookup.
 void pin_stored_image(const store::View& store, const model::TaskSpec* before,
                       model::TaskSpec& task);
 
-// Records the digest and the platforms of `found`. Requires: the task's image has no digest.
+// Pins the task's image to the digest and platforms of `found`. Requires: it has no digest yet.
 void pin_image(model::TaskSpec& task, const agent::RemoteImage& found);
-// Copies the digest and the platforms from `before` (may be null), if `before` has a digest for the
-// same image. Returns whether it did.
+// Copies the image's digest and platforms from the old template `before` (may be null) to `task`,
+// if `before` has a digest for the same image. Returns whether it did.
 bool keep_digest(const model::TaskSpec* before, model::TaskSpec& task);
-// Calls keep_digest() after a lookup has failed with `why`. Returns the warning for the user.
+// Handles a registry lookup that failed with `why`: `task` keeps the digest of the old template
+// `before`, if possible. Returns a warning for the user.
 std::string without_lookup(const Error& why, const model::TaskSpec* before, model::TaskSpec& task);
 
-// The outcomes of clients' recent image lookups. Runs on the loop.
+// Remembers how clients' recent lookups of image digests ended. Runs on the event loop.
 class ImageLookups {
  public:
   // Notes that a client's lookup of `image` has failed.
@@ -48,9 +50,9 @@ class ImageLookups {
   // Notes that a lookup of `image` has succeeded, and forgets its earlier failures.
   void note_success(const std::string& image, const agent::RemoteImage& found);
 
-  // Completes the image and platforms of `task`, which a client sent to replace `before` (null for
-  // a new service). If the client was denied, looks the tag up with the task's own credentials.
-  // Returns warnings for the client. `before` and `task` must live until the call returns.
+  // Fills in the image digest and platforms of `task`, which a client sent to replace `before`
+  // (null for a new service). If the registry refused the client's lookup, retries it with the
+  // task's login. Returns warnings for the client. `before` and `task` must outlive the call.
   boost::asio::awaitable<std::vector<std::string>> complete(agent::Images& images,
                                                             const model::TaskSpec* before,
                                                             model::TaskSpec* task);

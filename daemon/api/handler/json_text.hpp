@@ -7,13 +7,13 @@
 
 namespace skep::api {
 
-// `Json` is nlohmann::json or nlohmann::ordered_json.
+// Serializes an nlohmann::json or nlohmann::ordered_json compactly, replacing invalid UTF-8.
 template <class Json>
 std::string json_text(const Json& json) {
   return json.dump(-1, ' ', /*ensure_ascii=*/false, Json::error_handler_t::replace);
 }
 
-// One line of a stream.
+// Serializes `json` with a trailing newline, as one line of a streamed response.
 template <class Json>
 std::string json_line(const Json& json) {
   return json_text(json) + "\n";

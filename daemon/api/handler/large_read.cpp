@@ -1,5 +1,5 @@
-// Runs large reads in worker threads. Each piece of a list is one job for the workers, so a long
-// list doesn't block the others.
+// Runs expensive API reads, such as listing all tasks, on worker threads. A list is printed in
+// chunks that are queued separately, so that one long list doesn't block other requests.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/handler/large_read.hpp"
 
@@ -15,9 +15,10 @@
 namespace skep::api {
 namespace {
 
-// Two threads, so that a trace through a large cluster doesn't hold up the lists.
+// Two threads, so that a slow `skep net trace` in a large cluster doesn't hold up list requests.
 constexpr size_t kReadThreads = 2;
-// A piece fits into a socket's buffer, so the client reads one piece while the next is printed.
+// Lists are sent in pieces of this size. A piece fits into a socket's buffer, so the client can
+// read it while the next is printed.
 constexpr size_t kListPieceBytes = 128 << 10;
 constexpr std::chrono::seconds kStallMaxWhenBusy{3};
 constexpr std::chrono::seconds kStallMax{60};
@@ -30,7 +31,7 @@ class Pieces {
 
   bool finished() const { return !list_.print_row; }
 
-  // Requires: not finished. The last piece releases the rows.
+  // Returns the next piece of JSON, and frees the rows after the last. Requires: !finished().
   std::string next() {
     std::string piece(printed_ == 0 ? list_.opening : "");
     for (; printed_ < list_.size && piece.size() < kListPieceBytes; ++printed_) {
@@ -66,7 +67,7 @@ struct ReadPool::Permits {
     std::shared_ptr<const store::View> view;
     if (std::exchange(last_index, store.applied_index()) == store.applied_index())
       view = last.lock();
-    // The node may have joined another cluster.
+    // Compare the cluster too: after joining another cluster, the same index means other data.
     if (!view || view->cluster() != store.cluster()) last = view = store.snapshot();
     return view;
   }

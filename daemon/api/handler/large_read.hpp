@@ -1,18 +1,18 @@
-// Reads whose cost grows with the cluster or the node: lists, searches, traces. They run on a
-// snapshot of the store and on worker threads, so that they never delay a heartbeat.
+// Runs API reads whose cost grows with the cluster or the node, such as lists and searches. They
+// run on worker threads and on a snapshot of the store, so that they never block the event loop and
+// delay a heartbeat.
 //
-// A handler waits for one of a limited number of permits, copies what else it needs from the loop,
-// and passes on a function:
+// Only a few such reads may run at once. A handler waits for a permit, copies any other data that
+// it needs from the event loop, and passes a function to run on a worker thread:
 //
 //   LargeRead read = co_await LargeRead::begin(context);
 //   SKEP_CO_TRY_ASSIGN(const store::View* store, read.store());
 //   const auto select = [&] { return select_tasks(*store, request); };
 //   co_return co_await read.send(exchange, select);
 //
-// A list is printed one piece at a time, and the next piece only after the client has taken the
-// last. So a slow client keeps a permit, a snapshot and one piece, but no thread. Permits are
-// limited, so a client loses its connection if it takes nothing for a minute, or if others are
-// waiting and it has kept its list waiting for 3 s in all. See docs/decisions/0030.
+// A list is printed in chunks, each only after the previous chunk was sent. So a slow client holds
+// a permit, a snapshot and one chunk, but no thread. It is disconnected if it reads nothing for a
+// minute, or has stalled for 3 s in total and others need a permit. See docs/decisions/0030.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -40,7 +40,7 @@ struct List {
   std::string_view closing = "]";                      // a literal
 };
 
-// `print` turns one row into JSON. Rows of the store may be plain pointers into the snapshot.
+// Makes a List of `rows`; `print` turns one row into JSON. A row may point into the store snapshot.
 template <class Row, class Print>
 List list_of(std::vector<Row> rows, Print print) {
   List list;
@@ -66,9 +66,9 @@ class ReadPool {
   async::BlockingWork work_;
 };
 
-// One request's permit for a large read. Use it on the loop, for one call of run() or send(). The
-// function that it is given runs on a worker thread. It may use the handler's variables, but not
-// the Context.
+// Runs one expensive read on a worker thread, with a snapshot of the store. Use it on the event
+// loop, for a single call of run() or send(). The function passed to those may use the handler's
+// local variables, but not the Context.
 class LargeRead {
  public:
   // Waits until fewer than kPermitsMax reads are running, and then takes the snapshot.
@@ -77,25 +77,26 @@ class LargeRead {
   LargeRead& operator=(LargeRead&&) = delete;
   ~LargeRead();
 
-  // The snapshot, valid until run() or send() returns. Errors: those of need_store().
+  // The store's snapshot, valid until run() or send() returns. Fails if this node isn't a manager.
   Result<const store::View*> store() const;
   // The snapshot, for a caller that keeps it longer. Requires: store() succeeds.
   std::shared_ptr<const store::View> shared_store() const { return *snapshot_; }
 
   // Runs `work` on a worker thread, releases the permit, and returns the result.
   asio::awaitable<Status> run(std::function<Status()> work);
-  // Answers with the list that `select` returns, or with its error. A list of more than one piece
-  // goes through `exchange`, and if it can't be finished, the connection is closed.
+  // Responds with the list that `select` returns, or with its error. A long list is streamed
+  // through `exchange`; if that can't be finished, the connection is closed.
   Answer send(Exchange& exchange, std::function<Result<List>()> select);
 
-  // The whole work of a handler whose list depends only on the store and the request.
+  // send_selected() is a complete handler for a list that depends only on the store and the
+  // request: it begins a read, runs `select`, and sends the result.
   using Select = Result<List> (*)(const store::View& store, const Request& request);
   static Answer send_selected(Context& context, const Request& request, Exchange& exchange,
                               Select select);
 
  private:
   explicit LargeRead(Context& context);
-  // Returns when the client has had enough time to take one piece.
+  // The timeout for sending one chunk of a list: returns once the client has stalled for too long.
   asio::awaitable<void> wait_out_stall();
   // Awaits `write`. Returns false if the client has left or stalled.
   asio::awaitable<bool> deliver(asio::awaitable<bool> write);

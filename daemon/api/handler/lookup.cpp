@@ -1,4 +1,5 @@
-// One lookup routine for all object kinds, parameterized by how rows are found and iterated.
+// Finds stored objects by id, name or id prefix, and converts them to the structs that the API
+// prints. All object types share one lookup function, choose().
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/handler/lookup.hpp"
 
@@ -23,8 +24,9 @@ constexpr size_t kMatchesCountedMax = 100;
 template <class T>
 using Rows = std::vector<store::Row<T>>;
 
-// Tries exact id, then name, then id prefix. The cost depends on the matches, not the table size,
-// because each waiting client polls five times a second. `walk` visits rows starting at an id.
+// Picks the row for `reference`: `exact` (the match by id), else the only row in `named`, else the
+// only id with that prefix. `walk` visits rows from a given id on. The table is never scanned,
+// because each client that waits for a service polls five times a second.
 template <class T, class Walk>
 Result<store::Row<T>> choose(std::string_view noun, std::string_view reference, store::Row<T> exact,
                              const Rows<T>& named, const Walk& walk) {

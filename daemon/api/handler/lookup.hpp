@@ -1,7 +1,7 @@
-// Resolves a user's reference to an object: exact id, then exact name, then unique id prefix.
+// Finds the node, service, task or other stored object that a user named. Tries the exact id, then
+// the exact name, then a unique id prefix. Errors: not_found; invalid for an ambiguous prefix.
 //
-// Also converts stored rows to API views. Errors: not_found "service x not found"; an ambiguous
-// prefix is `invalid`.
+// Also converts stored rows to *views*, the structs from which the API's JSON is printed.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -27,7 +27,7 @@ Result<store::Row<model::Network>> find_network(const store::View& store,
 
 docker_json::TrustView trust_view(const Context& context);
 docker_json::NodeView node_view(model::NodeId leader, const model::Node& node);
-// The service as the API shows it, without what `role` may not see.
+// Builds the data that the API shows for `service`, leaving out the values hidden from `role`.
 docker_json::ServiceView service_view(const store::View& store, const model::Service& service,
                                       Role role);
 

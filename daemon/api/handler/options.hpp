@@ -1,4 +1,5 @@
-// API settings and the host details that it reports. Plain values from the daemon's configuration.
+// The API server's settings, and facts that it reports to clients, such as skep's version. They are
+// plain values from the daemon's configuration.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

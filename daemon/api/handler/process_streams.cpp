@@ -1,5 +1,5 @@
-// Copies between a client and a process. Input and output run side by side. The output decides when
-// the session ends.
+// Copies stdio between an exec or attach client and a container's process, with one coroutine for
+// input and one for output. Both stop when the process's output ends or the client detaches.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/handler/process_streams.hpp"
 
@@ -43,7 +43,8 @@ struct StreamRelay {
     co_await (send_output() || until_detached());
   }
 
-  // Unwanted input is read too, so that the client never blocks sending it.
+  // Copies the client's input to the process. If stdin isn't attached, the input is still read and
+  // discarded, so that the client never blocks sending it.
   asio::awaitable<void> run_input() {
     while (!rules.keys.pressed()) {
       const std::optional<std::string> bytes = co_await exchange.read_raw();
@@ -76,9 +77,9 @@ Status may_enter(const Context& context, const Request& request, const agent::Co
     if (network.name == model::kHostNetwork) access = "the host network";
   }
   if (access.empty() && container.standalone && !container.standalone->spec.network_of.empty()) {
-    // Check the container that owns the network namespace. That one uses no other container's, so
-    // the recursion ends. Compare the id: once the owner is removed, another container could have
-    // its id as a name.
+    // This container uses another container's network, so check that container too. It has a
+    // network namespace of its own, so the recursion ends. find() also matches names, so compare
+    // the id: a new container could be named after the id of a removed one.
     const std::string& id = container.standalone->spec.network_of;
     if (const auto owner = context.containers.find(id); owner && (*owner)->id == id)
       return may_enter(context, request, **owner, std::string(what) + " a sidecar of");

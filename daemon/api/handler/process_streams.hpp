@@ -1,8 +1,8 @@
-// What exec and attach share: who may enter a container, and the copying between a hijacked
-// connection and a process's streams.
+// Code shared by `docker exec` and `docker attach`: the permission check, and the copying of bytes
+// between the client's connection and the process's stdin, stdout and stderr.
 //
-// A client's half-close is the end of its input, not of the session. On a terminal, the detach keys
-// end the session and leave the process as it is. Runs on the loop.
+// A client that half-closes its connection ends only its input, and still gets output. On a
+// terminal, the detach keys disconnect it and leave the process running. Runs on the event loop.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -14,24 +14,24 @@
 
 namespace skep::api {
 
-// Checks that the user may enter the container. A user inside it has all of the container's access
-// to the node, so such access needs the role admin. `what` begins the message: "an exec in".
-// Errors: denied.
+// Checks that the user may act inside the container, as with exec, attach or cp. That needs the
+// role admin if the container has access to its node, such as the host network. `what` begins the
+// error message: "an exec in". Errors: denied.
 Status may_enter(const Context& context, const Request& request, const agent::Container& container,
                  std::string_view what);
 
 // The rows and columns that a resize asks for. Errors: invalid.
 Result<std::pair<uint16_t, uint16_t>> terminal_size_query(const Request& request);
 
-// Finds the detach keys in a client's input, however that is cut into pieces.
+// Detects the detach key sequence in a client's input, even if it is split across reads.
 class DetachKeys {
  public:
   DetachKeys() = default;  // finds nothing
   // Parses Docker's notation, such as "ctrl-a,d". Empty text is ctrl-p,ctrl-q. Errors: invalid.
   static Result<DetachKeys> parse(std::string_view text);
 
-  // Returns the bytes to pass to the process. Bytes that may begin the detach keys are kept back
-  // until the following input decides.
+  // Returns the bytes of `input` to pass to the process. Bytes that could be the start of the
+  // detach sequence are held back until further input shows whether they are.
   std::string filter(std::string_view input);
   bool pressed() const { return !keys_.empty() && held_ == keys_; }
 
@@ -49,7 +49,8 @@ struct StreamRules {
   DetachKeys keys{};
 };
 
-// Copies until the output ends, the client leaves, or it detaches. Returns whether it has detached.
+// Copies bytes both ways between the client and the process's `streams`, until the output ends or
+// the client disconnects or detaches. Returns whether it detached.
 asio::awaitable<bool> relay_streams(agent::ExecStreams& streams, StreamRules rules,
                                     Exchange& exchange);
 

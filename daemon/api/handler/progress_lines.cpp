@@ -1,4 +1,4 @@
-// Sends progress lines while the work goes on. The work and the sender share the queue.
+// Streams an image pull's or push's progress: the transfer queues lines; a coroutine sends them.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/handler/progress_lines.hpp"
 

@@ -1,8 +1,8 @@
-// Streams the progress of a pull or a push as JSON lines, so that the driver and the client each go
-// at their own pace.
+// Streams the progress of an image pull or push to the client as JSON lines. The lines are queued,
+// so that a slow client doesn't slow down the transfer.
 //
-// A layer's newer report replaces its unsent one, so a slow client costs no memory. Runs on the
-// loop.
+// A new report on an image layer replaces any unsent report on that layer, so the queue stays
+// small. Runs on the event loop.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -1,5 +1,5 @@
-// Completes the spec of a service that is created or updated. A spec that means the same as the
-// stored one must not replace any task.
+// Completes the spec of a service that is created or updated. If the new task template is
+// equivalent to the stored template, the stored one is kept, so that no task is replaced.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/handler/service_specs.hpp"
 
@@ -37,8 +37,8 @@ void keep_template(const model::TaskSpec& before, model::ServiceSpec& spec) {
   same.registry_auth = std::move(after.registry_auth);
 }
 
-// Refuses to replace a project folder's volume by a bind. `skep stack deploy` may have turned
-// ./data into a volume, while Docker's client turns it into a bind.
+// `skep stack deploy` may turn a Compose path such as ./data into a volume, while Docker's CLI
+// makes it a bind mount. This refuses an update that replaces such a volume with a bind mount.
 Status check_folder_volumes(const model::ContainerSpec& before, const model::ContainerSpec& after) {
   for (const model::Mount& old : before.mounts) {
     if (!old.volume || !old.volume->labels.contains(model::kStackFolderLabel)) continue;
@@ -51,7 +51,8 @@ Status check_folder_volumes(const model::ContainerSpec& before, const model::Con
   return {};
 }
 
-// Gives `spec` the labels of `before` that protect data, if it lacks them. Returns them as a list.
+// Copies the labels that control how volumes are kept from `before` to `spec`, if `spec` lacks
+// them. Returns the copied labels as "a=1, b=2".
 std::string restore_data_labels(model::ServiceSpec& spec, const model::ServiceSpec& before) {
   std::string kept;
   const auto keep = [&](std::string_view name, const std::string& value) {
@@ -64,8 +65,8 @@ std::string restore_data_labels(model::ServiceSpec& spec, const model::ServiceSp
   const bool is_for_one_machine = keep(model::kWrittenForLabel, "machine");
   keep(model::kVolumesLabel, "pin");
   keep(model::kVolumesLabel, "share");
-  // Keeping anonymous volumes would tie the service to its node. If it was free to move, also keep
-  // the label that says so (compose/storage_keys.cpp).
+  // Restoring the label that keeps anonymous volumes would pin the service to its node. So also
+  // restore the label that lets it move, if the service had it (compose/storage_keys.cpp).
   if (keep(model::kAnonymousVolumesLabel, "keep") && !is_for_one_machine &&
       std::ranges::none_of(spec.task.container.mounts, &model::may_be_local))
     keep(model::kVolumesLabel, "move");
@@ -142,12 +143,13 @@ Status settle_spec(model::ServiceSpec& spec, const model::ServiceSpec* before,
                    const model::ClusterSpec& cluster, std::vector<std::string>& warnings) {
   SKEP_TRY(agent::check_log_patterns("TaskTemplate.LogDriver", model::log_driver_of(spec.task)));
   if (before) keep_template(before->task, spec);
-  // Apply the labels again. Templates are compared as JSON, which lacks the rights that labels
-  // grant, so a kept template still has the old rights.
+  // keep_template() may have restored the old template, including the access to the node that the
+  // old labels granted. So derive that access again from the new labels.
   SKEP_TRY(model::apply_host_labels(spec.labels, spec.task.container));
   spec.task.binds_host_paths = model::wants_host_paths(spec);
   spec.task.reads_api_only = model::wants_read_api(spec);
-  // A change of the cluster's default must not make an unchanged service replace its tasks.
+  // Adopt the cluster's default log driver only if the service gets new tasks anyway. Otherwise a
+  // changed default would replace the tasks of an unchanged service.
   std::optional<model::LogDriver>& logs = spec.task.cluster_log_driver;
   if (before) logs = before->task.cluster_log_driver;
   if (!before || update::replaces_tasks(before->task, spec.task)) {

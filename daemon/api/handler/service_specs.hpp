@@ -1,6 +1,5 @@
-// Turns the spec that a client sent into the one to store, for a single service and for a stack.
-//
-// Pure; any thread.
+// Checks and completes the service spec that a client sent, before it is stored. Used for single
+// services and for stack deploys. All functions are pure and may run on any thread.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -14,34 +13,33 @@
 
 namespace skep::api {
 
-// Rejects, by name, a type of login that nodes don't support yet. An unparseable login is kept,
-// because some clients send arbitrary data.
+// Fails if the registry login uses a feature that nodes don't support yet, and names the feature.
+// An unparseable login is accepted, because some clients send arbitrary data.
 Status login_is_usable(const std::string& registry_auth);
 
-// The login that a service keeps when an update to `image` brings none. A login that names no
-// registry was given for the registry of the `stored` image, so the result is empty for any other
-// registry.
+// The registry login that a service keeps if it is updated to `image` without a new login. That is
+// the login in `stored`, or "" if that login names no registry and `image` is in a different
+// registry than the stored image.
 std::string inherited_login(const model::TaskSpec& stored, const std::string& image);
 
-// Checks model::may_change() for the service's spec. Until an update has succeeded, it checks the
-// previous spec too: the old tasks may still run, and a failure would bring that spec back. Errors:
-// denied.
+// Checks that the user may change a service that has this service's current spec. While the last
+// update hasn't succeeded, checks the previous spec too: its tasks may still run, and a rollback
+// would bring it back. Errors: denied.
 Status may_change_service(const model::Principal& principal, const store::View& store,
                           const model::Service& service);
 
-// Restores the labels of `before` that protect data, if `spec` lacks them: `docker stack deploy`
-// drops every label that isn't in its file. Errors: conflict, if a bind replaces a project folder's
-// volume.
+// Keeps an update from losing data. Copies the labels that control volumes from `before` if `spec`
+// lacks them, because `docker stack deploy` drops labels that aren't in its file. Errors: conflict,
+// if a bind mount replaces a volume that `skep stack deploy` made for a path such as ./data.
 Status keep_data_settings(model::ServiceSpec& spec, const model::ServiceSpec& before,
                           std::vector<std::string>& warnings);
 
-// What the user should read about their data when a rollback replaces `present` with `previous`.
+// Returns warnings about data that tasks may lose in a rollback from `present` to `previous`.
 std::vector<std::string> rollback_warnings(const model::ServiceSpec& present,
                                            model::ServiceSpec previous);
 
-// The last step before a spec is stored: sets the members that Docker's JSON lacks. `before` is the
-// service's present spec, or null. Appends what the user should read to `warnings`. Errors:
-// invalid.
+// Finishes `spec` just before it is stored, by setting the fields that Docker's JSON lacks.
+// `before` is the service's current spec, or null. May append to `warnings`. Errors: invalid.
 Status settle_spec(model::ServiceSpec& spec, const model::ServiceSpec* before,
                    const model::ClusterSpec& cluster, std::vector<std::string>& warnings);
 

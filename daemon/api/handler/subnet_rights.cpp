@@ -1,5 +1,5 @@
-// Checks which subnets a role may choose. The network's owner, which is the leader or the agent,
-// checks for overlaps with other networks.
+// Checks whether a user's role may choose the subnets of a new network. Overlaps with other
+// networks are checked elsewhere: by the leader for an overlay, and by the agent for a bridge.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/handler/subnet_rights.hpp"
 

@@ -1,9 +1,9 @@
 // Decides whether a user may choose the subnets of a new network.
 //
-// A subnet hides the real machines that have its addresses: a bridge's subnet hides them from the
-// node, and an overlay's from its tasks. A container with the registry's address would get the
-// registry's requests. So the role `deploy` may choose only subnets that are inside the
-// administrator's pools and overlap no node's routes. Pure; any thread.
+// A subnet can capture traffic meant for real machines with the same addresses: the node's traffic
+// for a bridge network, and its tasks' traffic for an overlay. A container could thus impersonate
+// the registry. So the role `deploy` may choose only subnets that are inside the administrator's
+// address pools and overlap no node's routes. All functions are pure and may run on any thread.
 //
 // The rules: docs/access.md#roles
 // SPDX-License-Identifier: Apache-2.0
@@ -18,17 +18,18 @@
 
 namespace skep::api {
 
-// What a chosen subnet is compared with.
+// Limits on a subnet that a user chooses: it must be inside `pools`, and not overlap `routes`.
 struct SubnetBounds {
   std::vector<model::Cidr> pools;
   std::vector<model::Cidr> routes;
 };
 
-// The cluster's pools and `bridge_pools`, and the routes of all nodes. It walks the nodes.
+// Returns the limits for an overlay's subnet: the cluster's address pools plus `bridge_pools`, and
+// the routes of all nodes. Takes time linear in the number of nodes.
 SubnetBounds overlay_bounds(const store::View& store, std::vector<model::Cidr> bridge_pools);
 
-// Returns a warning for an administrator whose subnet overlaps a route, or else an empty text.
-// Errors: invalid; denied.
+// Checks that the user may choose the subnets in `spec`. Returns a warning if an administrator's
+// subnet overlaps a route, and otherwise "". Errors: invalid; denied.
 Result<std::string> check_chosen_subnets(const model::Principal& principal,
                                          const model::NetworkSpec& spec,
                                          const SubnetBounds& bounds);

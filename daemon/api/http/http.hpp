@@ -1,8 +1,8 @@
-// Requests and responses as the handlers see them: plain values, independent of the HTTP library.
+// HTTP requests and responses as API handlers see them: plain values, free of the HTTP library.
 //
 // Most handlers read a Request and return a Response. A few stream their response (logs, events,
-// pull) or hijack the connection (exec). Those use the Exchange and then return Response::sent().
-// Everything runs on the daemon's loop.
+// pull) or take over the connection for raw bytes (exec). Those write to the connection through the
+// class Exchange, and then return Response::sent(). Everything runs on the event loop.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -20,7 +20,7 @@ namespace skep::api {
 
 namespace asio = boost::asio;
 
-// The header field in which the archive endpoints describe a path: JSON in base64.
+// The response header in which the `docker cp` endpoints return a file's metadata, as base64 JSON.
 inline constexpr char kPathStatField[] = "X-Docker-Container-Path-Stat";
 
 struct Request {
@@ -28,7 +28,7 @@ struct Request {
   std::string method;                             // "GET"
   std::string path;                               // without version prefix and query, still escaped
   std::map<std::string, std::string> parameters;  // of the route: {id}, {name}
-  // Query, unescaped, in order; a name may repeat.
+  // The query's parameters as unescaped (name, value) pairs, in order. A name may repeat.
   std::vector<std::pair<std::string, std::string>> query;
   std::string query_text;  // as sent
   std::string node;        // NODE of the prefix "/skep/v1/nodes/NODE/engine"; usually empty
@@ -40,7 +40,7 @@ struct Request {
   bool streams_body = false;  // `body` is empty, and Exchange::read_body() gives it in pieces
   bool forwarded = false;     // a manager has sent it through a tunnel
   std::string login;          // the id of the web page's login that sent it; usually empty
-  // Header fields that only the page's port looks at. Empty if absent.
+  // Request headers that only the web UI's listener uses. Empty if absent.
   std::string host, origin, bearer_token, websocket_key;
 
   // The first value of the query parameter `name`, or "".
@@ -48,8 +48,8 @@ struct Request {
   std::vector<std::string> query_values(std::string_view name) const;
   // Parses a boolean as Docker does: "", 0, false, no and none are false, the rest is true.
   bool query_flag(std::string_view name) const;
-  // Returns nullopt if absent or empty, and `invalid` if not an integer. Clients send -1 for "no
-  // limit".
+  // Parses the query parameter `name` as an integer, which may be negative: clients send -1 for "no
+  // limit". Returns nullopt if it is absent or empty. Errors: invalid.
   Result<std::optional<int64_t>> query_number(std::string_view name) const;
   const std::string& parameter(const std::string& name) const { return parameters.at(name); }
 };
@@ -59,7 +59,7 @@ struct Response {
   std::string content_type = "application/json";
   std::string body;
   bool already_sent = false;
-  // Facts from the request's body for the audit line; never a secret.
+  // Values from the request's body to add to its line in the audit log. Must not include secrets.
   std::map<std::string, std::string> audited;
 
   static Response json(std::string body, int status = 200);
@@ -70,7 +70,7 @@ struct Response {
   Response about(std::string name, std::string value) &&;
 };
 
-// What a handler, which is a coroutine, returns.
+// The return type of an API handler, which is a coroutine.
 using Answer = asio::awaitable<Result<Response>>;
 
 // A request's connection, for streamed and hijacked responses. Valid while the handler runs.
@@ -78,11 +78,11 @@ class Exchange {
  public:
   virtual ~Exchange() = default;
 
-  // The body's next piece, of 1 byte to about 64 KiB, or nullopt at its end. Only for a route with
-  // kStreamedBody, and before hijack. A handler may answer without reading it all. Errors: invalid
-  // if the body breaks off or the client falls silent.
+  // Reads the next 1 byte to about 64 KiB of the request's body; nullopt at its end. Only for a
+  // route with kStreamedBody, and before hijack(). A handler may answer without reading it all.
+  // Errors: invalid if the body is cut short or the read times out.
   virtual asio::awaitable<Result<std::optional<std::string>>> read_body() = 0;
-  // Adds a field to the header of the response, however it is sent.
+  // Adds a response header. It applies to plain, streamed and hijacked responses alike.
   virtual void set_header(std::string name, std::string value) = 0;
 
   // Sends the status and headers now; the body follows in chunks. Returns false if the client has
@@ -92,9 +92,9 @@ class Exchange {
   // Closes the connection without ending the body, so that the client knows it is incomplete.
   virtual void abort() = 0;
 
-  // Takes over the connection, with 101 if the client requested an upgrade and 200 otherwise. Use
-  // the raw calls afterwards. The connection closes when the handler returns. A handler that
-  // writes its own status line (websocket.hpp) uses them without this call.
+  // Takes over the connection for read_raw() and write_raw(). Sends the status 101 if the client
+  // requested an upgrade, and 200 otherwise. The connection closes when the handler returns. A
+  // handler that writes its own status line (websocket.hpp) skips this call.
   virtual asio::awaitable<bool> hijack(std::string content_type) = 0;
   // The client's next bytes, starting with any that arrived with the request. Returns nullopt once
   // the client has closed its side (it may still read).
@@ -105,13 +105,13 @@ class Exchange {
   // returns whether the connection is still open. An exception of `work` closes it. Call only
   // within the handler, and not after hijack.
   virtual asio::awaitable<bool> until_gone(asio::awaitable<void> work) = 0;
-  // Like until_gone(), for a hijacked connection: runs both coroutines, and cancels `input` when
-  // `output` finishes.
+  // For a hijacked connection: runs `output` and `input` concurrently. Cancels `input` when
+  // `output` finishes, and both if the client disconnects.
   virtual asio::awaitable<void> until_first_ends(asio::awaitable<void> output,
                                                  asio::awaitable<void> input) = 0;
 };
 
-// Exchange::until_gone() for work with a result. Errors: those of `work`; cancelled.
+// Returns the result of `work`. If the client disconnects, cancels it and fails with `cancelled`.
 template <class T>
 asio::awaitable<Result<T>> while_connected(Exchange& exchange, asio::awaitable<Result<T>> work) {
   const auto keep = [](asio::awaitable<Result<T>> from, Result<T>& into) -> asio::awaitable<void> {
@@ -122,15 +122,15 @@ asio::awaitable<Result<T>> while_connected(Exchange& exchange, asio::awaitable<R
   co_return outcome;
 }
 
-// Sends a piece of a tar archive. The response begins with the first piece, so that an earlier
-// error still gets its own status.
+// Sends a piece of a tar archive. The status 200 is sent only with the first piece, so that a
+// failure before that can still get an HTTP error status.
 asio::awaitable<bool> write_archive(Exchange& exchange, std::string piece);
 
 // The path and query of a request target. "http://host/info" and "http:/info" (from clients that
 // omit the host) are equivalent to "/info".
 std::string_view path_and_query(std::string_view target);
 
-// "%2F" -> "/"; in queries '+' is a space. nullopt for a broken escape.
+// Decodes percent escapes such as "%2F", and in a query '+'. Returns nullopt for a bad escape.
 std::optional<std::string> unescape(std::string_view text, bool plus_is_space);
 
 // --- frames
@@ -151,7 +151,7 @@ inline std::string framed(bool is_stderr, std::string_view bytes) {
   return frame.append(bytes);
 }
 
-// The daemon's own error, on stream 3. The client prints `message` and fails.
+// Builds a frame for stream 3, which carries daemon errors. The client prints `message` and fails.
 inline std::string error_frame(std::string_view message) {
   std::string frame = framed(/*is_stderr=*/true, message);
   frame[0] = 3;

@@ -1,5 +1,5 @@
-// The streams on which the API is served. All kinds of stream are one template. They differ in how
-// the output ends, and in how the kernel reports that the peer has left.
+// Implements the byte stream of an API connection for Unix sockets, TCP and TLS, as one template.
+// The three differ only in how sending is shut down, and in how a peer's disconnect is detected.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/http/stream.hpp"
 
@@ -30,7 +30,7 @@ asio::awaitable<void> wait_for_error(Socket& socket) {
   co_await socket.async_wait(Socket::wait_error, asio::redirect_error(asio::use_awaitable, error));
 }
 
-// Asio can wait for the end of a TCP connection only by reading up to it, so this polls.
+// Waits until the TCP peer closes. It polls, because Asio could detect that only by reading input.
 asio::awaitable<void> wait_for_hang_up(int descriptor) {
   pollfd watched{descriptor, POLLRDHUP, 0};
   while (::poll(&watched, 1, 0) <= 0) co_await async::sleep_for(kHangUpPoll);
@@ -68,7 +68,7 @@ class LayerStream final : public Stream {
   asio::awaitable<void> linger() override {
     error_code ended;
     if constexpr (kIsTls) {
-      // With this flag OpenSSL sends close_notify, and doesn't expect the peer's as the next input.
+      // Pretend that the peer's close_notify has arrived, so that OpenSSL only sends ours.
       SSL_set_shutdown(layer_->native_handle(), SSL_RECEIVED_SHUTDOWN);
       co_await layer_->async_shutdown(asio::redirect_error(asio::use_awaitable, ended));
     }

@@ -1,10 +1,10 @@
-// The bytes under an API connection: a Unix socket, TCP, or TLS over TCP.
+// Stream, the byte stream that carries an API connection: a Unix socket, TCP, or TLS over TCP.
 //
-// A client may end its input and go on reading, which is how an exec's standard input ends. On a
-// Unix socket that is a shutdown, and on TLS it is the close_notify alert. Closing the TCP
-// connection, even in one direction, means that the client has left.
+// A client may stop sending and go on reading, which is how it closes an exec's stdin. On a Unix
+// socket it does so with shutdown(), and on TLS with the close_notify alert. Closing a TCP
+// connection, even in one direction, counts as a disconnect.
 //
-// Runs on the loop. One read and one write may be in progress at a time. Both can be cancelled.
+// Runs on the event loop. One read and one write may be pending at a time. Both can be cancelled.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -32,13 +32,13 @@ class Stream {
   virtual asio::awaitable<void> wait_until_gone() = 0;
   // Ends the output, and discards input until the peer closes too. Only close() may follow.
   virtual asio::awaitable<void> linger() = 0;
-  // Ends all waits. Later reads and writes fail. Idempotent.
+  // Closes the stream, which ends all pending calls. Later reads and writes fail. Idempotent.
   virtual void close() = 0;
   virtual bool is_open() const = 0;
 
   static std::unique_ptr<Stream> over(asio::local::stream_protocol::socket socket);
   static std::unique_ptr<Stream> over(asio::ip::tcp::socket socket);
-  // The handshake must be complete before the first read or write. Either side may have dialled.
+  // Wraps a TLS client or server connection. Finish the handshake before the first read or write.
   static std::unique_ptr<Stream> over(std::unique_ptr<transport::TlsStream> tls);
 };
 

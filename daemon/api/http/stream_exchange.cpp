@@ -47,8 +47,8 @@ asio::awaitable<void> StreamExchange::run_then_wait(asio::awaitable<void> work) 
   co_await client_.wait_until_gone();
 }
 
-// Returns kLingerMax after the client has left. That gives the process time to read the client's
-// last input.
+// Waits until the client disconnects, and then for kLingerMax, so that the container's process has
+// time to read the client's last input.
 asio::awaitable<void> StreamExchange::wait_until_abandoned() {
   co_await client_.wait_until_gone();
   asio::steady_timer deadline(co_await asio::this_coro::executor, kLingerMax);

@@ -1,5 +1,5 @@
-// The part of an Exchange that is the same for HTTP and for a WebSocket: raw bytes, and ending a
-// handler's work when the client leaves.
+// A base class for Exchange (an API handler's access to its connection), shared by HTTP and
+// WebSocket. It reads and writes raw bytes, and cancels a handler's work if the client disconnects.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -24,7 +24,7 @@ class StreamExchange : public Exchange {
 
  protected:
   static constexpr size_t kReadBytes = 32 * 1024;  // asked of the stream at a time
-  // How long one side of a connection is waited for after the other has finished.
+  // After one side has closed a connection, the other side gets this long to finish.
   static constexpr std::chrono::seconds kLingerMax{10};
 
  private:

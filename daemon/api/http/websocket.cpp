@@ -1,10 +1,8 @@
-// WebSocket connections. Beast does the protocol. It is instantiated once, without compression, on
-// a layer that hides the types of the connection and of Beast's handlers. That keeps its compile
-// time down.
+// Implements WebSocket connections with Boost.Beast. To keep the compile time down, Beast's
+// template is instantiated only once, without compression, over a type-erased stream.
 //
-// Cancelling one of Beast's operations would break the socket. So none is cancelled: they all end
-// when the connection is closed. One coroutine reads all the time, which also answers pings and a
-// close.
+// Cancelling a Beast operation would break the WebSocket, so operations are ended only by closing
+// the connection. One coroutine is always reading, which makes Beast answer ping and close frames.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/http/websocket.hpp"
 
@@ -27,10 +25,10 @@ namespace beast = boost::beast;
 using boost::system::error_code;
 
 constexpr size_t kSocketInputBytes = 4096;  // how much is read ahead of the handler
-// For the opening and the closing handshake.
+// The timeout for a WebSocket's opening handshake, and for its closing handshake.
 constexpr std::chrono::seconds kSocketHandshakeMax{10};
 
-// The raw calls of an Exchange, as the stream that Beast expects.
+// Adapts an Exchange's read_raw() and write_raw() to the stream interface that Beast expects.
 class ExchangeLayer {
  public:
   using executor_type = asio::any_io_executor;
@@ -71,7 +69,7 @@ class ExchangeLayer {
                error_code error, size_t count) { (*shared)(error, count); };
   }
 
-  // A handler must not run inside the call that started its operation.
+  // Posts `done`, because Asio forbids running a completion handler inside the initiating call.
   void complete(Done done, error_code error, size_t count) {
     asio::post(loop_, [done = std::move(done), error, count] { done(error, count); });
   }

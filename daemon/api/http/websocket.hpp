@@ -1,8 +1,8 @@
-// A WebSocket on the connection of a request, as a stream of bytes.
+// Upgrades an HTTP request's connection to a WebSocket, and presents that as a stream of bytes.
 //
-// Each write is one binary message. Reads ignore where the client's messages end. linger() closes
-// with the code 1000; close() cuts the connection, so the client can tell that something is
-// missing.
+// Each write sends one binary message. Reads ignore message boundaries. linger() closes normally,
+// with the code 1000. close() just drops the connection, which tells the client that the response
+// is incomplete.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -19,8 +19,8 @@ class WebSocket : public Stream {
   virtual asio::awaitable<bool> write_text(std::string_view text) = 0;
 };
 
-// Answers the handshake of `request`, runs `use` if that succeeds, and closes the socket. The
-// handler then returns Response::sent(). Requires: it isn't cancelled.
+// Answers the WebSocket handshake in `request`, runs `use` if that succeeds, and closes the socket.
+// The caller must not cancel this call, and must return Response::sent() afterwards.
 asio::awaitable<void> serve_websocket(const Request& request, Exchange& exchange,
                                       std::function<asio::awaitable<void>(WebSocket&)> use);
 

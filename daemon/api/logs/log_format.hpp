@@ -1,5 +1,5 @@
-// What the logs of containers, tasks and services have in common: Docker's query, and what it puts
-// before each line. Pure.
+// Code shared by the log endpoints of containers, tasks and services. It parses Docker's query
+// parameters (follow, tail, since...), and adds timestamps and framing to log lines. No I/O.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -10,13 +10,14 @@
 
 namespace skep::api {
 
-// Errors: invalid, if the query chooses neither stdout nor stderr, or has a malformed time.
+// Parses the query of a request for logs. Errors: invalid, if it chooses neither stdout nor stderr,
+// or has a malformed time.
 Result<agent::LogQuery> parse_log_query(const Request& request, model::WallTime now);
 
-// The inverse of parse_log_query(). The result has no leading "?".
+// Prints `query` as a URL query string, without the "?". The inverse of parse_log_query().
 std::string log_query_text(const agent::LogQuery& query);
 
-// A line's attributes as Docker's clients decode them: "a=1,b=x%20y". Never has a space.
+// Encodes a log line's attributes for `docker logs --details`: "a=1,b=x%20y". Never has a space.
 std::string log_details(const model::Labels& attrs);
 
 struct LogFormat {
@@ -26,10 +27,10 @@ struct LogFormat {
   // The start of a line: the time and `details`, if the client asked for them, each followed by a
   // space.
   std::string prefix(model::WallTime time, const std::string& details) const;
-  // Wraps `text` in a frame, unless the container has a terminal.
+  // Adds Docker's stdout/stderr frame header to `text`, unless the container has a terminal.
   std::string bytes(bool is_stderr, const std::string& text) const;
-  // The end of a stream that is incomplete. Docker's client prints `message` and fails, unless the
-  // stream is a terminal's: that has no way to tell an error from a line.
+  // Returns the bytes that end a log stream with an error. Docker's CLI prints `message` and fails.
+  // If the container has a terminal, there is no framing, and the error looks like a log line.
   std::string failure(const std::string& message) const;
 
   bool tty;

@@ -1,4 +1,5 @@
-// Merges log lines by time. It finds the oldest line by scanning the queues, and writes in batches.
+// Merges the lines of several logs by time. Each log has a queue; the merge scans the heads of all
+// queues for the oldest line, and writes the lines to the client in batches.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/logs/log_merge.hpp"
 
@@ -15,8 +16,8 @@ namespace {
 
 constexpr size_t kLogQueueBytesMax = 32 << 10;    // plus one line
 constexpr size_t kLogQueuesBytesMax = 256 << 10;  // of all queues, plus one line each
-// Twice the size of a queue, so that a node that logs a lot and whose clock is behind can't starve
-// the other nodes.
+// The most bytes per write to the client. It is twice one source's queue, so that a busy node whose
+// clock is behind, and whose lines thus sort first, can't starve the other nodes.
 constexpr size_t kLogBatchBytesMax = 64 << 10;
 constexpr std::chrono::milliseconds kLogSourcesPeriod{500};
 

@@ -1,13 +1,13 @@
-// Merges logs by time, in bounded memory. A node merges its containers, and a manager its nodes.
+// Merges several logs into one stream ordered by time, in bounded memory. A node uses this to merge
+// its containers' logs, and a manager to merge the nodes' streams.
 //
-// Each source is a coroutine that pushes lines into a short queue, and waits while that is full. So
-// a slow client slows the sources down. The next line is the oldest at the head of any queue. While
-// a source is still reading its history, no line is sent until that source's next line is known.
-// Once the source has caught up it is *live* and is no longer waited for, because it may be silent
-// for ever. So history is in order of time, and live lines are in order as far as they arrive
-// together.
+// Each source is a coroutine that pushes lines into its own short queue, and waits while that is
+// full, so a slow client slows the sources down. The merge always sends the oldest line at the head
+// of any queue. It waits for an empty queue if its source is still reading *history*, the lines
+// logged in the past. A source that has caught up is *live* and isn't waited for, since it may stay
+// silent forever. So history is strictly ordered, and live lines only approximately.
 //
-// Runs on the loop.
+// Runs on the event loop.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -32,23 +32,23 @@ class LogMerge;
 class LogFeed {
  public:
   virtual ~LogFeed() = default;
-  // Adds the sources that are due. Called at the start, twice a second, and when the last source
-  // has ended. The stream ends when there is no source and this returns false.
+  // Adds any new log sources to `merge`. Called at the start, twice a second, and when the last
+  // source has ended. Returns whether more may come; if not, the stream ends with its last source.
   virtual asio::awaitable<bool> add_sources(LogMerge& merge) = 0;
-  // Appends a line to the stream. It is called once with the kind `history_end` and no time, after
-  // the last old line.
+  // Formats `line` and appends it to `bytes`. After the last line that was logged in the past, it
+  // is also called once with a marker of Kind::history_end that has no time.
   virtual void print(TaskLine line, std::string* bytes) = 0;
-  // The last bytes of the stream.
+  // Returns the bytes to send after the last log line, such as an error message.
   virtual std::string ending() = 0;
 };
 
 class LogMerge {
  public:
-  // One source's queue.
+  // The lines that one log source has produced and the merge hasn't sent yet.
   class Queue {
    public:
     explicit Queue(LogMerge& merge) : emptied_(merge.loop_), merge_(merge) {}
-    // Waits while the queue is full. The more sources there are, the shorter it is.
+    // Adds a line, waiting while the queue is full. Its capacity shrinks as sources are added.
     asio::awaitable<void> push(TaskLine line);
     void go_live();
 
@@ -66,12 +66,12 @@ class LogMerge {
   };
   using Source = std::function<asio::awaitable<Status>(Queue& queue)>;
 
-  // Writes the feed to a stream that has begun, until it ends or the client leaves. No source runs
-  // once this has returned. Requires: it isn't cancelled.
+  // Sends the merged lines of `feed` until they end or the client disconnects. All sources have
+  // stopped when this returns. Requires: begin_stream() was called, and this call isn't cancelled.
   static asio::awaitable<void> send(LogFeed& feed, Exchange& exchange);
 
-  // Starts `source`. If that fails, its error becomes a problem of `task` on `node`. A source that
-  // is added after the history has been sent is live from the start.
+  // Starts `source`. If it fails, its error is queued as a line of Kind::problem for `task` and
+  // `node`. The merge never waits for a source that is added after all past lines were sent.
   void add(model::TaskId task, model::NodeId node, Source source);
 
  private:

@@ -1,8 +1,9 @@
-// A node's share of a service's logs: GET /skep/v1/logs?service=ID&task=ID, with Docker's query.
-// `task` is optional. The answer is the merged lines of its containers, as task_line.hpp says.
+// GET /skep/v1/logs?service=ID[&task=ID], with which a manager fetches a service's logs from one
+// node. It also takes Docker's log parameters. The response has the lines of the service's
+// containers on this node, merged by time, in the binary format of task_line.hpp.
 //
-// With `follow`, the stream also includes containers that appear meanwhile, from their first line.
-// The stream ends once they have all exited; the manager asks again when the node has another task.
+// With `follow`, containers that appear later are included from their first line. The stream ends
+// once all containers have exited; the manager asks again when the node gets another task.
 // SPDX-License-Identifier: Apache-2.0
 #include <algorithm>
 #include <set>

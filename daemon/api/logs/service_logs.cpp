@@ -1,14 +1,13 @@
-// The logs of a service or a task. The manager asks each node that has such tasks, once for all of
-// them (node_logs.cpp), and merges the answers.
+// Serves `docker service logs` for a service or a task. The manager sends one request to each node
+// that has any of the tasks (node_logs.cpp), and merges the responses by time.
 //
-// A node that can't answer doesn't delay the others. It is named in an error at the stream's end
-// or, with `follow`, in a line of its own. With `follow` the manager also keeps checking the store:
-// it asks nodes that get a task, and asks a lost node again for the lines after the last one
-// received. The stream then ends when its task has ended, or its service is gone. See
-// docs/decisions/0053.
+// A node that can't answer doesn't delay the others. It is reported in an error at the end of the
+// stream or, with `follow`, in an extra log line. With `follow` the manager also polls the store:
+// it connects to nodes that get a new task, and reconnects to lost nodes, resuming after their last
+// line. The stream then ends when the task ends or the service is removed. See docs/decisions/0053.
 //
-// All tunnels of a request share one budget for their flow-control windows. So a stalled client
-// doesn't cost a full window of memory for each node.
+// The connections to the nodes share one budget for their flow-control windows, so that a stalled
+// client doesn't make the manager buffer a full window for every node.
 // SPDX-License-Identifier: Apache-2.0
 #include <algorithm>
 #include <boost/asio/experimental/awaitable_operators.hpp>
@@ -41,7 +40,7 @@ struct LogSubject {
   model::TaskId task;  // none: all of its tasks
 };
 
-// A node's tasks that may have a log.
+// A summary of the requested tasks on one node, counting only those that may have written a log.
 struct LoggingTasks {
   model::TaskId any;
   uint64_t checksum = 0;  // of their ids
@@ -85,8 +84,8 @@ asio::awaitable<void> outlast_silence(LogMerge::Queue& queue) {
   co_await timer.async_wait(asio::use_awaitable);
 }
 
-// Reads the next piece of a node's history, with a timeout. History is merged by time, so the lines
-// of all other nodes wait for this read.
+// Reads the next piece of a node's past log lines. It needs a timeout, because past lines are
+// merged strictly by time, so the lines of all other nodes wait for this read.
 asio::awaitable<Result<std::optional<std::string>>> read_old_lines(model::NodeId node,
                                                                    NodeReply& reply,
                                                                    LogMerge::Queue& queue) {
@@ -111,7 +110,7 @@ class ServiceLogFeed final : public LogFeed {
   std::string ending() override {
     return problems_.empty() ? "" : format_.failure("the logs are incomplete: " + problems_);
   }
-  // Finds the nodes to ask. Call it before the feed begins.
+  // Finds the nodes that may have the requested logs. Call it before streaming begins.
   asio::awaitable<Status> survey();
   Status may_ask() const {
     return may_ask_nodes(survey_.nodes.size(), "name a task, or use a log driver");
@@ -170,7 +169,7 @@ asio::awaitable<bool> ServiceLogFeed::add_sources(LogMerge& merge) {
     }
   }
   if (const Status allowed = may_ask(); !allowed) {
-    // Keep following the nodes that were already asked, and report the limit once.
+    // The service now runs on too many nodes. Report that once, and keep the existing streams.
     if (!std::exchange(has_outgrown_, true)) {
       const auto& [node, tasks] = *survey_.nodes.begin();
       merge.add(tasks.any, node, [allowed](LogMerge::Queue&) { return failed_source(allowed); });
@@ -193,7 +192,7 @@ asio::awaitable<bool> ServiceLogFeed::add_sources(LogMerge& merge) {
     progress.window_bytes = offered_bytes / survey_.nodes.size();
     spare_window_bytes_ -= progress.window_bytes;
     progress.checksum = tasks.checksum;
-    // A container that never started would be followed for ever.
+    // Follow only if a task runs there: the log of a container that never started would never end.
     progress.query.follow = query_.follow && tasks.some_run;
     merge.add(tasks.any, node,
               [this, asked = node](LogMerge::Queue& queue) { return ask(asked, queue); });
@@ -252,8 +251,9 @@ asio::awaitable<Status> ServiceLogFeed::receive(model::NodeId node, LogMerge::Qu
   }
 }
 
-// A node may send lines of its own tasks only. Docker's client fails on a line whose task it can't
-// inspect, so such lines are left out, unless the task may be newer than this manager's store.
+// Whether to pass on a line from a node. Its task must belong to that node and service. Docker's
+// CLI fails on a line whose task it can't inspect, so lines of unknown tasks are dropped too,
+// unless the task may be too new for this manager's store.
 bool ServiceLogFeed::may_show(const TaskLine& line, bool is_live) const {
   const store::View* store = context_.control.store();
   const store::Row<model::Task> task = store ? store->task(line.task) : nullptr;
@@ -276,7 +276,7 @@ void ServiceLogFeed::print(TaskLine line, std::string* bytes) {
     line.time = context_.options.now();
     line.text = "skep: the logs are incomplete: " + text;
   }
-  // Another task's line may be next, and Docker's client needs the details before each piece.
+  // End a partial line: another task's line may follow, and Docker's CLI needs a prefix on each.
   if (!line.text.ends_with('\n')) line.text += '\n';
   if (format_.with_details) {
     if (!line.details.empty()) line.details += ',';
@@ -288,8 +288,8 @@ void ServiceLogFeed::print(TaskLine line, std::string* bytes) {
                           format_.prefix(line.time, line.details) + line.text);
 }
 
-// The format follows `spec`, even for older tasks with another TTY setting: clients read `spec` to
-// decide whether to expect frames.
+// Streams the logs of a service or task. The TTY setting in `spec` decides whether the output is
+// framed, even for older tasks with another setting, because clients decide by `spec` too.
 Answer send_cluster_logs(Context& context, const Request& request, Exchange& exchange,
                          LogSubject subject, store::Row<model::ServiceSpec> spec) {
   if (!spec) co_return fail(ErrorKind::internal, "the service's spec is missing");

@@ -1,8 +1,9 @@
-// A line of a task's log, and the form in which a node sends it to a manager.
+// A line of a task's log, and the binary record in which a node sends it to a manager:
 //
-// A record is its kind (1 byte), time (8), task (16), the sizes of its details and its text (4
-// each), and then those two. Numbers are big-endian. It isn't JSON, because a manager's loop
-// decodes every line of every node. Pure.
+//   kind (1 byte), time (8), task id (16), size of details (4), size of text (4), details, text
+//
+// The details are the line's attributes. Numbers are big-endian. JSON would be too slow, because
+// the manager's event loop decodes every line of every node. No I/O.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -33,15 +34,15 @@ struct TaskLine {
   bool operator==(const TaskLine&) const = default;
 };
 
-// Appends the record to `bytes`.
+// Encodes `line` as a binary record, and appends it to `bytes`.
 void encode_task_line(const TaskLine& line, std::string* bytes);
 
-// Decodes records from pieces that are cut anywhere. Holds one record and one piece at most.
+// Decodes log lines from bytes that arrive in arbitrary pieces. Buffers at most a line and a piece.
 class TaskLineDecoder {
  public:
-  // Requires: next() has returned nullopt since the last call.
+  // Adds input. Requires: next() has returned nullopt since the last call of feed().
   void feed(std::string_view piece);
-  // Returns nullopt if it needs another piece. Errors: internal, for a malformed record.
+  // Returns the next line, or nullopt if more input is needed. Errors: internal, if malformed.
   Result<std::optional<TaskLine>> next();
 
  private:

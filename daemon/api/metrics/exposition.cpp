@@ -1,4 +1,4 @@
-// Prints metrics as text. Version 0.0.4 of the format, which every Prometheus reads.
+// Prints metrics in version 0.0.4 of Prometheus' text format, which every Prometheus can read.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/metrics/exposition.hpp"
 

@@ -1,8 +1,7 @@
 // Writes Prometheus' text format. Series may be added in any order; they come out grouped by name.
 //
-// An object's labels are escaped once and reused for all of its series, which is what makes a
-// scrape cheap (docs/decisions/0070). A name that ends in "_total" is a counter, and any other a
-// gauge.
+// To keep scrapes cheap, a set of labels, such as a container's, is escaped once and reused for all
+// its series (docs/decisions/0070). Metrics named "..._total" are counters, and the rest gauges.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -26,7 +25,7 @@ class MetricLabels {
   std::string text_;  // without the braces
 };
 
-// One row of a table of metrics. `name` and `help` are literals.
+// A metric's name, value and help text. `name` and `help` must be string literals.
 struct Metric {
   template <class Number>
   Metric(std::string_view its_name, Number number, std::string_view its_help)
@@ -40,7 +39,7 @@ struct Metric {
 class Exposition {
  public:
   void add(const MetricLabels& labels, std::initializer_list<Metric> metrics);
-  // `name` is a literal.
+  // Adds `times` as a histogram. `name` isn't copied, so it must be a string literal.
   void add_histogram(std::string_view name, const base::Durations& times, std::string_view help);
   std::string text() const;
 

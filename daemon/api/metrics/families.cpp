@@ -89,9 +89,9 @@ void add_cluster_metrics(Exposition& out, const store::View& store) {
 
 // --- containers
 //
-// Containers under cAdvisor's names and labels, which dashboards for Swarm already query.
+// Container metrics use cAdvisor's names and labels, which dashboards for Swarm already query.
 //
-// Users' labels are left out: they may hold secrets, and they multiply the text.
+// User-defined container labels are left out: they may hold secrets, and would bloat every series.
 
 namespace {
 

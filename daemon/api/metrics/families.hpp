@@ -1,7 +1,8 @@
-// The tables of all metrics. Each function turns a copy of some state into series, on any thread.
+// Produces all of skepd's Prometheus metrics. Each add_*() function turns a copy of the node's, the
+// cluster's or the containers' state into series, and may run on any thread.
 //
-// Nothing is registered or remembered, so the series of a removed object are gone at the next
-// scrape. docs/metrics.md lists them; a test checks that it is complete.
+// There is no metric registry, so the series of a removed service or container are gone at the next
+// scrape. docs/metrics.md lists all metrics; a test checks that the list is complete.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -17,10 +18,10 @@ namespace skep::api {
 // images. They are often the same disk.
 using Disks = std::map<std::string, images::DiskSpace>;
 
-// Leaves out a disk that can't be measured, as when the runtime doesn't answer within a second.
+// Measures used and free space. Omits a disk on failure, as when the runtime takes over a second.
 asio::awaitable<Disks> measure_disks(Context& context);
 
-// What a scrape copies from the loop.
+// This node's state, copied on the event loop so that another thread can print it as metrics.
 struct NodeReadings {
   struct Driver {
     drivers::DriverState state;
@@ -46,12 +47,12 @@ struct NodeReadings {
 // Copies the drivers' states. Call it on the loop.
 std::vector<NodeReadings::Driver> read_drivers(Context& context);
 
-// This node's own series.
+// Adds the metrics that every node reports about itself.
 void add_node_metrics(Exposition& out, const NodeReadings& node);
 // Adds the series of nodes, services and tasks. Only the leader may report them, or a sum over all
 // nodes would count them several times.
 void add_cluster_metrics(Exposition& out, const store::View& store);
-// The running containers, under cAdvisor's names. Reads their cgroups.
+// Adds the running containers' usage, read from their cgroups, under cAdvisor's metric names.
 void add_container_metrics(Exposition& out, const ContainerRows& containers, model::WallTime now);
 
 }  // namespace skep::api

@@ -1,5 +1,5 @@
-// The listener that serves only metrics. Prometheus keeps one connection for each path, and opens a
-// new one if that was closed.
+// The TCP listener that serves only metrics. A low connection limit is enough: Prometheus keeps one
+// connection for each URL that it scrapes, and reconnects if that connection is closed.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/metrics/metrics_listener.hpp"
 

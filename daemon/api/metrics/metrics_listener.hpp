@@ -1,8 +1,8 @@
-// The port for Prometheus: plain HTTP without a login, and only the two routes of the metrics.
+// The TCP port for Prometheus. It serves only /metrics and /metrics/cadvisor, over plain HTTP.
 //
-// Anybody may connect, so connections are limited, and a new connection evicts an old one. Runs on
-// the loop. ApiServer::stop() closes the connections; stop the loop before the listener is
-// destroyed.
+// There is no login, so the number of connections is limited; at the limit, a new connection evicts
+// an old one. Runs on the event loop, which must be stopped before the listener is destroyed.
+// ApiServer::stop() closes the connections.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -18,7 +18,7 @@ class MetricsListener {
   // Borrows `server`.
   MetricsListener(asio::io_context& loop, ApiServer& server);
 
-  // Does nothing if `address` is empty. Errors: invalid, unavailable (it can't listen).
+  // Starts listening, unless `address` is empty. Errors: invalid, unavailable (it can't listen).
   Status start(const std::string& address);
   void stop() { port_.close(); }
 

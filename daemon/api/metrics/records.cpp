@@ -1,5 +1,6 @@
-// Samples the tasks' usage and the loop's lag. Usage is read at round times of the wall clock. So
-// all nodes read at about the same moment, and a task that moves isn't counted twice.
+// Periodically samples the tasks' resource usage and the event loop's lag. Usage samples are
+// aligned to the wall clock, so that all nodes take them at about the same moment, and a task that
+// moves between nodes isn't counted twice.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/metrics/records.hpp"
 

@@ -1,5 +1,5 @@
-// The few measurements that a node keeps between requests. All other metrics are read when a client
-// asks. Runs on the loop.
+// The measurements that a node keeps between requests: usage history, event loop lag and the
+// balancer's traffic counts. All other metrics are read on demand. Runs on the event loop.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -22,11 +22,11 @@ struct Records {
   base::Durations loop_lag;
   netcheck::Traffic traffic;   // the balancer's last answer
   base::MonoTime traffic_due;  // the balancer isn't asked again before this time
-  // One scrape of each path at a time, so that an anonymous client can't occupy the threads.
+  // Allows one scrape per URL at a time, so that anonymous clients can't fill the worker threads.
   async::NameLocks scrapes;
 };
 
-// These fill `context.records` until they are cancelled.
+// These sample the tasks' usage and the event loop's lag into `context.records` until cancelled.
 boost::asio::awaitable<void> record_usage(Context& context);
 boost::asio::awaitable<void> record_loop_lag(Context& context);
 

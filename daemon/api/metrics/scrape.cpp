@@ -1,5 +1,5 @@
-// GET /metrics and GET /metrics/cadvisor. The loop copies the metrics, and a thread writes the
-// text.
+// GET /metrics and GET /metrics/cadvisor, for Prometheus. The values are copied on the event loop,
+// and formatted on a worker thread.
 //
 // A scrape matters most when something is broken. So it needs no leader, and leaves out metrics
 // that a driver doesn't deliver in time.

@@ -1,5 +1,5 @@
-// The logins of the web page. Expired codes, tokens and tickets are refused at once, and deleted
-// when the next secret is issued.
+// Issues and checks the web UI's credentials: login codes, tokens and WebSocket tickets. An expired
+// credential is refused at once, but deleted only when the next one is issued.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/page/logins.hpp"
 

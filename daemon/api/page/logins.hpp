@@ -1,11 +1,12 @@
-// The secrets that let a browser in. Each one is exchanged for the next:
+// The credentials of the web UI. A browser exchanges a code for a token, and uses the token to get
+// tickets:
 //
-//   code     in the link that `skep ui` prints; good once, within ten minutes
+//   code     in the login URL that `skep ui` prints; valid once, within ten minutes
 //   token    sent with each request, until the login ends
-//   ticket   in the address of a WebSocket; good once, within 30 s, for one request
+//   ticket   in the URL of a WebSocket; valid once, within 30 s, for one request
 //
-// Only their hashes are kept. A secret has 128 random bits, so guesses need no rate limit. This
-// table knows nothing of the cluster: page.hpp checks that a login's users still exist.
+// Only their hashes are kept. Each has 128 random bits, so guesses need no rate limit. Whether a
+// logged-in user still exists in the cluster is checked in page.hpp, not here.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -23,16 +24,15 @@ struct Login {
   std::string id;  // the hash of its token; empty until the code is used
   model::Principal principal;
   model::WallTime expires;
-  // The login ends if one of these users is removed: the user who made the link, and the user it is
-  // for. The value is the time of the user's creation, so a new user of the same name inherits
-  // nothing.
+  // The user who made the login URL, and the user it is for. The login ends if either is removed.
+  // Maps the name to the user's creation time, so that a new user of the same name doesn't count.
   std::map<std::string, int64_t> users;
   std::string node;  // this manager's id, so that leaving the cluster ends the login
 };
 
 enum class PassKind : uint8_t { code, token, ticket };
 
-// What a secret stands for.
+// The record behind a code, token or ticket of the web UI: the login it grants, and its expiry.
 struct Pass {
   PassKind kind;
   Login login;
@@ -42,27 +42,27 @@ struct Pass {
 
 class Logins {
  public:
-  // The most codes of one user, tokens of one user, or tickets of one login. At the limit, a new
-  // secret replaces the one that expires first.
+  // The limit on codes per user, on tokens per user, and on tickets per login. At the limit,
+  // issuing another deletes the one that would expire first.
   static constexpr size_t kPassesMax = 64;
 
-  // Returns a new secret for `pass`. Errors: internal, without a random source.
+  // Stores `pass`, and returns a new random secret for it. Errors: internal, if the RNG fails.
   Result<std::string> issue(Pass pass, model::WallTime now);
-  // Errors: unauthenticated if the secret is unknown, of another kind or expired, or if it is the
-  // ticket of a login that has ended.
+  // Looks up a code, token or ticket. Errors: unauthenticated if `secret` is unknown, expired or
+  // not of `kind`, or if it is a ticket whose login has ended.
   Result<Pass> find(PassKind kind, std::string_view secret, model::WallTime now) const;
   // Like find(), but also deletes the secret, so that it works only once.
   Result<Pass> take(PassKind kind, std::string_view secret, model::WallTime now);
 
-  // Null if that login has ended. Valid until the next change.
+  // Returns the login with this id, or null if it has ended. Valid until this object is modified.
   const Login* login(const std::string& id, model::WallTime now) const;
   void end(const std::string& id) { passes_.erase(id); }
-  // Whether any unexpired secret depends on a user of the cluster.
+  // Whether any unexpired code, token or ticket is tied to a user account of the cluster.
   bool names_users(model::WallTime now) const;
 
-  // The logins as JSON. Codes and tickets aren't saved, so a used one can't come back.
+  // Serializes the logins as JSON. Omits codes and tickets, so a restart can't revive a used one.
   std::string text() const;
-  // The inverse of text(). Errors: invalid.
+  // Parses the JSON that text() has written. Errors: invalid.
   static Result<Logins> parse(std::string_view text);
 
  private:

@@ -1,5 +1,5 @@
-// Serves the web page. In order: turning on and off, connections, the checks of a request, and the
-// timers.
+// The server of the web UI. It opens and closes the UI's port, limits connections, checks each
+// request's origin and login, and periodically closes the connections of ended logins.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/page/page.hpp"
 
@@ -27,19 +27,20 @@ constexpr std::chrono::seconds kPageStrangerMax{20};  // to load the files and l
 constexpr transport::SlotLimits kPageStrangerSlots{128, 64, 8, std::chrono::milliseconds(2000)};
 constexpr transport::SlotLimits kPageLoginSlots{512, 256, 16, std::nullopt};
 
-// The key under which a login's connections are counted. It includes the role: a link with a lower
-// role has its maker's name, but must not use up the maker's connections.
+// The key under which a login counts toward the connection limit. It includes the role: if a user
+// shares a login URL with a lower role, its logins bear that user's name but need their own limit.
 std::string quota_of(const model::Principal& who) {
   return who.name + " " + std::string(model::role_name(who.role));
 }
 
-// Blocks. Errors: not_found, unavailable.
+// Reads up to kPageFileBytesMax bytes of a file, blocking. Errors: not_found, unavailable.
 Result<std::string> read_small_file(const std::string& path) {
   SKEP_TRY_ASSIGN(const auto file, storage::machine_files()->open(path));
   return file->read(0, kPageFileBytesMax);
 }
 
-// Blocks on the disk. The context gets no root certificate, so it asks for no client certificate.
+// Loads the web UI's TLS certificate and key, blocking. No root CA is set, so browsers aren't asked
+// for a client certificate.
 Result<transport::TlsContext> load_page_certificate(const base::UiSection& settings) {
   pki::NodeCredentials own;
   SKEP_TRY_ASSIGN(own.certificate_pem, read_small_file(settings.certificate));
@@ -51,7 +52,7 @@ Result<transport::TlsContext> load_page_certificate(const base::UiSection& setti
 
 }  // namespace
 
-// The router of one connection.
+// The Router of one browser connection. It has the Page authenticate and route each request.
 class Page::Gate final : public Router {
  public:
   Gate(Page& page, Client& client) : page_(page), client_(client) {}
@@ -60,7 +61,7 @@ class Page::Gate final : public Router {
     return page_.admit(client_, request, target);
   }
 
-  // The page's terminal creates style elements, so the policy must allow inline styles.
+  // Security headers for every response. The web UI's terminal emulator needs inline styles.
   std::map<std::string, std::string> response_fields() const override {
     return {{"Content-Security-Policy",
              "default-src 'none'; script-src 'self'; style-src 'self' 'unsafe-inline'; "
@@ -233,7 +234,8 @@ Result<const Route*> Page::admit(Client& client, Request& request, std::string_v
   SKEP_TRY_ASSIGN(const Pass pass,
                   open ? logins_.find(PassKind::ticket, request.query_value("ticket"), now)
                        : logins_.find(PassKind::token, request.bearer_token, now));
-  // A logout must be answered after its login has ended, and needs no leader.
+  // A logout skips check_login(), which may need a leader. Its connection counts as anonymous, so
+  // that ending the login doesn't close it before the response is sent.
   const bool leaves = target == kPageLogoutPath;
   if (!leaves) SKEP_TRY(check_login(pass.login));
   SKEP_TRY(assign(client, leaves ? nullptr : &pass.login));

@@ -1,14 +1,15 @@
-// The port for browsers: the web page's files for anybody, and the whole API for a login.
+// The server of the web UI ("the page"). Its TCP port serves the static files to anybody, and the
+// whole API to logged-in browsers.
 //
-// Any web site can make a browser send requests here. So a request must name one of our hosts
-// (against DNS rebinding), must not come from another origin, and carries its token in a header,
-// never in a cookie. The port in `Host` isn't checked, because an ssh tunnel changes it.
+// Any web site can make a browser send requests here. So the Host header must be one of our names
+// (against DNS rebinding), cross-origin requests are refused, and the login token travels in a
+// header, never in a cookie. The port in Host isn't checked, because an ssh tunnel changes it.
 //
-// Tabs share connections, so each request is authenticated by itself. A connection belongs to the
-// login of its latest request, and is closed when that login ends. That is what ends open streams.
+// Browser tabs share connections, so each request is authenticated separately. When a login ends,
+// the connections whose latest request used it are closed, which also ends its streamed responses.
 //
-// The port is open while DATA_DIR/page-logins.json exists (docs/decisions/0069). Runs on the loop.
-// After stop(), stop the loop before the page is destroyed.
+// The port is open while DATA_DIR/page-logins.json exists (docs/decisions/0069). Runs on the event
+// loop. To shut down, call stop(), stop the loop, and then destroy the Page.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -30,17 +31,17 @@ class ApiServer;
 inline constexpr char kPageSocketPath[] = "/skep/v1/ui/socket";
 inline constexpr char kPageLogoutPath[] = "/skep/v1/ui/logout";
 
-// The routes that need no token. Only the page's port has them.
+// The routes that need no login token. They are served only on the web UI's port.
 extern const Routes kOpenPageRoutes;
 
 class Page {
  public:
-  // Borrows all arguments. `api` has the routes that a login may call.
+  // Borrows all arguments. `api` has the routes that a logged-in browser may call.
   Page(asio::io_context& loop, manager::Control& control, const Options& options,
        const Router& api);
 
-  // Turns the page on if it was on before a restart; a failure of that is only logged. Borrows
-  // `server`. Errors: invalid, for wrong settings.
+  // Applies `settings`, and turns the web UI on if it was on before skepd restarted. A failure to
+  // turn it on is only logged. Borrows `server`. Errors: invalid, for wrong settings.
   asio::awaitable<Status> start(ApiServer& server, base::UiSection settings);
   // Closes the port and all connections, and keeps the logins. Idempotent.
   void stop();
@@ -50,21 +51,21 @@ class Page {
   asio::awaitable<Status> turn_on();
   // Closes the port, and ends all logins.
   asio::awaitable<Status> turn_off();
-  // "http://127.0.0.1:7537"
+  // The web UI's base URL, such as "http://127.0.0.1:7537".
   std::string url() const;
 
   // Call commit() after adding or ending a login.
   Logins& logins() { return logins_; }
-  // Closes the connections of ended logins, and saves the remaining logins. If the disk is full,
-  // they last only until a restart. Fails if a restart could bring an ended login back.
+  // Closes the connections of ended logins, and saves the other logins to disk. If the disk is
+  // full, they last only until skepd restarts. Fails if an ended login may still be on disk.
   asio::awaitable<Status> commit();
 
   // Catches up with the leader, so that this manager knows of every removed user.
   asio::awaitable<Status> confirm_users();
-  // Errors: unauthenticated if a user of `login` was removed, or this node has left its cluster;
-  // unavailable if that isn't known, as on a worker.
+  // Checks that `login` is still valid. Errors: unauthenticated if its user was removed, or this
+  // node has left its cluster; unavailable if this node can't tell, as on a worker.
   Status check_login(const Login& login) const;
-  // Router::admit() for a request of `login` to the API.
+  // Finds the API route for `request`, and checks that the user of `login` may call it.
   Result<const Route*> admit_as(const Login& login, Request& request,
                                 std::string_view target) const;
 

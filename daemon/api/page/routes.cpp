@@ -1,7 +1,8 @@
-// The page's own endpoints: its files, links, logins, and the socket that carries a stream.
+// The endpoints specific to the web UI: static files, login URLs, login and logout, and WebSockets.
 //
-// A browser opens only six HTTP connections to a server, for all tabs together, and can't hijack
-// one. So any request can be run over a WebSocket instead. docs/page.md#the-api lists the messages.
+// A browser opens only six HTTP connections to a server, for all tabs together, and can't use them
+// for raw two-way streams as exec needs. So the UI can send an API request over a WebSocket
+// instead. docs/page.md#the-api lists the messages.
 // SPDX-License-Identifier: Apache-2.0
 #include <fmt/format.h>
 
@@ -39,7 +40,7 @@ Result<TextFields> text_fields(const Request& request) {
   }
 }
 
-// Every browser accepts gzip, so Accept-Encoding isn't consulted.
+// Sends a static file of the web UI. It is always gzipped, since every browser accepts gzip.
 Answer send_page_file(Context&, const Request& request, Exchange& exchange) {
   if (page_file("index.html").empty()) co_return fail(ErrorKind::not_found, kBuiltWithoutPage);
   const std::string name = request.parameters.empty() ? "index.html" : request.parameter("name");
@@ -52,7 +53,7 @@ Answer send_page_file(Context&, const Request& request, Exchange& exchange) {
   co_return response;
 }
 
-// Assigns `login` to the user `name`. Its role can only stay or become lower.
+// Assigns `login` to the user `name`. The login gets the lower of its own role and the user's.
 Status bind_to_user(Login& login, const model::Cluster& cluster, const std::string& name) {
   const auto user = std::ranges::find(cluster.users, name, &model::User::name);
   if (user == cluster.users.end()) return fail(ErrorKind::not_found, "user " + name + " not found");
@@ -61,11 +62,11 @@ Status bind_to_user(Login& login, const model::Cluster& cluster, const std::stri
   return {};
 }
 
-// Builds the login that a new link grants. It starts with the rights of the user who makes the
-// link, and each step can only lower them.
+// Builds the login that a new login URL ("link") for the web UI grants. It has the rights of the
+// requesting user, which the query's parameters can only lower.
 Result<Login> login_for_link(const Context& context, const Request& request) {
-  // A login could otherwise renew itself for ever. A forwarded request is refused too, because it
-  // may have come from a login on another manager.
+  // A web UI login may not create login URLs, or it could renew itself forever. A forwarded request
+  // is refused too, because it may have come from the web UI of another manager.
   if (!request.login.empty() || request.forwarded) {
     return fail(ErrorKind::denied, "a link can't be made from the page or through another node");
   }
@@ -152,9 +153,10 @@ Answer log_out_of_page(Context& context, const Request& request, Exchange&) {
   co_return Response::empty(204);
 }
 
-// Builds in `request` the request that the ticket stands for, and returns its route.
+// Fills in `request` with the API request that is stored in a WebSocket ticket. Returns its route.
 Result<const Route*> admit_ticket(const Page& page, const Pass& ticket, Request& request) {
-  // No HTTP parser has seen this target, and it may become part of a request to another node.
+  // Refuse spaces, control and non-ASCII bytes. The target has bypassed the HTTP parser, and may be
+  // copied into the request line for another node.
   if (std::ranges::any_of(ticket.target, [](unsigned char c) { return c <= ' ' || c > '~'; })) {
     return fail(ErrorKind::invalid, "the path is badly escaped");
   }

@@ -1,5 +1,5 @@
-// Forwards a request to another node. A forwarded request names the container by its full id, so
-// the node looks up nothing else.
+// Forwards API requests from a manager to another node. The container's name or id prefix in the
+// path is first replaced with its full id, so that the node can't resolve it differently.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/remote/forwarding.hpp"
 
@@ -20,7 +20,7 @@ namespace skep::api {
 namespace {
 
 constexpr size_t kIdPrefixMin = 6;
-// Twice as many values as a task's assignment may have.
+// Limits the JSON of a node's `inspect` response to twice the values allowed in a task assignment.
 constexpr JsonBounds kInspectBounds{.values = 400'000};
 
 bool may_be_container_id(std::string_view reference) {
@@ -37,15 +37,15 @@ tl::unexpected<Error> faulty_answer(model::NodeId node) {
           " is faulty: its answer isn't about this container; see its log, or remove the node");
 }
 
-// Keys beyond ASCII aren't trusted: Go's JSON parser folds case, and may match such a key to "Id"
-// or another checked field.
+// Non-ASCII JSON keys from a node aren't trusted. Go clients match keys with Unicode case folding,
+// so such a key could pose as a field that the manager checks, such as "Id".
 bool is_ascii_key(std::string_view key) {
   return std::ranges::all_of(key, [](unsigned char byte) { return byte < 0x80; });
 }
 
-// Checks the Id, Name and Image in a node's answer. Clients put them into their next request, so a
-// worker that lies could choose that request's target. Only the node knows the image, so Image must
-// be an image id, which can't be pulled.
+// Verifies Id, Name and Image in a node's response about `task`. Clients copy them into their next
+// request, so a lying worker could redirect that request. The manager can't verify Image, so it
+// only requires an image id there: unlike a name, an id can't make a client pull anything.
 Status check_answered_names(const model::Task& task, AnswerAbout about, std::string_view body) {
   const nlohmann::json answer = parse_json(body, kInspectBounds);
   bool honest = answer.is_object();
@@ -122,9 +122,9 @@ std::string with_container_id(std::string_view path, const std::string& id) {
   return "/containers/" + id + std::string(path.substr(end));
 }
 
-// `docker inspect TASK` asks for a container first, and scripts expect a task's fields in the
-// answer. So the answer has the fields of both. The task's ID is left out: Go ignores case, and
-// would take it for the container's Id.
+// Inspects a task's container, and adds the task's own fields: `docker inspect TASK` tries the
+// container endpoint first, but scripts expect a task. The task's ID is left out, because Go
+// clients ignore case and would take it for the container's Id.
 Answer inspect_with_task(Context& context, const Request& request, store::Row<model::Task> task,
                          std::string path) {
   SKEP_CO_TRY_ASSIGN(const store::View* store, need_store(context));
@@ -145,7 +145,7 @@ Answer inspect_with_task(Context& context, const Request& request, store::Row<mo
 
 asio::awaitable<Result<store::Row<model::Task>>> locate_container(Context& context,
                                                                   const std::string& reference) {
-  // Without a leader, this manager's rows are still the best guess.
+  // Try to catch up with the leader. If that fails, search this manager's possibly stale store.
   if (context.control.leader()) std::ignore = co_await context.control.fresh();
   LargeRead read = co_await LargeRead::begin(context);
   SKEP_CO_TRY_ASSIGN(const store::View* store, read.store());
@@ -241,7 +241,7 @@ asio::awaitable<Result<std::optional<Response>>> forward_request(const Route& ro
     if (!task) co_return answer;
     const std::string id = agent::container_id_of(task->id);
     node = task->node;
-    // This node would forward such a request to itself forever.
+    // The task is on this node but has no container. Forwarding to ourselves would loop forever.
     if (node == context.control.membership().node && !context.containers.find(id)) co_return answer;
     path = with_container_id(path, id);
     if (route.pattern.ends_with("/json") && task->id.str().starts_with(reference)) {

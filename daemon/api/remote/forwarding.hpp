@@ -1,13 +1,13 @@
-// Decides whether a request is for another node, and has that node answer it.
+// Decides whether an API request is meant for another node, and forwards it there.
 //
-// Only a manager forwards, and only:
-//   /skep/v1/nodes/NODE/engine/...   any request, to that node
-//   /containers/{id}...              if {id} fits no local container, but a task's (see below)
-//   /exec/{id}...                    if the id names another node (agent::node_of_exec)
+// Only a manager forwards, and only these paths:
+//   /skep/v1/nodes/NODE/engine/...   always, to NODE
+//   /containers/{id}...              to a task's node, if {id} names that task's container
+//   /exec/{id}...                    to the node encoded in the exec's id (agent::node_of_exec)
 //
-// A task's container is named by its id or name, by the task's id, or by SERVICE.SLOT. A prefix of
-// an id needs six characters: among thousands of tasks, one would begin with "db". A local
-// container always wins, so local commands behave as in Docker and need no leader.
+// A task's container can be named by its id or name, by the task's id, or as SERVICE.SLOT. An id
+// prefix needs at least six characters, or a name such as "db" would match some id by accident. A
+// matching local container takes precedence, so local commands work as in Docker, without a leader.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -18,13 +18,13 @@
 
 namespace skep::api {
 
-// The placed task whose container `reference` names, or null. Of a slot's tasks, that is the
-// running one, or else the last that ran. May walk all tasks, so it belongs in a LargeRead. Errors:
-// invalid if `reference` fits several tasks.
+// Finds the task whose container `reference` names; null if there is none or it has no node. For
+// SERVICE.SLOT, picks the running task, or else the last that ran. May scan all tasks, so call it
+// off the event loop, in a LargeRead. Errors: invalid if `reference` matches several tasks.
 Result<store::Row<model::Task>> find_container_task(const store::View& store,
                                                     std::string_view reference);
 
-// The other node's answer, or nullopt if the route's own handler is to answer.
+// Forwards the request if it is for another node, and returns the response. Otherwise: nullopt.
 asio::awaitable<Result<std::optional<Response>>> forward_request(const Route& route,
                                                                  Context& context,
                                                                  const Request& request,

@@ -1,9 +1,9 @@
-// The HTTP/1.1 client with which a manager asks a node, one request for each tunnel. Beast only
-// parses.
+// The HTTP/1.1 client with which a manager calls a node's API. Each request has its own connection
+// (an API tunnel). Boost.Beast is used only to parse the response.
 //
-// A worker may be compromised, so its answer is input like any other. Its header and its chunk
-// lines are limited, and a redirect is refused: some clients would repeat the request, with their
-// own rights, at any path of the manager.
+// A worker may be compromised, so its response is untrusted. Headers and chunk-size lines are
+// limited in length. Redirects are refused: some clients would follow them, and repeat the request
+// with their own rights at any path of the manager that the worker chose.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/remote/node_client.hpp"
 
@@ -36,7 +36,7 @@ constexpr std::chrono::milliseconds kAskingInterval{8};  // longer than a handsh
 constexpr size_t kReplyLinesMax = 16 * 1024;             // bytes of a header, or of a chunk's line
 constexpr size_t kReplyBufferedMax = 256 * 1024;         // bytes of a small body, or of a frame
 
-// The node as messages name it: "node web-1".
+// How error messages refer to the node: "node HOSTNAME", or else "node ID".
 std::string node_noun(const Context& context, model::NodeId node) {
   const store::View* store = context.control.store();
   const store::Row<model::Node> row = store ? store->node(node) : nullptr;
@@ -61,8 +61,8 @@ class TunnelReply final : public NodeReply {
     parser_.body_limit(std::numeric_limits<uint64_t>::max());
   }
 
-  // Opens the tunnel, sends the request and reads the header. `fields` are further header lines.
-  // With `source`, the body is read from there.
+  // Opens an API tunnel to `node`, sends the request, and reads the response's header. `fields` are
+  // extra header lines. If `source` is set, the request's body is streamed from it.
   asio::awaitable<Status> send(Context& context, const Request& asker, model::NodeId node,
                                std::string_view method, std::string_view target,
                                std::string_view fields, std::string_view body,
@@ -78,7 +78,7 @@ class TunnelReply final : public NodeReply {
   }
   asio::awaitable<Status> check() override;
 
-  // Whether the node has taken over the connection. read() then gives its bytes as they are.
+  // Whether the node has switched from HTTP to raw bytes, as for exec. read() then returns those.
   bool hijacked() const { return status() == 101 || parser_.need_eof(); }
   bool is_small() const {
     return parser_.is_done() || parser_.content_length().value_or(UINT64_MAX) <= kReplyBufferedMax;
@@ -99,7 +99,7 @@ class TunnelReply final : public NodeReply {
   transport::OwnedTunnel tunnel_;
   std::string input_;
   size_t parsed_ = 0;  // bytes of input_
-  // Unlike a string, this body reserves nothing for the length that the node announces.
+  // Not string_body, which would reserve memory for any Content-Length that the node announces.
   boost::beast::http::response_parser<
       boost::beast::http::basic_dynamic_body<boost::beast::flat_buffer>>
       parser_;
@@ -120,7 +120,7 @@ asio::awaitable<Status> TunnelReply::send(Context& context, const Request& asker
   const std::string head =
       fmt::format("{} {} HTTP/1.1\r\nHost: skep\r\nConnection: close\r\n{}{}\r\n\r\n", method,
                   target, fields, length);
-  // After a failed write the node may still have answered, and otherwise the read fails too.
+  // Write errors are ignored: the node may have answered already, and if not, the read below fails.
   Status written = co_await tunnel_->write(head);
   if (written) written = co_await tunnel_->write(body);
   if (written && source) SKEP_CO_TRY(co_await send_chunks(*source));
@@ -130,8 +130,8 @@ asio::awaitable<Status> TunnelReply::send(Context& context, const Request& asker
   co_return broken(fmt::format("it answered with the status {}", status()));
 }
 
-// Forwards the client's body in chunks. A node that answers early closes the tunnel, which is no
-// error.
+// Forwards the client's request body to the node in chunks. A failed write is no error, because a
+// node that responds early closes the connection.
 asio::awaitable<Status> TunnelReply::send_chunks(Exchange& source) {
   while (true) {
     SKEP_CO_TRY_ASSIGN(const std::optional<std::string> piece, co_await source.read_body());
@@ -203,7 +203,7 @@ asio::awaitable<Status> TunnelReply::check() {
                  node_ + ": " + model::printable(told ? message->get<std::string>() : body));
 }
 
-// The length of the whole frames at the start of `bytes`.
+// The total size of the complete stdout/stderr frames at the start of `bytes`.
 size_t whole_frames_length(std::string_view bytes) {
   size_t whole = 0;
   while (bytes.size() - whole >= 8) {
@@ -217,9 +217,9 @@ size_t whole_frames_length(std::string_view bytes) {
   return whole;
 }
 
-// Docker's client takes a cut connection for the end of the output, and an exec without an exit
-// code for a success. So only whole frames are passed on, and a break is reported in an error
-// frame.
+// Relays exec or attach output from the node to the client. If the node's connection breaks, an
+// error frame is sent, because Docker's CLI would take a plain disconnect for success. Only whole
+// frames are passed on, so that the error never lands inside a frame.
 asio::awaitable<void> relay_output(TunnelReply& reply, Exchange& exchange) {
   const bool has_frames = reply.header("Content-Type") == kMultiplexed;
   std::string held;
@@ -241,8 +241,8 @@ asio::awaitable<void> relay_output(TunnelReply& reply, Exchange& exchange) {
   }
 }
 
-// Forwards the client's input to the node. Once the node stops taking input, the rest is dropped;
-// the session lasts until the node ends its output.
+// Forwards the client's input to the node. Once the node stops reading, further input is discarded,
+// and the connection stays open until the node ends its output.
 asio::awaitable<void> relay_input(transport::Tunnel& tunnel, Exchange& exchange) {
   Status written;
   while (const std::optional<std::string> bytes = co_await exchange.read_raw()) {

@@ -1,11 +1,11 @@
-// A manager's client for the Engine API of any node, itself included.
+// The HTTP client with which a manager calls the Docker Engine API of any node, including itself.
 //
-// Each request has a tunnel of its own (daemon/transport/tunnel.hpp), on which the node serves it
-// with the permissions of the user who asked the manager. The body is read piece by piece, and the
-// node sends no faster than the caller reads. Destroying the reply ends the request on the node.
+// Each request opens its own API tunnel, a byte stream to the node (daemon/transport/tunnel.hpp).
+// The node serves it with the permissions of the user who called the manager. The response is
+// streamed with flow control. Destroying the NodeReply ends the request on the node.
 //
-// Everything runs on the daemon's loop. A cancelled call (as by `||`) returns an error or throws,
-// like any Asio operation; the reply can then only be destroyed.
+// Everything runs on the event loop. Like any Asio operation, a cancelled call returns an error or
+// throws; after that, the NodeReply may only be destroyed.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -23,7 +23,7 @@ struct NodeRequest {
   std::string method = "GET";
   std::string target;  // escaped path and query: "/containers/ID/logs?stdout=1"
   std::string body;    // JSON, or empty
-  // How far the node may send ahead of the reader. See Tunnel::widen().
+  // The flow-control window: how many unread bytes the node may send. See Tunnel::widen().
   size_t window_bytes = transport::Tunnel::kWindowBytes;
 };
 
@@ -31,21 +31,21 @@ class NodeReply {
  public:
   virtual ~NodeReply() = default;
 
-  // The body's next piece, of 1 byte to 64 KiB, or nullopt at its end. Pieces don't follow the
-  // node's writes. Waits as long as the node lives. One call at a time. Errors: unavailable, naming
-  // the node, if the body breaks off or the node is declared down.
+  // Reads the next 1 byte to 64 KiB of the response's body, split arbitrarily; nullopt at its end.
+  // There is no timeout. Only one call may be pending. Errors: unavailable, naming the node, if the
+  // body is cut short or the node is declared down.
   virtual asio::awaitable<Result<std::optional<std::string>>> read() = 0;
-  // Succeeds for a status below 400. Otherwise reads the body and returns the node's name and
-  // message, with the kind that fits the status.
+  // Succeeds if the HTTP status is below 400. Otherwise reads the body, and returns an error with
+  // the node's name, its message, and the ErrorKind for that status.
   virtual asio::awaitable<Status> check() = 0;
 };
 
-// Sends `request` to `node` for the user who sent `asker`, and returns once the status and the
-// headers have arrived, whatever the status. Errors name the node:
-//   unavailable   it is down or not connected, or there is no leader (all at once); it
-//                 doesn't dial within 5 s, or doesn't answer within 15 s; too many tunnels are open
+// Sends `request` to `node` on behalf of the user who sent `asker`. Succeeds once the response's
+// headers have arrived, even with an HTTP error status. Errors name the node:
+//   unavailable   immediately if it is down or not connected, or there is no leader; also if it
+//                 doesn't connect back in 5 s or answer in 15 s, or too many API tunnels are open
 //   not_found     no such node
-//   precondition  this node isn't a manager, and `node` is another one
+//   precondition  this node isn't a manager, and `node` is a different node
 // The references must stay valid until the call returns.
 asio::awaitable<Result<std::unique_ptr<NodeReply>>> ask_node(Context& context, const Request& asker,
                                                              model::NodeId node,
@@ -58,26 +58,26 @@ asio::awaitable<Result<std::string>> fetch_from_node(Context& context, const Req
                                                      model::NodeId node, std::string method,
                                                      std::string target, size_t bytes_max);
 
-// Errors: too_large if one request may not ask `count` nodes. `instead` tells the user what to do.
+// Fails with too_large if `count` nodes are too many to query for one request. `instead` is advice
+// for the user, added to the message.
 Status may_ask_nodes(size_t count, const std::string& instead);
-// Paces a request that asks many nodes, because many TLS handshakes at once would stall the loop.
-// Waits until node number `index` is due, counted from `begun`. The first few nodes are due at
-// once.
+// Staggers the requests to many nodes, because many TLS handshakes at once would stall the event
+// loop. Sleeps until `begun` plus a delay that grows with `index`, and is zero for the first few.
 asio::awaitable<void> wait_to_ask(base::MonoTime begun, size_t index);
 
-// Runs `step` for each index below `count`, many at a time. After 20 s it cancels the running steps
-// and skips the rest. No step runs once this has returned. Requires: it isn't cancelled.
+// Calls step(0) to step(count - 1), many concurrently. After 20 s it cancels the running calls and
+// skips the rest. All calls have ended when it returns. The caller must not cancel it.
 asio::awaitable<void> for_many_nodes(Context& context, size_t count,
                                      std::function<asio::awaitable<void>(size_t)> step);
 
 constexpr size_t kInspectBytesMax = 4 << 20;  // as large as a spec may be
 using BodyCheck = std::function<Status(std::string_view)>;
 
-// Has `node` answer `request` at `path` (escaped, without version and query), and passes the answer
-// on: whole, streamed, or hijacked in both directions. Waits as long as the client and the node
-// live. A streamed body is passed on as it arrives. Of the node's header only the content type and
-// kPathStatField are kept. Errors: those of ask_node() and of Exchange::read_body(). With `check`,
-// the answer is buffered, up to kInspectBytesMax, and a successful answer must pass the check.
+// Proxies `request` to `path` (escaped, without version and query) on `node`, with no timeout.
+// Relays plain and streamed responses, and hijacked connections in both directions. Of the node's
+// headers, only Content-Type and kPathStatField are passed on. If `check` is set, the response is
+// buffered, up to kInspectBytesMax, and a successful response's body must pass `check`. Errors:
+// those of ask_node() and of Exchange::read_body().
 Answer relay_to_node(Context& context, const Request& request, model::NodeId node, std::string path,
                      Exchange& exchange, BodyCheck check);
 

@@ -1,9 +1,8 @@
-// Serves HTTP/1.1 on one stream. Beast is used only to parse and print.
+// Serves HTTP/1.1 on one connection. Boost.Beast is used only to parse and print.
 //
 // A request is routed and its permission is checked as soon as its header is complete. Only then is
-// the body read: completely (up to the route's limit) before the handler runs, or for an archive,
-// by the handler in pieces. Bytes after the body stay in the buffer: they are the next request or,
-// after a hijack, standard input.
+// the body read, usually in full before the handler runs; handlers for archives stream it instead.
+// Bytes after the body stay buffered: they are the next request or, for exec and attach, stdin.
 //
 // Closing needs care. Closing a socket with unread input resets the connection, and the client gets
 // an error at or after the end of the response. Unread input is common: a container program reads
@@ -34,19 +33,19 @@ namespace beast = boost::beast;
 namespace http = beast::http;
 using boost::system::error_code;
 
-// The same limit as in Go's servers. dockerode puts a service's whole spec into the request line of
-// an update.
+// The size limit for a request's header, as in Go's servers. It must be large because the client
+// library dockerode puts a service's whole spec into the URL of an update.
 constexpr uint32_t kHeaderMax = 1024 * 1024;
-// The limit of a header, and of a body, for the role `read`. It is small because a task that faces
-// the internet may have this role, and a thousand connections.
+// The size limit for a request's header, and for its body, with the role `read`. It is small
+// because an internet-facing task may have this role, and could open a thousand connections.
 constexpr uint32_t kReaderBytesMax = 64 * 1024;
 constexpr size_t kFieldMax = 60 * 1024;  // per header field stored by Beast
 // How long an idle connection stays open. It is long, because closing can race with a new request.
 constexpr std::chrono::minutes kIdleMax{10};
 
-// Beast stores a header field's length in 16 bits, and for a longer field it throws where we can't
-// catch it. We need only one field that may be that long, and store it here: dockerode's
-// createService(spec) sends the whole spec as its login.
+// A request parser that survives huge header fields. Beast stores a field's length in 16 bits, and
+// throws on a longer one where we can't catch it. So such fields are dropped, and X-Registry-Auth
+// is stored here: the client library dockerode may send a service's whole spec in that field.
 class Parser final : public http::request_parser<http::string_body> {
  public:
   std::optional<std::string> registry_auth;
@@ -64,8 +63,8 @@ class Parser final : public http::request_parser<http::string_body> {
   }
 };
 
-// Returns the header to store with a service's spec: as sent, or empty if anonymous. An unparseable
-// header is passed through and rejected when it is used.
+// Returns the X-Registry-Auth value to store with a service's spec: as sent, or empty if it is
+// anonymous. An unparseable value is passed through, and rejected when it is used.
 std::string login_of(std::string header) {
   const Result<docker_json::RegistryLogin> login = docker_json::parse_registry_login(header);
   return login && login->anonymous() ? std::string() : header;
@@ -180,7 +179,7 @@ asio::awaitable<void> HttpConnection::run() {
   stream_->close();
 }
 
-// Returns false if the connection must be closed.
+// Reads and answers one request. Returns false if the connection must be closed.
 asio::awaitable<bool> HttpConnection::serve_one() {
   Parser& parser = parser_.emplace();
   fields_ = router_.response_fields();
@@ -250,7 +249,7 @@ asio::awaitable<error_code> HttpConnection::read_part(Parser& parser, Part part)
       if (part == Part::header) header_bytes += taken;
       if (!error) continue;
       if (error != http::error::need_more) co_return error;
-      // Beast doesn't limit a chunk's first line, the trailer, or fields that arrive one by one.
+      // Bound the buffer here: Beast doesn't limit chunk-size lines, trailers or trickled headers.
       if (header_bytes + buffer_.size() > header_max_)
         co_return error_code(http::error::header_limit);
     }
@@ -289,7 +288,7 @@ asio::awaitable<Result<std::optional<std::string>>> HttpConnection::read_body() 
   co_return piece;
 }
 
-// Returns false if the connection must be closed.
+// Sends a complete response. Returns false if the connection must be closed.
 asio::awaitable<bool> HttpConnection::send(Response response) {
   http::response<http::empty_body> message(static_cast<http::status>(response.status), 11);
   if (!response.content_type.empty()) {
@@ -300,7 +299,7 @@ asio::awaitable<bool> HttpConnection::send(Response response) {
   if (is_head_ || bodiless) response.body.clear();
   if (!bodiless) message.content_length(response.body.size());
   std::string first = head_text(message);
-  // A small response is one packet, and a large one isn't copied.
+  // Send the header and the body's start in one write, and the rest of a large body without a copy.
   std::string_view rest = response.body;
   first += rest.substr(0, kReadBytes);
   rest.remove_prefix(std::min(rest.size(), kReadBytes));

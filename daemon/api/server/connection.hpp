@@ -1,7 +1,7 @@
-// A client connection. Serves requests sequentially.
+// One client's HTTP connection to the API server. It serves requests one after another.
 //
-// Owns the stream and lives on the loop as long as its coroutine. The server tracks connections
-// only so that it can close them.
+// A Connection owns its byte stream, runs on the event loop, and lives until its run() returns. The
+// server tracks connections only so that it can close them.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -22,7 +22,7 @@ class Connection {
   // Cancels all waits on the stream. run() returns soon after.
   virtual void close() = 0;
 
-  // Every request on `stream` counts as sent by `principal`, unless `router` names another.
+  // Makes a connection whose requests run as the user `principal`, unless `router` overrides that.
   static std::unique_ptr<Connection> make(std::unique_ptr<Stream> stream,
                                           model::Principal principal, const Router& router,
                                           Context& context);

@@ -1,5 +1,5 @@
-// Finds a request's route and runs its handler. Follows the order of request processing: prefix,
-// query, route, permission, handler, error, audit.
+// Dispatches an API request: strips the path's version prefix, parses the query, finds the route,
+// checks the user's role, runs the handler, turns an error into a response, and logs an audit line.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/server/routing.hpp"
 
@@ -143,9 +143,9 @@ bool waits_for_leader(const Route& route, const manager::Control& control) {
   return route.fresh == Fresh::required;
 }
 
-// Lets the requests of a role below admin start one at a time, with other work between them. A
-// handler may run for milliseconds before it first waits, and a user may have hundreds of
-// connections.
+// Makes the requests of a non-admin role start one at a time, yielding to the event loop in
+// between. Otherwise a user with hundreds of connections could stall the loop, since each handler
+// may run for milliseconds before it first suspends.
 asio::awaitable<void> wait_for_role_lock(Context& context, Role role) {
   const std::string name(model::role_name(role));
   const async::NameLocks::Guard lock = co_await context.role_locks.hold(name);
@@ -176,7 +176,7 @@ asio::awaitable<Response> response_of(const Route& route, Context& context, cons
   }
 }
 
-// " NAME=VALUE", or nothing. With its spaces escaped, a value can't pose as further fields.
+// Formats " NAME=VALUE" for the audit log. Escapes spaces, so a value can't forge further fields.
 std::string audit_field(std::string_view name, std::string_view value) {
   if (value.empty()) return "";
   std::string text = fmt::format(" {}=", name);
@@ -197,8 +197,8 @@ std::string created_id(const Response& response) {
   return "";
 }
 
-// The request's path without repeated slashes, which could push the object's name off the audit
-// line.
+// The request's path for the audit log. Repeated slashes are removed, or a client could pad the
+// path so that its end is truncated in the log.
 std::string audited_path(const Request& request) {
   std::string path;
   for (const std::string_view segment : split(request.path)) path += "/" + std::string(segment);
@@ -218,8 +218,8 @@ std::string audit_text(const Request& request, const Response& response) {
   return text;
 }
 
-// Publishes an audited request as an event. Its actor is the object that the path names, or else
-// the object that was created.
+// Publishes an audited request as an event. The event's Actor.ID is the id or name in the request's
+// path, or else the id of the object that the request created.
 void record_audit_event(EventLog& events, const Request& request, const Response& response) {
   model::Labels attributes;
   const auto add = [&](const std::string& name, std::string_view value) {

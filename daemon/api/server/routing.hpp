@@ -11,16 +11,16 @@
 
 namespace skep::api {
 
-// Decides what the requests of a connection may call.
+// Finds the route for each request of a connection, and checks that its user may call it.
 class Router {
  public:
   virtual ~Router() = default;
 
-  // Finds the route for `request.method` and `target` (prefix, path and query), and fills in what
-  // the target says. Returns `denied` if the principal's role is too low. The route lives as long
-  // as the router.
+  // Finds the route for `request.method` and the URL `target`, and stores the parsed path and query
+  // in `request`. Returns `denied` if the user's role is too low. The route lives as long as the
+  // router.
   virtual Result<const Route*> admit(Request& request, std::string_view target) const = 0;
-  // Header fields of every response.
+  // Extra HTTP headers to add to every response.
   virtual std::map<std::string, std::string> response_fields() const { return {}; }
 };
 
@@ -28,7 +28,7 @@ class Dispatcher final : public Router {
  public:
   // Serves all routes of the API.
   Dispatcher();
-  // Serves only `routes`, for clients without a login. Their requests can't name another node.
+  // Serves only `routes`, for clients without a login. Nothing is forwarded to other nodes.
   explicit Dispatcher(std::span<const Route> routes);
 
   Result<const Route*> admit(Request& request, std::string_view target) const override;
@@ -48,12 +48,12 @@ class Dispatcher final : public Router {
   bool reaches_nodes_ = true;
 };
 
-// Runs the handler of an admitted request, here or on its node (remote/forwarding.hpp), and audits
-// it. Never throws and always returns a response.
+// Runs the route's handler, or forwards the request if it is for another node, and writes the audit
+// log. Requires: Router::admit() has accepted it. Never throws, and always returns a response.
 asio::awaitable<Response> run_handler(const Route& route, Context& context, const Request& request,
                                       Exchange& exchange);
 
-// {"message": ...} with the status of the error's kind.
+// Builds the response {"message": ...}, with the HTTP status for the error's ErrorKind.
 Response error_response(const Error& error);
 
 }  // namespace skep::api

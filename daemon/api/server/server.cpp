@@ -1,4 +1,5 @@
-// The API server: accepts connections on Unix sockets and tunnels, and closes them when it stops.
+// The API server. It serves connections from Unix sockets and from API tunnels, through which
+// managers forward requests to this node, and closes them all when it stops.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/server/server.hpp"
 
@@ -29,9 +30,9 @@
 namespace skep::api {
 namespace {
 
-// --- tunnels
+// --- API tunnels
 //
-// The node's end of a tunnel, as a stream on which the API can serve a connection.
+// Adapts this node's end of an API tunnel, which carries a manager's request, to a Stream.
 
 class TunnelStream final : public Stream {
  public:
@@ -49,7 +50,7 @@ class TunnelStream final : public Stream {
     co_return written.has_value();
   }
   asio::awaitable<void> wait_until_gone() override { return tunnel_->wait_until_gone(); }
-  // Unlike a socket, a tunnel delivers its output even if it is closed with unread input.
+  // Input isn't drained: unlike a socket, an API tunnel closed with unread input loses no output.
   asio::awaitable<void> linger() override {
     tunnel_->end_output();
     co_return;
@@ -66,7 +67,7 @@ class TunnelStream final : public Stream {
 using Protocol = asio::local::stream_protocol;
 using boost::system::error_code;
 
-// The limit applies to each socket separately, so that tasks can't lock out an administrator.
+// The limit per Unix socket, so that tasks using one socket can't lock an admin out of the other.
 constexpr size_t kConnectionsMax = 1024;
 
 // "uid:1000": the account of the process that connected.
@@ -75,7 +76,7 @@ std::string peer_name(Protocol::socket& socket) {
   return peer ? "uid:" + std::to_string(peer->uid) : "uid:unknown";
 }
 
-// The API's routes, for requests that arrive through a tunnel.
+// Routes the requests that a manager sends through an API tunnel, and marks them as forwarded.
 class TunnelRouter final : public Router {
  public:
   explicit TunnelRouter(const Router& api) : api_(api) {}
@@ -173,8 +174,8 @@ ApiServer::ApiServer(asio::io_context& loop, manager::Control& control, agent::N
   impl_->recorders.start(record_usage(impl_->context));
   impl_->recorders.start(record_loop_lag(impl_->context));
   control.serve_tunnels([this](transport::OwnedTunnel tunnel, model::Principal principal) {
-    // The two sockets and the TCP ports can use only four fifths of this limit, so tunnels always
-    // have room.
+    // This limit counts all connections. The Unix sockets and TCP ports together can use only four
+    // fifths of it, so there is always room for the managers' API tunnels.
     if (impl_->connections.size() >= 5 * kConnectionsMax) return;  // closes it
     async::spawn(impl_->loop.get_executor(),
                  impl_->serve(std::make_unique<TunnelStream>(std::move(tunnel)),

@@ -1,11 +1,11 @@
-// The Docker Engine API of this node, on Unix sockets and on any stream that it is given.
+// The HTTP server for this node's Docker Engine API. It accepts connections on Unix sockets, and
+// also serves those that other listeners hand to it. The handlers are in engine/, logs/ and skep/.
 //
-// Runs one coroutine per connection on the daemon's loop and never blocks it. The server borrows
-// Control, Containers, Volumes and DriverSet, which must outlive it, and calls them only on the
-// loop. It handles all of HTTP; the handlers are in engine/, logs/ and skep/.
+// Each connection is a coroutine on the event loop, and never blocks it. The objects that the
+// constructor borrows must outlive the server, and are called only on the loop.
 //
-// Lifecycle: construct, serve(), run the loop. stop() ends accepting and all connections. The
-// loop must then run until idle before the server is destroyed.
+// Lifecycle: construct, serve(), run the loop. stop() stops accepting and closes all connections.
+// The loop must then run until idle before the server is destroyed.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -51,7 +51,7 @@ class ApiServer {
                               const Router& router);
   // Starts the web page's server (page/page.hpp). Call it before serving anything else.
   asio::awaitable<Status> start_page(const base::UiSection& settings);
-  // Idempotent. Call on the loop's thread.
+  // Stops accepting, and closes all connections. Idempotent. Call it on the event loop's thread.
   void stop();
 
  private:

@@ -17,8 +17,8 @@ namespace {
 
 using boost::system::error_code;
 
-// Turns on TCP keep-alive, which detects a vanished client after a minute. Unlike watch_for_loss(),
-// it lets a client stop reading, as `docker logs | less` does.
+// Turns on TCP keep-alive, which detects a vanished client after a minute. watch_for_loss() isn't
+// used, because it would also drop a client that just stops reading, as `docker logs | less` does.
 bool keep_alive(asio::ip::tcp::socket& socket) {
   const auto set = [&](int level, int name, int value) {
     return ::setsockopt(socket.native_handle(), level, name, &value, sizeof value) == 0;

@@ -1,7 +1,7 @@
 // Accepts connections on a TCP port, and starts a coroutine for each.
 //
-// It knows nothing of TLS or HTTP, and doesn't count connections: its owner limits and closes them.
-// Runs on the loop. After close(), stop the loop before the listener is destroyed.
+// TLS, HTTP, connection limits and closing the connections are left to the caller. Runs on the
+// event loop. To shut down, call close(), stop the loop, and then destroy the listener.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -23,12 +23,12 @@ Result<asio::ip::tcp::endpoint> parse_listen_address(const char* key, const std:
 
 class TcpListener {
  public:
-  // `source` is the client's IP address.
+  // Serves one accepted connection. `source` is the client's IP address.
   using Serve = std::function<asio::awaitable<void>(asio::ip::tcp::socket, std::string source)>;
 
   TcpListener(asio::io_context& loop, Serve serve) : acceptor_(loop), serve_(std::move(serve)) {}
 
-  // Errors: unavailable, naming `key`. Requires: it isn't open.
+  // Starts listening. Requires: !is_open(). Errors: unavailable, naming the config setting `key`.
   Status open(const char* key, const asio::ip::tcp::endpoint& endpoint);
   // Stops accepting. Idempotent; open() may follow.
   void close();

@@ -1,6 +1,6 @@
-// The API's TLS listener. One timer closes all connections that are no longer allowed. It reads the
-// store instead of following events, so it also notices a restored snapshot, a demotion and a lost
-// log.
+// The API's TLS listener. A periodic timer closes the connections of users who are no longer
+// allowed. It polls the store instead of following events, so it also notices when a snapshot is
+// restored, or this manager is demoted or loses its raft log.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/server/tls_listener.hpp"
 
@@ -102,7 +102,8 @@ store::Row<model::Cluster> TlsListener::cluster() const {
   return state ? state->cluster() : nullptr;
 }
 
-// The server's key lives in memory only. Clients trust the root, so a new key costs them nothing.
+// Returns the server's TLS context, issuing a new certificate if the root CA or the addresses have
+// changed. The key is never saved: clients trust the root CA, so they accept a new key.
 Result<transport::TlsContext> TlsListener::tls_context() {
   const store::Row<model::Cluster> row = cluster();
   if (!row) return fail(ErrorKind::precondition, "this node is not a running manager");

@@ -1,12 +1,12 @@
-// The API on a TCP port, for the users of `skep user add`. There is no way in without TLS.
+// Serves the API on a TCP port, only over TLS, to the users created with `skep user add`.
 //
-// A client is served if the users' root signed its certificate, and the cluster still lists that
-// very certificate. The list is checked after catching up with the leader, and again and again
-// while the connection lasts. A manager that is cut off would miss a removal, so it serves only
-// administrators, who may have to repair the quorum.
-// Only managers know the users: any other node closes each connection at once.
+// A client's certificate must be signed by the cluster's CA for users, and still be in the list of
+// users. The list is checked after catching up with the leader, and then periodically while the
+// connection lasts. A manager that can't reach a leader could miss a user's removal, so it serves
+// only administrators, who may have to repair the quorum. A node that isn't a manager doesn't know
+// the users, and closes each connection at once.
 //
-// Runs on the loop. After stop(), stop the loop before the listener is destroyed.
+// Runs on the event loop. To shut down, call stop(), stop the loop, and then destroy the listener.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -27,9 +27,9 @@
 
 namespace skep::api {
 
-// The addresses at which users reach this node. The listener's certificate names them all, and a
-// new user's context gets the first. Errors: precondition without `api.listen`, invalid if that is
-// no address.
+// The addresses at which users reach this node. The server's certificate names them all, and a new
+// user's Docker context gets the first. Errors: precondition if the setting `api.listen` is unset,
+// invalid if it is malformed.
 Result<std::vector<transport::HostPort>> listener_addresses(const Options& options,
                                                             const manager::Control& control);
 
@@ -39,7 +39,7 @@ class TlsListener {
   TlsListener(asio::io_context& loop, manager::Control& control, ApiServer& server,
               Options options);
 
-  // Does nothing if `options.listen` is empty. Errors: invalid, unavailable (it can't listen).
+  // Starts listening, unless `options.listen` is empty. Errors: invalid, unavailable (can't bind).
   Status start();
   // Stops accepting and closes all connections. Idempotent.
   void stop();

@@ -1,8 +1,8 @@
-// Turns the text of a Compose file into the body of a deploy, for clients that have no loader, such
-// as the page (docs/api.md#compose-files).
+// The endpoint that converts a Compose file into the JSON body of a stack deploy, for clients that
+// can't parse Compose themselves, such as the web UI (docs/api.md#compose-files).
 //
-// The loader gets no file and no variable of this node, so the answer depends on the request alone.
-// It runs as a large read: off the loop, and a bounded number at a time.
+// The conversion can't read this node's files or environment, so its result depends only on the
+// request. It runs on a worker thread, with a limit on concurrent conversions.
 // SPDX-License-Identifier: Apache-2.0
 #include <nlohmann/json.hpp>
 

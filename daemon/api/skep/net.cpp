@@ -1,11 +1,12 @@
-// skep's own endpoints for network diagnostics. All are POST, because they trigger repairs.
+// The endpoints of `skep net check` and `skep net trace`. All are POST: they can trigger repairs.
 //
-//   POST /skep/v1/net/check             {"nodes": [REPORT..]}; on a manager, of all nodes
-//   POST /skep/v1/net/audit?peers=ID,.. this node's REPORT (report_to_json); it probes those nodes
-//   POST /skep/v1/session/renew         makes this node fetch its whole state again
+//   POST /skep/v1/net/check             {"nodes": [REPORT..]}; a manager checks all nodes
+//   POST /skep/v1/net/audit?peers=ID,.. checks this node, and probes the nodes in `peers`: REPORT
+//   POST /skep/v1/session/renew         makes this node fetch its whole state from the leader again
 //   POST /skep/v1/net/trace?from=&to=   {"steps": [TEXT..], "outcome": OUTCOME}; managers only
 //
-// OUTCOME is "arrives", "leaves", "fails" or "uncertain".
+// A REPORT lists one node's network problems (report_to_json). OUTCOME says how a traced connection
+// ends: it "arrives" at a task, "leaves" the cluster's networks, "fails", or is "uncertain".
 // SPDX-License-Identifier: Apache-2.0
 #include <fmt/core.h>
 
@@ -22,7 +23,7 @@
 #include "sdk/os/json.hpp"
 
 namespace skep::netcheck {
-// An unknown name is parsed as the first state in the list.
+// The JSON names of a finding's states. An unknown name is parsed as the first, "unchecked".
 NLOHMANN_JSON_SERIALIZE_ENUM(Finding::State, {{Finding::State::unchecked, "unchecked"},
                                               {Finding::State::present, "present"},
                                               {Finding::State::repaired, "repaired"},
@@ -33,15 +34,14 @@ NLOHMANN_JSON_SERIALIZE_ENUM(Finding::State, {{Finding::State::unchecked, "unche
 namespace skep::api {
 namespace {
 
-// --- the check
+// --- `skep net check` across nodes
 //
-// `skep net check` across nodes: the asking manager has each node audit itself, and compares the
-// node's view of the networks with the store.
+// A manager has each node check its own networking, and compares the node's copy of each network's
+// services and tasks with the store. A node with a wrong copy is told to open a new session, which
+// resends the full state. Nothing is written to the raft log.
 //
-// A node whose view contradicts the store is told to open a new session, which begins with the full
-// state. Nothing is written to the log. The store is read before the nodes are asked and after they
-// have answered. A difference counts only for a topic that didn't change between the two reads, and
-// that the node had to follow at both.
+// To avoid false alarms, the store is read both before and after asking the nodes. A difference
+// counts only for data that was the same in both reads, and that the node needed both times.
 
 using netcheck::Finding;
 
@@ -141,8 +141,8 @@ asio::awaitable<void> repair_view(ClusterCheck& check, NodeCheck& node) {
   if (!done) note_unchecked(node.report, "it can't be repaired: " + done.error().message);
 }
 
-// Adds a finding for each topic in which the node's view differs from the store. A node must follow
-// the directory, the ingress network and the networks of its own tasks.
+// Adds a finding wherever the node's copy of the network state differs from the store. Compares
+// what it must know: the list of nodes and networks, the ingress network, and its tasks' networks.
 void compare_views(const store::View& store, const netcheck::StoreDigests& digests,
                    NodeCheck& node) {
   const std::set<endpoints::Topic> own_now = topics_of_tasks(store, node.report.node);
@@ -171,10 +171,10 @@ asio::awaitable<Status> read_fresh_store(Context& context,
   co_return co_await read.run(run);
 }
 
-// Prints a report as {"id", "name", "findings": [FINDING..]}, and "views": {TOPIC: DIGEST} if it
-// has any. FINDING is {"network", "text", "state": a Finding::State, "age_ms"}, with "peer" and
-// "encrypted" if it has a peer. "tables" lists the balancer's, if it has any: [{"name", "used",
-// "capacity"?, "evicted"?}].
+// Prints one node's report for `skep net check`. A "?" marks an optional field:
+//   {"id", "name", "findings": [{"network", "text", "state", "age_ms", "peer"?, "encrypted"?}..],
+//    "views"?: {NETWORK_ID: DIGEST}, "tables"?: [{"name", "used", "capacity"?, "evicted"?}..]}
+// "views" has digests of the node's copy of the network state; "tables" are those of its balancer.
 std::string report_to_json(const netcheck::NodeReport& report) {
   nlohmann::json json = {{"id", report.node ? report.node.str() : ""},
                          {"name", report.name},
@@ -198,8 +198,8 @@ std::string report_to_json(const netcheck::NodeReport& report) {
   return json_text(json);
 }
 
-// A report for each of these nodes, including those that don't answer, within about 20 s. Errors:
-// those of need_store() and Control::fresh().
+// Checks the networking of `nodes`, or of all nodes if that is empty. Returns a report for each,
+// even if it doesn't answer within 20 s. Errors: those of need_store() and Control::fresh().
 asio::awaitable<Result<netcheck::Reports>> check_nodes(Context& context, const Request& asker,
                                                        netcheck::NodeChoice nodes) {
   ClusterCheck check{context, asker};
@@ -233,8 +233,8 @@ asio::awaitable<Result<netcheck::Reports>> check_nodes(Context& context, const R
   const auto repair_one = [&](size_t at) { return repair_view(check, *wrong[at]); };
   co_await for_many_nodes(context, wrong.size(), repair_one);
   netcheck::Reports reports;
-  // Drop findings about a peer that answers neither probes nor this manager: it is off, so its
-  // ports aren't at fault. A trace keeps such findings, because its connection fails either way.
+  // Drop failed probes of a peer that didn't answer this manager either: it is down, so the network
+  // isn't at fault. `skep net trace`, which sets `nodes`, keeps them: its connection fails anyway.
   const auto is_off = [&](const Finding& one) {
     return nodes.empty() && one.peer && !check.answered.contains(one.peer);
   };
@@ -256,10 +256,10 @@ NLOHMANN_JSON_SERIALIZE_ENUM(Trace::Outcome, {{Trace::Outcome::arrives, "arrives
 
 namespace {
 
-// A check or a trace derives all endpoints from the store, at about 1 KB for each task.
+// The most tasks for `skep net check` and `trace`: they compute all endpoints, at ~1 KB per task.
 constexpr size_t kTasksDerivedMax = 200'000;
 
-// Refuses a check or a trace that would be too large. `nodes` is the number of nodes to ask.
+// Refuses `skep net check` or `trace` if there are too many tasks, or too many `nodes` to ask.
 Status may_diagnose(const Context& context, size_t nodes) {
   const std::string instead = "check one worker with `skep --node NAME net check`";
   SKEP_TRY(need_store(context));

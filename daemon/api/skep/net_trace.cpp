@@ -1,5 +1,6 @@
-// Traces the path of a connection for `skep net trace`. Each Tracer step reports one fact, then
-// calls the next step or returns the outcome.
+// Computes a connection's path for `skep net trace`. The class Tracer has a method for each stage,
+// such as a published port or the balancer. It describes that stage, and continues or ends the
+// trace.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/skep/net_trace.hpp"
 
@@ -118,7 +119,7 @@ class Tracer {
     return from_node(task_->node);
   }
 
-  // Moves the connection to this node. False if it is down.
+  // Records that the traced connection reaches `node`. Returns false if that node is down.
   bool enter(model::NodeId node) {
     here_ = node;
     trace_.nodes.insert(node);
@@ -324,7 +325,8 @@ class Tracer {
     return node && node->address == only;
   }
 
-  // The task that has the host-mode port. Null if no task has it, or if a process has it.
+  // The task that publishes the destination port in host mode on `node`. Null if there is none, or
+  // if another process on the node occupies that port.
   store::Row<model::Task> host_port_owner(model::NodeId node) const {
     store::Row<model::Task> holder;
     if (std::ranges::count(store_.node(node)->description.ports_in_use, *to_.port) > 0)
@@ -350,7 +352,7 @@ class Tracer {
     return balance(ingress, service);
   }
 
-  // Whether the port on this node lets the client in.
+  // Whether the client's address is in `allowed`, a published port's allowlist. Empty allows all.
   bool admits(const std::vector<std::string>& allowed) {
     if (allowed.empty()) return true;
     const bool listed = model::is_allowed(allowed, source_);
@@ -394,7 +396,7 @@ class Tracer {
     return Outcome::arrives;
   }
 
-  // The port at which this backend gets the connection; its number is 0 if it gets none.
+  // The container port to which the balancer sends the connection on `backend`; port 0 if none.
   std::optional<model::Port> target_of(const drivers::LbService& service,
                                        const drivers::LbBackend& backend) const {
     std::vector<drivers::LbTarget> ports = backend.targets;

@@ -1,9 +1,9 @@
-// `skep net trace`: describes a connection's path step by step. No I/O.
+// `skep net trace`: describes, step by step, the path that a connection would take. No I/O.
 //
-// The path is derived from the store by the code that feeds the nodes, and names
-// are looked up by the resolver's own table. So a trace says what should happen; add_findings()
-// adds where the nodes on the path differ from that, and what their probes of each other find. A
-// trace can't tell whether a process listens at the destination.
+// The path is computed from the store, with the same code that configures the nodes' networks and
+// resolves DNS names. So a trace says what should happen. add_findings() then adds what the nodes
+// on the path have observed: drift, and failed probes between them. A trace can't tell whether a
+// process listens at the destination.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -41,10 +41,11 @@ struct Trace {
   bool encrypted = false;  // whether the entered network is encrypted
 };
 
-// Errors: not_found for an unknown FROM; invalid for an ambiguous one, and for a malformed TO.
+// Computes the path of a connection from request.from to request.to. Errors: not_found if `from` is
+// unknown; invalid if it is ambiguous, or if `to` is malformed.
 Result<Trace> trace_connection(const store::View& store, TraceRequest request);
 
-// Adds the findings that concern the trace's nodes and networks.
+// Adds to `trace` the problems in the nodes' `reports` that concern nodes and networks on its path.
 void add_findings(Trace& trace, const netcheck::Reports& reports);
 
 }  // namespace skep::api

@@ -1,20 +1,22 @@
-// skep's own endpoints for this node's drivers.
+// The endpoints of `skep plugin`, which list, inspect and reload this node's drivers.
 //
 //   GET  /skep/v1/plugins                    {"plugins": [PLUGIN..], "lb": {"used": NAME | null,
 //                                            "passed_over": [{"name", "reason"}..]}}
-//   POST /skep/v1/plugins/reload             rereads `balancers` -> the same list
-//   GET  /skep/v1/plugins/{name}             PLUGIN with details, see below
-//   POST /skep/v1/plugins/{name}/reload      rereads file and configuration -> PLUGIN;
+//   POST /skep/v1/plugins/reload             rereads the setting `balancers` -> the list above
+//   GET  /skep/v1/plugins/{name}             PLUGIN with details
+//   POST /skep/v1/plugins/{name}/reload      rereads its library and configuration -> PLUGIN;
 //                                            409 if that requires restarting skepd
 //   POST /skep/v1/plugins/{name}/log-level   {"level": "debug"|"info"|"warning"|"error"} -> PLUGIN
 //
-// PLUGIN: name, id, version, path, interfaces, isolation ("process"|"in-process"), pid (null
-// without its own process), state ("serving"|"restarting"|"unhealthy"|"ended"), reason, probe
-// {"state", "reason"}, restarts, recent_losses, breaker ("open"|"closed"), log_level. Details:
-// config_schema, options_schema (objects or null), config (secrets hidden; null until its schema is
-// known), operations [{"interface", "operation", "ended", "in_flight", "errors": {KIND: N},
-// "p50_ns", "p99_ns"}..] counted by the host, metrics [{"name", "kind": "counter"|"gauge",
-// "value"}..] reported by the driver.
+// "lb" says which balancer is in use, and why others were skipped. A PLUGIN has the fields name,
+// id, version, path, interfaces, isolation ("process"|"in-process"), pid (null if in-process),
+// state ("serving"|"restarting"|"unhealthy"|"ended"), reason, probe {"state", "reason"}, restarts,
+// recent_losses, breaker (its circuit breaker: "open"|"closed") and log_level. The details are:
+//   config_schema, options_schema   objects or null
+//   config       with secrets hidden; null until its schema is known
+//   operations   skepd's statistics of calls to the driver: [{"interface", "operation", "ended",
+//                "in_flight", "errors": {KIND: N}, "p50_ns", "p99_ns"}..]
+//   metrics      reported by the driver: [{"name", "kind": "counter"|"gauge", "value"}..]
 // SPDX-License-Identifier: Apache-2.0
 #include <chrono>
 #include <nlohmann/json.hpp>

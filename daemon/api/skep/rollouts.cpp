@@ -1,8 +1,7 @@
-// skep's own endpoints that steer a rolling update (core/requests/rollout_requests.hpp), below
-// /skep/v1.
+// skep's own endpoints that control a service's rollout (core/requests/rollout_requests.hpp).
 //
-//   POST /services/ID/promote?version=    lets an update go on after its canaries
-//   POST /services/ID/rebalance           {"Moves"}: how many tasks will move
+//   POST /skep/v1/services/ID/promote     continues an update that has stopped after its canaries
+//   POST /skep/v1/services/ID/rebalance   starts a rebalance; returns {"Moves": TASKS_TO_MOVE}
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/handler/context.hpp"
 #include "daemon/api/handler/lookup.hpp"

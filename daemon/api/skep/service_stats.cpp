@@ -1,11 +1,12 @@
-// What each service uses, for `skep stats`. GET /skep/v1/stats/node measures this node's containers
-// for half a second. GET /skep/v1/stats asks the nodes that run tasks, and adds their answers up:
+// Resource usage by service, for `skep stats`. GET /skep/v1/stats/node measures this node's
+// containers for half a second. GET /skep/v1/stats calls that on the nodes with tasks, and sums up:
 //
 //   {"Services": {"web": {"Nodes": 2, "Tasks": 3, "NanoCPUs": ...}}, "Missing": [REASON..]}
 //
-// A node answers with the value of "Services" alone. Traffic counts from each task's start. With
-// `service=NAME`, which may be repeated, only those services' nodes are asked. An unknown name is
-// no error, so a client can keep polling after a service was removed.
+// "Missing" lists the nodes that didn't answer. /stats/node returns only the "Services" object.
+// Network traffic is counted since each task's start. With `service=NAME`, which may be repeated,
+// only those services' nodes are asked. An unknown name is ignored, so that a client can keep
+// polling after a service was removed.
 // SPDX-License-Identifier: Apache-2.0
 #include <algorithm>
 #include <array>
@@ -29,8 +30,8 @@ namespace {
 
 // --- history
 //
-// CPU and memory of the last hour, for the page's charts. A manager adds up what the nodes
-// remember:
+// CPU and memory use in the last hour, for the web UI's charts. Each node keeps its own samples
+// (second endpoint), and a manager adds them up (first endpoint). AGE is in units of 10 s.
 //
 //   GET /skep/v1/stats/history?service=ID or ?node=ID
 //       {"Times": [UNIX_S..], "NanoCPUs": [N | null..], "MemoryBytes": [..], "Missing": [REASON..]}
@@ -38,8 +39,8 @@ namespace {
 //       [[AGE, NANO_CPUS, MEMORY_BYTES]..] of this node; without a service, of all its tasks
 
 constexpr size_t kHistoryBytesMax = 64 * UsageHistory::kSteps;
-// Scaling down deletes tasks, and with them the knowledge of where they ran. So in a cluster of up
-// to this size all nodes are asked.
+// With up to this many nodes, all are asked for a service's usage history. The service's tasks
+// don't reveal every node on which it ran, because scaling down deletes tasks.
 constexpr size_t kAllAskedMax = 16;
 
 using HistoryRows = std::vector<std::array<uint64_t, 3>>;
@@ -48,7 +49,7 @@ using HistorySums = std::map<uint64_t, std::pair<uint64_t, uint64_t>>;  // CPU a
 
 // Asks several nodes for statistics, and notes which of them gave none.
 struct StatsPoll {
-  // Returns a reason for each node whose statistics are missing.
+  // Requests statistics from `nodes`. Returns an error message for each node that gave none.
   asio::awaitable<std::vector<std::string>> ask_all(const std::vector<model::NodeId>& nodes) {
     for (const model::NodeId node : nodes)
       missing[node] = "node " + node.str() + ": no answer in time";

@@ -1,11 +1,12 @@
 // skep's own endpoints for saving the cluster state to a file and restoring a cluster from it.
 //
-//   POST /skep/v1/snapshot/save      {"passphrase": "..."} or {"plain": true}; answers the file
-//   POST /skep/v1/snapshot/restore   one line of JSON, then the file; answers {"node": ID}:
+//   POST /skep/v1/snapshot/save      takes {"passphrase": "..."} or {"plain": true}; sends the file
+//   POST /skep/v1/snapshot/restore   takes the line below, then the file; returns {"node": ID}
 //        {"passphrase": "...", "listen_addr": "0.0.0.0:2377", "advertise_addr": "10.0.0.1"}
 //
-// The file is built before its first byte is sent, so failures are ordinary error responses. A
-// trailer lets the client verify that it is complete (daemon/storage/archive.hpp).
+// The file is built before its first byte is sent, so failures are ordinary error responses. It
+// ends with a trailer, by which the client verifies that it is complete
+// (daemon/storage/archive.hpp).
 // SPDX-License-Identifier: Apache-2.0
 #include <nlohmann/json.hpp>
 
@@ -61,7 +62,7 @@ Answer save(Context& context, const Request& request, Exchange& exchange) {
   }
   for (uint64_t offset = 0; offset < file.size(); offset += kPieceBytes) {
     Result<std::string> piece = file.read(offset, kPieceBytes);
-    // The client detects the missing trailer.
+    // On an error, just stop: the client will notice that the snapshot file lacks its trailer.
     if (!piece || !co_await exchange.write(std::move(*piece))) break;
   }
   co_return Response::sent();

@@ -1,7 +1,7 @@
 // skep's own endpoints for stacks: deploy, rollback and history (docs/api.md#stacks).
 //
-// A request is parsed and previewed off the loop. Only a change that passes the preview, and
-// changes something, goes to the leader.
+// A deploy or rollback is first parsed and tried as a dry run (a *preview*) on a worker thread. It
+// is sent to the leader only if the dry run succeeds and changes something.
 // SPDX-License-Identifier: Apache-2.0
 #include <nlohmann/json.hpp>
 #include <string>
@@ -31,12 +31,12 @@ namespace {
 
 // --- previews
 //
-// What a deploy or a rollback would change: the request for the leader, and the answer for the
-// client.
+// A preview is a dry run of a stack's deploy or rollback. It yields the request to send to the
+// leader, and a description of the changes for the client.
 //
-// The change is applied to a draft, which is then compared with the state under it. So a dry run
-// meets every check that the leader makes. Walks tables: run it on a snapshot, off the loop.
-// Completes each spec as an update of a single service would, and describes the outcome.
+// Each spec is completed as in an update of a single service. The request is then applied to a
+// draft, with all the checks that the leader makes, and the draft is compared with the store. This
+// scans whole tables, so run it on a snapshot, off the event loop.
 
 struct StackPreview {
   model::StackChange change;
@@ -48,8 +48,8 @@ nlohmann::json change_json(const char* kind, const std::string& name, const char
   return {{"Kind", kind}, {"Name", name}, {"Action", action}};
 }
 
-// Replaces network ids by names and clears the ids of files, for display. A preview's new objects
-// have ids that will never exist.
+// Replaces network ids with names, and clears config and secret ids, for display. Objects that a
+// dry run creates have temporary ids, which would mean nothing to the user.
 model::ServiceSpec without_ids(const store::View& view, model::ServiceSpec spec) {
   for (model::NetworkAttachment& attachment : spec.task.networks) {
     const auto id = model::NetworkId::parse(attachment.target);
@@ -63,8 +63,8 @@ model::ServiceSpec without_ids(const store::View& view, model::ServiceSpec spec)
   return spec;
 }
 
-// Whether any wanted task needs replacing. An unfinished update doesn't imply that: it may already
-// have replaced all tasks.
+// Whether any task that should be running has an outdated spec. An unfinished update doesn't imply
+// that: it may already have replaced all tasks.
 bool has_outdated_tasks(const store::View& view, const model::Service& service) {
   update::Match match(view, service);
   bool found = false;
@@ -100,9 +100,9 @@ nlohmann::json service_change(const store::View& draft, const model::Service* be
   return json;
 }
 
-// Warns of data that is no longer mounted, and refuses to replace a bind by an empty project
-// volume. That can happen because Docker's client turns ./data into a bind, while skep's makes a
-// volume of it if the user has no files there.
+// Warns about writable mounts that a deploy drops. Fails if a bind mount would be replaced by an
+// empty volume. That can happen with a Compose path such as ./data: Docker's CLI makes it a bind
+// mount, but `skep stack deploy` makes it a volume if the user has no files there.
 Status check_left_data(const model::ContainerSpec& before, const model::ContainerSpec& after,
                        std::vector<std::string>& warnings) {
   for (const model::Mount& old : before.mounts) {
@@ -158,7 +158,7 @@ Status settle_in_stack(const store::View& store, const docker_json::StackDeploy&
   return {};
 }
 
-// Previews a change that has been planned. Errors: as for preview_deploy().
+// Applies `change` to a draft as a dry run, and describes the result. Fails like preview_deploy().
 Result<StackPreview> preview_change(const store::View& store, const model::Principal& principal,
                                     model::StackChange change, std::vector<std::string> warnings) {
   change.user = principal.name;
@@ -195,8 +195,9 @@ Result<StackPreview> preview_change(const store::View& store, const model::Princ
   return StackPreview{std::move(change), json_text(json), !draft.empty()};
 }
 
-// Previews a deploy whose images have been looked up. `warnings` come from those lookups. Errors:
-// denied (a changed service needs an administrator), and those of core/requests/stack_requests.hpp.
+// Dry-runs a deploy whose image tags have been resolved; `warnings` come from resolving them.
+// Errors: denied (a changed service needs an administrator), and those of
+// core/requests/stack_requests.hpp.
 Result<StackPreview> preview_deploy(const store::View& store, const model::Principal& principal,
                                     docker_json::StackDeploy deploy,
                                     std::vector<std::string> warnings) {
@@ -230,15 +231,15 @@ Result<StackPreview> preview_deploy(const store::View& store, const model::Princ
 
 // --- handlers
 
-// The limit is large because a deploy also carries the stack's unchanged configs and secrets, in
-// base64.
+// The size limit for a deploy's body. It is large because the body has all of the stack's configs
+// and secrets in base64, even unchanged ones.
 constexpr uint64_t kDeployBytesMax = 16 << 20;
 constexpr size_t kLookupsAtOnce = 8;
 
-// The images of one deploy that a registry must be asked for.
+// The image tags of one stack deploy that must be resolved to digests at a registry.
 struct TagLookups {
   struct Tag {
-    // Each service's new template and present spec.
+    // For each service that uses this image tag: its new task template and its current spec.
     std::vector<std::pair<model::TaskSpec*, store::Row<model::ServiceSpec>>> users;
     Result<agent::RemoteImage> found;
   };
@@ -246,8 +247,8 @@ struct TagLookups {
   decltype(tags)::iterator next;
 };
 
-// Looks up tags until none is left. It shares `lookups`, because the request may be cancelled
-// first.
+// Resolves image tags from `lookups` until none is left. It shares ownership of `lookups`, because
+// it may outlive a cancelled request.
 asio::awaitable<void> look_up_tags(agent::Images& images, std::shared_ptr<TagLookups> lookups) {
   while (lookups->next != lookups->tags.end()) {
     const auto tag = lookups->next++;
@@ -270,7 +271,7 @@ void pin_for_stack(model::TaskSpec& task, const agent::RemoteImage& found,
   if (chosen && !chosen->platforms.empty()) task.placement = chosen;
 }
 
-// Gives each service its login and its image's digest, as Docker's client would. Returns warnings.
+// Sets each service's registry login and image digest, as Docker's CLI would. Returns warnings.
 asio::awaitable<Result<std::vector<std::string>>> pin_images(Context& context,
                                                              docker_json::StackDeploy& deploy) {
   SKEP_CO_TRY_ASSIGN(const store::View* store, need_store(context));

@@ -5,9 +5,9 @@
 //   POST   /skep/v1/images/NAME?load=    {"Name", "Digest"}
 //   DELETE /skep/v1/images/NAME?force=
 //
-// POST takes this node's image NAME. With `load`, the body is an archive that is loaded first.
-// Changes need the role admin: they decide which image a name stands for, also for a privileged
-// container.
+// POST pushes this node's image NAME to the managers. With `load`, the image comes from an archive
+// in the request's body instead. POST and DELETE need the role admin, because they can change which
+// image a privileged container runs.
 // SPDX-License-Identifier: Apache-2.0
 #include <algorithm>
 #include <nlohmann/json.hpp>
@@ -65,7 +65,7 @@ Answer push_stored_image(Context& context, const Request& request, Exchange& exc
   std::string image = request.parameter("name");
   if (request.query_flag("load")) {
     SKEP_CO_TRY_ASSIGN(image, co_await load_pushed_image(context, exchange, name));
-    // A name with a digest lets the node remove this copy when its disk fills.
+    // Name the loaded image NAME@DIGEST, so that the node may evict it when its disk fills.
     drivers::ContentDriver& content = context.images.content();
     SKEP_CO_TRY_ASSIGN(const drivers::ImageManifest parts, co_await content.manifest(image));
     const std::string& digest = parts.manifest.digest;

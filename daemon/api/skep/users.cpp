@@ -1,11 +1,11 @@
-// skep's own endpoints for the users of the TLS listener.
+// The endpoints of `skep user`, which manage the users who may call the API over TLS.
 //
 //   GET    /skep/v1/users               [{"Name", "Role", "CreatedAt"}..]
 //   POST   /skep/v1/users/NAME?role=    {"Host", "CA", "Certificate", "Key"}
 //   DELETE /skep/v1/users/NAME
 //
-// The answer to POST is the only copy of the user's key. The cluster keeps just a digest of the
-// certificate.
+// The response to POST has the only copy of the user's private key. The cluster keeps just a digest
+// of the certificate.
 // SPDX-License-Identifier: Apache-2.0
 #include <nlohmann/json.hpp>
 

@@ -1,14 +1,16 @@
-// skep's own endpoints for the data of this node's volumes, below /skep/v1/volumes/NAME.
+// The endpoints that back up and restore this node's volumes, under /skep/v1/volumes/NAME.
 //
-//   POST   /backup?users=&lease=     the archive, in frames
-//   POST   /measure?users=          the same without the archive
-//   POST   /restore?users=&lease=&replace=&move=&bytes=&files=     the body is the archive
-//   POST   /check                   fails as a restore with the same query would at its beginning
-//   POST   /spare, DELETE /spare    marks it as a spare copy, or no longer
+//   POST /backup?users=&lease=   sends the volume's files as an archive
+//   POST /measure?users=         like /backup, but only counts the bytes and files
+//   POST /restore?users=&lease=&replace=&move=&bytes=&files=   extracts the archive in the body
+//   POST /check                  runs only the initial checks of /restore, with the same query
+//   POST /spare, DELETE /spare   marks or unmarks the volume as an old copy left by a move
 //
-// agent::VolumeCopy explains the queries. `move` is the JSON with which the volume is created.
-// Frames are those of a container's output, so that a late error has a message too. Stream 1 is the
-// archive. Stream 2 has lines: {"Bytes", "Files"} read so far, or {"Warning"}.
+// `users` says what to do about containers that mount the volume. `lease` is a volume lease's id.
+// `move` is the JSON with which to create a moved volume. agent::VolumeCopy explains the rest.
+//
+// A backup is framed like a container's stdout and stderr, so that an error can follow partial
+// data. Stdout is the archive. Stderr has JSON lines: {"Bytes", "Files"} so far, or {"Warning"}.
 //
 // All need the role admin: an archive can hold anybody's data, devices and set-user-ID programs.
 // SPDX-License-Identifier: Apache-2.0
@@ -26,7 +28,7 @@ namespace {
 
 using CopyAction = agent::VolumeCopy::Action;
 
-// Parses the query parameters that all kinds of copy have.
+// Parses the query parameters common to a volume's backup, measure, restore and check.
 Result<agent::VolumeCopy> asked_copy(CopyAction action, const Request& request,
                                      Exchange& exchange) {
   using enum agent::VolumeUsers;

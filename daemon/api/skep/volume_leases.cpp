@@ -1,18 +1,18 @@
-// skep's own endpoints for volume leases (core/planner/volumes/leases.hpp), below /skep/v1.
+// The endpoints for volume leases (core/planner/volumes/leases.hpp) and moves, under /skep/v1.
 //
-//   POST   /volume-leases?volume=&volume=&node=&purpose=&stop=&write=     {"ID"}
-//   POST   /volume-leases/ID/keep         hijacked: input renews the lease, and EOF ends it
-//   GET    /volume-leases/ID              {"Node", "WaitsFor"}; copy once "WaitsFor" is empty
-//   DELETE /volume-leases/ID?moved-to=    fails if the lease has expired
-//   GET    /volumes/NAME/move?from=&to=  {"From", "Volumes"}: what a move must lease and copy
-//   GET    /volume-nodes?volume=         [{"Volume", "Node", "Hostname", "User"}]: the nodes that
-//                                        have slots' local volumes. "User" is "db.1", or "" if no
-//                                        service mounts the volume now
-//   POST   /volume-nodes                 {"Service", "Slot", "Volume", "Hostname"}: records such a
-//                                        volume node in advance
+//   POST   /volume-leases?volume=&volume=&node=&purpose=&stop=&write=    creates a lease: {"ID"}
+//   POST   /volume-leases/ID/keep        stays open: any input renews the lease, and EOF ends it
+//   GET    /volume-leases/ID             {"Node", "WaitsFor"}; ready once "WaitsFor" is empty
+//   DELETE /volume-leases/ID?moved-to=   ends the lease; fails if it has expired
+//   GET    /volumes/NAME/move?from=&to=  {"From", "Volumes"}: the volumes to lease and copy
+//   GET    /volume-nodes?volume=         [{"Volume", "Node", "Hostname", "Service", "User"}]: where
+//                                        local volumes are. "User" is the slot that mounts the
+//                                        volume, such as "db.1", or "" if there is none
+//   POST   /volume-nodes                 takes {"Service", "Slot", "Volume", "Hostname"}, and
+//                                        records a slot's volume node in advance
 //
-// Nodes are named by their ids. With `lost` in place of `from`, the volume moves from its volume
-// node that is down or removed. The value of `lost` is that node's host name, or empty for any.
+// `node`, `from`, `to` and `moved-to` are node ids. To move a volume off a node that is down or
+// removed, pass lost=HOSTNAME instead of `from`. An empty HOSTNAME matches any such node.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/planner/volumes/leases.hpp"
 

@@ -1,5 +1,5 @@
-// Opens the API socket, or takes it over from skep-socket (handover.hpp). The calls block, which is
-// harmless while skepd starts or stops.
+// Creates the API's Unix socket, or takes it over from skep-socket, the helper process that keeps
+// it open across restarts. The calls block, which is harmless while skepd starts or stops.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/socket/api_socket.hpp"
 
@@ -37,8 +37,8 @@ bool closes_within(const Descriptor& link, int seconds) {
   return poll(&closed, 1, seconds * 1000) > 0;
 }
 
-// Asks for the listening socket. Returns no descriptor if the other end of `link` isn't
-// skep-socket.
+// Asks the helper skep-socket for the API's listening socket, over the connection `link`. Returns
+// an empty Descriptor if the peer isn't skep-socket.
 Descriptor ask_for_listener(const Descriptor& link) {
   if (!peer_is_same_user(link.get()) ||
       !base::send_on_link(link.get(), std::string(kHandoverRequest)))
@@ -81,7 +81,7 @@ Status ApiSocket::open() {
         fmt::format("the socket path {} is {} bytes long, Unix allows 107", path, path.size()));
   }
   SKEP_TRY(take_over_or_create());
-  // A file that was taken over may have a group that the configuration no longer names.
+  // Always set the group: a socket file from the previous skepd may have an outdated one.
   const group* found = settings_.group.empty() ? nullptr : getgrnam(settings_.group.c_str());
   if (chown(path.c_str(), static_cast<uid_t>(-1), found ? found->gr_gid : getegid()) != 0) {
     return fail_errno("give " + path + " to group " + settings_.group);

@@ -1,10 +1,10 @@
-// The API's listening socket and its file, which outlive skepd while a container has the file
-// mounted.
+// The API's listening Unix socket. It survives a restart of skepd if a container has the socket
+// file mounted, because that mount would not reach a newly created socket.
 //
-// A small process, the keeper (keeper.cpp), holds the socket too, and passes it from one skepd to
-// the next. If the keeper can't be started, that is logged and the socket ends with skepd. Open the
-// socket before any task starts, or a task could mount a file that is about to be replaced. Clients
-// wait in its backlog until the server accepts them.
+// A helper process, the *keeper* (skep-socket, keeper.cpp), also holds the socket open, and passes
+// it to the next skepd. If the keeper can't be started, that is logged, and the socket closes when
+// skepd exits. Open the socket before any task starts, or a task could mount a file that is about
+// to be replaced. Early clients wait in the listen backlog until the server accepts them.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -28,18 +28,18 @@ class ApiSocket {
   };
 
   explicit ApiSocket(Settings settings) : settings_(std::move(settings)) {}
-  // Removes the file, unless it is mounted somewhere. Waits for the keeper's decision, 2 s at most.
+  // Removes the socket file unless it is mounted. Waits up to 2 s for skep-socket to decide that.
   ~ApiSocket();
   ApiSocket(const ApiSocket&) = delete;
   ApiSocket& operator=(const ApiSocket&) = delete;
 
-  // Takes the socket over from a keeper, or else creates it and replaces a stale file. Sets the
-  // file's group and its mode. May block for seconds. Errors: conflict if another daemon
-  // listens or the path is not a socket; invalid if the path is too long.
+  // Takes the socket over from the helper process skep-socket, or else creates it, replacing a
+  // stale file. Sets the file's group and mode. May block for seconds. Errors: conflict if another
+  // daemon listens or the path is not a socket; invalid if the path is too long.
   Status open();
-  // Non-blocking, and owned by this object. Requires: open() has succeeded.
+  // The non-blocking listening socket, owned by this object. Requires: open() has succeeded.
   int listener() const { return listener_.get(); }
-  // Starts a new keeper whenever the last has ended. Stop the loop before this object is destroyed.
+  // Restarts the helper skep-socket whenever it exits. Stop the event loop before destroying this.
   boost::asio::awaitable<void> replace_lost_keepers();
 
  private:

@@ -1,10 +1,10 @@
-// What skepd and its keeper, skep-socket, agree on. A keeper may be older than the skepd that it
-// serves, so none of this may change.
+// The protocol between skepd and skep-socket, the helper process that keeps the API socket open
+// across restarts. The helper may be from an older version, so this protocol must never change.
 //
-// The keeper is a companion (base/companion.hpp) that is started with a link to skepd. Nothing is
-// sent on the link: its end means that skepd has gone. The next skepd connects to the API socket
-// like a client and sends kHandoverRequest. It gets a message (base/link.hpp) with the listening
-// socket attached, and that connection is the new link.
+// skepd starts the helper (base/companion.hpp) with a socket pair between them. Nothing is sent on
+// it; EOF tells the helper that skepd has exited. The next skepd connects to the API socket like a
+// client, and sends kHandoverRequest. The helper replies with the listening socket's descriptor
+// (base/link.hpp), and from then on watches this new connection for EOF.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -16,10 +16,10 @@
 
 namespace skep::api {
 
-// This request is valid HTTP, so that a running skepd answers it with an error.
+// Asks skep-socket for the listening socket. It is valid HTTP, so a running skepd just refuses it.
 inline constexpr std::string_view kHandoverRequest = "POST /skep/v1/socket HTTP/1.0\r\n\r\n";
 
-// The process and the account at the other end of a Unix socket.
+// The pid, uid and gid of the peer of a Unix socket.
 inline std::optional<ucred> peer_credentials(int connection) {
   ucred peer{};
   socklen_t size = sizeof peer;
@@ -27,7 +27,7 @@ inline std::optional<ucred> peer_credentials(int connection) {
   return peer;
 }
 
-// Whether the other end of `connection` belongs to this process's user. Both sides check it.
+// Whether the peer of `connection` has this process's uid. skepd and skep-socket both check that.
 inline bool peer_is_same_user(int connection) {
   const std::optional<ucred> peer = peer_credentials(connection);
   return peer && peer->uid == geteuid();

@@ -1,9 +1,9 @@
-// skep-socket: keeps the API socket open while skepd is away, and passes it to the next skepd.
+// skep-socket: keeps the API socket open while skepd is down, and passes it to the next skepd.
 //
-// A container that has the socket's file mounted stays bound to that inode, and an inode whose
-// socket was closed can never listen again. While skepd runs, the keeper only sleeps. While skepd
-// is away, it answers every request with 503. It never has to be stopped: as soon as skepd is away
-// and no process has the file mounted, it removes the file and exits. See docs/decisions/0031.
+// A container that mounts the socket file stays bound to that inode, and an inode whose socket was
+// closed can never listen again. While skepd runs, this program only sleeps. While skepd is down,
+// it answers every request with 503. It never has to be stopped: once skepd is down and no process
+// has the file mounted, it removes the file and exits. See docs/decisions/0031.
 // SPDX-License-Identifier: Apache-2.0
 #include <poll.h>
 
@@ -26,7 +26,7 @@ namespace {
 
 namespace fs = std::filesystem;
 
-// How often to check whether the file is still mounted, and to refuse clients that send nothing.
+// How often to check that the socket file is still mounted, and to drop clients that sent nothing.
 constexpr std::chrono::milliseconds kCheckPeriod{2000};
 constexpr size_t kSilentClientsMax = 256;
 
@@ -48,7 +48,7 @@ std::string as_in_mountinfo(const std::string& path) {
 // Whether any process has a file of this name mounted. Only the name is compared, because a stat()
 // inside a container could hang. Another file of that name merely keeps this process alive.
 bool is_mounted(const fs::path& file) {
-  // A mount's source is the only field that is followed by an absolute path.
+  // Search mountinfo for "/NAME /": only a mount's source is followed by an absolute path.
   const std::string source = "/" + as_in_mountinfo(file.filename()) + " /";
   std::set<fs::path> namespaces;
   std::error_code error;
@@ -77,7 +77,7 @@ bool peer_is_outside_containers(const Descriptor& client) {
                                 "/proc/self/ns/pid", unreadable);
 }
 
-// Reads what `client` has sent. True if it is a skepd, and now has the listening socket.
+// If `client` is a new skepd that asks for the listening socket, sends it and returns true.
 bool hand_over(const Descriptor& client) {
   char request[4096];
   const ssize_t size = recv(client.get(), request, sizeof request, MSG_DONTWAIT);
@@ -88,7 +88,8 @@ bool hand_over(const Descriptor& client) {
   return base::send_on_link(client.get(), "+", base::kCompanionListener);
 }
 
-// Refuses clients for one period. Returns the link to the next skepd as soon as there is one.
+// Answers clients with 503 for kCheckPeriod, or until a new skepd takes over the listening socket.
+// Returns the connection to that skepd, if any.
 Descriptor stand_in() {
   const base::MonoTime end = base::mono_time() + kCheckPeriod;
   std::vector<Descriptor> clients;
@@ -113,8 +114,9 @@ Descriptor stand_in() {
   return link;
 }
 
-// Keeps the socket until it is no longer needed. The link closes only after the file is removed,
-// because a stopping skepd waits for the link.
+// Holds the socket open until skepd is down and `file` is mounted nowhere. `link`, the connection
+// to skepd, is closed only after the file is removed, because an exiting skepd waits for that
+// close.
 void keep(const fs::path& file, const std::string& identity) {
   Descriptor link(base::kCompanionLink);
   while (true) {

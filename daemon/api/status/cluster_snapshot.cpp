@@ -1,5 +1,5 @@
-// Prints a snapshot of the cluster for its watchers. Rows are printed one at a time, so that a
-// large cluster is never one tree of JSON.
+// Prints snapshots of the cluster, and their differences, as JSON for GET /skep/v1/watch. Rows are
+// printed one at a time, to avoid building one huge JSON tree for a large cluster.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/status/cluster_snapshot.hpp"
 
@@ -167,8 +167,8 @@ bool has_too_many_tasks(const store::View& view) {
   return count > kTasksWatchedMax;
 }
 
-// A view that shares all rows of `view` but the tasks. It keeps no old tasks alive, so freeing it
-// is cheap enough for the loop.
+// Returns a copy of `view` without its tasks; all other rows are shared. The copy is cheap enough
+// to free on the event loop, because it keeps no old tasks alive.
 std::shared_ptr<const store::View> without_tasks(const store::View& view) {
   store::State state;
   store::each_object_type([&]<class T>() {
@@ -201,7 +201,7 @@ ClusterSnapshot take_cluster_snapshot(std::shared_ptr<const store::View> view,
 std::string difference_line(const ClusterSnapshot* before, const ClusterSnapshot& after) {
   std::set<model::ServiceId> services = changed_rows<model::Service>(before, after);
   std::set<model::TaskId> tasks = changed_rows<model::Task>(before, after);
-  // Short rows also depend on other rows: a service's on its tasks, and a task's on its service.
+  // Also resend a service whose task counts have changed, and tasks whose service has a new spec.
   for (const auto& [id, counts] : after.counts) {
     if (!before || !before->counts.contains(id)) continue;
     if (counts != before->counts.at(id)) services.insert(id);

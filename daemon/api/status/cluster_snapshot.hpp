@@ -1,8 +1,9 @@
-// A snapshot of the cluster at one moment, as a watcher sees it: short rows, and the status.
+// The cluster's state as GET /skep/v1/watch streams it to clients, such as the web UI: a summary of
+// each node, service and task, and the report of `skep status`.
 //
-// Rows are immutable, so two snapshots are compared by their rows' addresses, and only what differs
-// is printed. A snapshot holds nothing that the role `read` may not see. Everything here walks
-// whole tables: call it in a LargeRead.
+// After the first snapshot, only differences are sent. Store rows are immutable, so comparing
+// pointers finds the changed rows. The output has nothing that the role `read` may not see. These
+// functions scan whole tables, so call them off the event loop, in a LargeRead.
 //
 // The format: docs/status-checks.md#the-api
 // SPDX-License-Identifier: Apache-2.0
@@ -19,12 +20,12 @@ struct ClusterSnapshot {
   std::string status;  // JSON
 };
 
-// `self` is the manager that has `view` and `facts`.
+// Computes the task counts and the status report from `view` and `facts`. `self` is this manager.
 ClusterSnapshot take_cluster_snapshot(std::shared_ptr<const store::View> view,
                                       const status::Facts& facts, model::NodeId self);
 
-// The line of JSON that brings a watcher from `before` to `after`; empty if it would see no change.
-// Without `before`, the line has everything.
+// Prints the changes from `before` to `after` as one JSON line for GET /skep/v1/watch, or "" if
+// there are none. If `before` is null, prints all of `after`.
 std::string difference_line(const ClusterSnapshot* before, const ClusterSnapshot& after);
 
 }  // namespace skep::api

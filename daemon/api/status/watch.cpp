@@ -1,12 +1,12 @@
 // GET /skep/v1/status, and GET /skep/v1/watch, which streams the cluster's changes.
 //
-// All watchers share one feed, which exists only while a watcher is connected. It takes a snapshot
-// when the store has changed, and prints the difference once. So ten open web pages cost little
-// more than one. The feed pauses for a multiple of the time that this took, so a large, busy
-// cluster is shown later instead of slowing its manager down. A watcher that falls behind gets
-// everything again, and holds no old state.
+// All watching clients share one ClusterFeed, which exists only while any is connected. When the
+// store changes, the feed takes a snapshot and prints the difference once for all clients. It then
+// sleeps several times as long as that work took, so a large, busy cluster delays the updates
+// instead of overloading its manager. A client that falls behind is sent a full snapshot again, so
+// no backlog is kept for it.
 //
-// Both routes work without a leader, since that is when they matter most.
+// Both endpoints work without a leader, since that is when they matter most.
 // SPDX-License-Identifier: Apache-2.0
 #include <deque>
 #include <nlohmann/json.hpp>
@@ -82,8 +82,8 @@ Answer own_node_health(Context& context, const Request&, Exchange&) {
 }
 
 // Asks the ready nodes for their health, for 20 s at most. In a large cluster it asks only the
-// managers, and without a leader none. Errors: those of need_store(). Requires: it isn't cancelled.
-// A `role` above read can use the tunnels that are kept back from readers.
+// managers, and without a leader no node. With a `role` above `read` it may use the API tunnels
+// reserved for such roles. Fails if this node isn't a manager. The caller must not cancel it.
 asio::awaitable<Result<HealthByNode>> gather_node_health(Context& context, Role role) {
   HealthByNode all;
   std::vector<model::NodeId> nodes;
@@ -109,7 +109,7 @@ asio::awaitable<Result<HealthByNode>> gather_node_health(Context& context, Role 
 
 }  // namespace
 
-// --- the feed
+// --- the feed of cluster changes, which all clients of GET /skep/v1/watch share
 
 struct ClusterFeed {
   explicit ClusterFeed(asio::any_io_executor loop) : changed(std::move(loop)) {}
@@ -132,7 +132,7 @@ constexpr long kWatchersMax = 64;  // each may buffer a whole snapshot as text
 constexpr size_t kFeedLinesKept = 16;
 constexpr model::Nanoseconds kFeedRestMin = std::chrono::milliseconds(100);
 constexpr int kFeedRestFactor = 4;
-// Some problems appear without a change in the store.
+// A snapshot is retaken this often even if the store is unchanged: problems can still appear.
 constexpr std::chrono::seconds kSnapshotAgeMax{10};
 constexpr std::chrono::seconds kWatchSilenceMax{5};
 // The pause between two rounds of asking for node health. It grows with the cluster, because each
@@ -156,7 +156,7 @@ asio::awaitable<Status> with_snapshot(Context& context, HealthByNode node_health
   co_return co_await read.run(take);
 }
 
-// A step of a feed's work. Returns how long to rest after it.
+// The return type of a ClusterFeed's periodic jobs: how long to sleep before the next run.
 using FeedStep = asio::awaitable<Result<model::Nanoseconds>>;
 
 FeedStep renew_snapshot(Context& context, ClusterFeed& feed) {
@@ -200,8 +200,8 @@ asio::awaitable<void> repeat_while_watched(Context& context, std::weak_ptr<Clust
   }
 }
 
-// Prints the whole newest snapshot as one line. Sets `lines_seen` to the number of differences that
-// it includes.
+// Prints the feed's newest snapshot in full, as one JSON line. Sets `lines_seen` to the feed's
+// current position, from which the client continues with differences.
 asio::awaitable<Result<std::string>> whole_snapshot(Context& context, ClusterFeed& feed,
                                                     std::optional<uint64_t>& lines_seen) {
   LargeRead read = co_await LargeRead::begin(context);
@@ -234,8 +234,8 @@ asio::awaitable<Status> send_feed(Context& context, ClusterFeed& feed, Exchange&
 
 Answer watch_cluster(Context& context, const Request& request, Exchange& exchange) {
   SKEP_CO_TRY(need_store(context));
-  // Lesser clients get only a part of the limit. So tasks with the role `read` can't lock out the
-  // web page, and read-only logins can't lock out an administrator.
+  // The role `read` may fill only 2/4 of the client limit, or 3/4 from the web UI. So tasks can't
+  // lock out the web UI, and read-only users can't lock out an administrator.
   const long quarters = request.principal.role != Role::read ? 4 : request.login.empty() ? 2 : 3;
   if (context.feed.use_count() >= kWatchersMax / 4 * quarters)
     co_return fail(ErrorKind::unavailable, "too many clients are watching this manager");

@@ -1,6 +1,6 @@
-// Reads a container's usage from its cgroups. In v1 each controller has a tree of its own below
-// /sys/fs/cgroup. In v2 that is the only tree. A scrape reads a thousand small files, so they are
-// parsed without streams.
+// Reads a container's resource usage from /sys/fs/cgroup, which has one hierarchy per controller in
+// cgroup v1, and a single hierarchy in v2. A metrics scrape reads a thousand small files, so for
+// speed they are parsed without iostreams.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/usage/container_usage.hpp"
 
@@ -32,7 +32,7 @@ uint64_t leading_number(std::string_view text, uint64_t otherwise = 0) {
   return model::take_number<uint64_t>(text).value_or(otherwise);
 }
 
-// The number after `key`, where that begins a word; or 0. The key includes its separator: "anon ".
+// Finds `key`, such as "anon " or "rbytes=", at a word's start. Returns the number after it, or 0.
 uint64_t number_after(std::string_view text, std::string_view key) {
   for (size_t at = text.find(key); at != text.npos; at = text.find(key, at + 1)) {
     if (at == 0 || text[at - 1] == '\n' || text[at - 1] == ' ')
@@ -62,7 +62,8 @@ std::string proc_folder(const agent::Container& container, const std::string& ro
   return root + "/proc/" + std::to_string(container.pid);
 }
 
-// An init system moves itself into a child cgroup, so the path is cut after the container's id.
+// Finds the container's cgroup in /proc/PID/cgroup. The path is cut after the container's id,
+// because an init system in the container may have moved itself into a child cgroup.
 std::optional<ContainerCgroup> find_cgroup(const agent::Container& container,
                                            const std::string& root) {
   if (container.pid <= 0) return std::nullopt;
@@ -81,7 +82,7 @@ std::optional<ContainerCgroup> find_cgroup(const agent::Container& container,
   return std::nullopt;
 }
 
-// Lines are "8:0 rbytes=1 wbytes=2 ..." in v2, and "8:0 Read 1" in v1.
+// Parses a cgroup's I/O counters: "8:0 rbytes=1 wbytes=2 ..." in cgroup v2, "8:0 Read 1" in v1.
 std::vector<ContainerUsage::Disk> read_disk_usage(std::string_view lines) {
   std::vector<ContainerUsage::Disk> disks;
   while (!lines.empty()) {
@@ -99,7 +100,7 @@ std::vector<ContainerUsage::Disk> read_disk_usage(std::string_view lines) {
   return disks;
 }
 
-// Lines are "eth0:" and sixteen numbers.
+// Parses /proc/PID/net/dev, where each line has an interface ("eth0:") and sixteen counters.
 std::map<std::string, ContainerUsage::Counters> read_interface_usage(std::string_view lines) {
   constexpr std::string_view kColumns[] = {"rx_bytes", "rx_packets", "rx_errors", "rx_dropped",
                                            "",         "",           "",          "",

@@ -1,9 +1,9 @@
-// What a container uses and which processes it has, read from its cgroup (v1 or v2) and from /proc.
+// Reads a container's resource usage and process ids from its cgroup (v1 or v2) and from /proc.
 //
-// The cgroup is found through the container's first process, and counts only if its path names the
-// container. So a process id that was reused can't show another container's numbers. The runtime's
-// own `stats` isn't used: it has three numbers, and Docker's clients need the page cache, the limit
-// and the traffic too. Everything here blocks on the kernel. [any thread]
+// The cgroup is found through the container's main process, and is used only if its path contains
+// the container's id, in case the pid was reused. The runtime driver's `stats` call isn't used,
+// because it lacks values that Docker's clients need: page cache, memory limit and network traffic.
+// All functions block. [any thread]
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -18,7 +18,7 @@
 
 namespace skep::api {
 
-// Counters run from the container's start. What the kernel doesn't count is zero.
+// A container's resource usage. Counters start with the container. Unavailable values are zero.
 struct ContainerUsage {
   using Counters = std::map<std::string, uint64_t>;
   struct Disk {
@@ -43,7 +43,7 @@ struct ContainerUsage {
   Counters memory;  // memory.stat
   uint64_t pids = 0;
   std::vector<Disk> disks;
-  // By interface, with Docker's names ("rx_bytes"). Empty on the host's network.
+  // Traffic counters by interface, with Docker's names ("rx_bytes"). Empty on the host network.
   std::map<std::string, Counters> networks;
 
   // The memory in use without the page cache that the kernel would drop first, as Docker's clients
@@ -51,15 +51,16 @@ struct ContainerUsage {
   uint64_t active_memory_bytes() const;
 };
 
-// How much to read: each file costs about 10 microseconds. Each level includes those before it.
+// Which fields of ContainerUsage to read; each cgroup file costs about 10 microseconds. Each level
+// includes those before it.
 enum class UsageDetail : uint8_t {
   load,     // cpu_ns, and the memory in use
   metrics,  // oom_kills, disks and networks
   all,
 };
 
-// Both functions return nullopt if the container has no process, or no cgroup of its own. `root` is
-// put before each path; tests set it.
+// These read a container's resource usage and its pids. They return nullopt if it has no process,
+// or no cgroup of its own. `root` is a prefix for /proc and /sys, for tests.
 std::optional<ContainerUsage> read_container_usage(const agent::Container& container,
                                                    UsageDetail detail = UsageDetail::all,
                                                    const std::string& root = "");

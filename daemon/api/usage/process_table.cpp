@@ -69,7 +69,7 @@ Result<ProcessTable> select_processes(const std::string& ps_output, const std::s
 }
 
 Result<ProcessTable> list_processes(const std::string& arguments, const std::set<int64_t>& pids) {
-  // Without -q, `-o pid,comm` selects only the processes of skepd's own terminal and account.
+  // Pass the pids with -q. By default, ps lists only processes with skepd's own terminal and user.
   std::string list;
   for (const int64_t pid : pids) model::append_item(list, ",", std::to_string(pid));
   if (const Result<std::string> printed = run_ps(arguments + " -q " + list)) {
@@ -77,7 +77,7 @@ Result<ProcessTable> list_processes(const std::string& arguments, const std::set
   } else if (printed.error().kind == ErrorKind::deadline) {
     return fail(printed.error());
   }
-  // ps refuses -q beside options such as -C and --forest, and the kernel limits the list's length.
+  // Retry without -q: ps refuses it with -C or --forest, and the pid list may have been too long.
   SKEP_TRY_ASSIGN(const std::string printed, run_ps(arguments));
   return select_processes(printed, pids);
 }

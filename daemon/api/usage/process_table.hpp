@@ -1,7 +1,7 @@
-// The table of `docker top`: the output of the node's `ps`, cut down to some processes.
+// The table of `docker top`: the output of the node's `ps`, filtered to a container's processes.
 //
-// It takes another process because the user chooses ps's options, and because reading a process's
-// command line can hang for ever, on a dead file server. [any thread]
+// It runs `ps` instead of reading /proc, because the user chooses ps's options, and because reading
+// a process's command line can hang forever if a file server is down. [any thread]
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

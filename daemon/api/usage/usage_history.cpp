@@ -1,5 +1,5 @@
-// Turns readings of usage into samples. A container without an earlier reading has started since,
-// so all of its CPU time counts.
+// Builds each service's CPU and memory history from periodic readings of its containers. CPU usage
+// is the growth of a container's CPU time since the last reading; a new container starts from zero.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/usage/usage_history.hpp"
 

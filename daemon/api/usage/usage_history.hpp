@@ -1,8 +1,8 @@
 // The CPU and memory that this node's tasks have used in the last hour, by service.
 //
-// A service costs about 5 kB, however many tasks it has, and is forgotten an hour after its last
-// task. Callers get samples by their age and not by their time, so that a manager can add up nodes
-// whose clocks differ. No I/O; the time is passed in.
+// A service's history takes about 5 kB, however many tasks it has, and is dropped an hour after its
+// last task ends. Samples carry an age instead of a timestamp, so that a manager can add up the
+// samples of nodes whose clocks differ. No I/O; the time is passed in.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -21,7 +21,7 @@ class UsageHistory {
  public:
   static constexpr std::chrono::seconds kStep{10};
   static constexpr uint32_t kSteps = 360;
-  // Above this, the longest-ended service is forgotten.
+  // The most services to keep a history for. Beyond it, the service that ended first is dropped.
   static constexpr size_t kServicesMax = 1000;
 
   struct Reading {
@@ -36,11 +36,11 @@ class UsageHistory {
     float memory_bytes = 0;
   };
 
-  // Takes the readings of all running tasks; `now` is monotonic. Call it about once a step. The
-  // first call gives no sample, because CPU time needs two readings.
+  // Records the usage of all running tasks; `now` is monotonic. Call it about every kStep. The
+  // first call adds no sample, because CPU usage is the difference between two readings.
   void record(const std::vector<Reading>& readings, model::Nanoseconds now);
-  // The service's samples, oldest first, without the steps in which the service had no task. ""
-  // stands for all services.
+  // Returns the service's samples, oldest first. Intervals in which it had no task have no sample.
+  // An empty `service` returns the totals of all services.
   std::deque<Sample> samples(const std::string& service) const;
 
  private:

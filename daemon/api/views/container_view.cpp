@@ -1,5 +1,5 @@
-// A container as JSON, for lists and for `inspect`. Builds both formats, and the age strings that
-// `docker ps` prints verbatim.
+// Prints a container as the JSON for `docker ps` and for `docker inspect`. That includes status
+// texts such as "Up 3 hours", which the CLI shows verbatim.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/views/container_view.hpp"
 
@@ -147,7 +147,7 @@ Json mounts_json(const Container& c) {
   return list;
 }
 
-// The host-mode ports by their targets: {"80/tcp": [...]}.
+// The container's host-mode ports, keyed by container port: {"80/tcp": [{"HostIp", "HostPort"}]}.
 Json bindings_json(const Container& c) {
   Json bindings = Json::object();
   for (const model::PortConfig& port : c.host_ports) {

@@ -1,4 +1,4 @@
-// A container in Docker's list and inspect formats.
+// Prints a container as the JSON for `docker ps` and for `docker inspect`.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -9,9 +9,9 @@
 
 namespace skep::api {
 
-// "created", "running", "paused", "restarting", "exited", "removing", "dead".
+// The state as Docker names it: created, running, paused, restarting, exited, removing or dead.
 std::string_view container_state(const agent::Container& container);
-// "starting", "healthy", "unhealthy", or "none" without a check.
+// Returns "starting", "healthy" or "unhealthy", or "none" if the container has no health check.
 std::string_view container_health(const agent::Container& container);
 // The label "com.docker.swarm." + `name` of a task's container, or "". Always "" for a standalone
 // container, whose user or image can set any label.
@@ -19,7 +19,7 @@ inline std::string task_label(const agent::Container& container, const std::stri
   const auto found = container.labels.find("com.docker.swarm." + name);
   return container.standalone || found == container.labels.end() ? "" : found->second;
 }
-// One row of the list of containers.
+// Prints a container as an element of the list for `docker ps`.
 std::string summary_to_json(const agent::Container& container, model::WallTime now);
 std::string container_to_json(const agent::Container& container);
 

@@ -1,4 +1,4 @@
-// Prints images and their removal as Docker's JSON. A label whose value isn't a string is left out.
+// Prints Docker's JSON for `docker images` and `docker rmi`. Non-string image labels are left out.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/views/image_view.hpp"
 

@@ -1,6 +1,6 @@
-// An image, and its removal, in Docker's JSON.
+// Prints Docker's JSON for `docker images`, and for the result of removing an image.
 //
-// An image's labels live in its config, which the runtime passes on as text.
+// Also extracts an image's labels from its config, which the runtime driver delivers as JSON text.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -12,9 +12,9 @@
 namespace skep::api {
 
 model::Labels image_labels(const agent::Image& image);
-// One row of the list of images.
+// Prints an image as an element of the list for `docker images`.
 nlohmann::ordered_json image_summary(const agent::Image& image);
-// Appends to the list that `rmi` and `image prune` print.
+// Appends the removed tags and image ids to `list`, the response of `docker rmi` or `image prune`.
 void add_removal(const agent::ImageRemoval& removal, nlohmann::ordered_json& list);
 
 }  // namespace skep::api

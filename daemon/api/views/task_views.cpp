@@ -1,4 +1,5 @@
-// Joins a task with the rows it refers to, and builds the warning about ports in use on hosts.
+// Combines a task with its spec and networks for the API, and adds warnings, such as that another
+// process on a node occupies one of the task's published ports.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/views/task_views.hpp"
 
@@ -19,10 +20,10 @@
 namespace skep::api {
 namespace {
 
-// Keeps the message short when a port, such as SSH's, is in use across a whole fleet.
+// The most nodes that a port conflict warning names. A port such as 22 may be in use on all nodes.
 constexpr size_t kNamedNodesMax = 3;
 
-// "a, b, c and 5 more".
+// Formats node names as "a, b, c and 5 more".
 std::string node_list(std::vector<std::string> names) {
   std::ranges::sort(names);
   const size_t named = std::min(names.size(), kNamedNodesMax);
@@ -51,7 +52,7 @@ std::map<model::Port, std::string> warnings_by_port(const store::View& store) {
   return warnings;
 }
 
-// Adds a sentence for each volume that the slot left behind when it moved with this task.
+// Appends a warning to `error` for each local volume that stayed on the slot's previous node.
 void add_move_warnings(const store::View& store, const model::Task& task, std::string& error) {
   for (const store::Row<model::VolumeClaim>& claim : store::slot_claims(store, task)) {
     // No warning if the node rejoined under the same host name: it reports a missing volume itself.
@@ -75,7 +76,7 @@ docker_json::TaskView TaskViews::of(const model::Task& task) {
   docker_json::TaskView view;
   view.task = task;
   view.task.desired = shown_desired_state(store_, task);
-  // Scripts pass this id to `exec`, so a worker must not choose it.
+  // Compute the container id instead of trusting the worker's: scripts pass it to `docker exec`.
   if (auto& container = view.task.status.container)
     container->container_id = agent::container_id_of(task.id);
   if (task.slot.node) view.task.node = task.slot.node;  // also while it is pending
@@ -89,8 +90,8 @@ docker_json::TaskView TaskViews::of(const model::Task& task) {
   const bool serves = task.status.state == model::TaskState::running && task.wanted();
   const auto service = store_.service(task.service);
   if (service && service->job) {
-    // A task of an earlier run will be removed soon. Until then, its spec version stands in for the
-    // run's number.
+    // A job's iteration is the spec version that started the run. A leftover task of an earlier
+    // run, which will soon be removed, shows its own spec version instead.
     view.job_iteration = std::min(task.spec_version, service->job->iteration);
   }
   if (task.ended()) view.task.status.host_ports.clear();  // also if the managers ended it

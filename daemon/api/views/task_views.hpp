@@ -1,10 +1,10 @@
-// The API's view of a task: its row, spec and networks.
+// Collects the data that the API shows for a task: its row in the store, its spec and its networks.
 //
-// Unlike in Docker, a running task's Err may hold a warning: that a process on some node has one of
-// its published ports, or that it has moved without its local volumes. Its state stays `running`,
-// because the clients' progress displays count that state. The message is not stored.
+// Unlike in Docker, a running task's field Err may hold a warning: that another process occupies
+// one of its published ports on some node, or that the task has moved without its local volumes.
+// Warnings are computed per request. The state stays `running`, which clients' progress bars count.
 //
-// A pinned task is shown on its node even while it is pending, as in Docker.
+// As in Docker, a global service's task shows its node even while it is pending.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -17,21 +17,21 @@
 
 namespace skep::api {
 
-// The task's DesiredState. Docker's clients expect `complete` of a job's task that should run or
-// has completed; nodes and the planner know it as `running` and `shutdown`.
+// The DesiredState to show for a task. For a job's task that should run or has completed, Docker's
+// clients expect `complete`, whereas skep stores `running` and `shutdown` respectively.
 model::TaskState shown_desired_state(const store::View& store, const model::Task& task);
 
-// Serves one request, and reads the nodes at most once for all of its tasks.
+// Builds the API's data for tasks. Use one instance per request: it caches a scan of all nodes.
 class TaskViews {
  public:
-  // Requires: `store` outlives this object and doesn't change meanwhile. The views leave out what
-  // `role` may not see.
+  // Requires: `store` outlives this object and doesn't change meanwhile. Values that the user's
+  // `role` may not see are left out of the results.
   TaskViews(const store::View& store, model::Role role) : store_(store), role_(role) {}
 
   docker_json::TaskView of(const model::Task& task);
 
  private:
-  // The first warning about any port of the task or its service, or "".
+  // Returns a warning if another process occupies a port of the task or its service, or else "".
   std::string port_warning(const model::Task& task, const model::Service& service);
 
   const store::View& store_;

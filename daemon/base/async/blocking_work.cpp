@@ -32,8 +32,8 @@ BlockingWork::~BlockingWork() {
   pool_.join();
 }
 
-// Avoids co_spawn() on the pool, which would deliver a cancellation there to an object that the
-// loop may be destroying.
+// Posts the job instead of using co_spawn() on the pool. co_spawn() would deliver a cancellation on
+// a pool thread, to an object that the loop may be destroying at the same time.
 asio::awaitable<Status> BlockingWork::run(std::function<Status()> work) {
   const auto start = [this](auto handler, asio::any_io_executor loop,
                             std::function<Status()> piece) {

@@ -1,10 +1,9 @@
-// Runs work that blocks on the disk or the kernel on dedicated threads, so that the loop never
-// blocks.
+// Runs jobs that block on the disk or the kernel on dedicated threads, off the event loop.
 //
 // With one thread, jobs run in submission order. They must not touch the loop's state, so they
-// capture by value. The caller waits for completion even if cancelled, and no other thread touches
-// its coroutine. So never submit work that may hang forever; use path_probes.hpp for user-supplied
-// paths.
+// capture by value. The calling coroutine is touched only on the loop, and it waits for its job
+// even if it is cancelled. So never submit work that may hang forever. To access a user-supplied
+// path, which can hang, use path_probes.hpp.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -1,5 +1,5 @@
-// Starts, cancels and awaits a group's coroutines. Each coroutine has a cancellation signal, which
-// its completion handler removes from the list.
+// Starts, cancels and awaits a group's coroutines. The group keeps a list with one cancellation
+// signal per coroutine, and removes the signal when the coroutine completes.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/base/async/coroutine_group.hpp"
 
@@ -50,7 +50,7 @@ void CoroutineGroup::start(boost::asio::awaitable<void> body) {
 
 void CoroutineGroup::cancel() {
   state_->cancelled = true;
-  // A member may finish and leave the list during emit().
+  // Advance first: a coroutine may finish and leave the list during emit().
   for (auto next = state_->members.begin(); next != state_->members.end();) {
     const auto member = next++;
     member->emit(boost::asio::cancellation_type::terminal);

@@ -12,11 +12,11 @@
 
 namespace skep::async {
 
-// About 5 ms, if each item causes a write to a socket.
+// Items handled per loop iteration. That takes about 5 ms if each item causes a socket write.
 inline constexpr size_t kItemsPerStep = 64;
 
-// Calls `act` for the items from `next` on, in order. The first step runs before this returns. The
-// later steps can't be cancelled, so `act` must own what it uses.
+// Calls `act` for the items from index `next` on, in order, kItemsPerStep per loop iteration. The
+// first batch runs before this returns. The rest can't be cancelled, so `act` must own its data.
 template <class Item, class Act>
 void in_steps(const boost::asio::any_io_executor& loop, std::vector<Item> items, Act act,
               size_t next = 0) {

@@ -1,7 +1,7 @@
 // Per-name locks that serialize coroutines modifying the same object.
 //
-// The locks are neither fair nor counted: the first waiter to wake proceeds. A lock is released
-// when its holder is destroyed, even if the coroutine was cancelled or never resumed, or the
+// The locks are neither fair nor recursive: the first waiter to wake proceeds. A lock is released
+// when its Guard is destroyed, even if the coroutine was cancelled or never resumed, or the
 // NameLocks no longer exists. Runs on the loop.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once

@@ -1,5 +1,5 @@
-// Implements Signal with timers. Each waiter has its own timer, and notify() cancels them all. The
-// list is shared with the waiters, so destroying either side leaves no dangling pointer.
+// Implements Signal with one timer per waiter; notify() cancels them all. The Signal and its
+// waiters share ownership of the list of timers, so either may be destroyed first.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/base/async/signal.hpp"
 

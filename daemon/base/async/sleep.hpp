@@ -1,4 +1,4 @@
-// Suspends a coroutine for a fixed time. A wait that an event should end early uses Signal instead.
+// Suspends a coroutine for a fixed time. Use Signal instead if an event should end the wait early.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

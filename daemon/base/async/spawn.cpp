@@ -1,5 +1,5 @@
-// Starts background coroutines and logs their exceptions. The completion handler keeps the owner
-// alive until the coroutine's frame is gone.
+// Starts background coroutines and logs their exceptions. The completion handler holds spawn()'s
+// `owner` argument, which keeps that object alive until the coroutine's frame is destroyed.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/base/async/spawn.hpp"
 

@@ -1,8 +1,8 @@
-// Starts coroutines that no caller waits for, and decides what an exception in one means.
+// Starts background coroutines that no caller waits for, and logs their exceptions.
 //
 // Cancellation ends a coroutine by an exception, which is normal. Any other exception comes from a
-// library or is a bug, and is logged. asio::detached would drop it silently, so tools/tidy.py
-// forbids that. To wait for coroutines or to cancel them, use a CoroutineGroup. Runs on the loop.
+// library or is a bug, and is logged. tools/tidy.py forbids asio::detached, which would drop it
+// silently. To wait for coroutines or to cancel them, use a CoroutineGroup. Runs on the loop.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -23,8 +23,8 @@ void spawn(const boost::asio::any_io_executor& loop, boost::asio::awaitable<void
 // Logs the exception that ended a coroutine, unless it is null or a cancellation.
 void log_unless_cancelled(const std::exception_ptr& failure);
 
-// Turns an exception of `work` into an internal error. For a coroutine whose state others wait
-// for, and which therefore must not just end.
+// Turns an exception of `work` into an internal error. Use it in a coroutine that must run to its
+// end, because other coroutines wait for state that it sets.
 template <class T>
 boost::asio::awaitable<Result<T>> catching(boost::asio::awaitable<Result<T>> work) {
   try {

@@ -1,5 +1,5 @@
-// Adds and removes the members of the raft group. Each pass checks the state and takes at most one
-// step.
+// The leader's loop that adds and removes members of the raft group. Each iteration compares raft's
+// configuration with the node rows, and makes at most one change.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/manager/consensus/members.hpp"
 
@@ -23,10 +23,10 @@ using raft::RaftId;
 constexpr std::chrono::milliseconds kPollPeriod{500};
 //  Time allowed for a node to become a voter, from when a leader first sees that it should join.
 constexpr std::chrono::seconds kJoinLimit{120};
-// Added to kJoinLimit for each task that the node has to fetch. A link of 1 MB/s is enough.
+// Added to kJoinLimit per task row that the joining manager must download. It allows for 1 MB/s.
 constexpr std::chrono::microseconds kJoinLimitPerTask{500};
 constexpr std::chrono::milliseconds kAfterFailure{200};
-// Keeps leadership from cycling endlessly when all disks are full.
+// The minimum time between leadership transfers for a full disk, in case all disks are full.
 constexpr std::chrono::seconds kHandOverPause{60};
 
 void drop(std::vector<RaftId>& from, RaftId id) {
@@ -37,7 +37,7 @@ void insert(std::vector<RaftId>& to, RaftId id) {
   to.insert(std::lower_bound(to.begin(), to.end(), id), id);
 }
 
-// Records that the node is no longer `member` of the group. If it was demoted, its role follows.
+// A request that clears the node's raft membership, and makes it a worker if it was demoted.
 Queue::Request forget_member(model::NodeId id, RaftId member) {
   return [id, member](store::Draft& draft) -> Status {
     const store::Row<model::Node> row = draft.node(id);
@@ -103,13 +103,13 @@ asio::awaitable<void> Members::Loop::run() {
     }
     const bool did_something = co_await step();
     if (did_something || stopped_) continue;
-    // No event reports that a learner has caught up.
+    // Poll faster while there are learners, because no event reports that one has caught up.
     const bool has_learners = !queue_.member().raft().configuration().learners.empty();
     co_await wake_.changed_within(has_learners ? kTick : kPollPeriod);
   }
 }
 
-// Returns true if it should run again immediately.
+// Makes at most one membership change. Returns true if it should run again immediately.
 asio::awaitable<bool> Members::Loop::step() {
   const raft::Configuration configuration = queue_.member().raft().configuration();
   std::set<RaftId> known;
@@ -121,7 +121,7 @@ asio::awaitable<bool> Members::Loop::step() {
   if (!queue_.store().cluster()) co_return false;
   if (queue_.member().read_only() && configuration.voters.size() > 1 &&
       base::mono_now() - handed_over_ > kHandOverPause) {
-    // Another manager may have more disk space.
+    // This leader's disk is full, so transfer leadership: another manager may have more space.
     handed_over_ = base::mono_now();
     queue_.member().transfer(RaftId{});
     co_return false;
@@ -205,7 +205,7 @@ bool Members::Loop::ready_to_vote(RaftId member) const {
 
 asio::awaitable<bool> Members::Loop::promote_learners() {
   raft::Configuration wanted = queue_.member().raft().configuration();
-  // This runs at every tick while a learner catches up, so it walks the nodes only after that.
+  // This runs at every tick while a learner catches up, so scan the nodes only once one is ready.
   const auto is_ready = [this](RaftId learner) { return ready_to_vote(learner); };
   if (std::ranges::none_of(wanted.learners, is_ready) || wanted.is_joint()) {
     ready_since_.reset();

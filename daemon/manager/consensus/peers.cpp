@@ -1,5 +1,5 @@
-// Sends raft messages to the other managers. A lane is a queue, a connection, and a coroutine that
-// sends from one to the other.
+// Sends raft messages to the other managers. Each Lane has a queue, a connection, and a coroutine
+// that writes the queued messages to the connection in batches.
 //
 // Raft messages are sent one-way, since acknowledgements would double the frames and raft has its
 // own. An occasional batch does request one, to confirm that the peer is still reading. The amount
@@ -52,7 +52,7 @@ constexpr size_t kLearntAddressBytesMax = 512;
 
 }  // namespace
 
-// State shared with the lanes, which may outlive their owner.
+// State shared with the send queues (Lane), which may outlive the Peers object.
 struct Peers::Shared {
   Shared(asio::any_io_executor on, PeersOptions with, std::function<void()> to)
       : loop(std::move(on)),
@@ -183,7 +183,7 @@ asio::awaitable<Status> Peers::Lane::dial() {
   co_return Status{};
 }
 
-// Snapshot chunks are sent one at a time: each fills a batch, and none is urgent.
+// Sends the next batch. Snapshot chunks go one at a time: each fills a batch, and none is urgent.
 asio::awaitable<Status> Peers::Lane::deliver() {
   std::string batch = take_batch();
   const auto client = client_;
@@ -222,7 +222,7 @@ asio::awaitable<void> Peers::Lane::ask(std::shared_ptr<transport::RpcClient> cli
   wake_.notify();
 }
 
-// The callback is posted, because it may destroy this lane.
+// Passes a reply's generation to generation_seen. The call is posted, as it may destroy `this`.
 void Peers::Lane::note_generation(const std::string& answer) {
   rpc::RaftReply reply;
   if (!reply.ParseFromString(answer) || reply.generation() == 0) return;
@@ -231,7 +231,7 @@ void Peers::Lane::note_generation(const std::string& answer) {
   });
 }
 
-// RaftRequest and SnapshotRequest are the same on the wire.
+// Encodes the next queued messages as a RaftRequest. SnapshotRequest has the same wire format.
 std::string Peers::Lane::take_batch() {
   rpc::RaftRequest request;
   request.set_address(shared_->options.own_address);
@@ -323,7 +323,7 @@ void Peers::learn(raft::RaftId member, const std::string& address) {
     return;
   }
   if (learnt_.size() >= kLearntMax && !learnt_.contains(member)) {
-    // A real member's address is learnt again from its next message.
+    // Evict any one address. If it is a real member's, it is learnt again from its next message.
     links_.erase(learnt_.begin()->first);
     learnt_.erase(learnt_.begin());
   }

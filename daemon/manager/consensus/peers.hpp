@@ -1,9 +1,9 @@
-// Links to the other managers, one per peer, dialled on demand.
+// Sends raft messages to the other managers, connecting to each on demand.
 //
-// A link has two lanes with separate connections, for raft messages and for snapshot chunks, so a
-// snapshot never delays a heartbeat. A lane sends one batch at a time, and messages that arrive
-// meanwhile form the next. A full or broken lane drops messages: raft resends what matters, and
-// nothing else may pile up for an unresponsive peer.
+// Each peer has two *lanes*, or send queues with their own connections: one for raft messages and
+// one for snapshot chunks, so a snapshot never delays a heartbeat. A lane sends one batch at a
+// time, and messages that arrive meanwhile form the next. A full or broken lane drops messages:
+// raft resends what matters, and nothing else may pile up for an unresponsive peer.
 //
 // This is the only place that tracks members' reachability. Runs on the daemon's loop.
 // SPDX-License-Identifier: Apache-2.0
@@ -26,9 +26,9 @@ struct PeersOptions {
   pki::NodeCredentials credentials;
   std::string own_address;  // host:port, sent with every batch
   uint64_t seed = 0;        // for the backoff jitter
-  // Called asynchronously with the generation in each peer response.
+  // Called asynchronously with the raft group's generation, as each peer's response reports it.
   std::function<void(raft::Generation)> generation_seen;
-  // Sent with every batch; see Queue::known_time().
+  // Returns the cluster time and its log index (Queue::known_time()), to send with every batch.
   std::function<std::pair<model::WallTime, raft::Index>()> known_time;
 };
 
@@ -51,9 +51,8 @@ class Peers {
   // address from learn().
   void set_addresses(std::map<raft::RaftId, PeerAddress> places);
   // Records the reply address from a member's message, in case the rows don't have it yet: a member
-  // that has moved may be needed to commit that. The member is evidently alive, so if it was
-  // unreachable it is redialled immediately. Requires: if the member has a row, the message really
-  // came from that node.
+  // that has moved may be needed to commit its own new address. If the member was unreachable, it
+  // is redialled immediately. Requires: if the member has a row, the message came from that node.
   void learn(raft::RaftId member, const std::string& address);
 
   // Sends on a best-effort basis. Drops the message if the member has no address.

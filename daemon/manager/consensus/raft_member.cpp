@@ -1,4 +1,5 @@
-// Runs raft steps, handles their outputs and drives the tick.
+// Feeds inputs and timer ticks to the raft state machine, and carries out its outputs: disk writes,
+// messages and committed entries.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/manager/consensus/raft_member.hpp"
 
@@ -19,11 +20,11 @@ namespace {
 // A flush that takes longer than this is reported.
 constexpr std::chrono::seconds kSilenceLimit{2};
 constexpr const char* kSilent = "the disk of this manager does not answer";
-// A batch of delivered entries ends with the entry that reaches this size. That is 3 000 erased
-// rows at most.
+// Committed entries are applied in batches of about this size. Even with the smallest changes (row
+// deletions), that is only 3 000 rows.
 constexpr size_t kBatchBytes = 64 << 10;
-// The pause between two batches. Receiving one message takes many iterations of the loop, and
-// without a pause each iteration would wait for a batch.
+// The pause between two batches of applied entries. Receiving one message takes many iterations of
+// the event loop, and without a pause each iteration would wait for a batch.
 constexpr std::chrono::milliseconds kBatchPause{1};
 
 raft::Tick now_tick() {
@@ -180,7 +181,7 @@ void RaftMember::take_snapshot(raft::Index applied, uint64_t keep_entries,
   const auto saved = [this, at, keep_entries](Status status) {
     saving_ = false;
     if (!status) return base::log_error("manager", "saving a snapshot: " + status.error().message);
-    // The copy shares the entries' bytes, so the loop isn't the one to free them.
+    // This copy keeps the compacted entries alive, so that discard() frees them off the loop.
     raft::Log before = raft_.log();
     step(raft::SnapshotTaken{at.index, keep_entries});
     discard(std::move(before));
@@ -280,7 +281,7 @@ void RaftMember::persist(raft::Persist persist) {
   persister_.persist(std::move(persist), background_.guard(persisted));
 }
 
-// Raft asks for one persist at a time.
+// Starts the timer that warns of an unresponsive disk. One suffices: raft's writes don't overlap.
 void RaftMember::expect_disk() {
   silence_timer_.expires_after(kSilenceLimit);
   silence_timer_.async_wait(background_.guard([this](const boost::system::error_code& error) {
@@ -319,7 +320,7 @@ void RaftMember::store_chunk(raft::StoreChunk chunk) {
   persister_.store_chunk(std::move(chunk), background_.guard(done));
 }
 
-// If a snapshot can't be read back, the disk has lost acknowledged data.
+// Loads a received snapshot from disk. A failure means that the disk has lost acknowledged data.
 void RaftMember::load_snapshot(raft::SnapshotPointer at) {
   loading_ = at;
   for (const raft::Committed& covered : std::exchange(committed_, {})) {
@@ -332,7 +333,7 @@ void RaftMember::load_snapshot(raft::SnapshotPointer at) {
   const auto decode = [this, at, take](Result<storage::Snapshot> snapshot) {
     if (loading_ != at) return;  // a newer snapshot is on its way
     if (!snapshot) return take_up(at, fail(snapshot.error()));
-    // This job needs no guard, because the destructor waits for it.
+    // Capturing `this` is safe, because the destructor waits for reader_.
     asio::post(reader_, [this, at, take, state = std::move(snapshot->state)] {
       auto loaded = events_.load(at.index, state);
       asio::post(loop_, [take, loaded = std::move(loaded)]() mutable { take(std::move(loaded)); });

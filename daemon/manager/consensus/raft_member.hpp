@@ -1,14 +1,14 @@
-// This manager's raft member. It feeds raft with time, disk results and messages, and reports the
-// outcomes.
+// Runs raft for this manager: feeds it time, disk results and messages, and reports the outcomes
+// through callbacks.
 //
-// Steps never nest: input that arrives during a step (an immediate response, a listener's proposal)
-// waits until it ends. A step's outputs are handled in the order that raft requires: issue disk
-// writes, send messages, load any received snapshot, then deliver entries. While a snapshot is
-// loading from disk, later entries wait. A long run of entries is delivered in batches, and the
-// loop does other work between them.
+// A *step* gives raft one input and handles its outputs. Steps never nest: input that arrives
+// during one, such as a callback's proposal, waits until it ends. The outputs are handled in the
+// order that raft requires: issue disk writes, send messages, load any received snapshot, then
+// deliver committed entries. While a snapshot is loading from disk, later entries wait. A long run
+// of entries is delivered in batches, and the event loop does other work between them.
 //
-// It knows nothing about the cluster: entries are bytes, and the listener routes messages.
-// Everything runs on the daemon's loop, including listeners, which must not destroy the member.
+// It knows nothing about the cluster: entries are bytes, and a callback routes messages. Everything
+// runs on the daemon's loop, including the callbacks, which must not destroy the member.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -52,7 +52,7 @@ class RaftMember {
     std::function<void(const raft::Message&)> send;
     // Called for each incoming message. On an error the message is logged and dropped.
     std::function<Status(raft::RaftId)> check_sender;
-    // Called after a step, once all of the above events have fired.
+    // Called when raft has processed an input, after all other callbacks that it caused.
     std::function<void()> settled;
   };
 
@@ -98,7 +98,7 @@ class RaftMember {
     asio::post(reader_, [gone = std::move(state)] {});
   }
 
-  // See Persister. Errors: the disk's.
+  // Sets or removes the key that locks the log on disk (see Persister). Fails on disk errors.
   asio::awaitable<Result<bool>> set_unlock_key(std::optional<storage::UnlockKey> key);
 
   // Set while the disk is nearly full and nothing should be added.
@@ -109,7 +109,7 @@ class RaftMember {
   bool saving_snapshot() const { return saving_; }
   // Whether a received snapshot is loading. Later entries are committed but not yet delivered.
   bool loading_snapshot() const { return loading_.has_value(); }
-  // Whether everything that raft has handed out has been delivered.
+  // Whether every committed entry that raft has output has been passed to Events::committed.
   bool delivered_all() const { return told_ == raft_.handed_out(); }
 
   const raft::Raft& raft() const { return raft_; }

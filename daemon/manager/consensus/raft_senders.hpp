@@ -13,7 +13,7 @@
 
 namespace skep::manager {
 
-// Errors: denied.
+// Checks that raft messages from `sender` may be accepted. Errors: denied.
 Status check_raft_sender(raft::RaftId sender, const raft::Raft& raft, const store::Store& store);
 
 }  // namespace skep::manager

@@ -35,7 +35,7 @@ Result<store::Store> everything_in(const storage::Loaded& loaded) {
   return all;
 }
 
-// Signs as any of the cluster's managers would, including during a root rotation.
+// Creates a key and a manager certificate for `node`. During a root rotation, the new root signs.
 Result<pki::NodeCredentials> credentials_of(const model::Cluster& cluster, model::NodeId node,
                                             model::WallTime now) {
   SKEP_TRY_ASSIGN(pki::KeyAndRequest made, pki::make_request());

@@ -1,8 +1,9 @@
-// Recreates the manager group on disk, from a surviving member or from a snapshot.
+// Disaster recovery: recreates the raft group on disk with this manager as its only member, from
+// the manager's own log or from a saved snapshot.
 //
-// The change is atomic. A single log store transaction writes the generation, the one-voter
-// configuration (core/raft/forced_group.hpp) and the resulting rows (core/requests/recovery.hpp).
-// The log must not be in use meanwhile: its member, if any, has been stopped.
+// The change is atomic. One log store transaction writes the group's new generation number, the
+// one-voter configuration (core/raft/forced_group.hpp) and the resulting rows
+// (core/requests/recovery.hpp). The log must not be in use meanwhile: stop its RaftMember first.
 //
 // Blocks on the disk, for as long as loading the log takes.
 // SPDX-License-Identifier: Apache-2.0

@@ -1,4 +1,4 @@
-// The list of managers. Only refresh() reads the store.
+// Caches the managers' node ids, raft ids and addresses. refresh() reloads them from the store.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/manager/consensus/roster.hpp"
 

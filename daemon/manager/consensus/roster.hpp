@@ -1,7 +1,7 @@
 // The managers according to the node rows: which node has which raft id, and which one leads.
 //
-// This is a cache that its owner refreshes when such a row changes. It doesn't say who votes: that
-// is in raft's configuration.
+// This is a cache: call refresh() when a manager's row changes. It doesn't say which managers are
+// voters; that is in raft's configuration.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -12,7 +12,7 @@
 
 namespace skep::manager {
 
-// The least interval in bytes. It applies even if the interval in entries has not been reached.
+// A snapshot is due after this many bytes of log (more in a large cluster), however few entries.
 inline constexpr uint64_t kSnapshotIntervalBytes = 64 << 20;
 
 // The entries that were applied after the last snapshot.
@@ -27,7 +27,7 @@ enum class SnapshotNeed : uint8_t {
   overdue,  // doesn't wait for followers, because an unbounded log is worse
 };
 
-// `interval` is the cluster's setting, in entries.
+// Whether a snapshot is due. `interval` is the cluster's snapshot interval, in log entries.
 constexpr SnapshotNeed snapshot_need(LogGrowth log, uint64_t interval, uint64_t tasks) {
   constexpr uint64_t kBytesPerTask = 200;  // a little less than a task's size in a snapshot
   constexpr uint64_t kTasksPerInterval = 100'000;

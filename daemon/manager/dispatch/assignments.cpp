@@ -32,7 +32,7 @@ FeedSources::Spec encode_assigned_spec(const store::View& view, const model::Spe
   FeedSources::Spec encoded{item.SerializeAsString()};
   for (const model::FileKind* kind : model::kFileKinds) {
     for (const model::FileReference& reference : spec->task.container.*kind->references) {
-      // The file of a task that has ended may be gone.
+      // The config or secret may have been removed if the task has ended.
       if (auto file = store::file_of(view, *kind, reference)) encoded.files[reference.id] = file;
     }
   }
@@ -48,7 +48,8 @@ AssignmentFeed::~AssignmentFeed() {
   }
 }
 
-// Other nodes' attachments matter to the controller alone.
+// Queues a volume if its attachment on this node has changed. Attachments on other nodes matter
+// only if this node is the volume's controller, which makes the calls to the storage.
 bool AssignmentFeed::follow_volume(const store::Replaced<model::ClusterVolume>& change) {
   const auto& [before, after] = change;
   const model::VolumeAttachment* was = before ? attachment_of(*before, node_) : nullptr;
@@ -102,7 +103,7 @@ bool AssignmentFeed::follow_task(const store::Replaced<model::Task>& change) {
   return true;
 }
 
-// The node's row lists the overlays of its standalone containers.
+// Tracks the overlays of the node's standalone containers. Returns whether they have changed.
 bool AssignmentFeed::follow_node(const model::Node& node) {
   std::set<endpoints::Topic> networks;
   for (const model::OverlayEndpoint& endpoint : node.overlay_endpoints) {
@@ -124,7 +125,7 @@ std::optional<std::string> AssignmentFeed::next() {
   }
   std::string encoded;  // begins with the specs; protobuf merges concatenated messages
   size_t bytes = 0;
-  // Tasks come first, because they decide which files and topics the node needs.
+  // Tasks come first, because they decide which configs, secrets and networks the node needs.
   while (!dirty_.empty() && bytes < kItemBytes) bytes += add_task(item, encoded);
   while (!dirty_volumes_.empty() && bytes < kItemBytes) bytes += add_volume(item);
   while (!dirty_files_.empty() && bytes < kItemBytes) bytes += add_file(item);
@@ -217,8 +218,8 @@ bool AssignmentFeed::add_pages(rpc::AssignmentsItem& item, size_t bytes) {
     out->set_digest(endpoints.digest(topic));
     return true;
   };
-  // A node closes topics before it reads pages. So an item must not close a topic for which it
-  // carries a page.
+  // Finish a partly sent topic in an item of its own. A node handles an item's unsubscriptions
+  // before its data, so one item must not have both for the same topic.
   if (unfinished_) {
     catch_up(*unfinished_, topics_.at(*unfinished_));
     return false;

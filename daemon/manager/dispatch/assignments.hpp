@@ -1,12 +1,12 @@
-// Produces the stream of items that tells one node which tasks to run and which endpoints exist.
+// Produces the messages (*items*) that tell one node which tasks to run and which endpoints exist.
 //
-// The first item is the full state, followed by deltas. Only changes that matter to the node are
-// sent; its own status reports are not echoed, since it can't act on them. Large updates are split
-// across items. A node has a config or a secret only while one of its tasks may still start or run
-// with it. This is pure bookkeeping over the store, and the caller does the sending.
+// The stream begins with the full state, followed by deltas. Only changes that matter to the node
+// are sent; its own status reports are not echoed. Large updates are split across items. A node has
+// a config or a secret only while one of its tasks may still start or run with it. This code only
+// reads the store; the caller does the sending.
 //
-// Nothing is kept for a task that the node knows: its row says what was sent. The feed only counts
-// how many such tasks use each spec, file and network.
+// No per-task state is kept once a task is sent, because its row equals what the node has. The feed
+// only counts how many sent tasks use each spec, config, secret and network.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -24,7 +24,7 @@ class AssignmentsItem;
 
 namespace skep::manager {
 
-// What the feeds of all nodes share.
+// The store, endpoints and encoded specs that the AssignmentFeeds of all nodes share.
 struct FeedSources {
   struct Spec {
     std::string item;  // a serialised AssignmentsItem that has only this spec
@@ -39,12 +39,12 @@ struct FeedSources {
   std::map<model::SpecKey, Spec> specs;
 };
 
-// The topics that a node has from an earlier stream, each with its digest.
+// Digests of the network state that a node has from an earlier stream, so it needn't be resent.
 using TopicDigests = std::map<endpoints::Topic, uint64_t>;
 
 class AssignmentFeed {
  public:
-  // An item is closed at this size, which it may exceed by one spec or file.
+  // A message to the node is full at this size. It may exceed it by one spec, config or secret.
   static constexpr size_t kItemBytes = 256 << 10;
 
   // `sources` must outlive the feed.
@@ -55,8 +55,8 @@ class AssignmentFeed {
   AssignmentFeed& operator=(const AssignmentFeed&) = delete;
 
   // Records an applied change's effect on this node. Returns true if there is something to send.
-  // Must get every change of the node's row, tasks and volumes, and at first its volumes as new
-  // rows.
+  // Call it for every change of the node's row, tasks and cluster volumes. When the feed is new,
+  // also pass each of the node's cluster volumes as if it had just been created.
   bool follow(const store::RowChange& change);
   // Keeps back the unsent changes of a task, and any further ones, until release(). A task that
   // this stream hasn't sent yet is never kept back, or the full state would lack it.
@@ -92,7 +92,7 @@ class AssignmentFeed {
   size_t add_task(rpc::AssignmentsItem& item, std::string& specs);
   size_t add_volume(rpc::AssignmentsItem& item);
   size_t add_file(rpc::AssignmentsItem& item);
-  // Adds pages until the item, which has `bytes`, is full. Returns true if none remain.
+  // Adds network state to `item`, now `bytes` long, until it is full. Returns true if none remains.
   bool add_pages(rpc::AssignmentsItem& item, size_t bytes);
   void count(const model::Task& task, int by);
   void drop_spec(const model::SpecKey& key);
@@ -113,7 +113,7 @@ class AssignmentFeed {
   std::map<endpoints::Topic, Subscription> topics_;
   // A topic whose full state is partly sent; it goes first.
   std::optional<endpoints::Topic> unfinished_;
-  // What the choice of topics depends on, besides the tasks.
+  // Networks that the node subscribes to besides those of its tasks.
   endpoints::Topic ingress_;
   std::set<endpoints::Topic> standalone_networks_;
   bool topics_stale_ = true;

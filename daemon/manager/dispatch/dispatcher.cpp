@@ -37,11 +37,11 @@ namespace skep::manager {
 
 // --- assignment streams
 //
-// Runs the Pacer on the daemon's loop, and carries its items to the nodes' streams.
+// Runs the Pacer, which builds the nodes' assignment messages, and sends those messages.
 //
-// The dispatcher is the only owner. Posted handlers and streams hold weak pointers, since they may
-// outlive it. Each batch of the Pacer is posted, so that all other ready handlers run between two
-// batches.
+// Only the Dispatcher owns this object. Posted handlers and streams hold weak pointers, since they
+// may outlive it. Each batch of the Pacer is posted to the daemon's loop, so that all other ready
+// handlers run between two batches.
 
 class AssignmentStreams : public std::enable_shared_from_this<AssignmentStreams> {
  public:
@@ -143,7 +143,7 @@ std::set<std::string> image_keys_of_services(const store::View& view) {
   return keys;
 }
 
-// Clients print a node's text as it is, so it must not forge lines or control the terminal.
+// Escapes control characters in text from a node, because clients print it unchanged.
 void escape(std::string* text) {
   *text = model::printable(*text);
 }
@@ -176,7 +176,7 @@ Result<model::NodeDescription> read_description(proto::NodeDescription sent) {
                   bytes, kDescriptionBytesMax));
 }
 
-// Skips malformed updates, so that they don't block the node's other tasks. Logs only the first.
+// Decodes task status updates. Skips malformed ones, logging the first, so that the rest apply.
 Result<std::vector<requests::StatusReport>> read_reports(const rpc::StatusRequest& request,
                                                          model::NodeId node,
                                                          transport::LimitedLog& log) {
@@ -236,7 +236,7 @@ asio::awaitable<Status> Dispatcher::admit(std::shared_ptr<Session> session,
     address = local_.advertise_address.substr(0, local_.advertise_address.rfind(':'));
   }
   Queue::Request report_in = [=](store::Draft& draft) -> Status {
-    // The row may not know this key yet (identity::is_replaced).
+    // Record the node's key if it is newer than the row, as after a restore from a snapshot.
     const pki::PeerIdentity& shown = *caller.identity;
     const store::Row<model::Node> row = draft.node(node);
     if (row && row->trust.key_digest != shown.key_digest &&
@@ -261,7 +261,7 @@ asio::awaitable<Status> Dispatcher::session(transport::Caller caller, std::strin
     co_return fail(ErrorKind::unavailable, "this manager is not the leader");
   }
   const model::NodeId node = caller.identity->node;
-  // The connection may be older than the node's last renewal.
+  // Check the certificate again: it may have expired or been replaced since the node connected.
   const pki::PeerIdentity& shown = *caller.identity;
   const store::Row<model::Node> row = queue_.store().node(node);
   if (shown.expires_at < queue_.date() ||
@@ -303,7 +303,7 @@ asio::awaitable<Result<std::string>> Dispatcher::heartbeat(transport::Caller cal
                                                            std::string payload) {
   SKEP_CO_TRY_ASSIGN(const auto request, parse_request<rpc::HeartbeatRequest>(payload));
   SKEP_CO_TRY_ASSIGN(const std::shared_ptr<Session> session, session_of(caller, request.session()));
-  // The first heartbeat shows that a restart is over.
+  // A session's first heartbeat shows that a restart is over, so drop any extended lease.
   if (!std::exchange(session->has_lease, true)) detector_.forget(session->node);
   detector_.renew(session->node);
   if (request.has_trust()) {
@@ -339,7 +339,7 @@ asio::awaitable<Status> Dispatcher::pace(model::NodeId node, size_t bytes) {
 asio::awaitable<Result<std::string>> Dispatcher::overlay_endpoints(transport::Caller caller,
                                                                    std::string payload) {
   const model::NodeId node = caller.identity->node;
-  // The call is charged for a description too, because the node's whole row is written again.
+  // The rate limit also counts a node description, because the node's whole row is written again.
   SKEP_CO_TRY(co_await pace(node, payload.size() + kDescriptionBytesMax));
   rpc::OverlayEndpointsRequest request;
   SKEP_CO_TRY(transport::parse_bounded(payload, request));
@@ -388,7 +388,7 @@ asio::awaitable<Result<std::string>> Dispatcher::status(transport::Caller caller
     if (volume) requests::report_volume(draft, node, *volume, queue_.now());
     return description ? requests::node_describes(draft, node, *description) : Status();
   };
-  // A description must keep its order with that of the node's next session.
+  // A node description uses the same lane as new sessions, so it can't overwrite a newer one.
   const Queue::Lane lane = description ? Queue::Lane::nodes : Queue::Lane::reports;
   SKEP_CO_TRY(co_await queue_.submit(std::move(report), lane, reads));
   co_return std::string();
@@ -404,7 +404,7 @@ asio::awaitable<Result<std::string>> Dispatcher::away(transport::Caller caller,
   SKEP_CO_TRY(limits_.admit(node, NodeLimits::Call::row_update));
   session->has_lease = true;
   detector_.renew(node, keep);
-  // Commit this for the next leader, since the stopping daemon may be this one.
+  // Store the downtime for the next leader, since the daemon that stops may be this leader.
   Queue::Request note = [this, node, keep](store::Draft& draft) {
     requests::node_away(draft, node, queue_.now() + keep);
     return Status{};
@@ -513,7 +513,7 @@ void Dispatcher::on_reloaded() {
 void Dispatcher::log(const store::RowChange& change) {
   std::optional<LogLine> line = log_line_of(change, queue_.store());
   if (!line) return;
-  // A node can report any number of failed tasks.
+  // Rate-limit the lines about tasks, because a node can report any number of failures.
   if (std::holds_alternative<store::Replaced<model::Task>>(change)) {
     warnings_.write(std::move(line->text));
   } else {

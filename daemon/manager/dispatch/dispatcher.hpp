@@ -45,7 +45,7 @@ class Dispatcher {
                                       transport::ItemSink& sink);
   // Renews the node's lease.
   asio::awaitable<Result<std::string>> heartbeat(transport::Caller caller, std::string payload);
-  // Commits task status, and a changed description.
+  // Commits the task statuses that a node reports, and its node description if that has changed.
   asio::awaitable<Result<std::string>> status(transport::Caller caller, std::string payload);
   // Commits the node's list of standalone containers on overlays, and answers with their addresses.
   asio::awaitable<Result<std::string>> overlay_endpoints(transport::Caller caller,
@@ -54,10 +54,10 @@ class Dispatcher {
   asio::awaitable<Result<std::string>> away(transport::Caller caller, std::string payload);
   // Marks the node down.
   asio::awaitable<Result<std::string>> leave(transport::Caller caller, std::string payload);
-  // Says which of the node's images the services' present and previous specs name.
+  // Tells a node which of its images are used by a service's current or previous spec.
   asio::awaitable<Result<std::string>> wanted_images(transport::Caller caller, std::string payload);
 
-  // Tells a node to dial `manager` (tunnels.hpp). Errors: unavailable if the node can't be told.
+  // Tells a node to dial `manager` for an API tunnel. Errors: unavailable if it can't be told.
   Status order_tunnel(model::NodeId manager, const rpc::OpenTunnelRequest& request);
   // The node's current session, or null.
   std::shared_ptr<Session> find_session(model::NodeId node) const;
@@ -83,7 +83,7 @@ class Dispatcher {
   void tell_all(void (Session::*tell)());
   Result<std::shared_ptr<Session>> session_of(const transport::Caller& caller,
                                               const std::string& session);
-  // Waits until the node may write that many bytes. Errors: unavailable.
+  // Waits until the node's rate limit allows it to write `bytes`. Errors: unavailable.
   asio::awaitable<Status> pace(model::NodeId node, size_t bytes);
   void end_session(model::NodeId node, std::string why);
   void log(const store::RowChange& change);
@@ -100,7 +100,7 @@ class Dispatcher {
   std::shared_ptr<AssignmentStreams> streams_;
   // Caches the services' images for wanted_images(), until a service changes.
   std::optional<std::set<std::string>> image_keys_;
-  // For log lines that a node can cause at will.
+  // A rate-limited log, for lines that a node can cause at will.
   transport::LimitedLog warnings_;
   Alive alive_;
 };

@@ -1,6 +1,6 @@
-// Sends the networks' endpoints to the nodes. A full state is read from the live entries over
-// several pages. Its reader then goes through the log from where the full state began, which makes
-// up for what changed meanwhile.
+// Builds the messages that send the networks' endpoints to nodes. A full state may take several
+// messages, and entries can change in between. So afterwards the node also gets all changes that
+// were logged since the first of those messages.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/manager/dispatch/endpoint_feed.hpp"
 
@@ -33,7 +33,7 @@ void EndpointFeed::put(Log& log, model::IdBits key, const endpoints::Entry* entr
   Record& record = at->second;
   std::string bytes = entry ? transport::encode_entry(*entry) : transport::encode_removal(key);
   if (bytes == record.bytes) return;
-  // Managers whose hash functions differ merely fail to resume.
+  // std::hash may differ between managers. That is harmless: a node then gets the full state.
   const auto hash = [&record] { return record.live ? std::hash<std::string>()(record.bytes) : 0; };
   const uint64_t position = log.end();
   last_position_ = std::max(last_position_, position + 1);
@@ -54,7 +54,7 @@ const EndpointFeed::Log& EndpointFeed::log_of(endpoints::Topic topic) const {
   return found == logs_.end() ? empty_ : found->second;
 }
 
-// The oldest match counts. A node that crafts its entry to repeat a digest then hides no change.
+// Resumes at the oldest matching digest, so that a crafted digest collision can't hide changes.
 EndpointFeed::Cursor EndpointFeed::resume(endpoints::Topic topic, uint64_t digest) const {
   const Log& log = log_of(topic);
   const auto at = std::ranges::find(log.changes, digest, &Logged::digest_before);

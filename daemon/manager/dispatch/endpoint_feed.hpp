@@ -1,12 +1,14 @@
-// The entries of all topics, each encoded once for all nodes, with a log of their recent changes.
+// The network state that is sent to nodes, encoded once for all of them. Each *topic* (one
+// network's endpoints, or the list of networks and nodes) has its entries and a log of recent
+// changes.
 //
-// A reader is represented only by its position in that log. It gets each changed entry once,
-// however often the entry has changed. If the log no longer reaches back to that position, the
-// reader gets the full state. Pages are built when they are sent, so a slow node costs no memory.
+// The only state per node is its position in that log. A node gets each changed entry once, however
+// often the entry has changed. If the log no longer reaches back to its position, it gets the full
+// state. Messages are built when they are sent, so a slow node costs no memory.
 //
 // A topic's digest is the sum of its entries' hashes, so it is the same on every manager. The log
-// has the digest from before each change. A node that names one of them goes on from there, also at
-// another leader (decision 0079). No I/O.
+// records the digest before each change. A node that reconnects sends its digest and resumes at
+// that point in the log, even with another leader (decision 0079). No I/O.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -26,8 +28,8 @@ using StreamId = uint64_t;
 
 class EndpointFeed {
  public:
-  // A log has this many changes more than its topic has entries. Beyond that the full state is
-  // smaller.
+  // A topic's change log is limited to the topic's entry count plus this. For a node that is
+  // further behind, the full state is smaller than the changes.
   static constexpr size_t kLogSlack = 256;
 
   // How far a node has read a topic.
@@ -40,7 +42,7 @@ class EndpointFeed {
   // `view` must outlive the feed, and every change to it must be passed to follow().
   explicit EndpointFeed(const store::View& view) : index_(view) {}
 
-  // Like Index::follow(). Returns the topics that have really changed.
+  // Applies row changes, like Index::follow(). Returns the topics whose entries have changed.
   std::vector<endpoints::Topic> follow(const std::vector<store::RowChange>& changes);
   const endpoints::Index& index() const { return index_; }
 

@@ -1,5 +1,5 @@
-// Declares a node down when its lease expires. One timer is set to the leases' next check.
-// Heartbeats don't move it.
+// Declares a node down when its lease expires. A single timer checks all leases periodically, so a
+// heartbeat doesn't have to reset a timer.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/manager/dispatch/failure_detector.hpp"
 
@@ -25,8 +25,8 @@ void FailureDetector::note_leader() {
   // A manager that starts and finds a leader, or that founds the cluster, knows of no outage.
   const bool was_outage =
       outage_from_ ? *outage_from_ <= now : queue_.leading() && queue_.store().cluster();
-  // But that leader may have just ended an outage, and hand over before it can announce its own
-  // restart.
+  // A restarted voter briefly assumes unannounced restarts anyway: the leader that it finds may
+  // have just ended an outage, and may hand over before it can announce its own restart.
   const raft::Raft& raft = queue_.member().raft();
   const bool has_restarted = !outage_from_ && raft.configuration().is_voter(raft.self());
   if (has_restarted && !queue_.leading()) restarts_until_ = now + dispatcher::kLeaderlessMax;
@@ -34,7 +34,8 @@ void FailureDetector::note_leader() {
   outage_from_ = std::chrono::nanoseconds::max();
 }
 
-// A manager that restarts may have granted long leases, and others tend to restart along with it.
+// Also true while a manager is restarting: it may have granted extended leases that this leader
+// doesn't know of, and other nodes tend to restart along with it.
 bool FailureDetector::may_have_missed_restarts() const {
   bool missed = base::mono_now() < restarts_until_;
   queue_.store().each_manager([&](const store::Row<model::Node>& node) {
@@ -46,8 +47,8 @@ bool FailureDetector::may_have_missed_restarts() const {
 void FailureDetector::start() {
   update_timing();
   note_leader();
-  // Every live node gets the time to find this leader. A restart gets its whole lease again,
-  // because the time in the row came from another machine's clock.
+  // Every ready node gets a lease long enough to find this leader. A restarting node gets the full
+  // restart lease again, because its `away_until` came from another machine's clock.
   const std::chrono::nanoseconds first = timing_of(queue_.store()).first_lease();
   const auto restart = std::max<std::chrono::nanoseconds>(first, dispatcher::kRestartLease);
   const bool any_may_restart = may_have_missed_restarts();
@@ -78,7 +79,7 @@ void FailureDetector::renew(model::NodeId node, std::chrono::nanoseconds keep) {
 }
 
 asio::awaitable<Status> FailureDetector::submit_for(model::NodeId node, Queue::Request request) {
-  // Also runs if the call is cancelled.
+  // Resumes the node's lease on every exit, even if the coroutine is cancelled.
   struct Regrant {
     FailureDetector& detector;
     Alive alive;

@@ -36,10 +36,10 @@ class FailureDetector {
 
   // Extends the node's lease by the normal length, or by `keep` if that is longer.
   void renew(model::NodeId node, std::chrono::nanoseconds keep = {});
-  // Runs a node's request through the queue. The node sends no heartbeat until it has the answer,
-  // so its lease doesn't run down while this manager's disk or followers are slow.
-  // Fails unless a majority confirms this leader, even if the request changes nothing. A deposed
-  // leader would send the node older assignments than it has.
+  // Submits a node's request to the queue. The node's lease is suspended meanwhile, because it
+  // sends no heartbeat until it has the answer, and this manager's disk or followers may be slow.
+  // Fails unless a majority confirms this leader, even if the request changes nothing: a deposed
+  // leader would send the node stale assignments.
   asio::awaitable<Status> submit_for(model::NodeId node, Queue::Request request);
   // Call when a node may have been turned away because too many dial at once.
   void note_crowd();
@@ -53,7 +53,7 @@ class FailureDetector {
  private:
   // Records that there is a leader again: this manager or another.
   void note_leader();
-  // Whether a daemon may have stopped without finding a leader to tell.
+  // Whether a node may have begun a restart while there was no leader to announce it to.
   bool may_have_missed_restarts() const;
   void arm_timer();
   void expire_leases();
@@ -65,7 +65,7 @@ class FailureDetector {
   // The monotonic time from which the lack of a leader counts as an outage. Nullopt until this
   // manager has known a leader, and the maximum while there is one.
   std::optional<std::chrono::nanoseconds> outage_from_;
-  // When restarts begun in the last outage should be over.
+  // When the nodes that began a restart during the last leaderless period should be back.
   std::chrono::nanoseconds restarts_until_{};
   uint64_t renewals_ = 0;
   uint64_t expiries_ = 0;

@@ -7,12 +7,12 @@ namespace {
 
 // An agent retries at least once a second, so a refused agent gets in before its 3 s lease expires.
 constexpr transport::Rate kNodeCallRate{.per_second = 2, .burst = 20};
-// An agent renews once for each change of role or root, and backs off after a failure.
+// An agent renews its certificate once per change of role or root, and backs off after a failure.
 constexpr transport::Rate kNodeRenewalRate{.per_second = 0.5, .burst = 10};
 // A status call costs one permit, and one more for each kStatusPermitBytes: 800 KiB a second.
 constexpr transport::Rate kStatusRate{.per_second = 100, .burst = 600};
 constexpr size_t kStatusPermitBytes = 8 * 1024;
-// Enough for the largest call (4 MiB), and below the agent's deadline of 10 s.
+// The longest delay of a status call: enough for 4 MiB, and below the agent's deadline of 10 s.
 constexpr std::chrono::seconds kStatusDelayMax{6};
 
 tl::unexpected<Error> over_rate_limit() {

@@ -26,11 +26,11 @@ inline constexpr int kStatusUpdatesMax = 10'000;
 class NodeLimits {
  public:
   using TimePoint = transport::PermitBucket::TimePoint;
-  // Each kind of call has its own bucket. A row update is Away, Leave, or a heartbeat that reports
-  // new trust.
+  // Each kind of call has its own rate limit. `row_update` covers the calls Away and Leave, and
+  // heartbeats that report a change of the node's certificates.
   enum class Call : uint8_t { session, assignments, row_update, renewal, images };
 
-  // Takes a permit. Errors: unavailable.
+  // Counts one call against the node's rate limit. Errors: unavailable if it is over the limit.
   Status admit(model::NodeId node, Call call, TimePoint now = TimePoint::clock::now());
   // How long a status call of this size must wait. Errors: unavailable if too much is already
   // waiting, which can't happen to a node that sends one call at a time.

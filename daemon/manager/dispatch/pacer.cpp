@@ -1,5 +1,5 @@
-// Decides which node's stream gets the next item. Lanes hold the ids of streams. Those of closed
-// streams are skipped when their turn comes.
+// Decides which node gets the next message of assignments. The queues hold stream ids. Closing a
+// stream leaves its id queued; the id is skipped when its turn comes.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/manager/dispatch/pacer.hpp"
 
@@ -16,7 +16,8 @@ std::vector<model::NodeId> nodes_of_volume(const store::Row<model::ClusterVolume
   return nodes;
 }
 
-// Whether the change may affect the directory topic in any other way than by marking a node down.
+// Whether the change may affect the directory topic (the list of all networks and nodes) in any
+// other way than by marking a node down.
 bool is_directory_change(const store::RowChange& change) {
   if (const auto* node = std::get_if<store::Replaced<model::Node>>(&change)) {
     return !node->before || !node->after || node->before->status.state == model::NodeState::down ||
@@ -27,7 +28,7 @@ bool is_directory_change(const store::RowChange& change) {
   return std::holds_alternative<store::Replaced<model::Cluster>>(change);
 }
 
-// Whether a running task is told to stop, and may have an entry in one of these topics.
+// Whether the change tells a running task to stop that may be a backend in one of these networks.
 bool stops_backend(const store::Replaced<model::Task>& change,
                    const std::set<endpoints::Topic>& topics, endpoints::Topic ingress) {
   const auto& [before, after] = change;

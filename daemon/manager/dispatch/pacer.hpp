@@ -1,17 +1,17 @@
-// Decides which nodes get their next item of assignments, and when.
+// Rate-limits the assignment messages (*items*) that the leader streams to the nodes.
 //
-// A stream that has changes waits in one of several queues, called lanes. Each lane has a rate, and
-// a budget for one iteration of the loop. An item carries all that the node lacks, whichever lane
-// it comes from. So a quiet or small cluster is served at once, and under load the items get larger
-// instead of more frequent.
+// A node's stream that has unsent changes waits in one of several queues, called *lanes*. Each lane
+// has a rate limit, and a budget per event loop iteration. An item carries all that the node lacks,
+// whichever lane triggered it. So a quiet or small cluster is served at once, and under load the
+// items get larger instead of more frequent.
 //
-// A changed topic is only recorded at first. Its lane works in rounds: a round takes the topics
-// recorded so far and visits their readers. A task's drain time assumes that all nodes hear of its
-// withdrawal at once. In a large cluster its own node is therefore told to stop it only after that
-// round.
+// Changes of network endpoints are sent in *rounds*: a round takes the networks changed so far, and
+// serves each node that subscribes to them. In a large cluster, a task's node is told to stop it
+// only after the round that withdraws its endpoint, because the task's drain time assumes that all
+// nodes have stopped routing to it.
 //
-// Followers have a pacer without streams, which keeps the endpoints ready for an election. No I/O:
-// the caller calls run_batch() and sends the items.
+// Followers have a pacer without streams, so that the endpoints are ready if they are elected. No
+// I/O: the caller calls run_batch() and sends the items.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -27,16 +27,16 @@ namespace skep::manager {
 
 class Pacer {
  public:
-  // A lane's budget for one call of run_batch(): a few milliseconds, with the writes that follow.
+  // The work limit per queue (Lane) in one run_batch(): a few milliseconds, including the sending.
   static constexpr size_t kBatchItems = 64;
   static constexpr size_t kBatchBytes = 128 << 10;
   static constexpr size_t kBatchVisits = 2'000;
-  // No item is made while this much waits for the nodes' sockets. A stream has one item at a time.
+  // No message is built while this many bytes wait to be sent. A stream buffers at most one.
   static constexpr size_t kUnsentBytesMax = 128 << 20;
-  // While this many streams are in the middle of a large state, new ones begin only slowly. If all
-  // shared a full link, their heartbeats would time out, and each would have to start again.
+  // While this many streams are partway through sending a large state, new streams start slowly. If
+  // they saturated the network, heartbeats would time out, and every stream would have to restart.
   static constexpr size_t kUnfinishedMax = 32;
-  // The time between two calls of run_batch() while the lanes wait for their rates.
+  // The time between two calls of run_batch() while all pending work is waiting for a rate limit.
   static constexpr std::chrono::milliseconds kPause{10};
 
   // `view` must outlive the pacer. `wake` asks for a run_batch(), which it must not run itself.
@@ -46,13 +46,13 @@ class Pacer {
   // or the stream is closed. It must not call the pacer.
   StreamId open(model::NodeId node, TopicDigests held, std::function<void()> notify);
   bool is_open(StreamId id) const { return streams_.contains(id); }
-  // The stream's item, if it has one. It gets no other until sent(). Requires: is_open().
+  // Returns the stream's next message, if any. No other is built until sent(). Requires: is_open().
   std::optional<std::string> take(StreamId id);
-  // These two methods ignore a stream that is closed.
+  // sent() reports that the message from take() has gone out. Both methods ignore a closed stream.
   void sent(StreamId id);
   void close(StreamId id);
 
-  // Must get every change to the view.
+  // Queues the streams that these row changes affect. Must be called for every change to the view.
   void follow(const std::vector<store::RowChange>& changes);
   // Does a bounded amount of work. Returns the time until the next call; nullopt if no work
   // remains.
@@ -93,7 +93,7 @@ class Pacer {
   void follow_volume(const store::Replaced<model::ClusterVolume>& change);
   void tell(model::NodeId node, const store::RowChange& change);
   void enqueue(StreamId id, Stream& stream);
-  // Makes one batch of items for the lane's streams. Returns true if the lane could go on at once.
+  // Builds one batch of messages for the streams in `lane`. Returns true if it can go on at once.
   bool serve(Lane& lane, base::MonoTime now);
   void advance_round(Lane& lane);
 
@@ -108,7 +108,7 @@ class Pacer {
   size_t unsent_bytes_ = 0;
 
   std::set<StreamId> unfinished_;  // streams whose last item announced another
-  // Each rate is the number of items per second, and the size of a burst.
+  // The rate limits below are {messages per second, burst size}.
   transport::PermitBucket slow_opening_{{20, 1}};
   Lane continued_{{20'000, 1'000}};  // streams that were served, and need another item
   Lane tasks_{{1'000, 5'000}};

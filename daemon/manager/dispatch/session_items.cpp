@@ -1,5 +1,5 @@
-// Builds the items of a node's session. An absent field means "unchanged" to the node (see
-// SessionItem in node_rpc.proto).
+// Builds the messages that the leader streams to a node in its session. The node reads an absent
+// field as "unchanged" (see SessionItem in node_rpc.proto).
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/manager/dispatch/session_items.hpp"
 
@@ -15,7 +15,7 @@
 namespace skep::manager {
 namespace {
 
-// The window over which a rotation's renewals are spread: the time per node, and the overall cap.
+// In a root rotation, certificate renewals are spread over this time per node, up to the maximum.
 constexpr std::chrono::milliseconds kRenewalSpread{10};
 constexpr std::chrono::milliseconds kRenewalSpreadMax{120'000};
 
@@ -36,7 +36,7 @@ std::string SessionItems::next(Session& session, size_t session_count) {
   }
   const dispatcher::Timing timing = timing_of(queue_.store());
   item.set_spread_ms(static_cast<uint32_t>(timing.spread.count()));
-  // Later periods go with the answers to heartbeats, which also grant the lease for them.
+  // Send the heartbeat period only once. Changes go in heartbeat replies, with a matching lease.
   if (std::exchange(session.first_item, false)) {
     item.set_heartbeat_ms(static_cast<uint32_t>(timing.beat / std::chrono::milliseconds(1)));
   }
@@ -54,7 +54,7 @@ std::string SessionItems::redirect(model::NodeId node) const {
   return item.SerializeAsString();
 }
 
-// Lists all managers, leader first. A manager's own node gets a local address for it.
+// Lists all managers, leader first. This manager's own agent is given its local address.
 void SessionItems::add_managers(rpc::SessionItem* item, model::NodeId node) const {
   item->set_has_managers(true);
   std::vector<PeerAddress> managers = roster_.managers();
@@ -69,8 +69,8 @@ void SessionItems::add_managers(rpc::SessionItem* item, model::NodeId node) cons
   }
 }
 
-// All nodes learn of a new root at once. Their renewals are spread out so that handshakes and
-// signing don't stall everything else.
+// Adds the root certificates if they have changed. All nodes learn of a new root at once, so their
+// renewals are spread out, or handshakes and signing would stall everything else.
 void SessionItems::add_trust(rpc::SessionItem* item, Session& session, size_t session_count) {
   const store::Row<model::Cluster> cluster = queue_.store().cluster();
   if (!cluster) return;

@@ -1,4 +1,5 @@
-// A node's session, and the items of its stream: the node's row, the managers, the roots to trust.
+// A node's session, and the messages (*items*) that the leader streams in it: the node's own row,
+// the list of managers, and the root certificates to trust.
 //
 // The managers and the roots are sent only when they have changed; the Session records what the
 // node was told. No I/O: the dispatcher sends the items.
@@ -79,7 +80,8 @@ class SessionItems {
   SessionItems(const Queue& queue, const Roster& roster, LocalNode local)
       : queue_(queue), roster_(roster), local_(std::move(local)) {}
 
-  // The session's next item. With more sessions, renewals are spread over a longer time.
+  // Builds the session's next message. With a higher `session_count`, it tells the node to spread
+  // its certificate renewal over a longer time.
   std::string next(Session& session, size_t session_count);
   // The only item that a follower sends: it points `node` to the leader.
   std::string redirect(model::NodeId node) const;
@@ -91,7 +93,7 @@ class SessionItems {
   const Queue& queue_;
   const Roster& roster_;
   LocalNode local_;
-  // The wanted root and its issuer. Parsing it for each session would cost as much as a handshake.
+  // Caches the signing root's issuer: parsing it per session would cost as much as a handshake.
   std::string parsed_root_;
   Result<model::Issuer> issuer_;
 };

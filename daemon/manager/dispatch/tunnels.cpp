@@ -1,4 +1,5 @@
-// The manager's open tunnels to nodes. An entry lives as long as its user's handle or its stream.
+// Tracks the manager's open API tunnels to nodes. A tunnel's state lives until both the handle that
+// open() returned and the node's RPC stream are gone.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/manager/dispatch/tunnels.hpp"
 
@@ -36,7 +37,7 @@ Status Tunnels::admit(model::NodeId node, model::Role role) {
     if (entry && entry->node == node) ++to_node;
     return !entry;
   });
-  // Lower roles get only a part of the tunnels, so that they can't lock out a higher role.
+  // Users with lower roles may use only part of the limits, so they can't lock out a higher role.
   const size_t eighths = role == model::Role::admin ? 8 : role == model::Role::deploy ? 7 : 6;
   if (to_node >= kPerNodeMax / 8 * eighths || entries_.size() >= kTunnelsMax / 8 * eighths) {
     return fail(ErrorKind::unavailable, "this manager has too many requests to nodes in progress");
@@ -93,7 +94,7 @@ asio::awaitable<Status> Tunnels::attach(transport::Caller caller, std::string pa
     co_return fail(ErrorKind::denied, "this manager doesn't wait for such a tunnel from this node");
   }
   entry->arrived.notify();
-  // A lost connection ends this coroutine by cancellation.
+  // Fails the tunnel on any exit, including the cancellation that a lost connection causes.
   struct LoseAtExit {
     transport::Tunnel& tunnel;
     ~LoseAtExit() { tunnel.lose("the connection to the node broke"); }
@@ -107,7 +108,7 @@ asio::awaitable<Status> Tunnels::attach(transport::Caller caller, std::string pa
 Result<std::string> Tunnels::take_message(const transport::Caller& caller,
                                           const std::string& payload) {
   SKEP_TRY_ASSIGN(const auto message, parse_request<rpc::TunnelMessage>(payload));
-  // Messages that were in flight when this end closed have no entry.
+  // Ignore an unknown ticket: the message may have been in flight when this end closed the tunnel.
   const std::shared_ptr<Entry> entry = find(caller, message.ticket());
   if (entry) SKEP_TRY(entry->tunnel.receive(message));
   return std::string();

@@ -1,10 +1,10 @@
-// A manager's side of tunnels (daemon/transport/tunnel.hpp). Any manager can open one.
+// The manager's side of API tunnels, through which any manager can call a node's Engine API
+// (daemon/transport/tunnel.hpp).
 //
-// Managers never dial a node. The asking manager makes a random ticket, the leader passes it on in
-// the node's session, and the node dials the asking manager and presents the ticket. A ticket is
-// good for one tunnel, and only with that node's certificate. So a node can neither open a tunnel
-// nor write into another node's, and what it sends is bounded by the windows of the tunnels that it
-// was asked for.
+// Managers never dial a node. The manager makes a random ticket, the leader passes it on in the
+// node's session, and the node dials that manager and presents the ticket. A ticket is good for one
+// tunnel, and only with that node's certificate. So a node can neither open a tunnel by itself nor
+// write into another node's, and each tunnel's flow control window limits what it can send.
 //
 // Runs on the daemon's loop.
 // SPDX-License-Identifier: Apache-2.0
@@ -36,7 +36,7 @@ class Tunnels {
         ids_(ids),
         self_(self) {}
 
-  // See Control::open_tunnel().
+  // Opens a connection to the Engine API of `node`. Errors: as for Control::open_tunnel().
   asio::awaitable<Result<transport::OwnedTunnel>> open(model::NodeId node,
                                                        model::Principal principal);
   // The RPC method Tunnel: a node presents its ticket, and gets this end's messages.
@@ -44,7 +44,7 @@ class Tunnels {
                                  transport::ItemSink& sink);
   // The RPC method TunnelData: receives a message from the node's end.
   Result<std::string> take_message(const transport::Caller& caller, const std::string& payload);
-  // Ends the tunnels to `node`, or all tunnels if `node` is none.
+  // Ends the API tunnels to `node`, or to all nodes if `node` is empty.
   void cut(model::NodeId node, const std::string& why);
 
  private:
@@ -52,7 +52,7 @@ class Tunnels {
 
   Status admit(model::NodeId node, model::Role role);
   asio::awaitable<Status> order(model::NodeId node, std::string ticket, model::Principal principal);
-  // Null unless the ticket is the caller's.
+  // The tunnel with this ticket; null if there is none, or if it belongs to another node.
   std::shared_ptr<Entry> find(const transport::Caller& caller, const std::string& ticket) const;
 
   asio::any_io_executor loop_;

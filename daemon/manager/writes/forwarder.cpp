@@ -64,7 +64,7 @@ asio::awaitable<Result<std::string>> Forwarder::call(std::string address, transp
   if (!client->open()) co_return fail(ErrorKind::unavailable, "the connection was lost");
   Result<std::string> answer = co_await client->call(method, std::move(payload), deadline);
   if (answer) co_return answer;
-  // Only a response from the leader proves that nothing was done.
+  // Without a response from the leader, the request may or may not have been carried out.
   const bool lost = !client->open() || answer.error().kind == ErrorKind::deadline;
   if (lost) co_return fail(ErrorKind::unknown_outcome, answer.error().message);
   co_return answer;

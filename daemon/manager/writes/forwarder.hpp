@@ -2,8 +2,8 @@
 //
 // There is one connection at a time, dialled on demand and again when the leader changes.
 // Concurrent callers share a dial. A partitioned leader can't signal that its connections are dead,
-// and TCP takes seconds to notice. So the owner calls abandon() when it learns of a new leader, and
-// every waiting call fails immediately with an unknown outcome.
+// and TCP takes seconds to notice. So LeaderClient calls abandon() when it learns of a new leader,
+// and every waiting call fails immediately with an unknown outcome.
 //
 // Held by a shared pointer, which every call retains. Runs on the daemon's loop.
 // SPDX-License-Identifier: Apache-2.0
@@ -33,14 +33,13 @@ class Forwarder : public std::enable_shared_from_this<Forwarder> {
                                             std::chrono::milliseconds deadline);
   // Fails all waiting calls, including those waiting for a dial. The next call redials.
   void abandon(const std::string& why);
-  // Applies to the next dial. The present connection stays, so that abandon() still reaches its
-  // calls.
+  // Sets the credentials for the next connection. The current connection is kept, so that abandon()
+  // can still fail the calls that wait on it.
   void set_credentials(pki::NodeCredentials credentials);
   void stop() { abandon("this manager is stopping"); }
 
  private:
-  // A dial attempt and the resulting connection. Its initiator ignores it once it has been
-  // replaced.
+  // One connection attempt and its result. It is ignored once a newer attempt has replaced it.
   struct Dial;
 
   std::shared_ptr<Dial> dial_to(const std::string& address);

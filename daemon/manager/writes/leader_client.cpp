@@ -67,7 +67,7 @@ asio::awaitable<Result<std::string>> LeaderClient::write(Write write, model::Req
     const ErrorKind kind = outcome.error().kind;
     // Only these errors are worth retrying with another leader. The request id makes retries safe.
     if (kind != ErrorKind::unavailable && kind != ErrorKind::unknown_outcome) {
-      // A rejection that didn't evaluate the request doesn't resolve an earlier unknown outcome.
+      // These errors don't tell whether an earlier attempt took effect, so that stays unknown.
       const bool unjudged = kind == ErrorKind::exhausted || kind == ErrorKind::internal;
       if (unjudged && last.kind == ErrorKind::unknown_outcome) co_return fail(last);
       co_return outcome;
@@ -76,8 +76,8 @@ asio::awaitable<Result<std::string>> LeaderClient::write(Write write, model::Req
     if (base::mono_now() >= end || base::mono_now() - led >= kLeaderLimit) co_return fail(last);
     if (seen == leader_changes_) co_await leader_changed_.changed_within(kRetryPause);
   }
-  // After a leader with a failed disk reported an unknown outcome, we must not claim that nothing
-  // happened.
+  // The manager is stopping. If an attempt's outcome is unknown, as after a failure of the leader's
+  // disk, report that: the write may have been applied.
   if (last.kind == ErrorKind::unknown_outcome) co_return fail(last);
   co_return manager_stopping();
 }
@@ -138,7 +138,7 @@ asio::awaitable<Result<std::string>> LeaderClient::perform_there(const std::stri
                                                                  model::RequestId id,
                                                                  uint64_t not_through) {
   if (!readable_by_all(write, queue_.store())) {
-    // This store may be stale, and the last manager may have just been upgraded.
+    // Catch up and check again: the last manager with an old version may just have been upgraded.
     const Alive alive = alive_;
     SKEP_CO_TRY(co_await fresh());
     if (alive.expired()) co_return manager_stopping();

@@ -41,13 +41,13 @@ Status acceptable(const std::vector<store::Part>& parts) {
                           total, raft::kUncommittedBytesMax));
 }
 
-// The managers' clocks may differ by this much, and elections still move no stored time.
+// The leader's clock may differ from the cluster's time by this much before stored times shift.
 constexpr model::Nanoseconds kClockTolerance = std::chrono::seconds(5);
-// 2026-01-01. A board without a battery boots with an earlier date, such as 1970.
+// 2026-01-01. An earlier clock counts as never set, as on a board that boots without a battery.
 constexpr model::WallTime kEarliestSetClock{1'767'225'600'000'000'000};
 
-// The weights of requests in a lane. Each request costs an answer, and a request that changed
-// nothing may still have compared many rows.
+// What a request adds to a batch's size besides its changes, in units of changed tasks. Each
+// request needs an answer, and one that changed nothing may still have read many rows.
 constexpr size_t kAnswerWeight = 1;
 constexpr size_t kUnchangedWeight = 8;
 constexpr size_t kReadsPerWeight = 2;
@@ -185,7 +185,7 @@ void Queue::continue_from_store(std::chrono::nanoseconds mono) {
   last_mono_ = mono;
 }
 
-// Returns false if the cluster's time agrees with the clock.
+// Proposes to set the cluster's time to this machine's clock. Returns false if they already agree.
 bool Queue::propose_clock_step() {
   const store::Transaction step{.time = date(), .stepped_from = now()};
   if (std::chrono::abs(step.time - step.stepped_from) <= kClockTolerance) return false;
@@ -317,7 +317,7 @@ void Queue::pump() {
   if (planner_due_ || !waiting_.empty()) schedule_pump();
 }
 
-// Runs waiting requests until their lanes are full, or one at a time after a batch failed planning.
+// Runs waiting requests, up to kLaneWeightMax per lane, or singly after a batch failed planning.
 std::vector<Queue::Waiting> Queue::run_batch(store::Draft& draft) {
   std::vector<Waiting> batch;
   std::array<size_t, 3> weights{};
@@ -416,7 +416,7 @@ Status Queue::apply(const raft::Committed& committed) {
   return {};
 }
 
-// Runs on another thread. `this` is used only by the returned function, on the loop.
+// Decodes a snapshot on another thread. Only the returned function uses `this`, on the loop.
 Result<std::function<void()>> Queue::load(raft::Index at, const std::string& state) {
   SKEP_TRY_ASSIGN(store::State rows, store::decode_state(state));
   const auto fresh = std::make_shared<store::Store>();
@@ -447,10 +447,10 @@ void Queue::note_broken() {
   asio::post(loop_, background_.guard(report));
 }
 
-// A manager elected while it catches up has a complete log but an incomplete store.
+// Starts leading once the whole log is applied: a newly elected manager's store may still lag.
 void Queue::maybe_lead() {
   if (leading_ || !member_->delivered_all() || !raft().leader_is_ready()) return;
-  // If all managers were stopped, only the clock can tell for how long.
+  // If no manager told us the time, all may have been stopped; the wall clock tells for how long.
   if (!time_index_) last_time_ = std::max(now(), base::wall_now());
   time_index_ = store_.applied_index();
   leading_ = true;
@@ -506,7 +506,7 @@ void Queue::arm_deadline() {
     return;
   }
   deadline_timer_.expires_after(std::max(*next - now(), model::Nanoseconds(0)));
-  // Cancelling doesn't affect a handler that is already queued.
+  // The guard is needed because cancelling the timer doesn't stop a handler that is already queued.
   deadline_timer_.async_wait(background_.guard([this](const boost::system::error_code& error) {
     if (error) return;
     planner_due_ = true;

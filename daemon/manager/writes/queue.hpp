@@ -48,7 +48,7 @@ namespace asio = boost::asio;
 
 // Callers beyond this limit are rejected, since something downstream is stuck.
 inline constexpr size_t kWaitingMax = 50'000;
-// How much one batch takes from each lane, in changed tasks. Any other row counts as several tasks.
+// The work that one batch takes from each Queue::Lane, in changed tasks; other rows weigh more.
 inline constexpr size_t kLaneWeightMax = 1000;
 
 class Queue {
@@ -57,8 +57,8 @@ class Queue {
   // again with a new draft if the first is dropped.
   using Request = std::function<Status(store::Draft&)>;
 
-  // Requests keep their order within a lane. A full lane doesn't hold up the others, so a client
-  // doesn't wait behind the reports of a million tasks.
+  // Requests are queued in separate lanes by their source, and keep their order within a lane. A
+  // full lane doesn't hold up the others, so a client doesn't wait behind a million task reports.
   enum class Lane : uint8_t { clients, nodes, reports };
 
   struct Events {
@@ -90,9 +90,9 @@ class Queue {
   Queue(const Queue&) = delete;
   Queue& operator=(const Queue&) = delete;
 
-  // Resolves when the request is committed, or with the request's own error.
-  // unknown_outcome: it may or may not have been committed. unavailable: there is no leader.
-  // `reads` is how many rows it compares, if they can be many. They count towards its lane's limit.
+  // Resolves when the request is committed, or with the request's own error. unknown_outcome: it
+  // may or may not have been committed. unavailable: there is no leader. If the request reads many
+  // rows, pass their count as `reads`, so that they count towards the batch's size limit.
   asio::awaitable<Status> submit(Request request, Lane lane = Lane::nodes, size_t reads = 0);
   // Like submit(), for a request with a non-empty id. Returns the request's result, at most
   // store::kAnswerBytesMax bytes. A completed request gets its recorded result, even on a follower.
@@ -103,17 +103,17 @@ class Queue {
   // Exempt from the queue limit.
   void post(Request request);
 
-  // The cluster's time, used in rows and for deadlines. It goes on steadily when the machine's
-  // clock is set, until the leader has committed that step (core/store/clock_step.hpp). So read it
+  // The cluster's time, used in rows and for deadlines. When the machine's clock jumps, this time
+  // follows only once the leader has committed the jump (core/store/clock_step.hpp). So read it
   // inside the request that stores it.
   model::WallTime now();
   // The machine's clock. If that was never set, the cluster's time instead.
   model::WallTime date() const;
-  // For the other managers: now(), and the entry up to which it includes the steps of the clock.
-  // Zero until this manager has led or has learnt the time.
+  // The time to send to other managers: now(), and the log index up to which it includes committed
+  // clock jumps. Zero until this manager has led or has learnt the time.
   std::pair<model::WallTime, raft::Index> known_time();
-  // Takes the known_time() that came with `message`, so that this manager can later lead with a
-  // wrong clock.
+  // Adopts the cluster time (known_time()) that came with `message`, so that this manager knows it
+  // as the next leader even if its own clock is wrong.
   void learn_time(const raft::Message& message, model::WallTime time, raft::Index index);
   bool leading() const { return leading_; }
   const store::Store& store() const { return store_; }
@@ -192,7 +192,7 @@ class Queue {
   std::chrono::nanoseconds last_mono_{};  // the monotonic time of last_time_
   std::optional<uint64_t> time_index_;    // the entry at which the time was last learnt
   async::CoroutineGroup background_{loop_.get_executor()};  // guards the callbacks until stop()
-  // A requested snapshot must cover this entry, and keeps no entries.
+  // Set by snapshot_soon(): the log index that the snapshot must cover. It keeps no old entries.
   std::optional<raft::Index> snapshot_due_;
   uint64_t bytes_since_snapshot_ = 0;  // of applied entries
   bool pump_scheduled_ = false;

@@ -1,7 +1,7 @@
-// The wire format of writes: which member of a write is which field of node_rpc.proto.
+// Converts the write requests of writes.hpp to and from their messages in node_rpc.proto.
 //
-// These are field tables like the model's (core/model/codec/fields.hpp), so each row both encodes
-// and decodes.
+// Each fields() function lists which struct member is which protobuf field. As in the model's codec
+// (core/model/codec/fields.hpp), the same list is used for both encoding and decoding.
 // SPDX-License-Identifier: Apache-2.0
 #include <tuple>
 
@@ -13,7 +13,7 @@ namespace skep::manager {
 
 using codec::Is, codec::kReads, codec::OrNone, codec::put;
 
-// Marks a struct of the model. Its table is private to the core, so codec.hpp converts it.
+// Wraps a member of a model:: type, whose field list is private to core/; codec.hpp converts it.
 template <class T>
 struct FromModel {
   T& value;
@@ -31,8 +31,8 @@ void fields(auto& visit, FromModel<T> part) {
   }
 }
 
-// For a write that travels in the message of a stored row. `members` and `places` are tuples of
-// references, into the write and into `row`. The row's other fields are ignored.
+// Converts a write that reuses the protobuf message of a stored row. `members` and `places` are
+// matching tuples of references into the write and into `row`. The row's other fields are ignored.
 void fields_in_row(auto& visit, auto& row, auto field, auto members, auto places) {
   if constexpr (!kReads<decltype(visit)>) places = members;
   visit(FromModel{row}, field);
@@ -133,7 +133,7 @@ void fields(auto& visit, Is<RemoveImage> auto& value) {
   SKEP_FIELD(force);
 }
 
-// A `FileWrite` of any kind of file, const or not.
+// Matches FileWrite<Config> and FileWrite<Secret>, const or not.
 template <class T, template <class> class FileWrite>
 concept IsOfFile = Is<T, FileWrite<model::Config>> || Is<T, FileWrite<model::Secret>>;
 
@@ -151,8 +151,8 @@ void fields(auto& visit, IsOfFile<RemoveFile> auto& value) {
   SKEP_FIELD(id);
 }
 
-// One case of ForwardRequest's oneof. `part` is what its field carries of `write`, which is a
-// `Type`.
+// Encodes or decodes the case `name` of ForwardRequest's oneof, which is a write of type `Type`.
+// `part` is the expression that the field holds: `write` itself, or a part of it.
 #define SKEP_WRITE(Type, name, part)                         \
   if constexpr (kReads<decltype(visit)>) {                   \
     if (visit.from.has_##name()) {                           \

@@ -102,7 +102,7 @@ struct Performer {
     }
     const bool promoted =
         node && node->spec.role == NodeRole::worker && write.spec.role == NodeRole::manager;
-    // A node that hasn't described itself yet is checked when it asks to join the group.
+    // Check the feature level. A node that hasn't reported one is checked when it joins the group.
     if (promoted && !node->description.hostname.empty()) {
       SKEP_TRY(
           requests::can_manage(draft, node->description.feature_level, requests::described(*node)));
@@ -114,8 +114,8 @@ struct Performer {
   }
   Result<std::string> operator()(const CreateService& write) {
     SKEP_TRY_ASSIGN(const model::ServiceId made, requests::create_service(draft, write.spec, ids));
-    // The API's answer has these warnings too, but `docker stack deploy` discards those of a
-    // create.
+    // Log the warnings. The API's answer has them too, but `docker stack deploy` discards them when
+    // it creates a service.
     for (const std::string& warning : model::service_warnings(write.spec)) {
       base::log_warning("manager", "service " + write.spec.name + ": " + warning);
     }
@@ -205,8 +205,8 @@ struct Performer {
   }
 };
 
-// This only assigns a raft id. The leader's Members adds the node once it is reachable. A retry
-// returns the same id, so a lost response is harmless.
+// This only assigns a raft id; the leader adds the node to the raft group once it is reachable
+// (class Members). A retry returns the same id, so a lost response is harmless.
 Result<std::string> Performer::operator()(const JoinGroup& write) {
   const store::Row<model::Node> node = draft.node(write.node);
   if (!node) return fail(ErrorKind::unauthenticated, "this node was removed from the cluster");

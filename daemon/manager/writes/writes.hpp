@@ -1,10 +1,10 @@
-// The writes that any manager accepts, as values. The leader performs them, and other managers
-// forward them to it.
+// The write requests that any manager accepts, as plain structs. The leader performs them, and
+// other managers forward them to it.
 //
-// Each struct is one Control or node RPC call, and already includes everything that the receiving
-// manager must determine (new secrets, addresses). perform() applies it to a draft and returns the
-// caller's result. To add a write, add a struct here, a message in node_rpc.proto, its rows in
-// write_codec.cpp and a case in perform().
+// Each struct stands for one API or node RPC call. The manager that receives the call fills in all
+// that it must determine itself, such as new secrets and addresses. perform() applies the write to
+// a draft and returns the caller's result. To add a write, add a struct here, a message in
+// node_rpc.proto, its fields in write_codec.cpp and a case in perform().
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -73,7 +73,7 @@ struct CreateNetwork {
 struct RemoveNetwork {
   model::NetworkId network;
 };
-// `File` is the row type of a kind of file, such as model::Config.
+// Writes for configs and secrets: `File` is model::Config or model::Secret.
 template <class File>
 struct CreateFile {
   model::FileSpec spec;
@@ -126,7 +126,7 @@ struct JoinGroup {
   model::NodeId node;
   std::string address;  // host:port
   raft::RaftId member;  // its log's raft id; zero if it has no log
-  // The highest level that the node's skepd reads.
+  // The highest feature level that the node's skepd supports.
   model::FeatureLevel feature_level = model::FeatureLevel::base;
 };
 // A manager leaves permanently.
@@ -160,8 +160,8 @@ bool needs_disk_space(const Write& write, const store::View& view);
 Result<std::string> perform(const Write& write, store::Draft& draft, const GroupFacts& facts,
                             model::IdSource& ids, model::WallTime now);
 
-// Checks that all managers can read the write's result. perform() checks this too, but an older
-// leader can't know what it lacks, so call this before forwarding a write.
+// Checks that the cluster's feature level allows the write. perform() checks this too, but an older
+// leader can't see fields that it doesn't know, so call this before forwarding a write.
 Status readable_by_all(const Write& write, const store::View& view);
 
 void encode(const Write& write, rpc::ForwardRequest* to);

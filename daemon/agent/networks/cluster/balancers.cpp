@@ -1,5 +1,5 @@
-// Passes each call to the balancers that are in force, and releases a previous one.
-// A previous balancer's errors are only logged: they may be the reason for the swap.
+// Forwards each call to the chosen balancer driver and, while one is being replaced, to the old one
+// too. The old driver's errors are only logged: they may be the reason for replacing it.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/networks/cluster/balancers.hpp"
 
@@ -46,7 +46,7 @@ asio::awaitable<void> Balancers::choose(BalancerDriver* driver) {
 }
 
 asio::awaitable<void> Balancers::activate(Member& member) {
-  // A failure to write the file is only logged, because traffic must not depend on the disk.
+  // Write the marker file. A failure is only logged, because traffic must not depend on the disk.
   if (!base::make_folder(directory_, base::FolderMode::closed) ||
       !os::write_file(directory_ / member.name, "")) {
     base::log_warning("agent", "can't create " + (directory_ / member.name).string());
@@ -80,7 +80,7 @@ asio::awaitable<Status> Balancers::retire(Member& member) {
     SKEP_CO_TRY(co_await member.driver->release(scope));
     member.scopes.erase(scope);
   }
-  // This removes the scopes that only an earlier skepd knew.
+  // An empty list makes the driver also remove the networks that it got before skepd restarted.
   const Status swept = co_await member.driver->restore_done(std::vector<std::string>());
   if (!swept && swept.error().kind != ErrorKind::unimplemented) co_return swept;
   member.driver->forget_source();
@@ -113,8 +113,8 @@ asio::awaitable<Status> Balancers::endpoint_detach(std::string scope, std::strin
   return call_all<void>([=](Member& one) { return one.driver->endpoint_detach(scope, endpoint); });
 }
 
-// A round that began before the swap must not send services to the new balancer before it has got
-// ingress_tunnel_set() for their scope.
+// Fails for a balancer that hasn't received ingress_tunnel_set() for `scope` yet. That happens if
+// the balancer was swapped while a network was being reconciled.
 asio::awaitable<Result<int64_t>> Balancers::apply(
     std::string scope, drivers::NumberedChange<drivers::LbService> change) {
   return call_all<int64_t>([scope, change = std::move(change)](Member& one) -> Reply<int64_t> {

@@ -1,10 +1,10 @@
-// The balancers that have state in this node's kernel, behind the interface of a single balancer.
+// Wraps this node's balancer drivers as a single one, so that they can be swapped under traffic.
 //
-// Usually that is only the chosen balancer. During a swap its predecessor may still carry the
+// Usually only the chosen balancer is active. During a swap the previous one may still carry the
 // traffic, so every change goes to both until release_previous(). Callers get the chosen one's
-// answer. A file for each balancer, written before its first call and removed after its release,
-// lets the next skepd finish a swap. The files are in the run directory, which is lost on reboot,
-// like the kernel's state. Runs on the loop.
+// result. Each active balancer has a marker file, written before its first call and removed after
+// its release, so that a restarted skepd can finish the swap. The files are in the run directory,
+// which is lost on reboot, like the kernel's state. Runs on the event loop.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -19,13 +19,13 @@ namespace skep::agent {
 
 class Balancers final : public drivers::BalancerDriver {
  public:
-  // The `loaded` drivers must outlive this object. `plan` lists the scopes that a driver must
-  // restore on first use and after each restart.
+  // The `loaded` drivers must outlive this object. `plan` lists the networks ("scopes") that a
+  // driver must restore on first use and after each restart.
   Balancers(boost::asio::any_io_executor loop, const std::map<std::string, BalancerDriver*>& loaded,
             std::filesystem::path directory, drivers::RestoreSource plan);
   ~Balancers() override;
 
-  // Makes one of the loaded drivers the chosen one. The caller then repeats all its calls.
+  // Switches to `driver`, one of the loaded drivers. The caller must then resend its whole state.
   boost::asio::awaitable<void> choose(BalancerDriver* driver);
   // The driver of the chosen balancer; null before the first choose().
   BalancerDriver* chosen() const { return chosen_ ? chosen_->driver : nullptr; }
@@ -70,7 +70,7 @@ class Balancers final : public drivers::BalancerDriver {
   Member* chosen_ = nullptr;
   std::filesystem::path directory_;
   drivers::RestoreSource plan_;
-  // By member: no call may reach a previous balancer during or after its release.
+  // One lock per balancer, so that no call reaches a previous one during or after its release.
   async::NameLocks locks_;
 };
 

@@ -1,5 +1,5 @@
-// Distributes the managers' feed to the networks, and restores their drivers.
-// A driver requests its restore plan on every start, which is how we detect a restart.
+// Passes the managers' network updates to each network's reconciler, and restores driver state. A
+// driver asks for the state to restore whenever it starts, which is how we detect its restarts.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/networks/cluster/cluster_networks.hpp"
 
@@ -22,11 +22,12 @@ constexpr std::chrono::seconds kLocalAddressPeriod{2};
 // How often to ask the driver whether it can encrypt. WireGuard may be installed or removed without
 // any event.
 constexpr std::chrono::seconds kKeyPeriod{10};
-// The directory is stored as a whole, on the loop. With more nodes and networks than this, that
-// happens once in a period and not at each change.
+// Storing the directory (all nodes and networks) rewrites it whole, on the event loop. With more
+// entries than this, it is stored once per kLargeDirectoryPeriod and not at each change.
 constexpr size_t kSmallDirectoryMax = 1000;
 constexpr std::chrono::seconds kLargeDirectoryPeriod{30};
-// A balancer's first calls load programs or modules, and may miss their deadline on a busy node.
+// Attempts to set up a network in a new balancer. Its first calls load programs or kernel modules,
+// and may time out on a busy node.
 constexpr int kSwapRoundsMax = 4;
 
 void warn_of_restore(const Status& done) {
@@ -66,8 +67,8 @@ asio::awaitable<Status> ClusterNetworks::start() {
   co_return Status();
 }
 
-// Reserves the ports that agent.db lists, but only after a reboot. Without a reboot skep-ports
-// still has the sockets, and knows better than agent.db.
+// Reserves the published ports that agent.db lists, but only after a reboot. Otherwise the
+// skep-ports process still holds their sockets, and is more up to date than agent.db.
 asio::awaitable<void> ClusterNetworks::reserve_after_reboot() {
   const std::string mark = context_.options.run_dir + "/ports-restored";
   std::error_code missing;
@@ -93,8 +94,8 @@ void ClusterNetworks::store_directory() {
   if (model::is_remote_unicast(plane_.own_address())) {
     for (const auto* node : directory.all<NodeEntry>()) page += transport::encode_entry(*node);
     for (const auto* one : directory.all<NetworkEntry>()) {
-      // Only the ingress network is set up from the stored directory, so the other networks can do
-      // without their labels.
+      // Beyond this size, store only the name from each network's spec. The exception is the
+      // ingress network, the only one that is ever set up from this stored list.
       constexpr size_t kDetailedBytesMax = 512 << 10;
       NetworkEntry brief = *one;
       if (!brief.ingress && page.size() > kDetailedBytesMax) brief.spec = {.name = one->spec.name};
@@ -185,7 +186,7 @@ asio::awaitable<void> ClusterNetworks::keep_tunnels_guarded() {
   }
 }
 
-// Behind NAT the local address can change while the directory stays the same.
+// Polls this node's local IP address: behind NAT it can change without any update from a manager.
 asio::awaitable<void> ClusterNetworks::watch_local_address() {
   async::Signal never(context_.loop);
   while (true) {
@@ -261,7 +262,7 @@ asio::awaitable<void> ClusterNetworks::run(model::NetworkId id) {
   const bool was_ingress = networks_.at(id).is_ingress();
   networks_.erase(id);
   if (ingress_ == id) ingress_ = {};
-  // An earlier ingress network used the same balancer scope as the current one.
+  // Ingress networks share their balancer state, so removing an old one wiped the current one's.
   if (was_ingress && ingress_) networks_.at(ingress_).resend();
   removed_.notify();
 }

@@ -1,8 +1,9 @@
-// The cluster's networks on this node: hands each its part of the feed, and restores their drivers.
+// Manages the overlays and the ingress network on this node: passes the managers' updates to one
+// NetworkReconciler per network, and restores the network drivers' state after a restart.
 //
-// A network has an object here while the managers send its topic, a sandbox uses it, or a driver
-// still has state for it. A node without an overlay driver keeps only the directory. Runs on the
-// loop.
+// A network has a reconciler while the managers send updates for it, a sandbox uses it, or a driver
+// still has state for it. A node without an overlay driver keeps only the directory, which is the
+// list of the cluster's nodes and networks. Runs on the event loop.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -23,8 +24,8 @@ class ClusterNetworks {
   struct Callbacks {
     // The overlay endpoints of this node's sandboxes.
     std::function<LocalNetwork::KnownEndpoints()> endpoints;
-    // Called when the drivers may not know the attached sandboxes: a driver has started, or the
-    // managers' feed has just begun.
+    // Called when the sandboxes must be registered with the drivers again: a driver has started, or
+    // the first network update from the managers has arrived.
     std::function<void()> reattach;
   };
 
@@ -34,29 +35,29 @@ class ClusterNetworks {
                   Callbacks callbacks);
 
   // Restores the drivers from agent.db and starts reconciling. Call once, after the stored
-  // sandboxes use their networks. Errors: the database's.
+  // sandboxes have been registered as users of their networks. Errors: the database's.
   asio::awaitable<Status> start();
-  // Lets the drivers remove unknown objects, if the endpoints weren't all known at start().
+  // Lets the drivers remove orphans. Needed if the list of endpoints was incomplete at start().
   asio::awaitable<void> end_restore();
 
   // Resends every network to the drivers in full and waits for completion. One call at a time.
   // Errors: unavailable, with the reason.
   asio::awaitable<Status> send_all_again();
 
-  // Has the overlay driver write its rules for the tunnels again. Doesn't wait.
+  // Sends all nodes to the overlay driver again, so that it rewrites its firewall. Doesn't wait.
   void resend_nodes();
 
   void take(const NetworkChanges& changes);
-  // Lets host-mode ports open before a manager has answered, with the nodes, networks and services
-  // that were known last.
+  // Loads the last known nodes, networks and services from disk, so that host-mode ports can open
+  // before a manager has answered.
   void use_stored_directory();
-  // Whether the overlay driver has got this cluster's nodes, from this skepd or an earlier one. Its
-  // guard of the tunnels outlasts restarts and reboots.
+  // Whether the overlay driver has ever received this cluster's nodes, and so firewalls the
+  // overlays' UDP ports. That protection survives restarts and reboots.
   bool was_guarded() const { return plane_.guarded() || !directory_row_.handle.empty(); }
-  // Whether take() has been called since startup.
+  // Whether any network update has arrived through take() since skepd started.
   bool informed() const { return informed_; }
 
-  // Creates the object if needed. Valid while a sandbox uses it. Requires: plane().configured().
+  // Finds or creates a reconciler, valid while a sandbox uses it. Requires: plane().configured().
   NetworkReconciler& network(model::NetworkId id);
   const std::map<model::NetworkId, NetworkReconciler>& all() const { return networks_; }
   DataPlane& plane() { return plane_; }
@@ -73,8 +74,8 @@ class ClusterNetworks {
   bool is_backend(const model::Task& task) const;
   // Whether the task is being removed together with its service.
   bool lost_its_service(const model::Task& task) const;
-  // True if ports were published before this start and the managers haven't sent them yet. Also
-  // while a large change of the published ports is being applied.
+  // Whether the list of published ports is incomplete: ports were published before skepd restarted
+  // and the managers haven't resent them yet, or a large change is still being applied.
   bool awaits_ports() const;
   const ReservedPorts& reserved() const { return reserved_; }
   // The ports that services publish on all nodes.
@@ -84,7 +85,7 @@ class ClusterNetworks {
   asio::awaitable<Status> await_ingress_ports();
   // A caller that changes the host-mode ports must notify the ingress network.
   HostPorts& host_ports() { return host_ports_; }
-  // The ingress network; null until its topic has arrived.
+  // The ingress network; null until the managers have sent its state.
   NetworkReconciler* ingress() { return ingress_ ? &networks_.at(ingress_) : nullptr; }
   void wake_ingress() {
     if (ingress_) ingress()->wake();
@@ -115,8 +116,8 @@ class ClusterNetworks {
   std::map<model::NetworkId, NetworkReconciler> networks_;
   TunnelProbes probes_{context_, networks_};
   model::NetworkId ingress_;  // the current cluster's; unset until its topic arrives
-  // The last known directory, stored as if it were a network. The row's name is this node's id, and
-  // its handle is a page of the feed in base64. Both may be empty.
+  // The last known list of nodes and networks, stored in agent.db as a fake network. `name` is this
+  // node's id, and `handle` is the encoded list in base64. Both may be empty.
   StoredNetwork directory_row_{.id = "last-directory"};
   bool directory_changed_ = false;  // since it was stored
   base::MonoTime next_large_store_;

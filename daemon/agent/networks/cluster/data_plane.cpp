@@ -24,7 +24,7 @@ DataPlane::DataPlane(asio::any_io_executor loop, NetworkDrivers drivers, AgentDb
             const model::Ipv4 address = node.id == self_ ? local_ : node.address;
             drivers::ClusterNode entry{
                 node.id.str(), address.str(), {tunnel_ports_.begin(), tunnel_ports_.end()}};
-            // Outside a cluster a node is at 127.0.0.1, and leaves the overlays' port to others.
+            // A node outside a cluster has the address 127.0.0.1, and doesn't claim the UDP port.
             if (model::is_remote_unicast(node.address)) entry.shared_port = shared_port_;
             entry.public_key = node.public_key;
             if (node.inner_address) entry.inner_address = node.inner_address.str();
@@ -65,8 +65,8 @@ asio::awaitable<Status> DataPlane::guard_tunnels() {
   co_return Status();
 }
 
-// A failure must not stop the unencrypted networks. A temporary failure is ignored, because the
-// next call comes soon.
+// Fetches this node's WireGuard key from the driver. Never fails, so that unencrypted networks keep
+// working. A temporary error is ignored, because this is called periodically.
 asio::awaitable<void> DataPlane::ask_for_key() {
   const auto* node = directory_.find<endpoints::NodeEntry>(self_.bits);
   if (!node) co_return;
@@ -111,7 +111,7 @@ void DataPlane::take(const endpoints::Change& change, model::NodeId self) {
   self_ = self;
   informed_ = true;
   key_due_ = true;
-  // A node that goes down or returns stays the same for the driver.
+  // Compare only the fields that the driver uses: a node going down or up isn't a change for it.
   const auto tunnel_of = [](const endpoints::NodeEntry& node) {
     return std::tie(node.address, node.inner_address, node.public_key);
   };
@@ -140,7 +140,7 @@ bool DataPlane::follow_address() {
   const model::Ipv4 listed = node ? node->address : model::Ipv4();
   model::Ipv4 local = listed && find_local_ ? find_local_(listed) : listed;
   if (!local) local = listed == listed_ ? local_ : listed;  // a link is down for the moment
-  // A node behind NAT may have advertised its local address.
+  // Also check the address that the leader sees: a node behind NAT may advertise its private one.
   const bool behind_nat = local != listed || (find_local_ && model::is_remote_unicast(seen_) &&
                                               find_local_(seen_) != seen_);
   const bool changed = listed != listed_ || local != local_ || behind_nat != behind_nat_;

@@ -1,8 +1,8 @@
-// State shared by this node's cluster networks: the drivers, and the directory of networks and
-// nodes.
+// State shared by this node's overlays and ingress network: the overlay driver, the balancer, the
+// DNS resolver, and the directory (the managers' list of all networks and nodes).
 //
-// Call prepare() before every use of a driver. It picks up the currently chosen balancer and opens
-// the tunnels to the cluster's nodes. Runs on the loop.
+// Call prepare() before every use of a driver. It switches to the currently chosen balancer, and
+// tells the overlay driver which nodes may send tunnelled packets. Runs on the event loop.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -21,21 +21,21 @@ namespace skep::agent {
 
 class DataPlane {
  public:
-  // `scopes` lists the balancer's objects, on first use and after each restart.
+  // `scopes` lists the networks that a balancer must restore, on first use and after each restart.
   DataPlane(asio::any_io_executor loop, NetworkDrivers drivers, AgentDb& db,
             const AgentOptions& options, drivers::RestoreSource scopes);
   ~DataPlane();
 
   // Whether an overlay driver is configured. Without one the node has no cluster networks.
   bool configured() const { return drivers_.overlay != nullptr; }
-  // Checks that both drivers are present. Errors: unavailable, naming the missing one.
+  // Checks for an overlay driver and a balancer. Errors: unavailable, naming the missing one.
   Status usable() const;
-  // Errors: those of usable(), and the overlay driver's.
+  // Readies the drivers; call it before each use. Errors: those of usable() and the overlay driver.
   asio::awaitable<Status> prepare();
 
-  // Sends the nodes and their tunnels' ports to the overlay driver, if they have changed. It needs
-  // them even without a network, to keep containers out of other nodes' tunnels. Does nothing while
-  // the directory is empty, or without an overlay driver. Errors: the driver's.
+  // Sends the cluster's nodes and tunnel UDP ports to the overlay driver, if changed. Its firewall
+  // needs them even without a network, to stop containers from sending to those ports. Does nothing
+  // while no nodes are known, or without an overlay driver. Errors: the driver's.
   asio::awaitable<Status> guard_tunnels();
   // Whether guard_tunnels() has sent the nodes since startup.
   bool guarded() const { return guarded_; }
@@ -49,16 +49,16 @@ class DataPlane {
   // The balancers of this node; null until prepare() has chosen one.
   Balancers* balancer() { return balancers_.chosen() ? &balancers_ : nullptr; }
 
-  // Applies a directory change. `self` is this node.
+  // Applies a change to the list of the cluster's nodes and networks. `self` is this node.
   void take(const endpoints::Change& change, model::NodeId self);
   // Makes the next guard_tunnels() send all nodes, which the overlay driver may have forgotten.
   void resend_nodes() {
     nodes_.mark_all();
     mark_key();
   }
-  // The next guard_tunnels() asks the driver for this node's key, and whether it can encrypt.
+  // Makes the next guard_tunnels() ask the driver for the WireGuard key, and if it can encrypt.
   void mark_key() { key_due_ = true; }
-  // The driver's last answer about this node's key; empty before the first answer.
+  // This node's WireGuard public key as the driver last reported it; empty before the first report.
   const drivers::NodeKey& key() const { return key_; }
   // Adds the public key to the description. If the node can't encrypt although the ingress network
   // is encrypted, adds the reason instead.
@@ -70,17 +70,17 @@ class DataPlane {
   Result<drivers::Encryption> encryption() const;
   const endpoints::Table& directory() const { return directory_; }
   model::NodeId self() const { return self_; }
-  // Where the tunnels end on this node's interface. Behind NAT that isn't its address in the
-  // directory (decision 0065). Unset if the directory has none.
+  // The local IP address at which this node receives tunnelled packets. Behind NAT it differs from
+  // the address that the managers list (decision 0065). Unset if they list none.
   model::Ipv4 own_address() const { return local_; }
   // Sets the address from which the leader sees this node connect. The next follow_address() uses
   // it.
   void set_seen_address(model::Ipv4 address) { seen_ = address; }
-  // Updates own_address(); call it after take(). Returns whether either address has changed, or
-  // whether the node is behind NAT: the drivers then need everything again.
+  // Updates own_address(); call it after take(). Returns true if the local address, the advertised
+  // address or the presence of NAT has changed. The drivers then need their whole state again.
   bool follow_address();
-  // Gives this node's backends own_address(). Omits those of another node that has this address,
-  // since the balancer would take them for local.
+  // Behind NAT, replaces the node address of local backends with own_address(). Drops the backends
+  // of any other node that advertises that address, since the balancer would treat them as local.
   std::optional<drivers::LbService> localized(std::optional<drivers::LbService> service) const;
 
  private:

@@ -1,6 +1,6 @@
-// Allocates host-mode ports, and describes them to the balancer.
-// The search for a number begins at a place that the sandbox's id decides, so numbers are seldom
-// reused at once and no cursor has to be stored.
+// Allocates host-mode ports (published on one node only), and describes them to the balancer. The
+// search for a free port starts at an offset derived from the sandbox's id, so a freed port is
+// seldom reused at once, and no cursor has to be stored.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/networks/cluster/host_ports.hpp"
 
@@ -107,8 +107,8 @@ std::set<model::Port> HostPorts::ports() const {
   return all;
 }
 
-// A service is named after its port, so connections survive when the port passes to another
-// sandbox.
+// Each balancer service is named after its port and not its sandbox, so connections survive when
+// the port passes to another sandbox.
 std::vector<drivers::LbService> HostPorts::services(model::Ipv4 node,
                                                     const std::set<model::Port>& in_use) const {
   std::map<model::Port, drivers::LbService> by_port;

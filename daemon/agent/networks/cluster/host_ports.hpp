@@ -1,15 +1,14 @@
-// The host-mode ports of this node's sandboxes: which sandbox has which number, and what the
-// balancer gets.
+// Records which sandbox owns which host-mode port, and describes those ports to the balancer.
 //
-// A host-mode port is a published port that only this node serves, with a backend on this node. So
-// the balancer needs no call of its own for it (docs/decisions/0041). A sandbox has its ports from
-// just before its process starts until that has exited, healthy or not. It then stays a draining
-// backend until its sockets have sent what it wrote, while a successor may have the port already.
+// A host-mode port is published only on the node of its container. The balancer treats it as an
+// ordinary service with a local backend (docs/decisions/0041). A sandbox owns its ports from just
+// before its process starts until it exits, healthy or not. It then stays a draining backend until
+// its sockets have sent their remaining data, even if a successor owns the port by then.
 //
-// Apart from that, a sandbox keeps its ports' sockets for as long as it is meant to run. That gives
-// it no claim to the ports: it only shuts out the node's processes while no sandbox has them.
+// Separately, keep() lists the ports that stay bound for as long as a container is meant to run.
+// That isn't ownership: it only stops other processes from taking a port between two owners.
 //
-// Does no I/O. The numbers are stored by the sandbox's owner.
+// Does no I/O. The port numbers are stored with the task or standalone container.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -32,13 +31,13 @@ class HostPorts {
   // The ports that claim() might give for `wanted`.
   static std::set<model::Port> candidates(const List& wanted);
 
-  // The sandbox will claim ports. That keeps the balancer ready while they pass from one sandbox to
-  // the next.
+  // Notes that the sandbox will call claim(). This keeps the balancer set up while a port passes
+  // from one sandbox to the next.
   void expect(SandboxId sandbox) { sandboxes_.try_emplace(sandbox); }
-  // Gives the ports to the sandbox at `address`, and returns them with their numbers; the same ones
-  // if it has them already. `listening` are the ports of the node's processes, and `published` the
-  // ingress ports. Errors change nothing: unavailable (another sandbox still has a port), conflict
-  // (a process has it), exhausted.
+  // Assigns the `wanted` ports to the sandbox at `address`, and returns them with any missing
+  // numbers chosen. Idempotent. `listening` are the ports that other processes use, and `published`
+  // the ingress ports. Errors, which change nothing: unavailable (another sandbox still owns a
+  // port), conflict (a process uses it), exhausted.
   Result<List> claim(SandboxId sandbox, model::Ipv4 address, List wanted,
                      const std::set<model::Port>& listening,
                      const std::set<model::Port>& published);
@@ -52,7 +51,7 @@ class HostPorts {
   bool close(SandboxId sandbox);
   // Forgets the sandbox. Returns whether it was known.
   bool remove(SandboxId sandbox) { return sandboxes_.erase(sandbox) > 0; }
-  // Replaces the ports that the sandbox keeps. Returns whether that changed anything.
+  // Sets the ports to keep bound for the sandbox, even while it is down. Returns true on a change.
   bool keep(SandboxId sandbox, ports::WantedPorts ports);
 
   bool empty() const { return sandboxes_.empty() && kept_.empty(); }
@@ -60,16 +59,16 @@ class HostPorts {
   List ports_of(SandboxId sandbox) const {
     return knows(sandbox) ? sandboxes_.at(sandbox).ports : List();
   }
-  // The sandbox that has this port and isn't closed; unset if there is none.
+  // The sandbox that has claimed this port and whose process hasn't exited; unset if there is none.
   SandboxId owner_of(model::Port port) const;
-  // All host-mode ports that the balancer serves here, also for closed sandboxes.
+  // All host-mode ports that the balancer serves here, including those of exited containers.
   std::set<model::Port> ports() const;
-  // Like ports(), with the address and the allowed clients for each port's socket. If an open and a
-  // closed sandbox share a port, the open sandbox's settings win.
+  // Like ports(), with the address and the allowed clients for each port's socket. If a running and
+  // an exited container share a port, the running one's settings win.
   ports::WantedPorts to_reserve() const;
-  // The ports that any sandbox keeps.
+  // The ports that were passed to keep(), for all sandboxes.
   ports::WantedPorts kept() const;
-  // One service for each port that isn't `in_use` by a process. `node` is this node's address.
+  // A balancer service for each host-mode port not `in_use` by a process. `node` is this node's IP.
   std::vector<drivers::LbService> services(model::Ipv4 node,
                                            const std::set<model::Port>& in_use) const;
 

@@ -1,6 +1,6 @@
-// The rounds that bring the drivers in line with one cluster network.
-// The row in agent.db is written before a driver creates anything, and removed last. The options
-// of the ingress network's row are the reserved ports.
+// Creates, updates and removes one overlay, or the ingress network, in this node's drivers. The
+// network's row in agent.db is written before a driver creates anything, and removed last. The
+// ingress network's row also stores the reserved published ports, in its `options` field.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/networks/cluster/network_reconciler.hpp"
 
@@ -16,9 +16,9 @@
 
 namespace skep::agent {
 
-// This many records take skepd and skep-dns about 10 ms each.
+// DNS records per update of the resolver. This many take about 10 ms in skepd, and in skep-dns.
 constexpr size_t kRecordsPerChange = 500;
-// Applying this many entries to the table also takes about 10 ms.
+// A large network update is applied in parts of this many entries, each taking about 10 ms.
 constexpr size_t kEntriesPerPart = 1'000;
 
 NetworkReconciler::NetworkReconciler(const NetworkContext& context, model::NetworkId id)
@@ -92,8 +92,8 @@ void NetworkReconciler::withdraw(const probes::Losses& losses) {
 
 void NetworkReconciler::change_table(const endpoints::Change& change) {
   start_round();
-  // A full change can't be split if the table has entries, because only all of it tells which
-  // entries to remove.
+  // Split a large change into parts. A full replacement of a non-empty table can't be split,
+  // because only the complete list tells which entries to remove.
   const bool whole = change.upsert.size() + change.remove.size() <= kEntriesPerPart ||
                      (change.full && (behind() || !table_.empty()));
   if (whole) return behind() ? backlog_.push_back(change) : apply_last_part(change);
@@ -157,8 +157,8 @@ bool NetworkReconciler::follow_directory() {
   return entry && std::exchange(entry_->encrypted, entry->encrypted) != entry->encrypted;
 }
 
-// Marks what a changed entry affects, for the next send(). Requires: the subsets aren't settled
-// yet.
+// Marks the peer, virtual IP or service of a changed entry as dirty, for the next send(). Must be
+// called before subsets_.settle().
 void NetworkReconciler::mark(const endpoints::Entry& entry) {
   const model::IdBits key = endpoints::key_of(entry);
   const auto* task = std::get_if<endpoints::TaskEntry>(&entry);
@@ -175,8 +175,8 @@ void NetworkReconciler::mark(const endpoints::Entry& entry) {
   }
 }
 
-// Marks the services whose old tasks still serve a removed port. Such a port passes to any other
-// service that publishes it, and returns when that service gives it up.
+// Marks as dirty the services whose old tasks still serve a port that an update has removed. They
+// lose that port while another service publishes it, and get it back afterwards.
 void NetworkReconciler::mark_former_owners() {
   for (const model::ServiceId id : std::exchange(former_owners_, {})) services_.mark(id.bits);
   for (const auto& [id, tasks] : table_.by_service()) {
@@ -205,8 +205,9 @@ void NetworkReconciler::mark_host_ports() {
   services_.set_own(std::move(services));
 }
 
-// On an encrypted network the balancer sees this node's containers at the node's inner address.
-// Users list the node's ordinary address, so allowing that allows the inner address too.
+// Adds this node's address inside WireGuard to the allowed clients, if its ordinary address is
+// allowed. Users list the ordinary one, but on an encrypted network the balancer sees the inner
+// one.
 void NetworkReconciler::allow_inner_address(std::vector<std::string>& allow) const {
   if (way_ != Way::encrypted || allow.empty()) return;
   if (model::is_allowed(allow, context_.plane.own_address()))
@@ -223,7 +224,7 @@ void NetworkReconciler::close() {
   if (std::exchange(feed_, Feed::closed) != Feed::closed) wake();
 }
 
-// Without agent.db, a sandbox that uses a network is the only sign that the drivers may have it.
+// Sets present_, because if agent.db was lost, nothing else shows that the drivers may have state.
 void NetworkReconciler::add_user(SandboxId sandbox) {
   users_.insert(sandbox);
   present_ = true;
@@ -314,8 +315,8 @@ asio::awaitable<void> NetworkReconciler::reserve_ports() {
     all = context_.host_ports.to_reserve();
     all.merge(wanted_ports(table_));
   }
-  // Kept ports stay reserved even if this network is removed: a standalone container's ports pass
-  // to the next ingress network.
+  // The ports of containers that are meant to run stay reserved even if this network is removed: a
+  // standalone container's ports pass to the next ingress network.
   all.merge(context_.host_ports.kept());
   const bool yields_changed = co_await context_.reserved.reserve(std::move(all));
   model::Labels ports = context_.reserved.to_store();
@@ -372,7 +373,7 @@ asio::awaitable<Status> NetworkReconciler::create() {
 
 asio::awaitable<Status> NetworkReconciler::send() {
   const uint64_t wakes = wakes_;
-  // Tasks removed during the send remain backends. The next round cuts them.
+  // Copy the set: tasks removed during this call are still backends, so the next call handles them.
   const std::set<model::TaskId> gone = gone_;
   if (!is_ingress()) {
     SKEP_CO_TRY(co_await peers_.send());
@@ -383,8 +384,8 @@ asio::awaitable<Status> NetworkReconciler::send() {
   if (!balanced && balanced.error().kind != ErrorKind::internal) co_return balanced;
   for (const model::TaskId task : gone) {
     if (!gone_.contains(task)) continue;
-    // A cut would also end the connections to the task's host-mode ports. So such a task is cut
-    // later, when those ports are gone.
+    // cut() ends all connections to the task, even those to its host-mode ports. So if it has such
+    // ports, the call is put off until they are gone.
     if (!is_ingress() || !context_.host_ports.knows(SandboxId{task.bits}))
       SKEP_CO_TRY(co_await context_.plane.balancer()->cut(scope(), task.str()));
     gone_.erase(task);

@@ -1,14 +1,14 @@
-// One network of the cluster on this node: a coroutine that reconciles the drivers with its topic.
+// A coroutine that keeps this node's drivers in sync with the managers' list of services and tasks
+// for one overlay, or for the ingress network. Runs on the event loop.
 //
 // An overlay exists here while a sandbox uses it; `ingress` exists while any port is published.
-// Each round creates what is missing and sends what has changed, peers before backends. A round
-// that fails is repeated with a growing delay.
+// Each iteration ("round") creates what is missing and sends what has changed, first to the overlay
+// driver and then to the balancer. A failed round is retried with backoff.
 //
-// A large change reaches the table in parts, at the start of a round. The drivers see it as a
-// whole.
+// A large update is applied to the in-memory table in parts, but reaches the drivers as a whole.
 //
-// After skepd restarts, the topic is unknown until the managers respond. Nothing is sent until
-// then, so the kernel and the resolver keep their current state. Runs on the loop.
+// After skepd restarts, nothing is sent until the managers respond, so the kernel and the DNS
+// resolver keep their current state.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -45,28 +45,28 @@ class NetworkReconciler {
   NetworkReconciler(const NetworkReconciler&) = delete;
   NetworkReconciler& operator=(const NetworkReconciler&) = delete;
 
-  // Returns once the topic is closed, no sandbox uses the network, and its local state is removed.
+  // Reconciles until close() was called, no sandbox uses the network, and its local state is gone.
   asio::awaitable<void> run();
 
-  // Adopts a row left by a previous skepd.
+  // Takes over the network's row from agent.db, after a restart of skepd.
   void adopt(StoredNetwork stored);
-  // Applies a change to the network's topic. The directory must be up to date.
+  // Applies a change to the network's services and tasks. DataPlane::directory() must be current.
   void take(const endpoints::Change& change);
-  // Starts a round after a change of the directory. Returns whether encryption was switched on or
-  // off: the drivers then need the network again, and its tasks.
+  // Call when the list of nodes and networks has changed. Returns true if this network's encryption
+  // was switched on or off: the network and its tasks must then be sent to the drivers again.
   bool follow_directory();
-  // Called when the managers stop sending the topic. Sandboxes that still use the network keep its
-  // last state.
+  // Called when the managers stop sending updates for this network. Sandboxes that still use it
+  // keep its last state.
   void close();
-  // Takes these tasks out of service, and puts all others back.
+  // Stops sending new connections to the nodes and tasks in `losses`. Replaces the previous list.
   void withdraw(const probes::Losses& losses);
   void add_user(SandboxId sandbox);
   void remove_user(SandboxId sandbox);
-  // For `ingress`: the context's host ports have changed for this sandbox.
+  // Tells the ingress network that this sandbox's host-mode ports have changed.
   void host_ports_changed(SandboxId sandbox);
-  // Starts a round, because something that all networks share has changed.
+  // Triggers a reconciliation. Call it when state in the shared NetworkContext has changed.
   void wake();
-  // Starts a round that sends everything to the drivers again.
+  // Triggers a reconciliation that sends the network's full state to the drivers again.
   void resend();
 
   // Waits until all changes so far have reached the drivers. Requires: the caller's sandbox uses
@@ -76,15 +76,15 @@ class NetworkReconciler {
 
   // Whether the managers have described the network since startup.
   bool described() const { return entry_.has_value(); }
-  // Whether table() still lacks some of what take() got.
+  // Whether some changes passed to take() have yet to be applied to table().
   bool behind() const { return !backlog_.empty(); }
   // Whether changes are on their way to the drivers.
   bool busy() const { return wakes_served_ < wakes_; }
-  // Waits for the end of a round. The network may be gone afterwards.
+  // Waits up to `limit` for a reconciliation to end. This object may be destroyed by then.
   asio::awaitable<void> round_ended_within(std::chrono::nanoseconds limit) {
     return served_.changed_within(limit);
   }
-  // The result of the last round.
+  // The result of the last reconciliation.
   const Status& outcome() const { return outcome_; }
 
   bool encrypted() const { return entry_ && entry_->encrypted; }
@@ -97,7 +97,7 @@ class NetworkReconciler {
   std::string scope() const;
   const StoredNetwork& stored() const { return stored_; }
   const endpoints::Table& table() const { return table_; }
-  // A copy of table() without the effect of withdraw().
+  // A copy of table() as the managers sent it, without the local changes made by withdraw().
   endpoints::Table table_as_sent() const { return withdrawals_.as_sent(table_); }
 
  private:

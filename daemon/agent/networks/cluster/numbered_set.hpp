@@ -1,9 +1,10 @@
-// Keeps one numbered set of a driver (peers, virtual IPs, services, nodes) up to date.
+// Keeps a driver's copy of a set (peers, virtual IPs, services or nodes) in sync with skepd's.
 //
-// The owner marks the keys that changed. send() looks up their entries and sends the driver a
-// single delta for all accumulated changes. After any failure the driver's state is unknown, and
-// the next send() carries the full set. Numbers come from agent.db, never from a manager, because a
-// driver ignores a number that isn't higher than its own. Runs on the loop; one send() at a time.
+// The caller marks the keys that changed, and send() sends the driver one delta for all of them.
+// After any failure the driver's state is unknown, so the next send() carries the full set. Each
+// update has a generation number, and a driver ignores one that isn't higher than its last. So
+// generations come from agent.db, never from a manager. Runs on the event loop; one send() at a
+// time.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -21,7 +22,7 @@
 
 namespace skep::agent {
 
-// `Source` is a feed entry type. `Entry` is the corresponding driver type.
+// `Source` is the type of an entry as the managers send it, and `Entry` as the driver receives it.
 template <class Source, class Entry>
 class NumberedSet {
  public:
@@ -38,14 +39,14 @@ class NumberedSet {
     if (!all_marked_) marked_.insert(key);
   }
   void mark_all() { all_marked_ = true; }
-  // Sets the entries that have no source in the table, by key. The next send() carries them all.
+  // Sets extra entries, by key, that don't come from the managers. The next send() sends them all.
   void set_own(std::map<std::string, Entry> entries) {
     for (const auto& [key, entry] : own_) own_marked_.insert(key);
     own_ = std::move(entries);
     for (const auto& [key, entry] : own_) own_marked_.insert(key);
   }
 
-  // Does nothing when nothing is marked. Errors: the driver's.
+  // Sends the entries marked as changed, if any, to the driver. Errors: the driver's.
   boost::asio::awaitable<Status> send() {
     if (!all_marked_ && marked_.empty() && own_marked_.empty()) co_return Status();
     Status sent = co_await send_marked();
@@ -64,7 +65,7 @@ class NumberedSet {
     change.generation = generation;
     SKEP_CO_TRY_ASSIGN(in_force_, co_await apply_(std::move(change)));
     if (in_force_ == generation) co_return Status();
-    // agent.db was lost, and the driver remembers its numbers.
+    // The driver ignored the update because its generation is higher, as after a loss of agent.db.
     co_return fail(ErrorKind::precondition, "the driver stays at another generation");
   }
 

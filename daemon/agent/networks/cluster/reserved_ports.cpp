@@ -1,5 +1,5 @@
-// Sends the published ports to the sockets that reserve them.
-// Most rounds of the ingress network change backends only, and must not wait for another thread.
+// Passes the list of published ports to ports::Reservations, which binds sockets to reserve them.
+// That runs on another thread, so it is skipped in the usual case that the list hasn't changed.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/networks/cluster/reserved_ports.hpp"
 

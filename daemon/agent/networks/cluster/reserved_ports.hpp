@@ -1,9 +1,8 @@
-// Keeps this node's published ports reserved, and knows on which addresses they yield to a process
-// of the node.
+// Reserves this node's published ports by binding sockets to them, and tracks the addresses on
+// which another process had such a port first. Runs on the event loop.
 //
 // A balancer sees packets before local sockets do, so `--publish 22:80` would cut off SSH. It must
-// leave out the addresses on which a process listened first, also while that process restarts. Runs
-// on the loop.
+// therefore leave those addresses to that process ("yield" them), even while the process restarts.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -27,19 +26,20 @@ class ReservedPorts {
   // `sockets` must outlive this object. It may be null if reserve() is never called.
   explicit ReservedPorts(ports::Reservations* sockets) : sockets_(sockets) {}
 
-  // Reserves these ports and no others. Returns at once if nothing is to do. Returns true if
-  // yielded() has changed. A failure is logged, and leaves the ports unsettled.
+  // Reserves exactly these ports; returns at once if there is nothing to do. Returns true if
+  // yielded(), the ports left to other processes, has changed. A failure is logged, and clears
+  // settled().
   boost::asio::awaitable<bool> reserve(ports::WantedPorts wanted);
   // The ports to store for the next boot, each with its address: those of the last reserve() that
   // no other process has on any address.
   model::Labels to_store() const;
   // Reserves what to_store() returned before a reboot. These ports admit no IPv6 client.
   boost::asio::awaitable<void> restore(model::Labels stored);
-  // Until this call, each reserve() keeps the restored ports too.
+  // Stops including the ports from restore() in each reserve().
   void end_restore() { restored_.clear(); }
   // Makes the next reserve() do its work even if the ports are unchanged.
   void forget() { wanted_.reset(); }
-  // If false, call reserve() again after kLookPeriod.
+  // Whether the last reserve() left nothing to retry. If not, call it again after kLookPeriod.
   bool settled() const { return reserved_.settled; }
 
   // The ports that another process has on all addresses, or on `address`.

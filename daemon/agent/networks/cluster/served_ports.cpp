@@ -1,6 +1,6 @@
-// Writes and reads the copy of the balancer's ingress services.
-// A file is a page of the feed. Files and full copies appear by a rename, so skepd may die at any
-// step.
+// Saves the balancer's ingress services to disk, and loads them after a restart of skepd. Each file
+// holds one service and its backends, encoded as the managers send them. Files and whole folders
+// are put in place by a rename, so a crash at any point is safe.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/networks/cluster/served_ports.hpp"
 

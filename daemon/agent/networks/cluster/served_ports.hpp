@@ -1,9 +1,9 @@
-// A copy of the services that the balancer has in its scope `ingress`, for the next skepd.
+// Saves the balancer's ingress services (published ports and backends) for a restart of skepd.
 //
-// A new skepd can only replace the balancer's whole state. With this copy it can open a standalone
-// container's port before a manager answers, and keep the services' ports. Each service is a file
-// in the run folder, so the copy ends with the kernel's state, at a reboot. The folder is complete
-// or missing.
+// A restarted skepd can only replace the balancer's whole state. With the saved services, it can
+// open a standalone container's port before a manager answers, without closing the services' ports.
+// Each service is a file in the run folder, so a reboot discards them along with the kernel's
+// state. The saved list is either complete or missing.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -15,12 +15,12 @@
 
 namespace skep::agent {
 
-// Applies to the copy a change that the balancer gets. The default arguments empty the copy. A
-// failure is logged, and leaves no copy until the next full change.
+// Applies a balancer update to the ingress services saved in `run_dir`. The default arguments save
+// an empty list. A failure is logged, and discards the saved list until the next full update.
 void save_served_ports(const std::string& run_dir,
                        const drivers::NumberedChange<drivers::LbService>& change = {},
                        const endpoints::Table& table = {});
-// The entries of the services and their backends. Nullopt if there is no copy.
+// Reads the services and backends that save_served_ports() wrote. Nullopt if none were saved.
 std::optional<std::vector<endpoints::Entry>> load_served_ports(const std::string& run_dir);
 
 }  // namespace skep::agent

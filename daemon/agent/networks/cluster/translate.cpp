@@ -1,4 +1,4 @@
-// Builds the peers, balanced services and DNS records from the entries of the feed.
+// Builds overlay peers, balancer services and DNS records from the managers' services and tasks.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/networks/cluster/translate.hpp"
 
@@ -34,15 +34,15 @@ dns::Record service_record(const ServiceEntry& service, const endpoints::Table& 
   return record;
 }
 
-// `service` is null if it was removed, or has left the network and has no virtual IP.
+// A task's DNS record. `service` is null if removed, or off this network and without a virtual IP.
 dns::Record task_record(const TaskEntry& task, const ServiceEntry* service) {
   dns::Record record{task.id.str(), task.address, {}, service ? service->stack : "", !task.serves};
-  // See Index::refresh_overlay_endpoints().
+  // The managers list a standalone container as a task whose service id equals its own id.
   record.is_standalone = task.service.bits == task.id.bits;
   record.names = {task.name, container_id_of(task.id).substr(0, kShortIdLength)};
   std::vector<std::string> names = task.former_names;
   if (service) names.insert(names.end(), service->names.begin(), service->names.end());
-  // A name of the service must keep leading to its virtual IP alone.
+  // Skip a hostname that is also a service name, which must resolve only to the virtual IP.
   if (!task.hostname.empty() && std::ranges::count(names, task.hostname) == 0) {
     record.names.push_back(task.hostname);
     record.hostname = task.hostname;
@@ -70,7 +70,7 @@ model::Port published_as(const model::PortConfig& port) {
   return {port.published, port.protocol};
 }
 
-// Where the tasks of one spec listen for published ports.
+// Maps published ports to target (container) ports, for one version of a service's spec.
 class Targets {
  public:
   explicit Targets(const std::vector<model::PortConfig>& ports) {
@@ -80,8 +80,8 @@ class Targets {
     }
   }
 
-  // The target of `port` for these tasks. 0 if the spec has neither this port nor another one with
-  // its target.
+  // The container port to which this spec maps the published `port`. Falls back to port.target if
+  // the spec uses that for another published port; otherwise 0.
   uint16_t of(const model::PortConfig& port) const {
     const auto same = by_published_.find(published_as(port));
     if (same != by_published_.end()) return same->second;
@@ -98,16 +98,16 @@ Port balanced_port(const model::PortConfig& port, uint16_t target) {
   return {std::string(protocol_name(port.protocol)), port.published, target};
 }
 
-// Gives each backend the target ports of its own spec. `backends` and `tasks` are in the same
-// order. A port that no active task knows goes to all tasks: it may have been published for the
-// tasks that run while an update was paused.
+// Gives each backend the target ports of its own spec version. `backends` and `tasks` are in the
+// same order. A port that is in no serving task's spec goes to all tasks: the user may have
+// published it for the running tasks while an update was paused.
 void add_own_targets(const ServiceEntry& service, const std::vector<model::PortConfig>& ports,
                      const std::vector<const TaskEntry*>& tasks,
                      std::vector<drivers::LbBackend>& backends) {
   if (std::ranges::none_of(tasks, [](const auto* task) { return task->own_ports.has_value(); }))
     return;
-  // A service that doesn't fit one message to the balancer would block all other services. Beyond
-  // these bounds, a port has its new target at every backend.
+  // A service too large for one message to the balancer would block all other services. So beyond
+  // these limits, all backends use the target ports of the newest spec.
   constexpr size_t kPairsMax = 250'000;
   constexpr size_t kPartsMax = 16'000;  // ports and targets; a backend is as long as three
   if (ports.size() * tasks.size() > kPairsMax) return;

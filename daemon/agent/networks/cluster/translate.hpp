@@ -1,6 +1,6 @@
-// Translates feed entries for the overlay driver, the balancer and the resolver.
-//
-// Pure functions. A result of nullopt means that the receiver needs no entry.
+// Converts the managers' entries for networks, services and tasks into requests for the overlay
+// driver, the balancer and the DNS resolver. Pure. A result of nullopt means there is nothing to
+// send.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -16,14 +16,14 @@
 
 namespace skep::agent {
 
-// `local` is this node's address.
+// Builds the overlay driver's request to create `network`. `local` is this node's address.
 drivers::CreateNetwork network_request(const endpoints::NetworkEntry& network, model::Ipv4 local);
 
-// How a network's packets travel. In an encrypted network, nodes have their inner addresses, and
-// the tasks of a node that has none are left out.
+// Whether a network's packets go through WireGuard. If so, nodes are reached at their addresses
+// inside WireGuard, and the tasks of a node that has no such address are left out.
 enum class Way : uint8_t { clear, encrypted };
 
-// Tasks on the node `self` are not peers.
+// The overlay driver's entry for a task on another node. Nullopt for a task on the node `self`.
 std::optional<drivers::Peer> peer_of(const endpoints::TaskEntry& task, model::NodeId self, Way way);
 
 std::optional<drivers::VirtualIp> virtual_ip_of(const endpoints::ServiceEntry& service);
@@ -33,25 +33,25 @@ std::optional<drivers::VirtualIp> virtual_ip_of(const endpoints::ServiceEntry& s
 std::vector<model::PortConfig> published_ports(const endpoints::ServiceEntry& service,
                                                const endpoints::Table& table);
 
-// The published ports of all services, with their IPv6 clients.
+// The published ports of all services, each with the IPv6 client ranges that it allows.
 ports::WantedPorts wanted_ports(const endpoints::Table& table);
 
-// A service as the balancer gets it. Closes `ports_in_use`, which processes on this machine are
-// using. A task that isn't serving is a draining backend: it keeps its connections and gets no new
-// ones. While no task serves, those that are starting stand in. Each task gets a port's connections
-// at the target in its own spec. The backends are the tasks of `subset`, or all if that is null.
+// Builds the balancer's entry for a service, without the `ports_in_use` by other processes here.
+// The backends are the tasks of `subset`, or all if it is null. A task that isn't serving is
+// draining: it keeps its connections and gets no new ones. While no task serves, starting tasks get
+// the traffic. Each backend uses the target ports of its own version of the spec.
 std::optional<drivers::LbService> balanced_service(const endpoints::ServiceEntry& service,
                                                    const endpoints::Table& table,
                                                    const std::set<model::Port>& ports_in_use,
                                                    Way way = Way::clear,
                                                    const endpoints::Subset* subset = nullptr);
 
-// The keys of the records affected by the entries that Table::apply() returned.
+// The keys of the DNS records affected by `touched`, the changed entries from Table::apply().
 std::set<model::IdBits> affected_records(const endpoints::Table& table,
                                          const std::vector<endpoints::Entry>& touched);
-// Adds the record with this key, or its removal. The rules: docs/networks.md#names
+// Adds to `change` the DNS record with this key, or its removal. Rules: docs/networks.md#names
 void add_record(dns::ZoneChange& change, const endpoints::Table& table, model::IdBits key);
-// All affected records in one change.
+// Builds one DNS update with all records that the `touched` entries affect.
 dns::ZoneChange zone_change(const endpoints::Table& table,
                             const std::vector<endpoints::Entry>& touched);
 

@@ -1,5 +1,5 @@
-// The rounds of probes through each tunnel, and the messages about their faults.
-// The directory may change during any call of the driver; a survey ignores nodes that have gone.
+// Periodically probes other nodes through the overlay tunnels, and formats the faults as messages.
+// The list of nodes may change during any driver call; results for removed nodes are ignored.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/networks/cluster/tunnel_probes.hpp"
 
@@ -16,9 +16,9 @@
 namespace skep::agent {
 namespace {
 
-// After this many failed calls in a row, the node tells the others not to expect answers.
+// After this many failed driver calls in a row, the node announces that it can't answer probes.
 constexpr uint32_t kFailedProbeCallsMax = 3;
-// The most faults of one tunnel that a report lists.
+// The most unreachable or low-MTU nodes that a `net check` report lists for each tunnel.
 constexpr size_t kFaultsListedMax = 20;
 
 // A network without the MTU option needs the largest packets that the probes try.
@@ -87,7 +87,7 @@ void TunnelProbes::follow_directory(Lane& lane, const endpoints::Change* change)
     if (lane.encrypted)
       lane.wanted->encryption = drivers::Encryption{lane.wanted->address, model::kEncryptionPort};
   }
-  // Comparing addresses also leaves out the node entries from this machine's earlier joins.
+  // Whether to probe `node`. Comparing addresses skips this machine, even under a former node id.
   const auto is_peer = [&](const endpoints::NodeEntry* node) {
     return lane.wanted && node && (lane.encrypted ? node->probed_encrypted : node->probed_clear) &&
            address_of(*node) != address_of(*self);
@@ -135,7 +135,8 @@ asio::awaitable<void> TunnelProbes::run(Lane& lane) {
   }
 }
 
-// Updates the list of lost tasks with which a probe namespace of an earlier skepd answers.
+// Keeps the list of failed tasks in our probe replies current, after a restart and before any
+// manager has answered.
 asio::awaitable<Status> TunnelProbes::keep_note(Lane& lane) {
   const drivers::Reach request{kProbeNamespaces[lane.encrypted], lane.survey.note()};
   const auto kept = co_await context_.plane.overlay().reach(request);
@@ -190,7 +191,8 @@ void TunnelProbes::conclude(Lane& lane, const Status& called) {
   const TunnelState before = lane.state;
   lane.state = able ? TunnelState::probed : TunnelState::unprobed;
   if (able != was_able) follow_directory(lane);
-  // The driver is down, or the node lacks its address. After other failures the overlays may work.
+  // `unavailable` means that the driver is down or the node has lost its IP address. After other
+  // errors only the probes fail, and the overlays may still work.
   const bool no_tunnel = !able && lane.wanted && lane.failure.kind == ErrorKind::unavailable;
   if (no_tunnel || lane.survey.cut_off()) lane.state = TunnelState::cut_off;
 
@@ -218,15 +220,15 @@ void TunnelProbes::conclude(Lane& lane, const Status& called) {
   advanced_.notify();
 }
 
-// A small MTU is no fault if the MTU option of every network allows for it.
+// The tunnel's faults, except for a small path MTU that every network's MTU option fits into.
 std::vector<probes::Fault> TunnelProbes::faults_of(const Lane& lane) const {
   std::vector<probes::Fault> faults = lane.survey.faults();
   std::erase_if(faults, [&lane](const probes::Fault& one) { return one.mtu >= lane.mtu_needed; });
   return faults;
 }
 
-// The message for `faults`, which are all of one kind. It doesn't say how many nodes are affected,
-// because each change of the message is a write on every manager.
+// Formats `faults`, which are either all unreachable nodes or all MTU problems. The number of nodes
+// is left out, because each change of the message is a write on every manager.
 std::string TunnelProbes::sentence(const Lane& lane,
                                    const std::vector<probes::Fault>& faults) const {
   if (faults.empty()) return "";

@@ -1,12 +1,13 @@
-// Probes the other nodes through this node's tunnels, and passes on what the probes find.
+// Sends test packets to other nodes over the overlay tunnels, and reports unreachable nodes.
 //
-// The rules are in core/probes/survey.hpp. The clear and the encrypted tunnel each have a survey, a
-// probe namespace in the overlay driver, and a coroutine that runs their rounds. A tunnel is probed
-// while some network of the cluster uses it and the cluster has another node, even if this node has
-// no task.
+// The unencrypted and the encrypted tunnel are probed separately. Each has a coroutine, a probe
+// namespace in the overlay driver, and a Survey (core/probes/survey.hpp) that picks the nodes and
+// judges the results. A tunnel is probed while any network of the cluster uses it and there is
+// another node, even if this node has no task. Replies also list the node's ended or unhealthy
+// tasks.
 //
-// After a restart the directory is unknown until a manager answers. The probe namespaces then keep
-// answering, with this node's lost tasks, but nothing is probed. Runs on the loop.
+// After a restart of skepd, nothing is probed until a manager has sent the list of nodes, but other
+// nodes' probes are still answered. Runs on the event loop.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -38,14 +39,14 @@ class TunnelProbes {
   void start(async::CoroutineGroup& background);
   // `lost` returns this node's tasks that have ended or are unhealthy.
   void watch_tasks(std::function<std::set<model::TaskId>()> lost) { lost_ = std::move(lost); }
-  // Call it with each change of the directory, and without one when this node's address has
-  // changed.
+  // Call with each change to the list of nodes and networks, and with null when this node's address
+  // has changed.
   void take_directory(const endpoints::Change* change = nullptr);
   // Whether this node has a session with a leader.
   void set_managed(bool managed);
 
-  // Probes these nodes now, or up to 128 of all if `nodes` is empty. Returns the faults, or the
-  // reason why the probes gave no result. Takes a moment if all answer, and 6 s if not.
+  // Probes `nodes` now, or a sample of up to 128 nodes if it is empty. Returns the faults, or the
+  // reason why the probes gave no result. Returns quickly if all answer, and after 6 s if not.
   asio::awaitable<std::vector<netcheck::Finding>> examine(netcheck::NodeChoice nodes,
                                                           base::MonoTime deadline);
   // Waits until the probe namespaces that are no longer wanted are gone, unless the driver is
@@ -54,7 +55,7 @@ class TunnelProbes {
   // The probe namespaces that the driver has set up.
   std::vector<std::string> probe_namespaces() const;
 
-  // Sets the states of the tunnels, and adds error().
+  // Adds the probe results to the node's description: each tunnel's state, and error().
   void describe(model::NodeDescription& node) const;
   // The lasting faults, such as "node1 can't reach node2 on UDP 4789"; empty if there are none.
   std::string error() const;
@@ -63,8 +64,8 @@ class TunnelProbes {
   struct Lane {
     bool encrypted = false;
     probes::Survey survey{};
-    // The next three fields are derived from the directory. Without `wanted` there is no probe
-    // namespace.
+    // The next three fields are derived from the list of nodes and networks. `wanted` holds the
+    // settings of the probe namespace, and is unset if this tunnel needs none.
     std::optional<drivers::Reach> wanted{};  // without note and nodes
     std::set<model::NodeId> peers{};
     uint32_t mtu_needed = 0;  // by the networks that use it, in bytes; 0: none does

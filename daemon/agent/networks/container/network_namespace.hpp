@@ -42,13 +42,13 @@ class NetworkNamespaces {
   // The IPv4 address of an interface in the namespace. Errors: not_found if the namespace, the
   // interface or the address is missing; denied and internal as above.
   boost::asio::awaitable<Result<InterfaceAddress>> address(std::string name, std::string interface);
-  // The subset of `ports` that have a listener in the namespace. Errors: as above.
+  // The subset of `ports` that have a listener in the namespace. Errors: as address().
   boost::asio::awaitable<Result<std::set<model::Port>>> listening(std::string name,
                                                                   std::set<model::Port> ports);
-  // See has_unsent_data() in kernel_tables.hpp. Errors: as above.
+  // Whether a closed TCP socket in the namespace still has data to deliver. Errors: as address().
   boost::asio::awaitable<Result<bool>> is_sending(std::string name);
-  // Writes values to paths below /proc/sys/net. Errors: invalid if the kernel refuses one; as
-  // above.
+  // Writes `values` to their paths below /proc/sys/net, inside the namespace. Errors: invalid if
+  // the kernel refuses a value; otherwise as address().
   boost::asio::awaitable<Status> set_sysctls(std::string name,
                                              std::map<std::string, std::string> values);
   // The names of all namespaces, including files that are no longer mounted (after a reboot).

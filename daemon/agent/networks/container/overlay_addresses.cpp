@@ -12,9 +12,9 @@
 namespace skep::agent {
 namespace {
 
-// How long to wait for an address that was refused. The leader reuses a freed address only after
-// 100 ms, and another node's release may still be on its way. Once granted, the address arrives
-// with this node's row.
+// How long claim() waits for a refused address to be granted after all. Another node's release may
+// still be in flight, and the leader reuses a freed address only after 100 ms. A late grant arrives
+// as an update of this node's row.
 constexpr std::chrono::seconds kFreedAddressWaitMax{1};
 // How long to wait for a new session. A session also ends when nothing is wrong, as when the node's
 // role changes.

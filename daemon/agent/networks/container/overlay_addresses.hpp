@@ -1,9 +1,10 @@
-// The addresses of this node's standalone containers on overlays, which the leader allocates.
+// Obtains overlay addresses for this node's standalone containers from the leader.
 //
-// Level-triggered: the node sends its whole list whenever that differs from the one in its row. So
-// a lost answer, a crash or a new leader leaks no address. The leader empties the row when the node
-// is down. A node that returns asks for the addresses that its containers still have, and usually
-// gets them, because freed addresses are reused last. Runs on the loop.
+// Level-triggered: the node sends its whole list of overlay endpoints whenever it differs from the
+// list in the node's row in the store. So a lost reply, a crash or a new leader leaks no address.
+// The leader clears the list when the node is down. A node that returns asks for its containers'
+// old addresses, and usually gets them, because freed addresses are reused last. Runs on the event
+// loop.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -28,15 +29,15 @@ class OverlayAddresses {
   OverlayAddresses(asio::any_io_executor loop, const AgentOptions& options,
                    std::function<void()> lost);
 
-  // Keeps the leader's list equal to ours. Ends only by cancellation.
+  // Keeps the leader's list of this node's overlay endpoints up to date. Runs until cancelled.
   asio::awaitable<void> run();
 
   // Adds the endpoint to the list for the leader, or changes its names. Doesn't wait.
   void keep(model::OverlayEndpoint endpoint);
-  // As keep(), and returns its address. The caller must drop() it, also after an error, but not
-  // during this call. Errors:
-  // not_found (the network), conflict (the asked address is taken), exhausted (the network, or this
-  // node's share), invalid (its names); those of AgentOptions::set_overlay_endpoints.
+  // Like keep(), but waits for the endpoint's address and returns it. The caller must drop() the
+  // endpoint afterwards, even on error, but not during this call. Errors: not_found (the network),
+  // conflict (the requested address is taken), exhausted (the network or this node's quota),
+  // invalid (a DNS name); those of AgentOptions::set_overlay_endpoints.
   asio::awaitable<Result<model::Cidr>> claim(model::OverlayEndpoint endpoint);
   // Gives the address back. Doesn't wait; an unknown endpoint is fine.
   void drop(const std::string& container, model::NetworkId network);
@@ -56,7 +57,7 @@ class OverlayAddresses {
   std::map<Key, model::OverlayEndpoint> wanted_;
   std::set<Key> claimed_;  // claim() waits for these, and reports their refusal itself
   std::vector<model::OverlayEndpoint> stored_;
-  // `stored_` after the last round; a row may be older.
+  // `stored_` as of the last sync with the leader. seen() may since have set it to an older list.
   std::vector<model::OverlayEndpoint> answered_;
   uint64_t wakes_ = 0;
   uint64_t wakes_served_ = 0;  // wakes before the start of the last finished round

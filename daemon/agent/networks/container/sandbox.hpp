@@ -1,15 +1,15 @@
-// A sandbox is the network side of one container: a namespace, endpoints in it, names and ports.
+// A sandbox is the network side of one container: a namespace, its endpoints, DNS names and ports.
 //
-// The first endpoint is on the node's bridge. It is usually eth0, and carries the default route and
-// the ports. One for each overlay or user-defined bridge follows. On the host network there is one
-// endpoint too, but no driver knows it, and the namespace is the node's. A sandbox on internal
-// networks only has its eth0 too, so that a port can be published at any time. That endpoint is
-// confined: it passes replies and nothing else.
+// The first endpoint, usually eth0, is on the node's bridge and carries the default route and the
+// published ports. It is followed by one endpoint per overlay or user-defined bridge. A container
+// that is only on internal networks still has eth0, so that a port can be published at any time,
+// but may send only replies through it. On the host network, the namespace is the node's, and the
+// single endpoint is a placeholder that no driver knows.
 //
-// The managers give a task its addresses and names. For a standalone container the node does, and
-// its networks may change while it runs. Unless it is on the network "bridge", its first endpoint
-// is hidden from users and sealed. Without any network it keeps that address, but has no interface.
-// docs/decisions/0056 has the reasons.
+// A task gets its addresses and names from the managers. A standalone container gets them from the
+// node, and its networks may change while it runs. Unless it has joined the network "bridge", its
+// first endpoint is hidden from users and isolated from other containers. Without any network it
+// keeps that endpoint's address, but has no interface. docs/decisions/0056 has the reasons.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -23,7 +23,7 @@ namespace skep::agent {
 
 using Endpoints = std::vector<StoredEndpoint>;
 
-// What the owner of a container needs from the networks.
+// The network configuration that a task or standalone container asks for.
 struct Sandbox {
   struct Names {
     std::string id;  // 64 hex
@@ -43,7 +43,7 @@ struct Sandbox {
   std::vector<std::string> names_on(const std::string& network) const;
 };
 
-// A sandbox of an earlier skepd, as its owner remembers it.
+// A sandbox that existed before skepd restarted, rebuilt from its container's stored state.
 struct StoredSandbox : Sandbox {
   Endpoints endpoints;                          // empty if they were released, or agent.db was lost
   bool attached = false;                        // all interfaces were added
@@ -51,7 +51,7 @@ struct StoredSandbox : Sandbox {
   std::vector<model::PortConfig> open_ports{};  // in host mode, with their numbers
 };
 
-// A sandbox from its reservation to its release.
+// The in-memory state of a sandbox, from Sandboxes::reserve() until Sandboxes::release().
 struct SandboxState : Sandbox {
   Endpoints endpoints;
   bool attached = false;  // all interfaces were added, by this skepd or an earlier one

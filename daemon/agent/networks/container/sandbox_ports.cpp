@@ -1,4 +1,5 @@
-// The checks before a sandbox gets its host-mode ports, and the ingress network of a lone node.
+// Checks a container's host-mode ports for conflicts and opens them. On a node outside a cluster,
+// also creates the local ingress network that serves them.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/networks/container/sandbox_ports.hpp"
 
@@ -11,16 +12,16 @@
 namespace skep::agent {
 namespace {
 
-// The most ports of standalone containers that the node's description lists. A task that needs an
-// unlisted port fails here, and is restarted.
+// The most ports of standalone containers that the node reports to the scheduler. A task that needs
+// an unreported port may be placed here; it then fails and is restarted.
 constexpr size_t kStandalonePortsListedMax = 256;
 
 // A node outside a cluster serves ports as a cluster of one, under these ids.
 constexpr model::NodeId kLoneNode{{1, 1}};
 constexpr model::NetworkId kLoneIngress{{1, 2}};
 
-// Containers may not publish this port. No socket reserves it until the node first encrypts, which
-// may be after a later join.
+// WireGuard's port, which containers may not publish. It needs an explicit check, because it isn't
+// bound until the node first uses encryption, perhaps after joining a cluster later.
 constexpr model::Port kEncryptedTunnelPort{model::kEncryptionPort, model::PortProtocol::udp};
 
 NetworkChanges lone_ingress() {
@@ -58,8 +59,7 @@ asio::awaitable<Result<HostPorts::List>> SandboxPorts::open(SandboxId id, PortRa
   SKEP_CO_TRY(co_await cluster_.await_ingress_ports());
   SKEP_CO_TRY(co_await check_ports(id, taken));
   std::set<model::Port> listening = taken_beyond_loopback(taken);
-  // Nothing waits between this choice and the claim, so two containers never choose the same
-  // number.
+  // No co_await separates this choice from claim(), so two containers never choose the same port.
   if (!ranges.empty()) SKEP_CO_TRY(choose_in_ranges(ranges, listening, wanted));
   NetworkReconciler* const ingress = cluster_.ingress();
   if (!ingress)
@@ -83,7 +83,7 @@ asio::awaitable<Status> SandboxPorts::check_ports(SandboxId id, ports::Taken tak
     const bool refused = sandboxes_.contains(owner) && owner != id &&
                          (standalone || sandboxes_.at(owner).standalone);
     if (!standalone && !port.address && !refused) continue;
-    // Clients look for Docker's words, and then try another port.
+    // Use Docker's wording: clients match on it, and then try another port.
     const auto refusal = [&port](const std::string& why) {
       return fail(ErrorKind::conflict,
                   "Bind for " + model::port_text(port.on_node()) + " failed: " + why);
@@ -142,7 +142,7 @@ void SandboxPorts::describe(model::NodeDescription& node) const {
   const auto published = owned.empty() ? owned : cluster_.ingress_ports();
   for (const model::Port port : owned) {
     if (published.contains(port)) in_use.insert(port);
-    // Numbers that the node chose change often, and each change is a write on every manager.
+    // Skip auto-assigned ports: they change often, and each change is a write on every manager.
     const bool chosen =
         port.number >= model::kHostPortChosenMin && port.number <= model::kHostPortChosenMax;
     if (!chosen && node.standalone_ports.size() < kStandalonePortsListedMax)

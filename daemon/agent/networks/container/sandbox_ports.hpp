@@ -1,8 +1,8 @@
-// Opens and closes the host-mode ports of this node's sandboxes.
+// Opens and closes containers' host-mode ports, which are published on this node only.
 //
-// host_ports.hpp records who has which port, and the ingress network serves them. A node outside a
-// cluster has no such network, so this class makes one up while a standalone container has ports.
-// Only open() waits for the balancer. Runs on the loop.
+// HostPorts records which sandbox owns each port, and the ingress network carries the traffic. A
+// node outside a cluster has no ingress network, so this class creates a local one while a
+// standalone container has ports. Only open() waits for the balancer. Runs on the event loop.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -18,11 +18,11 @@ class SandboxPorts {
                async::NameLocks& locks)
       : cluster_(cluster), sandboxes_(sandboxes), locks_(locks) {}
 
-  // Makes the ports lead to an attached sandbox, and returns them with their numbers. Errors: those
+  // Publishes an attached sandbox's ports, and returns them with their final numbers. Errors: those
   // of HostPorts::claim(); conflict if a port or a range is taken; unavailable, with the reason.
   asio::awaitable<Result<HostPorts::List>> open(SandboxId id, PortRanges ranges = PortRanges());
-  // Has sockets reserve the ports whose numbers the spec gives, until free(). The sandbox need not
-  // be reserved.
+  // Keeps the spec's fixed port numbers bound until free(), so that no other process takes them.
+  // May be called before Sandboxes::reserve().
   void keep(const Sandbox& sandbox);
   void free(SandboxId id);
   // These four call the HostPorts methods of the same names, and notify the ingress network.
@@ -33,16 +33,16 @@ class SandboxPorts {
 
   // Sets `ports_in_use` and `standalone_ports`.
   void describe(model::NodeDescription& node) const;
-  // Outside a cluster: stands in for the managers' feed. Call it when lone_network() may have
-  // changed.
+  // Outside a cluster, creates or removes a local ingress network by faking an update from the
+  // managers. Call it when lone_network() may have changed.
   void serve_alone();
   // The ingress network that this node needs outside a cluster; unset if it needs none.
   model::NetworkId lone_network() const;
 
  private:
-  // Refuses ports that are taken. Only a task waits, and only for the port of another task.
+  // Fails if one of the sandbox's ports is taken, unless a task can wait for another task's port.
   asio::awaitable<Status> check_ports(SandboxId id, ports::Taken taken);
-  // Gives each of `ports` that has a range the first number of it that is free.
+  // For each of `ports` that was given as a range (`-p 8000-8010:80`), picks the first free number.
   Status choose_in_ranges(const PortRanges& ranges, std::set<model::Port> listening,
                           HostPorts::List& ports);
   void changed(SandboxId id);

@@ -1,5 +1,5 @@
-// A sandbox's setup, in the order network, endpoint, interface, balancer, names. Teardown is the
-// reverse.
+// Sets up and tears down containers' networking. Setup creates the network, the endpoint and the
+// interface, then registers them with the balancer and DNS. Teardown runs in reverse order.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/networks/container/sandboxes.hpp"
 
@@ -18,15 +18,15 @@ namespace skep::agent {
 namespace {
 
 constexpr size_t kShortContainerId = 12;
-// The leader sends an overlay's description along with the address.
+// How long to wait for an overlay's settings, which the leader sends when it grants an address.
 constexpr std::chrono::seconds kDescriptionWaitMax{10};
 
 StoredEndpoint planned_on(const std::string& network, SandboxId id) {
   return {network, sha256_hex("endpoint " + network + " of " + id.str())};
 }
 
-// Tasks on different overlays must not reach each other through the bridge, unless they
-// ask for that network.
+// Builds the request to join the node's bridge. Tasks on overlays are isolated from each other on
+// it, unless they ask for the network "bridge": otherwise it would connect different overlays.
 drivers::JoinEndpoint bridge_join(const SandboxState& sandbox) {
   if (sandbox.standalone) {
     const bool apart = !model::is_on_bridge(*sandbox.spec);
@@ -163,13 +163,13 @@ void Sandboxes::describe(SandboxState& sandbox) {
   }
   if (!sandbox.standalone) {
     sandbox.interfaces = model::task_interfaces(spec.networks);
-    // An address that the spec doesn't explain still gets an interface.
+    // Endpoints beyond those of the spec's networks get default interface names.
     while (sandbox.interfaces.size() < sandbox.endpoints.size())
       sandbox.interfaces.push_back({"eth" + std::to_string(sandbox.interfaces.size())});
     return;
   }
-  // A container without a network may still reach 127.0.0.11. Forwarding its queries would let data
-  // out.
+  // Don't forward the DNS queries of a container with `--network none`. It may still reach the
+  // resolver at 127.0.0.11, and could leak data that way.
   if (model::joins(spec, model::kNoNetwork)) client.confined = true;
   sandbox.interfaces.assign(1, model::standalone_interface(spec, model::kBridgeNetwork));
   for (const std::string& network : client.zones) {
@@ -184,8 +184,8 @@ asio::awaitable<Status> Sandboxes::open(SandboxId id) {
   using Kind = NetworkNamespaces::Kind;
   const SandboxState& reserved = sandboxes_.at(id);
   if (reserved.on_host()) co_return co_await namespaces_.create(id.str(), Kind::node);
-  // A new namespace inherits forwarding from the machine. The spec's own value is set here too: if
-  // the runtime changed it later, that would overwrite each interface's setting.
+  // Set ip_forward explicitly, because a new namespace inherits the machine's value. A value from
+  // the spec is also set now: if the runtime changed it later, that would reset every interface.
   std::map<std::string, std::string> settings;
   const auto& asked = reserved.spec->container.sysctls;
   const auto forwards = asked.find("net.ipv4.ip_forward");
@@ -213,8 +213,8 @@ asio::awaitable<Result<Endpoints>> Sandboxes::attach(SandboxId id) {
   co_return sandbox.endpoints;
 }
 
-// The file that marks a sandbox as a client of the resolver. The next skepd can't work that out
-// again, because the node's name servers may have changed.
+// The marker file which records that a sandbox uses skep's DNS resolver. A restarted skepd can't
+// derive that again, because the node's name servers may have changed.
 std::filesystem::path Sandboxes::resolver_mark(SandboxId id) const {
   return options_.run_dir + "/uses-resolver/" + id.str();
 }
@@ -314,7 +314,7 @@ asio::awaitable<Status> Sandboxes::drop_endpoint(SandboxId id, size_t number) {
 }
 
 asio::awaitable<Result<bool>> Sandboxes::is_sending(SandboxId id) {
-  // The node's namespace goes on sending anyway.
+  // No need to wait on the host network: the node's namespace outlives the container.
   if (knows(id) && sandboxes_.at(id).on_host()) co_return false;
   const Result<bool> sending = co_await namespaces_.is_sending(id.str());
   if (!sending && sending.error().kind == ErrorKind::not_found) co_return false;
@@ -399,8 +399,8 @@ asio::awaitable<Status> Sandboxes::rejoin(std::set<std::string> overlays) {
   });
 }
 
-// Holds each sandbox's lock, so a sandbox that is being released isn't reattached. Continues after
-// a failure and returns the last error.
+// Calls `step` for each attached sandbox under its lock, so one that is being released is skipped.
+// Continues after a failure and returns the last error.
 asio::awaitable<Status> Sandboxes::each_attached(Step step) {
   std::vector<SandboxId> ids;
   for (const auto& [id, sandbox] : sandboxes_) ids.push_back(id);
@@ -519,8 +519,8 @@ asio::awaitable<Status> Sandboxes::claim_address(SandboxState& sandbox, size_t n
   co_return Status();
 }
 
-// While this node counted as down, its containers' addresses may have been given to others, and
-// networks may have been removed.
+// Reclaims a standalone container's overlay addresses and reattaches it. While this node counted as
+// down, the leader may have given the addresses away or removed the networks.
 asio::awaitable<Status> Sandboxes::attach_standalone_again(SandboxState& sandbox) {
   const SandboxId id = sandbox.id;
   const Endpoints before = sandbox.endpoints;
@@ -573,7 +573,7 @@ asio::awaitable<Status> Sandboxes::reshape(SandboxId id,
   describe(sandbox);
   const drivers::JoinEndpoint join = bridge_join(sandbox);
   if (join != before) {
-    // The container keeps its address, because its ports and connections lead there.
+    // Rejoin the bridge with the same address, which published ports and open connections use.
     StoredEndpoint& own = sandbox.endpoints.front();
     SKEP_CO_TRY(co_await bridge_.detach(own, sandbox.client.netns));
     own.mac = model::chosen_mac(*sandbox.spec, model::kBridgeNetwork);

@@ -34,9 +34,9 @@ class Sandboxes {
   // Takes over the sandboxes of agent.db. Unless `all_known`, the database may have lost some, and
   // nothing is removed before adopt_existing().
   void load(const std::vector<StoredSandbox>& stored, bool all_known);
-  // Keeps the host-mode ports of a sandbox without a row open until adopt_existing().
+  // Keeps the host-mode ports of a sandbox that agent.db has lost open until adopt_existing().
   void adopt_ports(const StoredSandbox& lost);
-  // Adopts those of the `lost` sandboxes that exist, and has all unknown resources removed.
+  // Adopts the sandboxes that agent.db has `lost`, if they exist, then lets drivers remove orphans.
   asio::awaitable<void> adopt_existing(std::vector<StoredSandbox> lost);
   // Attaches all sandboxes again after each reattach(), until it is cancelled. Requires:
   // has_resolver().
@@ -44,7 +44,7 @@ class Sandboxes {
   void reattach();
   // Removes the namespaces and bridge endpoints that belong to no sandbox.
   asio::awaitable<void> sweep();
-  // See Agent::swap_balancer().
+  // Moves traffic to the newly chosen balancer, and releases the old one. Errors: see agent.hpp.
   asio::awaitable<Status> swap_balancer();
   // Repairs drift by recreating the bridge and rejoining all sandboxes. Errors: the last driver
   // error.
@@ -56,10 +56,10 @@ class Sandboxes {
   // Reserves the sandbox's endpoints, unless it already has some, and returns them. The caller
   // stores them before open() and must eventually call release().
   Endpoints reserve(const Sandbox& sandbox);
-  // Makes attach() serve 127.0.0.11 even if the sandbox has no overlay. Requires: reserve(), and
-  // has_resolver() for such a sandbox. Errors: internal.
+  // Makes attach() provide DNS at 127.0.0.11 even if the sandbox has no overlay. Requires:
+  // reserve(), and has_resolver() for such a sandbox. Errors: internal.
   Status use_resolver(SandboxId id);
-  // Creates the sandbox's namespace, at namespace_path(). It forwards only if the spec says so.
+  // Creates the namespace at namespace_path(). IP forwarding is off unless the spec enables it.
   asio::awaitable<Status> open(SandboxId id);
   // Adds all interfaces. Returns the endpoints with addresses and handles. Requires: reserve() and
   // open(). Errors: the drivers'; unavailable while a network isn't ready.
@@ -67,10 +67,10 @@ class Sandboxes {
   // Removes the endpoints and the namespace. Errors: the drivers'; then call it again.
   asio::awaitable<Status> release(SandboxId id);
 
-  // Gives an attached standalone container the networks of `spec`. Returns its endpoints. Errors:
-  // as attach(); it then has the networks that it had.
+  // Connects an attached standalone container to exactly the networks of `spec`. Returns its
+  // endpoints. Errors: as attach(); on error the container keeps its previous networks.
   asio::awaitable<Result<Endpoints>> change_networks(SandboxId id, model::TaskSpec spec);
-  // Changes a standalone container's name in DNS, if it has a reservation. Errors: invalid.
+  // Changes a standalone container's name in DNS, if it has a sandbox now. Errors: invalid.
   Status rename(SandboxId id, const std::string& name);
   // Called with the id of a standalone container whose endpoints have changed without a request.
   // May be empty.
@@ -80,7 +80,7 @@ class Sandboxes {
   const std::map<SandboxId, SandboxState>& all() const { return sandboxes_; }
   bool knows(SandboxId id) const { return sandboxes_.contains(id); }
   std::string namespace_path(SandboxId id) const { return namespaces_.path(id.str()); }
-  // Whether this node can answer at 127.0.0.11.
+  // Whether this node can provide containers with skep's DNS resolver at 127.0.0.11.
   bool has_resolver() const { return cluster_.plane().configured(); }
   // The `ports` that have a listener in the sandbox. Errors: those of NetworkNamespaces.
   asio::awaitable<Result<std::set<model::Port>>> listening(SandboxId id,
@@ -101,14 +101,14 @@ class Sandboxes {
 
  private:
   void add(const Sandbox& wanted, Endpoints endpoints);
-  // Derives the resolver's client and the interfaces from the spec and the endpoints.
+  // Fills in sandbox.client (its DNS settings) and sandbox.interfaces from the spec and endpoints.
   void describe(SandboxState& sandbox);
   std::filesystem::path resolver_mark(SandboxId id) const;
   Status mark_resolver(SandboxId id) const;
   bool uses_resolver(const SandboxState& sandbox) const;
-  // Joins all networks but the node's bridge, and the resolver.
+  // Connects the sandbox to the DNS resolver, and to all its networks except the node's bridge.
   asio::awaitable<Status> attach_networks(SandboxState& sandbox);
-  // Removes the endpoint at this place of the list, which isn't the first.
+  // Removes the sandbox's endpoint at index `number`. Requires: number > 0.
   asio::awaitable<Status> drop_endpoint(SandboxId id, size_t number);
   asio::awaitable<Status> attach_all_again();
   using Step = std::function<asio::awaitable<Status>(SandboxState&)>;

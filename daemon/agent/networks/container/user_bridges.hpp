@@ -55,13 +55,13 @@ class UserBridges {
   asio::awaitable<Result<std::string>> create(model::NetworkSpec spec, SubnetsInUse used);
   // Errors: not_found; the driver's, which refuses while there are endpoints; the database's.
   asio::awaitable<Status> remove(std::string id);
-  // Creates in the kernel whatever is missing. Errors: not_found; the driver's.
+  // Recreates any missing kernel state of the bridge. Errors: not_found; the driver's.
   asio::awaitable<Status> repair(std::string id);
 
   // Creates the endpoint, with its address if it has one, and joins it. Errors: as repair().
   asio::awaitable<Result<StoredEndpoint>> attach(StoredEndpoint endpoint,
                                                  drivers::JoinEndpoint join);
-  // One message for each discrepancy in the kernel.
+  // Checks the bridge for drift, and returns one message for each difference.
   asio::awaitable<Result<std::vector<std::string>>> check(std::string id) const {
     return driver_.check(std::move(id), "");
   }
