@@ -1,12 +1,12 @@
-// lb-ebpf: published ports and virtual IPs, balanced by eBPF programs at tc hooks.
+// lb-ebpf: balances published ports and virtual IPs with eBPF programs at tc hooks.
 //
-// bpf/mesh.c and bpf/overlay.c describe the packet paths, services.hpp the tables behind them. This
-// file decides when programs are attached: only after their scope has received a full state. After
-// a restart the previous driver's programs serve from their own tables until then. Their
-// replacements share their flow tables, so a restart or an upgrade drops no connections.
+// bpf/mesh.c and bpf/overlay.c describe the packet paths, services.hpp the maps. This file attaches
+// the programs of a scope (ingress, or one overlay) only once it has the full list of its services.
+// After a restart, the previous driver's programs serve from their own maps until then. The new
+// programs take over their flow tables, so a restart or an upgrade drops no connections.
 //
-// Maps are created for the first apply and freed with the last release. One mutex orders all
-// operations except probe.
+// Maps are created by the first apply() and freed when the last scope is released. One mutex
+// serializes all operations except probe().
 // SPDX-License-Identifier: Apache-2.0
 #include <memory>
 #include <mutex>
@@ -46,7 +46,8 @@ struct Scope {
   std::unique_ptr<Mesh> mesh;                        // for ingress
 };
 
-// An endpoint that names no namespace has no interface to attach to; check() reports it.
+// Whether this is a task's endpoint in an overlay. An endpoint without a namespace doesn't count:
+// it has no interface to attach programs to, and check() reports it.
 bool is_task(const sdk::LbEndpoint& endpoint) {
   return endpoint.scope != kIngressScope && !endpoint.netns.empty();
 }
@@ -79,7 +80,7 @@ class EbpfBalancer final : public sdk::BalancerDriver {
     return {};
   }
 
-  // An empty scope keeps the flow tables alive until its state arrives.
+  // Adds an empty scope, which keeps the flow tables from being freed before its services arrive.
   void restore(const std::string& id) override {
     const std::scoped_lock lock(mutex_);
     scopes_.try_emplace(id);
@@ -253,7 +254,7 @@ class EbpfBalancer final : public sdk::BalancerDriver {
     return *scope.mesh;
   }
 
-  // Skips tasks that have exited but aren't detached yet.
+  // Calls `visit` for each task's endpoint, skipping tasks that have exited but aren't detached.
   static void for_each_task(const Scope& scope,
                             const std::function<void(const sdk::LbEndpoint&)>& visit) {
     for (const auto& entry : scope.endpoints) {
@@ -261,8 +262,8 @@ class EbpfBalancer final : public sdk::BalancerDriver {
     }
   }
 
-  // Does nothing while the scope lacks its state or its ingress tunnel; attach_all() runs when they
-  // arrive.
+  // Attaches the eBPF programs for an endpoint. Does nothing while the scope's services or a needed
+  // ingress tunnel are still unknown; attach_all() runs when they arrive.
   void attach(Scope& scope, const sdk::LbEndpoint& endpoint) {
     if (!scope.services) return;
     if (is_task(endpoint)) {

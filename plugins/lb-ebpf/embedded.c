@@ -1,5 +1,5 @@
-// The compiled kernel programs as read-only data of the plugin. Each object file lies between the
-// symbols skep_NAME_begin and skep_NAME_end, which programs.cpp declares.
+// Embeds the compiled eBPF programs in the plugin as read-only data. Each object file lies between
+// the symbols skep_NAME_begin and skep_NAME_end, which programs.cpp declares.
 // SPDX-License-Identifier: Apache-2.0
 
 // clang-format off

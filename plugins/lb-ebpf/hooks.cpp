@@ -39,7 +39,7 @@ void check_netlink(int result, const std::string& action) {
                      "can't " + action + ": " + nl_geterror(result));
 }
 
-// libbpf refuses these structs unless their padding is zero too.
+// The libbpf structs that identify our tc filter. libbpf requires even their padding to be zero.
 struct OwnFilter {
   OwnFilter(uint32_t device, Direction direction) {
     std::memset(&hook, 0, sizeof hook);
@@ -74,9 +74,9 @@ int add_destination(nl_msg* message, void* ranges) {
   return NL_OK;
 }
 
-// The destinations of matching routes. The kernel filters them, since a router may have many
-// others. It filters only on a strict socket, which would refuse libnl's own requests. `device` 0
-// is any.
+// Returns the destinations of the routes with this table, type and device (0: any). The kernel does
+// the filtering, since a router may have many routes. That needs a separate netlink socket with
+// strict checking, because strict checking would refuse libnl's own requests.
 Ranges route_destinations(uint8_t table, uint8_t type, uint32_t device) {
   const std::unique_ptr<nl_sock, void (*)(nl_sock*)> strict(nl_socket_alloc(), nl_socket_free);
   if (!strict) throw std::bad_alloc();

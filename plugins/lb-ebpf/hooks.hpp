@@ -1,10 +1,10 @@
-// The tc hooks of the devices in one network namespace.
+// Attaches eBPF programs to the traffic control (tc) hooks of the devices in a network namespace.
 //
-// Our filter has a fixed priority and handle. So attaching replaces an earlier driver's program
+// Our tc filter has a fixed priority and handle. So attaching replaces an earlier driver's program
 // atomically, detaching needs no saved state, and other software's filters are left alone. Classic
 // filters are used because tcx needs Linux 6.6 and was hardly faster (decisions/0019).
 //
-// An object is used on one thread, and works in that thread's namespace.
+// A Hooks object is used on one thread, and works in that thread's namespace.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -42,9 +42,9 @@ class Hooks {
   Hooks();
 
   std::vector<Device> devices();
-  // Idempotent. SKEP_E_NOTFOUND if the device is gone.
+  // Attaches `program` to the device's tc hook. Idempotent. SKEP_E_NOTFOUND if the device is gone.
   void attach(uint32_t device, Direction direction, int program);
-  // Whether that hook runs exactly this program.
+  // Whether exactly this eBPF program is attached to the device's tc hook for `direction`.
   bool runs(uint32_t device, Direction direction, int program);
   // Removes our filters, and the qdisc if they were its only ones.
   void detach(uint32_t device);

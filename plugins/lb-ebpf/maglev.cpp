@@ -1,5 +1,5 @@
-// Builds Maglev tables. Filling a table of M slots takes about M ln M steps, whatever the number of
-// backends.
+// Builds the lookup tables of Maglev consistent hashing. Filling a table of M entries takes about M
+// ln M steps, whatever the number of backends.
 // SPDX-License-Identifier: Apache-2.0
 #include "maglev.hpp"
 
@@ -7,7 +7,8 @@
 
 namespace skep::lb_ebpf {
 
-// FNV-1a, mixed once more: without that, similar names get similar walks, and more slots move.
+// FNV-1a with an extra mixing step. Without it, backends with similar names fill the Maglev table
+// in a similar order, and more entries move when the backends change.
 uint64_t stable_hash(std::string_view text) {
   uint64_t hash = 0xcbf29ce484222325u;
   for (const char c : text) hash = (hash ^ static_cast<unsigned char>(c)) * 0x100000001b3u;

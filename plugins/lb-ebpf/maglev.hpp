@@ -1,9 +1,9 @@
-// Maglev's consistent hashing (Eisenbud et al., NSDI 2016, section 3.4).
+// Maglev's consistent hashing (Eisenbud et al., NSDI 2016, section 3.4), for choosing a backend.
 //
-// Each backend walks through the slots in its own order, and the backends take turns at
-// claiming their next free slot. So all get the same share, give or take one slot, and a change of
-// one backend moves few slots of the others. The table depends on the set of ids alone: every node
-// computes the same one.
+// Each backend walks through the lookup table in its own order, and the backends take turns at
+// claiming their next free entry. So all get the same share, give or take one entry, and adding or
+// removing a backend moves few entries of the others. The table depends only on the set of backend
+// ids, so every node computes the same table.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -16,13 +16,13 @@ namespace skep::lb_ebpf {
 // The two sizes of a table. They are prime, so that every stride visits every slot.
 constexpr uint32_t kSmallTableSlots = 997;
 constexpr uint32_t kLargeTableSlots = 15'937;
-// Up to this many backends, the shares in a small table differ by at most a tenth.
+// The most backends for a small table. Up to here, their shares of it differ by at most a tenth.
 constexpr uint32_t kSmallTableBackendsMax = 99;
 
 // A hash that is the same on every node and in every version; flow tables store it.
 uint64_t stable_hash(std::string_view text);
 
-// The backend of each slot; empty without backends. Requires: ids are hashes, and none is 0.
+// Returns a backend id per table entry; empty without backends. Requires: ids are non-zero hashes.
 std::vector<uint32_t> maglev_table(std::vector<uint32_t> ids);
 
 }  // namespace skep::lb_ebpf

@@ -1,4 +1,4 @@
-// The sizes of the maps, and how a flow table passes from one driver to the next.
+// Creates and sizes the eBPF maps, and lets a restarted driver adopt the existing flow tables.
 // SPDX-License-Identifier: Apache-2.0
 #include "maps.hpp"
 
@@ -18,18 +18,18 @@ static_assert(sizeof(flow_key) == 20 && sizeof(flow_state) == 32 && sizeof(half_
                   sizeof(flow_counts) == 64,
               "the flow tables are frozen");
 
-// An unused entry in these four maps costs 16 bytes.
+// The capacities of four eBPF maps. An unused entry costs 16 bytes.
 constexpr uint32_t kFrontendsMax = 32'768;
 constexpr uint32_t kPagesMax = 16'384;
 constexpr uint32_t kBackendsMax = 262'144;
 constexpr uint32_t kTargetsMax = 65'536;
-// Fragmented datagrams in transit at one time.
+// The most fragmented datagrams that are tracked at one time.
 constexpr uint32_t kFragmentsMax = 4'096;
-// The number of clients whose new connections are counted. A client that is evicted starts again at
-// zero.
+// The most clients whose new connections are counted. If a client is evicted from that map, its
+// count starts again at zero.
 constexpr uint32_t kClientsMax = 4'096;
 
-// The files of the overlays' tables have no prefix.
+// The files that save map ids. Those for published ports get the prefix; those for overlays don't.
 constexpr const char* kPortsPrefix = "ports-";
 constexpr const char* kOpenFlowsFile = "open-flows.id";
 constexpr const char* kExcessFlowsFile = "excess-flows.id";
@@ -46,7 +46,7 @@ bpf_map_info describe_map(int map) {
 }
 
 Descriptor lasting_map(const std::filesystem::path& id_file, const MapShape& shape) {
-  // An id from before a reboot may now belong to another map. The name tells them apart.
+  // A map id saved before a reboot may now belong to another map, so the name must match too.
   const std::string name =
       "skep_" + std::to_string(static_cast<uint32_t>(stable_hash(id_file.native())));
   if (uint32_t id = 0; std::ifstream(id_file) >> id) {
@@ -66,7 +66,7 @@ range_key key_of_range(uint64_t owner, const Range& range) {
   return {uint32_t{owner_bits} + range.prefix, owner, range.address};
 }
 
-// The same clock as now_s() in bpf/flows.h.
+// The monotonic time in approximate seconds, as the eBPF programs see it (now_s() in bpf/flows.h).
 uint32_t kernel_seconds() {
   const std::chrono::nanoseconds now = std::chrono::steady_clock::now().time_since_epoch();
   return static_cast<uint32_t>(now.count() >> seconds_shift);
@@ -111,9 +111,9 @@ FlowTables::FlowTables(const std::string& prefix, uint32_t flows_max)
   const flow_counts so_far = total();
   const auto held = static_cast<int64_t>(so_far.added[phase_open] - so_far.deleted[phase_open] +
                                          so_far.added[phase_excess] - so_far.deleted[phase_excess]);
-  // The table may grow by a quarter in each period. So an entry outlasts several periods of any
-  // flood, and TCP's keepalive comes in time. A table evicts before it is full, because each
-  // processor keeps some free entries for itself.
+  // The table of open flows may grow by a quarter of its capacity per period (73 minutes). So even
+  // in a flood, an idle entry lasts until TCP's keepalive refreshes it. `room` counts only half the
+  // capacity: an LRU map evicts before it is full, because each CPU keeps some free entries.
   const auto room = static_cast<int32_t>(std::max<int64_t>(capacity / 2 - held, -1));
   total_growth.put(0, {.entries_max = capacity / 4, .room = room, .crowded = room < 0});
 }
@@ -157,7 +157,7 @@ void FlowTables::erase(flow_phase phase, const flow_key& key) {
   save_own_counts();
 }
 
-// An entry that was added before the scan is found by it, deleted before its end, or evicted.
+// Evictions are inferred: entries added before the scan that were neither found nor deleted.
 std::vector<sdk::LbTableStats> FlowTables::stats(const std::string& owner) const {
   const flow_counts before = total();
   const uint32_t now_s = kernel_seconds();

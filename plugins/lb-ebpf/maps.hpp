@@ -1,9 +1,9 @@
-// Typed wrappers for kernel maps, and the maps that all scopes on a node share.
+// Typed wrappers for eBPF maps, and the maps that ingress and all overlays on a node share.
 //
-// Nothing is pinned. A map lives as long as this driver or an attached program uses it, so the
-// programs keep serving when the driver dies, and nothing remains once they are detached. A new
-// driver finds the maps with flow state by their ids, which it keeps in run_dir. It builds all
-// other maps again beside the old ones.
+// No map is pinned in bpffs. A map lives as long as this driver or an attached program uses it, so
+// the programs keep serving when the driver dies, and nothing remains once they are detached. A
+// restarted driver finds the maps with flow state by their ids, which are saved in run_dir. It
+// creates all other maps anew, while the old programs still use the old ones.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -29,7 +29,7 @@ struct MapShape {
   uint32_t entries_max;
 };
 
-// A plain hash map and a trie allocate their entries on demand; the other types do so at once.
+// Creates an eBPF map. Plain hash maps and tries allocate entries on demand; others preallocate.
 Descriptor create_map(const std::string& name, const MapShape& shape);
 
 template <class Key, class Value>
@@ -50,7 +50,7 @@ class Map {
     const std::optional<Value> found = find(key);
     return found && std::memcmp(&*found, &value, sizeof value) == 0;
   }
-  // Leaves an equal entry untouched.
+  // Inserts or replaces an entry. Skips the write if the entry already has this value.
   void put(const Key& key, const Value& value) {
     if (holds(key, value)) return;
     const int result = bpf_map_update_elem(map_.get(), &key, &value, BPF_ANY);
@@ -74,13 +74,13 @@ class Map {
     }
   }
 
-  // The content of a small hash map of numbers.
+  // Returns a copy of all entries. Meant for small hash maps with integer keys and values.
   std::map<Key, Value> entries() const {
     std::map<Key, Value> all;
     for_each([&](const Key& key, const Value& value) { all[key] = value; });
     return all;
   }
-  // Replaces that content, and leaves equal entries untouched.
+  // Makes the map hold exactly `wanted`, without rewriting entries that are already right.
   void assign(std::map<Key, Value> wanted) {
     for (const auto& [key, value] : entries()) {
       if (!wanted.contains(key)) {
@@ -96,12 +96,12 @@ class Map {
   Descriptor map_;
 };
 
-// A trie of address ranges. Each owner has its own set of ranges.
+// An eBPF trie with several sets of address ranges. `owner` is a set's id, such as a service's id.
 class RangeTrie {
  public:
   explicit RangeTrie(const std::string& name) : map_(name, BPF_MAP_TYPE_LPM_TRIE, kRangesMax) {}
 
-  // Adds before it erases, so that an address in both sets is never missing.
+  // Replaces the ranges of `owner`. Adds first, so an address in both sets is never missing.
   void replace(uint64_t owner, const Ranges& before, const Ranges& after);
   bool holds(uint64_t owner, const Ranges& ranges) const;
   int descriptor() const { return map_.descriptor(); }
@@ -111,21 +111,21 @@ class RangeTrie {
   Map<range_key, uint32_t> map_;
 };
 
-// The tables of bpf/flows.h, for the published ports or for all overlays.
+// The eBPF maps that track flows (bpf/flows.h), either for published ports or for all overlays.
 class FlowTables {
  public:
-  // Adopts the tables of an earlier driver, with their size, if they still exist. The names of the
-  // files with their ids begin with `prefix`.
+  // Adopts an earlier driver's tables, keeping their size, or creates them if they are gone. Their
+  // map ids are saved in files whose paths begin with `prefix`.
   FlowTables(const std::string& prefix, uint32_t flows_max);
 
-  // These change any table but `unproven`, and count the change. add() is false if the key exists.
+  // Add or erase a flow (never a half-open one), and count it. add() is false if the key exists.
   bool add(flow_phase phase, const flow_key& key, const flow_state& state);
   void erase(flow_phase phase, const flow_key& key);
   Map<flow_key, flow_state>& table(flow_phase phase) {
     return phase == phase_open ? open : phase == phase_excess ? excess : brief;
   }
-  // Reads all entries. The count of evictions may be too low while flows come and go, but not too
-  // high.
+  // Scans all tables and returns their usage, under names that begin with `owner`. The count of
+  // evictions may be too low while flows come and go, but never too high.
   std::vector<sdk::LbTableStats> stats(const std::string& owner) const;
 
   Map<flow_key, flow_state> open;
@@ -145,14 +145,14 @@ class FlowTables {
   std::vector<flow_counts> own_counts_;
 };
 
-// The maps that all scopes share. bpf/choice.h and bpf/mesh.c say what they mean.
+// The eBPF maps that ingress and all overlays share, as declared in bpf/choice.h and bpf/mesh.c.
 class SharedMaps {
  public:
   SharedMaps(std::filesystem::path run_dir, uint32_t flows_max);
-  // Removes the ids from run_dir: the next driver starts with empty flow tables.
+  // Removes the saved map ids from run_dir, so the next driver starts with empty flow tables.
   static void forget(const std::filesystem::path& run_dir);
 
-  // Each set of tables is created, or adopted, at its first use.
+  // Return the flow tables. The first call creates them, or adopts those of an earlier driver.
   FlowTables& port_flows();
   FlowTables& overlay_flows();
 

@@ -1,6 +1,6 @@
-// Attaches the programs for published ports, and follows the node's addresses. An address event is
-// only a signal: all devices are read again, so a lost event does no harm. Files in run_dir record
-// what has to be undone. Each is written before the change that it records.
+// Attaches the eBPF programs for published ports, and tracks the node's addresses. Each netlink
+// address event makes it read all devices again, so a lost event does no harm. Before it changes
+// the node, it records in run_dir what detach() will have to undo.
 // SPDX-License-Identifier: Apache-2.0
 #include "mesh.hpp"
 
@@ -34,7 +34,7 @@ std::string switch_path(const char* name) {
   return std::string("/proc/sys/net/ipv4/conf/lo/") + name;
 }
 
-// 0 if the file is missing.
+// Reads an integer from a file. Returns 0 if the file is missing.
 uint32_t number_in(const std::string& path) {
   uint32_t number = 0;
   std::ifstream(path) >> number;
@@ -78,8 +78,8 @@ settings settings_of(const sdk::IngressTunnel& ingress_tunnel, const sdk::LbEndp
   const uint32_t node = ipv4_address(ingress_tunnel.address);
   return {.scope = scope_number(kIngressScope),
           .node = node,
-          // A single-node cluster may run on 127.0.0.1, which a container would treat as its own
-          // address.
+          // The source address for clients on this node. It can't be 127.0.0.1, on which a
+          // single-node cluster may run: a container would treat that as its own address.
           .local_source = is_loopback(node) ? gateway : node,
           .bridge_address = gateway,
           .bridge_mask = ipv4_range(cidr).mask(),

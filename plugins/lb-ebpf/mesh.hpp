@@ -1,12 +1,12 @@
-// The programs of bpf/mesh.c on the devices of the node: loopback, the bridge, the ingress tunnel,
-// and every other device that has an IPv4 address. A thread then tracks changes to the node's
-// addresses and local routes.
+// Attaches the eBPF programs for published ports (bpf/mesh.c) to the node's devices: loopback, the
+// containers' bridge, the ingress tunnel, and every other device that has an IPv4 address. A thread
+// then tracks changes to the node's addresses and local routes.
 //
-// Replies to the node's own processes arrive on loopback with a local source, and datagrams that
-// need fragmenting with any source. That needs route_localnet, accept_local and a loose rp_filter,
-// which are set for loopback only, until detach().
+// The programs pass two sorts of packets through loopback: replies to the node's own processes,
+// with a local source, and datagrams that need fragmenting, with any source. So the sysctls
+// route_localnet, accept_local and a loose rp_filter are set, for loopback only, until detach().
 //
-// Destroying this object leaves everything attached.
+// Destroying a Mesh leaves everything attached.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -31,7 +31,7 @@ class Mesh {
   Mesh(SharedMaps& maps, Options options);
   ~Mesh();
 
-  // Replaces the programs of an earlier driver, and repairs what is missing. Idempotent.
+  // Attaches the programs, replacing an earlier driver's and repairing any drift. Idempotent.
   void attach(const sdk::IngressTunnel& ingress_tunnel, const sdk::LbEndpoint& bridge);
   // Undoes attach(), even an earlier driver's. Requires: no Mesh exists.
   static void detach(const std::filesystem::path& run_dir);

@@ -1,5 +1,5 @@
-// Attaches the programs for virtual IPs to tasks and to the overlay's VXLAN. Each function enters
-// one namespace once.
+// Attaches the eBPF programs for virtual IPs to tasks' interfaces and to the overlay's VXLAN. Each
+// function does all its work in a single visit to one network namespace.
 // SPDX-License-Identifier: Apache-2.0
 #include "overlay.hpp"
 
@@ -58,7 +58,7 @@ void Overlay::attach(const sdk::LbEndpoint& endpoint) {
     hooks.attach(device, Direction::ingress, programs_.descriptor("skep_task_in"));
     hooks.attach(device, Direction::egress, programs_.descriptor("skep_task_out"));
     for (const Device& one : hooks.devices()) {
-      // A task that has changed its MAC must not get another task's frames.
+      // Skip a task that has changed its MAC, or it could receive another task's frames.
       if (one.index != device || one.mac != mac_number(endpoint.mac)) continue;
       ports_[endpoint.endpoint] = {one.mac, one.peer};
       task_ports_.assign(wanted_ports());
@@ -113,7 +113,7 @@ void Overlay::compare(const std::optional<sdk::IngressTunnel>& ingress_tunnel,
     Hooks hooks;
     const auto expect = [&](uint32_t device, const char* program) {
       if (hooks.runs(device, Direction::ingress, programs_.descriptor(program))) return;
-      // A port disappears with its task's namespace.
+      // A missing device is no drift: a bridge port disappears with its task's namespace.
       if (const auto name = device_name(device))
         drift.push_back("device " + *name + " lacks the program " + program);
     };

@@ -1,8 +1,8 @@
-// The programs of bpf/overlay.c on the interfaces that tasks have in one overlay.
+// Attaches the eBPF programs for virtual IPs (bpf/overlay.c) to tasks' interfaces in one overlay.
 //
-// They are loaded once per overlay, with its number in their settings, so a task can't use another
-// overlay's virtual IPs or touch its flows. A filter disappears with its interface, so a task that
-// exits while no driver is running leaves nothing behind.
+// The programs are loaded once per overlay, with its numeric id in their settings, so a task can't
+// use another overlay's virtual IPs or touch its flows. A tc filter disappears with its interface,
+// so a task that exits while no driver is running leaves nothing behind.
 //
 // All functions throw SKEP_E_NOTFOUND when the endpoint's namespace or interface is gone.
 // SPDX-License-Identifier: Apache-2.0
@@ -19,18 +19,18 @@ class Overlay {
   // `maps` must outlive this object.
   Overlay(const std::string& scope, SharedMaps& maps);
 
-  // Replaces the programs of an earlier driver. Idempotent.
+  // Attaches the programs to the endpoint's interface, replacing an earlier driver's. Idempotent.
   void attach(const sdk::LbEndpoint& endpoint);
   bool is_attached(const sdk::LbEndpoint& endpoint) const;
-  // Also removes the programs of an earlier driver.
+  // Removes the programs from the endpoint's interface, even if an earlier driver attached them.
   static void detach(const sdk::LbEndpoint& endpoint);
   // Resets the connections whose client is this endpoint.
   static void reset(const sdk::LbEndpoint& endpoint, const std::vector<Connection>& connections);
 
-  // From now on frames between this attached task and other nodes skip the bridge. Idempotent.
+  // Lets frames between an attached endpoint and other nodes bypass the bridge. Idempotent.
   void attach_ingress_tunnel(const sdk::IngressTunnel& ingress_tunnel, const std::string& endpoint);
   static void detach_ingress_tunnel(const sdk::IngressTunnel& ingress_tunnel);
-  // Frames to this endpoint go through the overlay's bridge again, and its ranges are erased.
+  // Erases the endpoint's MAC and address ranges from the maps; frames to it use the bridge again.
   void forget(const std::string& endpoint);
   // Adds a message for each changed map, and for each program that is missing on the ingress tunnel
   // or on a task's port. Attaching the tasks again repairs them.
@@ -45,8 +45,8 @@ class Overlay {
     uint64_t mac;  // the task's
     uint32_t index;
   };
-  // The address ranges that a task reaches through its interface. Clients from there get an alias
-  // (bpf/mesh.c).
+  // The address ranges that a task reaches through its overlay interface. If a published port's
+  // client has an address in them, the task sees a substitute address (an alias, bpf/mesh.c).
   struct Neighbours {
     uint64_t owner = 0;
     Ranges ranges = {};

@@ -1,4 +1,4 @@
-// Loads the programs with libbpf, reusing existing maps.
+// Loads the embedded eBPF programs with libbpf, and binds them to maps that the driver has created.
 // SPDX-License-Identifier: Apache-2.0
 #include "programs.hpp"
 
@@ -64,7 +64,7 @@ std::optional<std::string> missing_kernel_feature() {
   if (libbpf_probe_bpf_prog_type(BPF_PROG_TYPE_SCHED_CLS, nullptr) != 1) {
     return "can't load eBPF programs for tc: that needs root and CONFIG_BPF_SYSCALL";
   }
-  // This helper came together with pointers as arguments of global functions, which have no probe.
+  // We need pointer arguments to global functions. That can't be probed, but came with this helper.
   if (libbpf_probe_bpf_helper(BPF_PROG_TYPE_SCHED_CLS, BPF_FUNC_check_mtu, nullptr) != 1) {
     return "the eBPF programs need Linux 5.12";
   }

@@ -1,7 +1,8 @@
-// One of the embedded object files, loaded into the kernel for one scope.
+// Loads the eBPF programs of an embedded object file into the kernel, for ingress or one overlay.
 //
-// Loading runs the kernel's verifier, the only slow step of this driver, so it is deferred until a
-// scope has something to balance. An attached program stays in the kernel when this object is gone.
+// Loading runs the kernel's verifier, the only slow part of this driver, so it is deferred until
+// there is something to balance. An attached program stays in the kernel after its Programs object
+// is destroyed.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -19,7 +20,7 @@ class Programs {
  public:
   enum class Object { mesh, mesh_conntrack, overlay };
 
-  // `maps` has the descriptors of those maps that aren't shared, by their names in the source.
+  // Loads `object`. `maps` has the descriptors of the maps outside `shared`, by their eBPF names.
   Programs(Object object, SharedMaps& shared, std::map<std::string, int> maps);
 
   // The descriptor of the program with this function name; owned by this object.
@@ -29,7 +30,7 @@ class Programs {
   std::unique_ptr<bpf_object, void (*)(bpf_object*)> object_;
 };
 
-// Returns the reason if this process can't run the programs. Loads a program of two instructions.
+// Returns why this process can't run the eBPF programs, or nullopt. Loads a tiny test program.
 std::optional<std::string> missing_kernel_feature();
 
 }  // namespace skep::lb_ebpf

@@ -20,7 +20,7 @@ struct Reset {
   tcphdr tcp;
 };
 
-// The kernel fills in the length, id and checksum of the IP header.
+// Builds a TCP reset for the client. The kernel fills in the IP header's length, id and checksum.
 Reset reset_for(const Connection& connection) {
   Reset reset = {};
   reset.ip.saddr = connection.request.destination;
@@ -31,7 +31,7 @@ Reset reset_for(const Connection& connection) {
   reset.tcp.th_seq = connection.acknowledged;
   reset.tcp.th_off = sizeof reset.tcp / 4;
   reset.tcp.th_flags = TH_RST;
-  // So far the IP header holds exactly the fields of TCP's pseudo header, except the length.
+  // The TCP checksum. So far the IP header holds just the pseudo header's fields, minus the length.
   uint32_t sum = htons(sizeof reset.tcp);
   for (const uint16_t word : std::bit_cast<std::array<uint16_t, sizeof reset / 2>>(reset))
     sum += word;
@@ -79,7 +79,7 @@ void send_resets(const std::vector<Connection>& connections) {
   for (const Connection& connection : connections) {
     const Reset reset = reset_for(connection);
     const sockaddr_in client = {.sin_family = AF_INET, .sin_addr = {reset.ip.daddr}};
-    // A client that misses this reset gets a reset for its next packet.
+    // Errors are ignored: a client that misses this reset gets another for its next packet.
     sendto(raw.get(), &reset, sizeof reset, MSG_DONTWAIT,
            reinterpret_cast<const sockaddr*>(&client), sizeof client);
   }

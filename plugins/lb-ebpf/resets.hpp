@@ -1,8 +1,8 @@
-// Ends the flows of a backend.
+// Ends the connections to a backend, and notifies their clients.
 //
-// The programs refuse the next packet of such a flow. But a client that waits for a response sends
-// none, and would hang if the backend's node has died. So the driver sends each client a TCP reset,
-// at the sequence number that the client acknowledged last.
+// The eBPF programs refuse the next packet of an ended flow. But a client that waits for a response
+// sends none, and would hang if the backend's node has died. So the driver sends each client a TCP
+// reset, at the sequence number that the client acknowledged last.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -22,7 +22,7 @@ struct EndedFlows {
   std::vector<Connection> established;
 };
 
-// Detaches these backends from their flows. Reads the tables, unless `backends` is empty. A
+// Marks all flows to these backends as closed. Scans the flow tables, unless `backends` is empty. A
 // half-open flow is left to expire.
 EndedFlows end_flows(FlowTables& flows, const std::vector<backend_key>& backends);
 

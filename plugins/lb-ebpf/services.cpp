@@ -19,10 +19,10 @@ namespace {
 
 static_assert(kSmallTableSlots == page_slots, "a small table changes in one atomic step");
 
-// The most removed backends that wait for `cut`. The host normally cuts at once; this bounds the
-// memory if it never does.
+// The most removed backends that are remembered until the `cut` operation ends their flows. The
+// plugin host normally calls it at once; this bounds the memory if it never does.
 constexpr size_t kAwaitingCutMax = 4'096;
-// The count of a backend that may have connections from before a restart. It never gets to zero.
+// The initial connection count of a backend that may have pre-restart flows. It never drops to 0.
 constexpr int64_t kConnectionsUnknown = int64_t{1} << 40;
 
 uint16_t network_port(int64_t port) {
@@ -259,7 +259,7 @@ void Services::erase(const Entries& stale, const Entries& kept) {
     const bool stays = std::ranges::any_of(kept.frontends, [&](const auto& other) {
       return std::memcmp(&other.first, &entry.first, sizeof entry.first) == 0;
     });
-    // The port or the address may have passed to another service.
+    // Erase the frontend only if it is unchanged: another service may have its port or address now.
     if (!stays && maps_.frontends.holds(entry.first, entry.second))
       maps_.frontends.erase(entry.first);
   }

@@ -1,10 +1,10 @@
-// The services of one scope, as entries of the kernel's maps.
+// Keeps the services of one scope (ingress, or one overlay) in the eBPF maps.
 //
-// A packet goes from a frontend (a published port or a virtual IP) through a page of the service's
-// Maglev table to a backend. Entries are written in the opposite order, and stale ones are erased
-// last, so a packet never follows a reference to something that isn't there yet. A draining backend
-// has its entry, which keeps its flows alive, but no slot. The ports of a service share one table,
-// except those for which some backend is draining.
+// For each packet, the programs look up a frontend (a published port or a virtual IP), then a page
+// of the service's Maglev hash table, then a backend. Entries are written in the opposite order,
+// and stale ones are erased last, so a lookup never follows a dangling reference. A draining
+// backend keeps its entry, and so its flows, but is left out of the Maglev table. The ports of a
+// service share one Maglev table, except ports for which some backend is draining.
 //
 // Not thread-safe.
 // SPDX-License-Identifier: Apache-2.0
@@ -22,7 +22,7 @@ namespace skep::lb_ebpf {
 
 constexpr const char* kIngressScope = "ingress";
 
-// The number that identifies a scope in map keys.
+// The numeric id of a scope (ingress, or one overlay) in the keys of eBPF maps.
 uint32_t scope_number(const std::string& scope);
 
 // The id under which the trie stores a task's address ranges.
@@ -39,12 +39,12 @@ class Services {
   // `maps` must outlive this object. The destructor leaves the entries in the kernel.
   Services(std::string scope, SharedMaps& maps) : scope_(std::move(scope)), maps_(maps) {}
 
-  // Returns the services that failed, such as those that publish a port above `node.port_max`.
+  // Writes the change to the maps. Returns the services that failed, e.g. for too high a port.
   std::vector<sdk::LbFailedService> apply(const sdk::LbApply& request, const Node& node);
   // Erases every entry.
   void clear();
-  // The backends of a task that may have flows: those still listed, and those that were removed
-  // with open connections. The latter are returned once.
+  // Returns a task's backends that may have flows: current backends, and removed ones that still
+  // had open connections. A removed backend is returned only once.
   std::vector<backend_key> take_backends(const std::string& task);
 
   int64_t generation() const { return generation_; }
@@ -73,14 +73,15 @@ class Services {
   };
 
   Entries entries_of(const sdk::LbService& service, const Node& node) const;
-  // Adds the pages of a table for these backends, and returns a frontend that uses it.
+  // Adds the pages of a Maglev table for these backends, and returns a frontend that uses it.
   static frontend add_table(Entries& entries, uint64_t table, std::vector<uint32_t> backends);
-  // Adds the tables and own targets that the service's ports need. The keys lack scope and address.
+  // Returns a frontend for each port of the service; the keys still lack scope and address. Adds
+  // any extra Maglev tables and per-backend target ports to `entries`.
   static std::vector<std::pair<frontend_key, frontend>> add_ports(
       Entries& entries, const std::vector<uint32_t>& active, const frontend& shared);
   // Adds the ports of this node's backends to which other nodes may send.
   static void add_targets(Entries& entries, const Node& node);
-  // Services may share a target, so that map is written as a whole.
+  // The backend ports that other nodes may send to. Services may share one, so all are merged.
   std::map<uint64_t, uint64_t> all_targets() const;
   void upsert(Entries next);
   void write(const Entries& entries, const Entries& before);
@@ -88,8 +89,8 @@ class Services {
   void remove(const std::string& service);
   // The name of a map in which some of these entries are missing or wrong, if any.
   std::optional<std::string> damaged_map(const Entries& entries) const;
-  // This scope's frontends that belong to no service. Orphaned pages and backends are never looked
-  // up.
+  // The frontends (published ports or virtual IPs) in the kernel that belong to no service of this
+  // scope. Orphans in the other maps are harmless, because no packet looks them up.
   std::vector<frontend_key> orphan_frontends() const;
 
   const std::string scope_;

@@ -1,4 +1,4 @@
-// System calls, with readable error messages.
+// Wraps the system calls of lb-ebpf, and throws their errors as sdk::Failure with readable text.
 // SPDX-License-Identifier: Apache-2.0
 #include "system.hpp"
 

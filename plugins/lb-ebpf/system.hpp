@@ -22,7 +22,7 @@ int checked(int result, std::string_view action);
 // Replaces the content of a file.
 void write_number(const std::string& path, uint32_t number);
 
-// In network byte order; a prefix length is ignored. SKEP_E_INVALID for anything but IPv4.
+// Parses an address into network byte order, ignoring any "/PREFIX". SKEP_E_INVALID unless IPv4.
 uint32_t ipv4_address(const std::string& text);
 
 // IPv4 addresses with a common prefix.
@@ -34,8 +34,8 @@ struct Range {
 };
 using Ranges = std::set<Range>;
 
-// The range around "ADDRESS/PREFIX". Requires: the SDK has checked the text. SKEP_E_INVALID for
-// IPv6.
+// Parses "ADDRESS/PREFIX" into the range that contains the address. Requires: the SDK has checked
+// the syntax. SKEP_E_INVALID for IPv6.
 Range ipv4_range(const std::string& cidr);
 
 // The index of a device in the thread's namespace, or SKEP_E_NOTFOUND.
@@ -44,8 +44,8 @@ uint32_t device_index(const std::string& name);
 // The name of the device with this index, or nullopt if it is gone.
 std::optional<std::string> device_name(uint32_t index);
 
-// Runs `work` on a new thread in that namespace and waits for it, so the host's threads never
-// change namespace. SKEP_E_NOTFOUND if the namespace is gone.
+// Runs `work` on a new thread in the network namespace at `path` and waits for it, so the plugin
+// host's threads never change namespace. SKEP_E_NOTFOUND if the namespace is gone.
 void in_namespace(const std::string& path, const std::function<void()>& work);
 
 }  // namespace skep::lb_ebpf

@@ -12,8 +12,8 @@
 namespace skep::lb_ipvs {
 namespace {
 
-// A place in the set `half_open` is free again one gc-interval after the handshake. At 100 ms for a
-// handshake, that allows for 23 000 new connections a second.
+// The size of the set `half_open`. An entry is freed one gc-interval after its TCP handshake ends.
+// If a handshake takes 100 ms, this size allows 23 000 new connections a second.
 constexpr int64_t kHalfOpenMax = 8192;
 
 constexpr const char* kAdmissionRules = R"(

@@ -1,5 +1,5 @@
-// Builds, changes and removes a scope in the kernel. Everything is built from the backends towards
-// the clients, and removed in the other direction.
+// Builds, changes and removes the IPVS table and nftables rules of ingress or one overlay. The
+// packet path is built from the backends towards the clients, and removed in the opposite order.
 // SPDX-License-Identifier: Apache-2.0
 #include "director.hpp"
 
@@ -18,9 +18,9 @@ namespace {
 namespace fs = std::filesystem;
 
 constexpr int kLoopbackIndex = 1;
-// As long as conntrack keeps an idle flow. IPVS's own 15 minutes cut pooled connections.
+// The same idle timeouts as conntrack's. IPVS's default of 15 minutes would cut pooled connections.
 constexpr Ipvs::IdleLimits kIdleLimits = {.tcp_s = 5 * 24 * 3600, .udp_s = 120};
-// The kernel ends a removed server's flows one tick later, without notification.
+// How cut() polls. The kernel ends a removed server's flows one tick later, without notification.
 constexpr std::chrono::milliseconds kCutPoll{2};
 constexpr std::chrono::seconds kCutLimit{2};
 
@@ -33,7 +33,8 @@ net::Sysctls director_sysctls(const Director::Place& place) {
           {"ipv4/vs/conntrack", !place.is_ingress()}};  // for the translation of the client's port
 }
 
-// Replies leave by the link they came from. A redirect would make them bypass IPVS.
+// Turns off ICMP redirects on all interfaces. Replies leave by the interface they came in on, and a
+// redirect would make later replies bypass IPVS.
 void stop_redirects() {
   for (const fs::path& link : fs::directory_iterator("/proc/sys/net/ipv4/conf")) {
     try {
@@ -48,7 +49,7 @@ const fs::path& prepared_file(const Director::Place& place) {
   if (place.is_ingress() || !place.ingress_tunnel) {
     if (net::is_namespace(place.file)) return place.file;
     fs::remove(place.file);
-    // Without any route, IPVS treats every real server's address as a broadcast address.
+    // Loopback must be up: without any route, IPVS takes each backend's address for a broadcast.
     net::create_namespace(place.file,
                           [] { net::Netlink(net::LinkGroup()).set_up(kLoopbackIndex); });
   } else if (!fs::is_symlink(place.file) ||

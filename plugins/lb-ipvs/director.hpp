@@ -1,9 +1,10 @@
-// One scope in the kernel: a network namespace with an IPVS table, and the packet path to it.
+// A director (IPVS's term for a balancer) is the kernel state of one scope, that is, of ingress or
+// one overlay: a network namespace with an IPVS table, and the rules that steer packets to it.
 //
-// An overlay's table is in the overlay's own namespace. The driver creates a namespace for the
-// published ports, and one for any scope without an ingress tunnel, which no packet reaches. Each
-// scope has one file in run_dir: the namespace, or a symbolic link to it. So a later driver can
-// remove a scope that it has never seen. Destroying the object changes nothing in the kernel.
+// An overlay's table is in the overlay's own namespace. The driver creates a namespace for ingress,
+// and an unreachable one for any scope without an ingress tunnel. Each scope has one file in
+// run_dir: the namespace, or a symbolic link to it. So a restarted driver can remove a scope that
+// it has never seen. Destroying a Director changes nothing in the kernel.
 //
 // Throws sdk::Failure. One thread at a time.
 // SPDX-License-Identifier: Apache-2.0
@@ -27,19 +28,19 @@ class Director {
     bool is_ingress() const { return file.filename() == kIngressScope; }
   };
 
-  // Creates or corrects everything, whatever the kernel's state. Flows of unchanged entries
-  // survive.
+  // Creates or corrects the namespace, IPVS table and nftables rules so that they hold `all`,
+  // whatever the kernel's state. Flows of unchanged entries survive.
   Director(Place place, const Entries& all);
-  // Removes a scope from the kernel. Succeeds if it is already gone.
+  // Removes the kernel state of the director whose Place has `file`. Succeeds if it is gone.
   static void remove(const std::filesystem::path& file);
 
-  // Replaces a part of the entries.
+  // Replaces the kernel entries `before` with `after`, and leaves all others alone.
   void change(const Entries& before, const Entries& after);
   // Ends the flows to these servers of `services`, and returns their number.
   int64_t cut(const Table& services, const std::set<RealServer>& servers);
-  // The tables that hold the flows of `services`. `scope` goes into their names.
+  // The usage of the kernel tables that track the flows of `services`, labelled with `scope`.
   std::vector<sdk::LbTableStats> table_stats(const Table& services, const std::string& scope);
-  // One message per difference outside the IPVS table.
+  // One message for each drift in the kernel state. The IPVS table itself isn't checked here.
   std::vector<std::string> drift(const Entries& all);
   Ipvs& ipvs() { return *ipvs_; }
 

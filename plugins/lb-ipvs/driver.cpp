@@ -1,8 +1,9 @@
-// lb-ipvs: published ports and virtual IPs, balanced by the kernel's IP Virtual Server.
+// lb-ipvs: balances published ports and virtual IPs with the kernel's IP Virtual Server.
 //
 // ingress.hpp and overlay.hpp describe the packet paths, and entries.hpp a service's kernel
-// entries. This file manages the scopes. All state that packets need is in the kernel, so a driver
-// restart drops no connections. One mutex serializes all operations except probe.
+// entries. This file keeps the desired state of each scope (ingress, or one overlay). All state
+// that packets need is in the kernel, so a driver restart drops no connections. One mutex
+// serializes all operations except probe().
 // SPDX-License-Identifier: Apache-2.0
 #include <algorithm>
 #include <iterator>
@@ -15,32 +16,31 @@
 namespace skep::lb_ipvs {
 namespace {
 
-// --- one scope
+// The desired services of one scope (ingress, or one overlay), and the Director that keeps them in
+// the kernel.
 //
-// One scope's desired state, and the director that implements it in the kernel.
+// A delta is applied to the driver's cached state. A full list of services, a new ingress tunnel,
+// and the first call after a failure rebuild the Director from the kernel's actual state. Nothing
+// is touched before the first full list, so an earlier driver's entries serve until then. All
+// services of one change are written together, so a port can move between two without a gap.
 //
-// A delta is applied to the driver's cached state. A full state, a new ingress tunnel, and the
-// first call after a failure rebuild the director from the kernel's actual state. Nothing is
-// touched before the first full state, so an earlier driver's entries serve until then.
-//
-// The functions are those of skep/lb.h. Throws sdk::Failure. One thread at a time.
-// The services of one change are merged, so a port may pass from one to another without a gap.
+// The methods mirror the operations of skep/lb.h. Throws sdk::Failure. One thread at a time.
 
 class Scope {
  public:
   Scope(std::filesystem::path file, std::string scheduler);
 
   void set_ingress_tunnel(const sdk::IngressTunnel& ingress_tunnel);
-  // Every task on an overlay's bridge is served, so a task's endpoint is only remembered.
+  // Records an endpoint. A task's needs no kernel change: IPVS serves the overlay's whole bridge.
   void attach(const sdk::LbEndpoint& endpoint);
   void detach(const std::string& endpoint);
   int64_t apply(const sdk::LbApply& request);
-  // Adds the ranges that the attached tasks reach through this scope.
+  // Adds to `networks` the address ranges that each attached task reaches through this overlay.
   void list_networks(TaskNetworks& networks) const;
-  // For ingress: the networks of this node's tasks, from all scopes.
+  // Ingress only: sets the address ranges that this node's tasks reach through their overlays.
   void set_networks(TaskNetworks networks);
 
-  // Whether a full state was received. The functions below require it.
+  // Whether apply() has received a full list of services. The functions below require that.
   bool applied() const { return applied_; }
   int64_t cut(const std::string& task);
   // Counts the flows to all of a service's backends.
@@ -193,7 +193,7 @@ void Scope::set_networks(TaskNetworks networks) {
   if (!changed.empty()) replace({}, std::move(changed));
 }
 
-// A backend that is no longer listed needs no work: the kernel has ended its flows.
+// Ends the flows to a task. Removed backends are skipped: the kernel has already ended their flows.
 int64_t Scope::cut(const std::string& task) {
   int64_t count = 0;
   for (const auto& [id, service] : services_) {
@@ -256,7 +256,7 @@ void Scope::rebuild() {
   if (applied_) director_.emplace(place_, all_entries());
 }
 
-// --- the driver
+// --- The driver: its configuration schema, and the operations that the plugin host calls.
 
 constexpr const char* kConfigSchema = R"({
   "type": "object",
@@ -379,8 +379,8 @@ class IpvsBalancer final : public sdk::BalancerDriver {
     return scopes_.try_emplace(id, file_of(id), scheduler_).first->second;
   }
 
-  // Tells the scope "ingress" which networks each task has. Attaching that scope's own endpoint
-  // calls this too, and it serves nothing before then.
+  // Tells the ingress scope, if it exists, which overlay subnets each task reaches. A new ingress
+  // scope misses nothing: it serves no traffic until its endpoint is attached, which calls this.
   void share_networks() {
     if (!scopes_.contains(kIngressScope)) return;
     TaskNetworks networks;

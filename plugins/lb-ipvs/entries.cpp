@@ -58,7 +58,8 @@ std::string hex(uint32_t number, int digits_min) {
   return text.data();
 }
 
-// The tunnel id, a reserved byte and both inner MACs as one number (docs/drivers/tunnel.md).
+// The header bytes that address `backend` in the ingress tunnel, as one hexadecimal number: VXLAN
+// id, a reserved byte, and both inner MACs (docs/drivers/tunnel.md).
 std::string envelope_of(const RealServer& backend) {
   return "0x" + hex(backend.port, 1) + "000242" + hex(backend.address, 8) + "024200000001";
 }
@@ -151,15 +152,15 @@ void Translator::add_frontend(Entries& entries, const sdk::LbService& service,
   for (const sdk::LbBackend& backend : service.backends) {
     refuse_if(backend.weight > kWeightMax, "weights above 65535");
     const int64_t target = target_of(backend, port);
-    // A frontend for all ports has no target at all.
+    // A backend without a target port is draining, unless the frontend forwards all ports.
     const bool draining = backend.draining || (target == 0 && port.target != 0);
     RealServer server = {ipv4(backend.address),
                          static_cast<uint16_t>(target != 0 ? target : port.target)};
     const std::string& node = backend.node_address;
     if (options_.ingress && !is_local(backend)) {
       const std::string envelope = envelope_of(server);
-      // One client port may be connected to several nodes and ports. The aliases differ then, so
-      // the backend's node can tell the flows apart.
+      // A client may connect from one source port to several nodes and published ports. Both go
+      // into the backend's alias address, so the backend's node can tell those flows apart.
       server.address = alias_of(options_.node_address + hex(frontend.port, 4) + backend.task +
                                 hex(ipv4(node), 8) + envelope);
       const std::string key = sdk::Ipv4Subnet::text_of(server.address) + " : ";

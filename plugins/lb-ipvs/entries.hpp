@@ -1,12 +1,12 @@
-// Translates a service into kernel entries: virtual services for IPVS, and elements for nftables.
+// Translates a service into kernel entries: virtual services for IPVS, set elements for nftables.
 //
-//   a published port               a virtual service at the director's address
-//   a virtual IP with ports        a virtual service for each port
-//   a virtual IP for all ports     a virtual service for a firewall mark, which is the address
+//  a published port               a virtual service at the address of the IPVS namespace
+//  a virtual IP with ports        a virtual service for each port
+//  a virtual IP for all ports     a virtual service for a firewall mark that equals the IP
 //
 // Behind a published port, a backend's address is meaningful only on its own node. So IPVS knows a
-// remote backend by an alias from 240.0.0.0/8, and two maps translate the alias to the node and the
-// tunnel header. Aliases are hashes, so a restarted driver computes the same ones.
+// remote backend by an alias address from 240.0.0.0/8, which two nftables maps translate to its
+// node and the ingress tunnel's header. Aliases are hashes, so they are the same after a restart.
 //
 // No I/O. Throws SKEP_E_INVALID for a service that IPVS can't serve.
 // SPDX-License-Identifier: Apache-2.0
@@ -43,7 +43,7 @@ class Translator {
   explicit Translator(Options options) : options_(std::move(options)) {}
 
   Entries entries_of(const sdk::LbService& service, const TaskNetworks& networks = {});
-  // Frees the aliases that only `before` uses.
+  // Frees the alias addresses of remote backends that `before` uses and `after` doesn't.
   void free_aliases(const Entries& before, const Entries& after);
 
  private:

@@ -1,21 +1,24 @@
-// Published ports: the links, routes and rules that lead through IPVS to a container on any node.
+// The devices, routes and rules that lead a published port through IPVS to a container on any node.
 //
-// IPVS runs in a namespace of its own, the director, behind a veth. There it can serve 127.0.0.1,
-// and neither its table nor its time-outs are shared with other software. A connection is up to
-// three flows for conntrack, and the container sees the client's address:
+// IPVS runs in its own network namespace, the director, behind a veth. There it can serve
+// 127.0.0.1, and shares neither its table nor its time-outs with other software. It knows a remote
+// backend by a made-up address, its alias. The container sees the client's address. For conntrack,
+// a connection through node A to a container on node B is up to three flows:
 //
-//   1  client -> A:8080     node A translates the destination to the director.
-//   2  client -> alias:80   IPVS has chosen. A sends it to a container, or through the tunnel to B.
-//   3  client -> alias:80   B translates the destination to the container that the tunnel's header
-//                           names, and keeps A in the flow's mark for the replies.
+//  1  client -> A:8080     A translates the destination to the director's address.
+//  2  client -> alias:80   IPVS has chosen a backend. A sends the packet to a local container, or
+//                          through the ingress tunnel to B.
+//  3  client -> alias:80   B translates the destination to the container that the tunnel's header
+//                          names, and keeps A's address in the flow's mark for the replies.
 //
-// The tunnel's format is that of lb-ebpf (docs/drivers/tunnel.md), so A and B may run either. One
-// route sends every tunnelled packet to the node itself; a rule then fills in header and receiver.
+// lb-ebpf uses the same tunnel format (docs/drivers/tunnel.md), so A and B may run either driver.
+// One route encapsulates all tunnelled packets, addressed to this node; an nftables rule then fills
+// in the real header and receiver.
 //
-// Flows 2 and 3 must return by the device they came from, wherever the client is. So while such a
-// packet is routed, a placeholder behind that device stands in for the client's address. Policy
-// routing can't do that: the client may be this very node (decisions/0020). A placeholder also
-// leads flow 1 back to an outside client that has an address of a bridge's range.
+// Replies in flows 2 and 3 must leave by the device that the request came in on, wherever the
+// client is. So during routing, the client's address is swapped for a placeholder that is routed to
+// that device. Policy routing can't do that: the client may be this very node (decisions/0020).
+// Flow 1 also uses a placeholder if an outside client's address lies in a local bridge's subnet.
 //
 // Throws sdk::Failure. Works in the namespace of the calling thread.
 // SPDX-License-Identifier: Apache-2.0
@@ -42,14 +45,14 @@ inline uint32_t mask_of(int prefix) {
   return static_cast<uint32_t>(~uint64_t{0} << (32 - prefix));
 }
 
-// `bridge` is the node's own endpoint.
+// Returns the nftables tables for published ports. `bridge` is the node's own endpoint.
 Tables ingress_tables(const sdk::IngressTunnel& ingress_tunnel, const sdk::LbEndpoint& bridge);
 
-// Creates or corrects links and routes. `director` is the descriptor of its namespace, borrowed.
+// Creates or corrects the veth and routes to the IPVS namespace (`director`, a borrowed fd).
 void connect_director(int director, const sdk::IngressTunnel& ingress_tunnel);
 // One message for each difference that connect_director() would correct.
 std::vector<std::string> director_drift(int director, const sdk::IngressTunnel& ingress_tunnel);
-// Needs no state from connect_director(). Succeeds if already disconnected.
+// Undoes connect_director(), without any saved state. Succeeds if already disconnected.
 void disconnect_director();
 
 }  // namespace skep::lb_ipvs

@@ -1,8 +1,8 @@
-// The netlink side of ingress.hpp: a veth, three routes and a neighbour.
+// Connects the IPVS namespace for published ports to the node and to the ingress tunnel. Sets up a
+// veth, three routes and a neighbour entry through netlink.
 //
-// The veth and the tunnel's route take packets of any size. An ICMP error about an already
-// translated packet would mean nothing to the client, so the tunnel's outer packet is fragmented
-// instead.
+// The veth and the tunnel's route take packets of any size. An ICMP "too big" error about a packet
+// after NAT would mean nothing to the client, so the tunnel's outer packet is fragmented instead.
 // SPDX-License-Identifier: Apache-2.0
 #include <linux/lwtunnel.h>
 #include <net/if.h>
@@ -25,7 +25,7 @@ constexpr uint32_t kAnySize = 65'000;
 constexpr const char* kDirectorLink = "eth0";
 constexpr const char* kDirectorMac = "02:42:f0:00:00:02";
 
-// Clients of 127.0.0.1 leave the node by the veth.
+// The veth's sysctls. route_localnet lets connections to 127.0.0.1 cross the veth to reach IPVS.
 net::Sysctls veth_sysctls() {
   net::Sysctls settings = net::without_ipv6(kVethName);
   settings[std::string("ipv4/conf/") + kVethName + "/route_localnet"] = 1;
@@ -39,7 +39,7 @@ struct NodeRoute {
   std::string tunnel_end = {};  // empty: not encapsulated
 };
 
-// libnl 3.7 can't write a route with IP encapsulation.
+// Adds or deletes a route. The message is built by hand: libnl 3.7 can't write IP encapsulation.
 void send_route(net::Netlink& node, int command, const NodeRoute& route) {
   std::unique_ptr<nl_msg, net::Freer<nlmsg_free>> owner(net::checked(
       nlmsg_alloc_simple(command, command == RTM_NEWROUTE ? NLM_F_CREATE | NLM_F_REPLACE : 0)));
@@ -69,8 +69,8 @@ void send_route(net::Netlink& node, int command, const NodeRoute& route) {
   must(node.request([&](nl_sock* socket) { return nl_send_sync(socket, owner.release()); }));
 }
 
-// The link of a route via this gateway in the thread's namespace, or 0. libnl 3.7 can't read a
-// table that has a route with IP encapsulation.
+// The interface index of a route via `gateway` in the thread's namespace, or 0. Reads /proc,
+// because libnl 3.7 can't read a table that has a route with IP encapsulation.
 int routed_link(const char* gateway) {
   std::ifstream routes("/proc/thread-self/net/route");
   if (!routes) throw sdk::Failure(SKEP_E_INTERNAL, "can't list the routes");
@@ -84,7 +84,7 @@ int routed_link(const char* gateway) {
   return 0;
 }
 
-// This entry only suppresses ARP requests: a rule overwrites the MAC.
+// The ingress tunnel's neighbour entry. It only suppresses ARP: nftables overwrites the MAC.
 Neighbour tunnel_neighbour(int link) {
   Neighbour neighbour(net::checked(rtnl_neigh_alloc()));
   rtnl_neigh_set_ifindex(neighbour.get(), link);
@@ -95,7 +95,7 @@ Neighbour tunnel_neighbour(int link) {
   return neighbour;
 }
 
-// The link that has the tunnel's neighbour, or 0.
+// The index of the interface that has the entry made by tunnel_neighbour(), or 0.
 int neighbour_link(net::Netlink& node) {
   return node.request([&](nl_sock* socket) {
     nl_cache* list = nullptr;
@@ -146,7 +146,7 @@ void connect_director(int director, const sdk::IngressTunnel& ingress_tunnel) {
   send_route(node, RTM_NEWROUTE, {kAliasSubnet, kBehindTunnel, tunnel, ingress_tunnel.address});
 }
 
-// A link that goes down, or loses its address, loses its routes.
+// Checking the routes also detects an interface that went down or lost its address: they vanish.
 std::vector<std::string> director_drift(int director, const sdk::IngressTunnel& ingress_tunnel) {
   net::Netlink node(net::LinkGroup{});
   if (!node.link(kVethName)) return {std::string("link ") + kVethName + " is missing"};

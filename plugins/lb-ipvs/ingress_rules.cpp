@@ -1,10 +1,12 @@
-// The nftables side of ingress.hpp. Flows 2 and 3 are identified by their conntrack zones, which
-// also keep flow 3 apart from the client's own entry when the client is on this node.
+// The nftables rules for published ports. After IPVS has chosen a backend, a connection is tracked
+// as one flow on the balancing node and one on the backend's node (flows 2 and 3 in ingress.hpp).
+// Conntrack zones identify them, and keep the latter apart from a local client's own entry.
 //
-// Bit offsets in a tunnelled packet, from the UDP header on (@th):
-//   96 tunnel id, whose low 16 bits at 104 are the port   192 version   368 inner destination
-// After the tunnel the backend's address is at bit 16 of the frame (@ll).
-// In an ICMP error (@th): 136 protocol and 224 source port of the packet that it is about.
+// The rules read raw packet fields at these bit offsets:
+//  tunnelled packet, from the UDP header (@th)   96 VXLAN id, 104 its low 16 bits (backend port),
+//                                                192 format version, 368 inner destination
+//  decapsulated frame (@ll)                      16 the backend's address
+//  ICMP error (@th)                              136 protocol, 224 source port of quoted packet
 // SPDX-License-Identifier: Apache-2.0
 #include <netlink/route/link/vxlan.h>
 
@@ -136,8 +138,8 @@ constexpr const char* kTranslationRules = R"(
   }
 )";
 
-// The rules that decide which clients may begin flow 1 (ingress.hpp). `iif 0` is a packet that the
-// node has made.
+// The rules that decide which clients may connect to a published port. `iif 0` matches a packet
+// that originates on this node.
 constexpr const char* kClientRules = R"(
   set restricted { type inet_proto . inet_service; }
   set allowed { type inet_proto . inet_service . ipv4_addr . ipv4_addr; }
@@ -232,9 +234,9 @@ constexpr const char* kRoutingRules = R"(
   }
 )";
 
-// The destination MAC of a tunnelled frame names the backend, not this device. A datagram to a
-// backend loses its "don't fragment": no client could act on an ICMP error about the translated
-// packet. Recent kernels let only this hook change that bit.
+// Rules at the devices' ingress hooks. A tunnelled frame is marked as ours, since its destination
+// MAC names the backend. A datagram to a backend loses its "don't fragment" bit, as no client could
+// act on an ICMP error about it after NAT. Recent kernels let only this hook change that bit.
 constexpr const char* kDeviceRules = R"(
   chain arrivals {
     type filter hook ingress device "$tunnel" priority 0
@@ -249,8 +251,9 @@ constexpr const char* kDeviceRules = R"(
   }
 )";
 
-// One rule for each length of a prefix, which looks for `key` and the first and last address of the
-// source's network in a set. A set of intervals would refuse networks that overlap.
+// Returns rules that match the source address against a set of networks. There is one rule per
+// prefix length, which looks up `key` plus the first and last address of the source's network.
+// `rest` names the set and the verdict. An interval set would refuse networks that overlap.
 std::string for_each_prefix(const std::string& key, const std::string& rest) {
   std::string rules;
   for (int prefix = 0; prefix <= 32; ++prefix) {
@@ -284,16 +287,16 @@ Tables ingress_tables(const sdk::IngressTunnel& ingress_tunnel, const sdk::LbEnd
   const sdk::Ipv4Subnet subnet = {sdk::Ipv4Subnet::number_of(gateway).value() & mask, prefix};
   const std::map<std::string, std::string> values = {
       {"node", ingress_tunnel.address},
-      // A single-node cluster may run on 127.0.0.1, which a container would treat as its own
-      // address.
+      // The source address for clients on this node. It can't be 127.0.0.1, on which a single-node
+      // cluster may run: a container would treat that as its own address.
       {"local_source",
        ingress_tunnel.address.starts_with("127.") ? gateway : ingress_tunnel.address},
       {"tunnel", ingress_tunnel.device},
       {"tunnel_port", std::to_string(udp_port_of(ingress_tunnel.device))},
       {"segment_bytes", std::to_string(ingress_tunnel.mtu - kTcpIpHeaderBytes)},
       {"bridge", bridge.interface},
-      // The default bridge and net-bridge's user-defined bridges. nftables knows a route's link
-      // only by its name.
+      // The default bridge and net-bridge's user-defined bridges. They are matched by name, because
+      // that is all that nftables knows of a route's interface.
       {"bridges", "{ \"" + bridge.interface + "\", \"skb*\", \"ski*\" }"},
       {"bridge_subnet", subnet.text()},
       {"bridge_first", std::to_string(subnet.first)},

@@ -1,5 +1,5 @@
-// Reads and changes the IPVS table by the messages of <linux/ip_vs.h>. Addresses travel in a field
-// that also fits IPv6.
+// Reads and changes the IPVS table with the netlink messages of <linux/ip_vs.h>. IPv4 addresses are
+// padded to 16 bytes there, because the same field also holds IPv6 addresses.
 // SPDX-License-Identifier: Apache-2.0
 #include "ipvs.hpp"
 
@@ -18,7 +18,8 @@ namespace {
 
 using Message = std::unique_ptr<nl_msg, net::Freer<nlmsg_free>>;
 
-// The weight reported for a server that isn't masqueraded. It never equals a desired weight.
+// The weight that read() gives a server whose forwarding method isn't masquerading. It never equals
+// a desired weight, so the server counts as changed.
 constexpr uint32_t kWrongMethod = UINT32_MAX;
 
 template <class Value>
@@ -54,7 +55,7 @@ void put_service(nl_msg* message, const Frontend& frontend,
   if (settings) {
     ip_vs_flags flags = {.mask = UINT32_MAX};
     if (settings->affinity_s != 0) flags.flags |= IP_VS_SVC_F_PERSISTENT;
-    // Without this, sh refuses the clients that it hashes to a draining server.
+    // Without this, source hashing (sh) refuses the clients that it maps to a draining server.
     if (settings->scheduler == "sh") flags.flags |= IP_VS_SVC_F_SCHED_SH_FALLBACK;
     put(message, IPVS_SVC_ATTR_FLAGS, flags);
     net::require(nla_put_string(message, IPVS_SVC_ATTR_SCHED_NAME, settings->scheduler.c_str()),
@@ -76,7 +77,7 @@ void put_server(nl_msg* message, const RealServer& server, uint32_t weight) {
   nla_nest_end(message, nest);
 }
 
-// libnl's callback. No exception may pass through C, so replies are read afterwards.
+// A libnl callback that only collects the replies. Parsing here could throw through C code.
 int keep_reply(nl_msg* reply, void* replies) noexcept {
   try {
     static_cast<std::vector<Message>*>(replies)->emplace_back(reply);
@@ -208,7 +209,7 @@ int64_t count_flows(const std::set<RealServer>& servers) {
   int64_t count = 0;
   for (std::string line; std::getline(flows, line);) {
     RealServer to;
-    // Protocol, then address and port of client, virtual service and real server.
+    // The columns: protocol, then address and port of client, virtual service and real server.
     if (std::sscanf(line.c_str(), "%*s %*x %*x %*x %*x %x %hx", &to.address, &to.port) != 2)
       continue;
     count += servers.contains(to) || servers.contains({to.address});

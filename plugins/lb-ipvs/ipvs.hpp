@@ -1,7 +1,7 @@
-// The kernel's IPVS table of one network namespace, over generic netlink.
+// Reads and changes the kernel's IPVS table of one network namespace, over generic netlink.
 //
-// A virtual service is what IPVS matches: an address and a port, or a firewall mark. Its real
-// servers are always reached by masquerading. All numbers are in host byte order.
+// In IPVS's terms, a virtual service matches an address and a port, or a firewall mark. Its real
+// servers (backends) are always reached by masquerading. All values are in host byte order.
 //
 // Throws sdk::Failure. One thread at a time.
 // SPDX-License-Identifier: Apache-2.0
@@ -55,7 +55,7 @@ class Ipvs {
     uint32_t udp_s = 0;
   };
 
-  // In the namespace of the calling thread. SKEP_E_PRECONDITION if the kernel has no IPVS.
+  // Opens IPVS in the calling thread's namespace. SKEP_E_PRECONDITION if the kernel has no IPVS.
   Ipvs();
 
   Table read();
@@ -74,7 +74,7 @@ class Ipvs {
   void change_service(const Frontend& frontend, const VirtualService& before,
                       const VirtualService& after);
   std::map<RealServer, uint32_t> read_servers(const Frontend& frontend, int attribute);
-  // With `visit` the request is a dump.
+  // Sends a netlink request. If `visit` is given, asks for a dump and calls it for each entry.
   void request(uint8_t command, const std::string& action, const Fill& fill,
                const Visit& visit = {});
 

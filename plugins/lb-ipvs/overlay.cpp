@@ -1,4 +1,5 @@
-// The nftables rules for the virtual IPs of an overlay. Only a request to a virtual IP has a mark.
+// The nftables rules for the virtual IPs of an overlay. They set a firewall mark on requests to a
+// virtual IP, and on no other packets.
 // SPDX-License-Identifier: Apache-2.0
 #include "overlay.hpp"
 
@@ -14,7 +15,7 @@
 namespace skep::lb_ipvs {
 namespace {
 
-// An overlay has at most 32 subnets. Any further routes were added by the task.
+// The most routes read from a task. An overlay has at most 32 subnets; the task added any others.
 constexpr size_t kTaskRoutesMax = 64;
 
 constexpr const char* kOverlayIpRules = R"(
@@ -80,7 +81,7 @@ std::set<std::string> ranges_behind(const sdk::LbEndpoint& endpoint) {
       std::string other;
       uint32_t first = 0;
       uint32_t mask = 0;
-      // Between destination and mask are gateway, flags, two counts and the metric.
+      // Skip the columns between destination and mask: gateway, flags, two counts and the metric.
       std::istringstream(line) >> link >> std::hex >> first >> other >> other >> other >> other >>
           other >> mask;
       if (link == endpoint.interface)

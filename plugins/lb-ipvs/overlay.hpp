@@ -1,13 +1,14 @@
-// Virtual IPs: the rules in an overlay's own namespace, whose bridge has these addresses.
+// The nftables rules for virtual IPs. They are in the overlay's own network namespace, where the
+// virtual IPs are assigned to the bridge.
 //
-// A request to a virtual IP arrives at the bridge, where IPVS gives it a backend's address. It
-// keeps the client's address, so the reply is an ordinary frame to the client. A bridge rule hands
-// such frames to the IP stack, where IPVS restores the virtual IP. That needs neither an overlay
-// address for the node nor br_netfilter, which would change every bridge of the machine.
+// A request to a virtual IP arrives at the bridge, where IPVS rewrites its destination to a
+// backend. The source is unchanged, so the reply is an ordinary frame to the client. A bridge rule
+// hands such frames to the IP stack, where IPVS restores the virtual IP. That needs neither an
+// overlay address for the node nor br_netfilter, which would change every bridge of the machine.
 //
-// The client's port is moved below the ephemeral range. That distinguishes replies from most other
-// frames, and a balanced flow from a direct one with the same port. A frame mistaken for a reply is
-// routed instead of bridged, and still arrives.
+// The client's port is translated to one below the ephemeral range. That distinguishes replies from
+// most other frames, and a balanced flow from a direct one with the same port. A frame mistaken for
+// a reply is routed instead of bridged, and still arrives.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -16,7 +17,7 @@
 
 namespace skep::lb_ipvs {
 
-// Looks for the bridge in the ingress tunnel's namespace. Throws sdk::Failure.
+// The nftables tables for the bridge in this ingress tunnel's namespace. Throws sdk::Failure.
 Tables overlay_tables(const sdk::IngressTunnel& ingress_tunnel);
 
 // The ranges, as CIDRs, that a task reaches through this endpoint: an overlay may have several

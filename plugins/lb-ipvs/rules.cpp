@@ -18,7 +18,7 @@ std::string trimmed(const std::string& text) {
   return text.substr(first, text.find_last_not_of(kFiller) - first + 1);
 }
 
-// nftables lists a protocol by name only on a machine that has /etc/protocols.
+// Replaces "tcp" and "udp" by their numbers: nftables lists names only if /etc/protocols exists.
 std::string with_protocol_number(std::string element) {
   if (const size_t at = element.find("tcp"); at != std::string::npos) element.replace(at, 3, "6");
   if (const size_t at = element.find("udp"); at != std::string::npos) element.replace(at, 3, "17");
@@ -86,7 +86,7 @@ void Rules::install(const Tables& tables, const Elements& elements) {
   std::string commands = element_commands("delete", present.elements, elements);
   for (const auto& [family, body] : tables) {
     const std::string table = table_of(family);
-    // Flushing keeps the elements. A netdev chain is created again: its device may be a new one.
+    // Flushing keeps set elements. The netdev table is deleted instead: its device may be new.
     commands += "add " + table + (family == "netdev" ? "\ndelete " : "\nflush ") + table + "\n" +
                 table + " {" + body + "}\n";
   }

@@ -32,7 +32,7 @@ using Tables = std::map<std::string, std::string>;
 // Replaces each $NAME in `text`.
 std::string filled(std::string text, const std::map<std::string, std::string>& values);
 
-// Works in the namespace of the thread that creates it.
+// The driver's nftables tables in the network namespace of the thread that creates this object.
 class Rules {
  public:
   struct Listing {
@@ -42,17 +42,17 @@ class Rules {
     std::map<std::string, int64_t> counters;                  // the packets of each named counter
   };
 
-  // Empty if there is no such table.
+  // Reads the driver's table of this family from the kernel. Empty if there is no such table.
   Listing list(const std::string& family);
   // Replaces all rules and elements in one transaction.
   void install(const Tables& tables, const Elements& elements);
-  // Both act on the `elements` that are not in `except`. Requires: install() was called.
+  // Add or remove the set `elements` that are not in `except`. Requires: install() was called.
   void add(const Elements& elements, const Elements& except);
   void remove(const Elements& elements, const Elements& except);
   // One message for each way in which the kernel differs from the installed rules and these
   // elements.
   std::vector<std::string> drift(const Elements& elements);
-  // Also removes the tables of an earlier driver.
+  // Removes the tables from the kernel, even if an earlier driver installed them.
   void uninstall();
 
  private:

@@ -2,25 +2,25 @@
 //
 // Every container gets a veth pair. One end is a bridge port; the same kernel request creates and
 // names the other inside the container's namespace. The bridge has the gateway's address, and
-// traffic that leaves the node is masqueraded (firewall.hpp). Links, rules and forwarding all
+// traffic that leaves the node is masqueraded (firewall.hpp). Interfaces, rules and forwarding all
 // belong to the network namespace of the process that loaded the driver.
 //
-// Each port has filters that keep its endpoint to its own MAC and address
-// (sdk/net/port_filter.hpp), and static entries. So nothing that a container sends changes where
-// another container's packets go.
+// Each bridge port has static forwarding and ARP entries, and filters that let its container use
+// only its own MAC and address (sdk/net/port_filter.hpp). So nothing that a container sends changes
+// where another container's packets go.
 //
-// State is in the registry (networks.hpp), which restore() rebuilds from handles, and in the
-// kernel, which outlives us. The near end's name is derived from the endpoint's id, and the links
-// we create are marked (a bridge also has its network's id as alias). So leave() and remove() need
-// no saved state, and restore_done() can find orphans. The mark and the firewall table are derived
-// from the name of the plugin's directory, because a node may have several plugins of this driver.
+// State is in the kernel, and in an in-memory registry (networks.hpp) that restore() rebuilds from
+// handles: JSON documents that the plugin host saves for us. A bridge port is named after its
+// endpoint's id, our interfaces are in a link group of their own, and a bridge has its network's id
+// as alias. So leave() and remove() need no saved state, and restore_done() can find orphans. The
+// link group and the firewall table's name are derived from the name of the plugin's directory,
+// because a node may run several instances of this driver.
 //
 // The driver doesn't derive from sdk::NetworkDriver. That class destroys a copy of each handle
-// before it replies, and destroying a JSON object allocates: if memory runs out, the process would
-// end.
+// before it replies, and destroying a JSON object allocates, so it would abort when out of memory.
 //
-// Locking: `shape_` serialises creating and removing networks. Endpoints need only the registry's
-// lock.
+// Locking: the mutex `shape_` serialises creating and removing networks. Endpoints need only the
+// registry's lock.
 // SPDX-License-Identifier: Apache-2.0
 #include <linux/if_link.h>
 
@@ -83,12 +83,12 @@ std::string table_name(const std::string& plugin) {
   return "skep_bridge_" + std::to_string(link_group(plugin).number);
 }
 
-// The alias of a network's bridge.
+// The interface alias that marks a bridge as belonging to this network.
 std::string alias_of(const std::string& network) {
   return "skep:" + network;
 }
 
-// "10.1.2.3/24"
+// Formats an address with the network's prefix length, as in "10.1.2.3/24".
 std::string with_prefix(const NetworkEntry& network, uint32_t address) {
   return to_text(address) + "/" + std::to_string(network.subnet.prefix);
 }
@@ -141,7 +141,8 @@ uint32_t checked_address(const std::string& text, const char* field) {
   return *address;
 }
 
-// Adds the filters and entries that a join asks for. Requires: the pair has the task's end.
+// Adds to `pair` the packet filters and static entries that the `join` request asks for. Requires:
+// pair.interface, the task's end, is filled in.
 void restrict_pair(const NetworkEntry& network, const Fields& join, net::VethPair& pair) {
   const bool isolated = join.boolean("isolated", /*fallback=*/false);
   const bool confined = join.boolean("confined", /*fallback=*/false);
@@ -151,8 +152,8 @@ void restrict_pair(const NetworkEntry& network, const Fields& join, net::VethPai
   const net::PortRules rules = {
       .mac = pair.interface.mac,
       .address = pair.interface.address,
-      // Only an internal bridge allows routers: the others lead to tunnels, published ports and the
-      // outside.
+      // A container may be a router, and so use any source address, only on an internal bridge.
+      // Other bridges lead to VXLAN tunnels, published ports and the outside.
       .router = join.boolean("router", /*fallback=*/false) && network.internal,
       .gateway = to_text(network.gateway),
       .gateway_mac = mac_of(network.gateway),
@@ -194,7 +195,7 @@ class BridgeDriver : public sdk::Driver {
   json list(const json&);
 
  private:
-  // The state that configure creates.
+  // The driver's settings and its access to the kernel. Created by configure().
   struct Node {
     explicit Node(const Config& settings)
         : config(settings),
@@ -313,7 +314,8 @@ void BridgeDriver::apply_firewall() {
   change_host_firewalls(rules.empty() ? HostFirewalls::Goal::close : HostFirewalls::Goal::open);
 }
 
-// Containers that need no forwarding still work, so a closed firewall fails no call.
+// Opens or closes other programs' firewalls for containers. Problems are only logged, because
+// containers that need no forwarding still work.
 void BridgeDriver::change_host_firewalls(HostFirewalls::Goal goal) {
   for (const std::string& sentence : node().host_firewalls.visit(goal))
     log(SKEP_LOG_WARNING, sentence);
@@ -322,7 +324,7 @@ void BridgeDriver::change_host_firewalls(HostFirewalls::Goal goal) {
 json BridgeDriver::create(const json& request) {
   const NetworkEntry entry = network_entry(Fields(request));
   const std::lock_guard lock(shape_);
-  // A rollback must not remove anything that already existed.
+  // Note what exists already, so that the cleanup after a failure doesn't remove it.
   const bool known = node().netlink.link(entry.device).has_value();
   const bool noted = networks_.network(entry.id).has_value();
   networks_.add(entry);
@@ -358,7 +360,7 @@ json BridgeDriver::network_reply(const NetworkEntry& entry) {
   return reply;
 }
 
-// The entry's link index is 0 while the bridge is missing.
+// The node's static ARP entry for an endpoint. Its interface index is 0 if the bridge is missing.
 net::StaticEntry BridgeDriver::neighbour_of(const EndpointEntry& endpoint) {
   const std::optional<LinkInfo> bridge =
       node().netlink.link(networks_.require_network(endpoint.network).device);
@@ -402,7 +404,7 @@ json BridgeDriver::remove(const json& request) {
     const std::optional<LinkInfo> bridge = node().netlink.link(gone->device);
     if (bridge) remove_bridge(*bridge);
   }
-  // A network that was never restored can be found only by its mark.
+  // A network that was never restored isn't in the registry, so find its bridge by the alias.
   for (const LinkInfo& bridge : node().netlink.own_bridges()) {
     if (bridge.alias == alias_of(id)) remove_bridge(bridge);
   }
@@ -450,7 +452,7 @@ json BridgeDriver::endpoint_create(const json& request) {
 
 json BridgeDriver::endpoint_remove(const json& request) {
   const Fields in(request);
-  // If leave was never called, the port would keep the address alive on the bridge.
+  // Remove the veth in case leave() was never called, or the freed address would stay in use.
   leave(request);
   networks_.remove_endpoint(in.id("network"), in.id("endpoint"));
   return json::object();
@@ -472,8 +474,8 @@ json BridgeDriver::join(const json& request) {
   net::connect_pair(node().netlink, pair);
   net::add_entry(node().netlink, neighbour_of(endpoint));
   joined_.remember(pair);
-  // A node without tasks runs no periodic check, so it may have missed a firewall's start or
-  // reload.
+  // A node without tasks runs no periodic drift check. If another program's firewall has started or
+  // reloaded meanwhile, it must be opened for containers again.
   if (node().host_firewalls.unwatched()) change_host_firewalls(HostFirewalls::Goal::open);
   json reply = json::object();
   reply["interface"] = interface;
@@ -546,7 +548,7 @@ json BridgeDriver::list(const json&) {
   return {{"networks", networks}, {"endpoints", endpoints}};
 }
 
-// If the bridge was removed externally, it has been recreated and its old ports are detached.
+// Reconnects an endpoint's veth to its bridge, in case the bridge was deleted and then recreated.
 void BridgeDriver::plug_in(const EndpointEntry& endpoint) {
   Netlink& netlink = node().netlink;
   const NetworkEntry network = networks_.require_network(endpoint.network);
@@ -560,8 +562,8 @@ void BridgeDriver::plug_in(const EndpointEntry& endpoint) {
 json BridgeDriver::restore(const json& request) {
   const json handle = request.value("handle", json());
   const std::string id = Fields(request).id("id");
-  // The reply never reached the host. Any leftovers are cleaned up when the id is created again or
-  // removed.
+  // Without a handle, our reply to the creation never reached the plugin host. Any leftovers are
+  // cleaned up when the id is created again or removed.
   if (handle.is_null()) throw Failure(SKEP_E_NOTFOUND, "nothing is known of " + id);
   if (!handle.is_object() || handle.value("version", 0) != kHandleVersion) {
     throw Failure(SKEP_E_PRECONDITION,
@@ -575,7 +577,7 @@ json BridgeDriver::restore(const json& request) {
     plug_in(endpoint);
     return json::object();
   }
-  // A network. Its bridge and rules are recreated if the machine has rebooted.
+  // The handle describes a network. create() rebuilds its bridge and rules after a reboot.
   create(handle);
   return json::object();
 }
@@ -591,8 +593,8 @@ json BridgeDriver::restore_done(const json& request) {
     joined_.forget(endpoint.id);
     networks_.remove_endpoint(endpoint.network, endpoint.id);
   }
-  // An endpoint's handle may have been lost before it was stored, so every listed id keeps its
-  // port.
+  // Keep the bridge port of every id in the request, even of an endpoint that wasn't restored: its
+  // handle may have been lost before the plugin host saved it.
   for (const std::string& id : ids) ports.insert(port_name(id));
   std::set<std::string> known;
   for (const NetworkEntry& network : networks_.networks()) known.insert(network.device);

@@ -31,8 +31,8 @@ bool Forwarding::owned() const {
   return access(marker_.c_str(), F_OK) == 0;
 }
 
-// The marker file of Forwarding is written before the switch is turned on and removed after it is
-// turned off, so a crash in between never loses ownership.
+// The marker file records that this driver owns the ip_forward sysctl. It is written before
+// forwarding is turned on and removed after it is turned off, so a crash never loses ownership.
 void Forwarding::adopt() {
   if (!os::write_file(marker_, "")) throw sdk::Failure(SKEP_E_DENIED, "can't create " + marker_);
 }
@@ -54,27 +54,27 @@ void Forwarding::release() {
 
 namespace {
 
-// The name of the set that has an element for some seconds after each packet of a disputed flow.
+// An nftables set that is non-empty for some seconds after each packet of a disputed flow: a
+// container's flow whose masqueraded source port the node needs.
 constexpr const char* kDisputesSet = "disputes";
 
-// nftables can't remove a flow. So the rules mark it, and one netlink request removes all flows
-// with this mark. lb-ipvs uses node addresses as marks. This value is not a valid address in either
-// byte order.
+// The conntrack mark of disputed flows. nftables can't remove a flow, so the rules mark it, and one
+// netlink request removes all marked flows. The value is no valid address in either byte order, so
+// it can't clash with lb-ipvs, which uses node addresses as marks.
 constexpr uint32_t kDisputedMark = 0xff736bff;
 
-// Keeps containers from taking over a port of the node by using its number as their source port.
+// Keeps a container from taking over a port of the node by using it as a masqueraded source port.
 //
 // Conntrack would take a client's request to such a port for a reply, and hand it to the container.
-// So containers get only numbers from 32768 on, and a few low ones for NFS. Ports are published
-// there too, so the rules learn which of those numbers the node needs. They ask the kernel's
-// sockets:
+// So containers get only source ports from 32768 on, and a few low ones for NFS. Ports are
+// published in that range too, so the rules look up the node's sockets and fill two sets:
 //
-//   in_use    a new flow from such a number gets another one. A server of the node has it.
-//   claimed   a published UDP port. A flow that has its number is disputed.
+//  in_use    ports on which the node listens. A new flow gets a different source port.
+//  claimed   published UDP ports. An existing flow with this source port is "disputed".
 //
-// No lookup finds a published TCP port. A TCP flow is disputed when a SYN comes as its reply. All
-// packets of a disputed flow are dropped, and end_disputed_flows() removes the flow, so that the
-// client's next packet gets through.
+// No socket lookup finds a published TCP port, so a TCP flow is disputed when a SYN arrives as its
+// reply. All packets of a disputed flow are dropped, and end_disputed_flows() removes the flow, so
+// that the client's next packet gets through.
 constexpr const char* kSourcePortChains = R"(
   set in_use { type inet_proto . inet_service; flags dynamic; timeout 10m; size 131072; }
   set claimed { type inet_proto . inet_service; flags dynamic; timeout 10m; size 131072; }
@@ -125,18 +125,18 @@ constexpr const char* kSourcePortChains = R"(
   }
 )";
 
-// The sets and chains above, with their variables. `subnets` is a set of the bridges' subnets, as
-// text. The table must also jump to these:
-//   note_servers     for UDP in prerouting, before conntrack
-//   check_masquerade in forward, for flows with source NAT only
-//   to_node_address  in place of `masquerade`
+// Returns kSourcePortChains with its variables defined. `subnets` is an nftables set of the
+// bridges' subnets. The caller's table must jump to these chains:
+//  note_servers     for UDP in prerouting, before conntrack
+//  check_masquerade in forward, for flows with source NAT only
+//  to_node_address  in place of `masquerade`
 std::string source_port_rules(const std::string& subnets) {
   return "define subnets = " + subnets +
          "\ndefine reserved_mark = " + std::to_string(SKEP_LB_RESERVED_MARK) +
          "\ndefine disputed_mark = " + std::to_string(kDisputedMark) + kSourcePortChains;
 }
 
-// Removes the disputed flows from the connection table of the calling thread's namespace. The next
+// Removes the flows with kDisputedMark from conntrack in the calling thread's namespace. The next
 // packet of each side then begins a flow of its own. Walks the whole table. Throws sdk::Failure.
 void end_disputed_flows() {
   const auto must = [](int result) { net::require(result, "removing disputed flows"); };
@@ -168,13 +168,13 @@ std::string masquerade_chains(const std::vector<Firewall::Rule>& rules) {
   return source_port_rules("{" + subnets + "}") + chain + "}\n";
 }
 
-// Keeps forged packets out of conntrack. With bridge-nf-call-iptables, conntrack sees what a router
-// container sends to its peers. A flow with a forged address would open the node's rules for its
-// replies, and masquerading would lead them to that address, even to a tunnel's port. So the first
-// rule leaves such packets untracked, and the second keeps the other direction from counting as
-// invalid. The chain runs after net-vxlan's tunnel guard, so tunnel packets are already untracked
-// and cost no lookup. It drops forged packets before conntrack, which would keep the flow of a
-// broadcast frame without running any later hook.
+// Returns a chain that keeps forged packets out of conntrack. With bridge-nf-call-iptables,
+// conntrack sees what a container that acts as a router sends to its peers. If the source is
+// forged, the firewall would accept the replies and masquerading would deliver them to that
+// address, even to a VXLAN port. So rule 1 leaves such packets untracked, and rule 2 keeps their
+// replies from counting as invalid. Rule 3 drops other forged packets before conntrack, which would
+// record a broadcast frame's flow without running any later hook. The chain runs after net-vxlan's
+// TunnelGuard, so VXLAN packets are already untracked and cost no lookup.
 std::string routers_chain() {
   const std::string from = std::string("iifname \"") + kInternalBridgePrefix + "*\" ";
   return "chain routers {\n type filter hook prerouting priority raw + 10\n" + from +
@@ -184,7 +184,7 @@ std::string routers_chain() {
          "meta l4proto udp ct state != untracked goto note_servers\n}\n";
 }
 
-// Rules that let confined endpoints only reply. The source MAC is at bit 48 of the frame.
+// Rules that let endpoints with kConfinedMacPrefix send only replies. The source MAC is at bit 48.
 std::string confined_senders(const std::vector<Firewall::Rule>& rules) {
   std::string lines;
   for (const Firewall::Rule& rule : rules) {
@@ -214,41 +214,41 @@ std::string input_chains(const std::vector<Firewall::Rule>& rules) {
   return "chain replies_only {\n ct direction reply return\n drop\n}\n"
          "chain input {\n type filter hook input priority 0\n ip saddr $subnets jump forgers\n" +
          confined_senders(rules) +
-         // The socket that reserves a published port would swallow what the balancer didn't take.
+         // Reject UDP that the balancer left, or the socket reserving the port would swallow it.
          "meta l4proto udp ct state new socket mark " + std::to_string(SKEP_LB_RESERVED_MARK) +
          " reject\n}\n";
 }
 
-// `policy` decides on traffic that has nothing to do with containers.
+// Returns the chain for forwarded packets. `policy` is the verdict for non-container traffic.
 std::string forward_chain(const std::vector<Firewall::Rule>& rules, const std::string& policy) {
   std::string chain = "chain forward {\n type filter hook forward priority 0; policy " + policy;
   chain += ";\n" + confined_senders(rules);
-  // With bridge-nf-call-iptables, this hook also sees frames that stay on one bridge. Routing
-  // between two internal bridges is off in their own settings.
+  // Isolate internal bridges. Internal-to-internal must pass: with bridge-nf-call-iptables, this
+  // hook sees frames that stay on one bridge. Their sysctls prevent routing between two of them.
   const std::string internal = std::string("\"") + kInternalBridgePrefix + "*\"";
   chain += "iifname " + internal + " oifname != " + internal + " drop\n";
   chain += "oifname " + internal + " iifname != " + internal + " drop\n";
   chain += "ct status & (snat | dnat) == snat jump check_masquerade\n";
-  // Nearly all packets end at this rule, and masquerading needs conntrack for them anyway.
+  // The fast path for nearly all packets. It is cheap, since masquerading needs conntrack anyway.
   chain += "ct state established,related accept\n";
   chain += "jump forgers\n";
-  // A port that lb-ipvs or the administrator has published.
+  // Accept traffic to a port that lb-ipvs or the administrator has published.
   chain += "ct status dnat accept\n";
-  // Containers on another bridge count as external too.
+  // Drop new connections from containers on another bridge, like those from outside.
   for (const Firewall::Rule& rule : rules) {
     chain += "oifname \"" + rule.bridge + "\" iifname != \"" + rule.bridge +
              "\" meta iifkind \"bridge\" drop\n";
   }
-  // The links of skep's drivers: bridges, the tunnel of published ports, the veth of lb-ipvs.
+  // Accept traffic from skep's own interfaces: bridges, the ingress tunnel, the veth of lb-ipvs.
   chain += from_drivers() + " accept\n";
   // lb-ebpf bypasses this hook, except for oversized replies, which it passes through loopback.
   chain += "iif lo accept\n";
   for (const Firewall::Rule& rule : rules) {
-    // A bridge that the administrator created isn't in the drivers' group.
+    // Accept by name too: from_drivers() doesn't match a bridge that the administrator created.
     chain += "iifname \"" + rule.bridge + "\" accept\n";
     chain += "oifname \"" + rule.bridge + "\" drop\n";
   }
-  // A dockerd that starts later finds forwarding on, and relies on it.
+  // Accept Docker's bridges: a dockerd that starts later finds forwarding on, and relies on it.
   for (const char* const name : {"docker*", "br-*"})
     chain += std::string("iifname \"") + name + "\" meta iifkind \"bridge\" accept\n";
   return chain + "}\n";

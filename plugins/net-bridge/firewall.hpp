@@ -1,13 +1,13 @@
 // The nftables table of net-bridge. Outbound, packets from our subnets are masqueraded to the
 // node's address unless they leave by their own bridge. Inbound, the bridges are closed except for
-// replies and published ports. If forwarding was off before the driver started, it forwards nothing
-// else but Docker's traffic (class Forwarding). A confined endpoint may only reply, both to the
-// node and through it. It is known by its MAC's prefix, which its port's filter enforces.
+// replies and published ports. If IP forwarding was off before the driver started, only skep's and
+// Docker's traffic is forwarded. An endpoint joined as `confined` may only answer connections, not
+// open any to or through the node. It is recognized by its MAC prefix, which it can't forge.
 //
-// Each plugin of this driver has one table. It is replaced as a whole in one transaction whenever
+// Each instance of this driver has one table. It is replaced as a whole in one transaction whenever
 // the set of networks changes; other tables are left to host_firewalls.hpp. Existing flows are
-// unaffected, because the kernel's connection table remembers their translation. Throws
-// sdk::Failure. Only dump() and settle_disputes() may run concurrently with other calls.
+// unaffected, because conntrack remembers their translation. Throws sdk::Failure. Only dump() and
+// settle_disputes() may run concurrently with other calls.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -34,13 +34,13 @@ class Forwarding {
 
   // Whether forwarding is on in the calling thread's namespace.
   static bool enabled();
-  // Takes ownership if forwarding is off. Returns whether the driver owns the switch.
+  // Takes ownership of the ip_forward sysctl if it is off. Returns whether the driver owns it.
   bool claim();
-  // Takes ownership whether forwarding is on or off.
+  // Takes ownership of the ip_forward sysctl, whether it is on or off.
   void adopt();
-  // Turns forwarding on if the driver owns the switch.
+  // Turns the ip_forward sysctl on if the driver owns it.
   void enable();
-  // Turns forwarding off if the driver owns the switch, and gives up ownership.
+  // Turns the ip_forward sysctl off if the driver owns it, and gives up ownership.
   void release();
 
  private:
@@ -53,7 +53,7 @@ class Forwarding {
 // they also apply while a restarted driver hasn't restored those networks yet.
 inline constexpr const char* kInternalBridgePrefix = "ski";
 
-// The first two bytes of a confined endpoint's MAC (skep/network.h), as text and as a number.
+// The MAC prefix of endpoints that may only answer connections (`confined` in skep/network.h).
 inline constexpr const char* kConfinedMacPrefix = "02:43:";
 inline constexpr int kConfinedMacBits = 0x0243;
 
@@ -76,10 +76,10 @@ class Firewall {
   std::string dump();
   // Whether the kernel's table is as apply() left it.
   bool intact() { return dump() == applied_; }
-  // Ends the flows of containers that occupy a port which the node needs (see kSourcePortChains).
-  // Call it every few seconds.
+  // Ends containers' masqueraded flows whose source port the node needs for incoming traffic (see
+  // kSourcePortChains). Call it every few seconds.
   void settle_disputes();
-  // "table ip NAME".
+  // The table as nftables commands name it: "table ip NAME".
   const std::string& table() const { return table_; }
 
  private:

@@ -1,6 +1,6 @@
-// Finds the node's other firewalls and opens them. A firewall is found by its tables in this
-// namespace. Asking its program instead would load the legacy tables, or reach the firewalld of
-// another namespace.
+// Finds other programs' firewalls on the node, and opens them for containers. A firewall is
+// detected by its kernel tables in this network namespace. Running iptables to find out would load
+// the legacy tables, and asking firewalld could reach the instance of another namespace.
 // SPDX-License-Identifier: Apache-2.0
 #include "host_firewalls.hpp"
 
@@ -23,30 +23,28 @@
 namespace skep::net_bridge {
 namespace {
 
-// Asks firewalld, over D-Bus, to put skep's links into its zone `trusted`.
+// Asks firewalld, over D-Bus, to put skep's network interfaces ("links") into its zone `trusted`.
 //
 // From version 2.2 on no other program can write to firewalld's nftables table. A zone of skep's
-// own would be narrower, but needs a reload, which discards whatever the operator hasn't saved. The
-// change is never saved either: a reload forgets it, and the repair makes it again.
+// own would be narrower, but needs a reload, which discards whatever the operator hasn't saved. Our
+// change isn't saved either: a reload forgets it, and the next drift repair makes it again.
 //
-// Every call blocks, for 2 s at most for each answer, and throws sdk::Failure. One thread at a
-// time.
-//
-// In all lists, a link's name that ends in + is a prefix.
+// Every call blocks, for up to 2 s per answer, and throws sdk::Failure. One thread at a time. In
+// all lists, an interface name that ends in + is a prefix.
 class Firewalld {
  public:
   // Connects to the system's bus. No call ever starts firewalld.
   Firewalld();
 
-  // Returns the links that are in the default zone. A link that the operator has put into another
-  // zone is left out, so it stays there.
+  // Returns the interfaces among `links` that are in firewalld's default zone. An interface that
+  // the operator has put into another zone is left out, so it stays there.
   std::vector<std::string> untrusted(const std::vector<std::string>& links);
   void trust(const std::vector<std::string>& links);
   // Takes the links out of the zone `trusted`. Skips links that aren't in it.
   void distrust(const std::vector<std::string>& links);
 
  private:
-  // `part` is appended to firewalld's interface name. The answer is a string, or a list of them.
+  // Calls a method of firewalld's D-Bus interface with the suffix `part`. Returns its strings.
   std::vector<std::string> call(const char* part, const char* method,
                                 const std::vector<std::string>& arguments);
 
@@ -71,7 +69,7 @@ Firewalld::Firewalld() : bus_(nullptr, &sd_bus_close_unref) {
   bus_.reset(bus);
 }
 
-// A check that finds nothing wrong takes one D-Bus call.
+// Takes only one D-Bus call if all the interfaces are already trusted.
 std::vector<std::string> Firewalld::untrusted(const std::vector<std::string>& links) {
   const std::vector<std::string> trusted = call(".zone", "getInterfaces", {kTrustedZone});
   std::vector<std::string> found;
@@ -119,7 +117,7 @@ std::vector<std::string> Firewalld::call(const char* part, const char* method,
   return words;
 }
 
-// The host checks every 4 s while the node has tasks.
+// The threshold of unwatched(). The drift check runs every 4 s while the node has tasks.
 constexpr std::chrono::seconds kWatchedFor{5};
 constexpr const char* kIptablesAdvice =
     "install the package iptables, and load the modules that it asks for";
@@ -142,7 +140,7 @@ std::map<std::string, bool> forward_chains(const std::string& listing) {
   return chains;
 }
 
-// `family` is "ip" or "ip6".
+// Whether legacy iptables has a filter table in this namespace. `family` is "ip" or "ip6".
 bool has_legacy_filter(const std::string& family) {
   std::ifstream tables("/proc/thread-self/net/" + family + "_tables_names");
   for (std::string name; tables >> name;) {
@@ -165,8 +163,8 @@ std::optional<std::string> iptables_nft_listing(const std::string& family,
 
 }  // namespace
 
-// The prefixes are those of user-defined bridges, of internal ones, of the balancers' links, and of
-// the link by which decrypted packets arrive.
+// The name prefixes match, in this order: user-defined bridges, internal bridges, the balancers'
+// interfaces, and the veth on which packets arrive after WireGuard has decrypted them.
 HostFirewalls::HostFirewalls(std::string chain, const std::string& bridge)
     : chain_(std::move(chain)),
       links_{bridge, "skb+", std::string(kInternalBridgePrefix) + "+", "skep-+", "skw+"} {}
@@ -196,8 +194,8 @@ bool HostFirewalls::visit_firewalld(Goal goal) {
   return true;
 }
 
-// If the chain has any rule about one of our links, its author has decided, and nothing is
-// reported.
+// Returns advice about an operator's nftables chain that drops forwarded packets. Returns "" if the
+// chain has any rule about one of skep's interfaces: then the operator has already decided.
 std::string HostFirewalls::error_about(const std::string& chain) {
   const std::string rules = nftables_.list("chain " + chain);
   const std::string bridge = '"' + links_.front() + '"';
@@ -240,7 +238,7 @@ std::vector<std::string> HostFirewalls::visit(Goal goal) {
     }
   }
   for (const auto& [chain, drops] : forward) {
-    // firewalld has a second table, which drops everything during a reload.
+    // Match by prefix: firewalld has a second table, which drops everything during a reload.
     const bool known = chain.starts_with("inet firewalld") || chain.starts_with("ip skep_");
     if (chain == "inet firewalld filter_FORWARD") {
       sentences.push_back(

@@ -18,15 +18,16 @@ namespace {
 // Each chain's rules, without "-A CHAIN ".
 using RulesByChain = std::map<std::string, std::vector<std::string>>;
 
-// Docker's chain that drops what goes to any of its bridges. Before Docker 28 only the policy would
-// drop such packets otherwise, and our rules come before the policy.
+// Docker's chain that drops packets to any of its bridges. Our rules jump to it, because before
+// Docker 28 only the FORWARD policy would drop such packets, and our rules come before the policy.
 constexpr const char* kDockerIsolation = "DOCKER-ISOLATION-STAGE-2";
 // Accepts the ingress tunnel's packets once WireGuard has decrypted them (decision 0066). An
 // operator who opens the tunnel's port for the nodes' addresses doesn't know these inner addresses.
 constexpr const char* kDecryptedRule = "-s 241.0.0.0/16 -i skw+ -p udp -j ACCEPT";
-// IPv6 clients reach a published port through a socket that is transparent and has this mark. Both
-// need a capability. A connection in TIME_WAIT shows no mark, and the first rule keeps it from
-// locking out the next client with its port. For any other socket the second rule undoes the first.
+// Rules that accept IPv6 clients of published ports. skep's relay socket for them is transparent
+// and has this mark, both of which need a capability. A socket in TIME_WAIT shows no mark, which
+// would lock out the next client from the same port, so the first rule marks the packet. For any
+// other socket, the second rule replaces that with the socket's real mark before testing it.
 static_assert(SKEP_LB_RESERVED_MARK == 0x736b6570);
 constexpr const char* kRelayRules[] = {
     "-m socket --transparent --nowildcard -j MARK --set-xmark 0x736b6570/0xffffffff",
@@ -45,15 +46,15 @@ RulesByChain parse_listing(const std::string& listing) {
   return chains;
 }
 
-// Whether the rule has no condition, and refuses all that nothing else has decided. The recursion
-// ends, because the kernel allows no loop among chains.
+// Whether the rule is a catch-all that drops or rejects every packet, directly or through another
+// chain. The recursion ends, because the kernel allows no loop among chains.
 bool is_default_rule(const RulesByChain& chains, std::string rule) {
   if (rule.starts_with("-m comment ") && rule.find(" -m ") == std::string::npos) {
     rule.erase(0, rule.rfind(" -j ") + 1);
   }
   if (!rule.starts_with("-j ") && !rule.starts_with("-g ")) return false;
   const std::string target = rule.substr(3, rule.find(' ', 3) - 3);
-  // ufw would log our packets as blocked.
+  // ufw's logging chain counts too: if it came before our rules, it would log packets as blocked.
   if (target == "DROP" || target == "REJECT" || target.starts_with("ufw-after-logging-"))
     return true;
   const auto chain = chains.find(target);
@@ -87,12 +88,12 @@ std::string changes_at(const std::string& listing, const std::string& hook,
       calls, [&](const std::string& rule) { return is_default_rule(chains, rule); });
   const bool closed =
       end != calls.end() || listing.find("-P " + hook + " DROP") != std::string::npos;
-  // An existing chain stays while the firewall is open, as it is for a moment in each reload.
+  // Create our chain only if the firewall blocks. Keep an existing one: reloads open it briefly.
   if (!chains.contains(chain) && (rules.empty() || !closed)) return "";
 
   const auto jumps = std::ranges::count(calls, jump);
   const auto own = std::find(calls.begin(), end, jump);
-  // The jumps of this driver's other plugins want the same place, so they may follow ours.
+  // Our jump belongs just before the catch-all rule, but other instances' jumps may follow it.
   const auto of_skep = [](const std::string& rule) { return rule.starts_with("-j skep_"); };
   const bool placed = jumps == 1 && own != end && std::all_of(own, end, of_skep);
   if (placed && !rules.empty() && chains[chain] == rules) return "";

@@ -1,13 +1,13 @@
-// Opens the FORWARD chain of iptables, which Docker and ufw close, for the traffic of skep's links.
+// Opens the FORWARD chain of iptables, which Docker and ufw close, for skep's network interfaces.
 //
-// The rules are in a chain of their own. The jump to it stands behind all rules of other programs
-// and just before their default: the policy, or a rule that refuses everything. So a `ufw route
-// deny` still applies, and Docker's containers stay as closed as Docker made them. INPUT is opened
-// in the same way, but only for what skep itself has decrypted, and for the IPv6 clients of
+// Our rules are in a chain of their own. The jump to it comes after all rules of other programs and
+// just before their default: the policy, or a rule that refuses everything. So a `ufw route deny`
+// still applies, and Docker's containers stay as closed as Docker made them. INPUT is opened in the
+// same way, but only for packets that skep's WireGuard has decrypted, and for the IPv6 clients of
 // published ports.
 //
-// Only the machine's own iptables programs write the rules. A rule that libnftables adds to their
-// table can make that table unreadable for them, and the legacy tables have no other interface.
+// The rules are written by running the machine's own iptables programs. A rule added through
+// libnftables can make the table unreadable for them, and the legacy tables have no other API.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -22,8 +22,8 @@ namespace skep::net_bridge {
 std::string iptables_changes(const std::string& listing, const std::string& chain,
                              const std::vector<std::string>& links);
 
-// The same for ip6tables. Containers have no IPv6, so `links` only says whether the node has any
-// network.
+// Like iptables_changes(), for ip6tables. Containers have no IPv6, so it only matters whether
+// `links` is empty, which means that the node has no networks.
 std::string ip6tables_changes(const std::string& listing, const std::string& chain,
                               const std::vector<std::string>& links);
 

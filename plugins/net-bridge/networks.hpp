@@ -1,8 +1,8 @@
-// The driver's registry of networks, endpoints and allocated addresses.
+// The driver's in-memory registry of networks, endpoints and allocated addresses.
 //
-// The registry never touches the kernel, so a join can look up what it needs and release the lock
-// before its kernel calls. The host keeps the durable copy (the handles); restore() rebuilds the
-// registry. Throws sdk::Failure with the contract's codes. Thread-safe.
+// The registry never touches the kernel, so join() can look up what it needs and release the lock
+// before its kernel calls. The plugin host saves a JSON handle for each entry, from which restore()
+// rebuilds the registry. Throws sdk::Failure with the codes of skep/network.h. Thread-safe.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -48,7 +48,7 @@ class Networks {
   std::vector<NetworkEntry> networks();
 
   // Reserves an address (`wanted`, if given) for a new endpoint. A known endpoint is returned
-  // unchanged, unless the arguments differ (EXISTS). EXHAUSTED names the subnet.
+  // unchanged. Errors: EXISTS if its arguments differ; EXHAUSTED, naming the subnet, if it is full.
   EndpointEntry add_endpoint(const std::string& network, const std::string& id,
                              std::optional<uint32_t> wanted, const std::string& mac);
   std::optional<EndpointEntry> endpoint(const std::string& network, const std::string& id);

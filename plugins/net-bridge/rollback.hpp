@@ -1,6 +1,6 @@
-// Undoes an operation that fails midway for any reason: a rejection, lack of memory, a malformed
-// document. Create it after the first step that needs undoing, and call keep() at the very end,
-// after building the reply. An operation that returns an error then leaves nothing new behind.
+// A scope guard that undoes an operation if it fails midway: on a rejection, lack of memory, or
+// malformed JSON. Create it after the first change that needs undoing, and call keep() at the very
+// end, after building the reply. An operation that returns an error then leaves nothing new behind.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -9,8 +9,8 @@
 
 namespace skep::net_bridge {
 
-// Runs `undo` at the end of its scope, unless keep() was called. Errors in `undo` go to `tell`; the
-// host gets the original error.
+// Runs `undo` at the end of its scope, unless keep() was called. Errors in `undo` go to `tell`, so
+// the original exception still reaches the caller.
 template <class Undo, class Tell>
 class Rollback {
  public:

@@ -1,8 +1,8 @@
-// Tracks the addresses that a numbered set's entries claim, to find those that a change must
-// remove.
+// Tracks which addresses are used by a set of peers, nodes or virtual IPs, to find the addresses
+// that an update of the set must remove from the kernel.
 //
-// The host names entries by id and the kernel by address, and an address may pass from one id to
-// another within one change. So an address is removed only when no entry claims it. Not
+// The plugin host identifies entries by id and the kernel by address, and an address may pass from
+// one id to another within one update. So an address is removed only when no entry claims it. Not
 // thread-safe.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
@@ -19,9 +19,9 @@ namespace skep::net_vxlan {
 template <class Entry>
 class Claims {
  public:
-  // Calls `add(entry)` for each upsert, then `remove(address)` for each address left unclaimed. For
-  // a full set those come from `in_kernel()`. Returns the generation in force. After an exception
-  // only a full set is accepted.
+  // Applies a delta or a full set. Calls `add(entry)` for each upsert, then `remove(address)` for
+  // each address that no entry uses any more; a full set checks all that `in_kernel()` lists.
+  // Returns the set's new generation. After an exception only a full set is accepted.
   template <class List, class Add, class Remove>
   int64_t apply(const sdk::Apply<Entry>& change, List in_kernel, Add add, Remove remove) {
     using Step = typename sdk::Apply<Entry>::Step;
@@ -48,7 +48,7 @@ class Claims {
     return generation_ = change.generation;
   }
 
-  // Whether a whole set was applied.
+  // Whether the entries are complete: a full set, and not just a delta, has been applied.
   bool known() const { return generation_ != 0; }
   // Rejects deltas until a full set arrives.
   void demand_full_set() { generation_ = 0; }

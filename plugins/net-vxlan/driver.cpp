@@ -1,13 +1,13 @@
 // net-vxlan: overlay networks over VXLAN, and the ingress tunnel that carries published ports.
 //
-// An overlay is a sandbox (sandbox.hpp), mounted in the driver's run_dir. The ingress network is
-// one VXLAN in the node's namespace, for the balancer. Both are named after the network's id, so
-// create can adopt, and remove can delete, a network that the driver doesn't remember. An encrypted
-// network's packets leave through the WireGuard namespace (wireguard_namespace.hpp). Probes between
-// nodes have namespaces of their own (probe_namespace.hpp).
+// Each overlay has a network namespace (class Sandbox), mounted in the driver's run_dir. The
+// ingress network is one VXLAN in the node's namespace, for the balancer. Both are named after the
+// network's id, so create() can adopt, and remove() can delete, a network that the driver doesn't
+// remember. An encrypted network's packets leave through the WireGuard namespace
+// (wireguard_namespace.hpp). Probes between nodes have their own namespaces (probe_namespace.hpp).
 //
 // Locks: `shape_` serialises creating and removing networks and probe namespaces. `book_` guards
-// the two maps and is never held during a kernel request, so endpoints join concurrently.
+// `networks_` and `endpoints_` and is never held during a kernel request, so joins run in parallel.
 // SPDX-License-Identifier: Apache-2.0
 #include <algorithm>
 #include <filesystem>
@@ -44,7 +44,7 @@ class VxlanDriver final : public sdk::NetworkDriver {
       using enum TunnelGuard::Ports;
       guard_->load(names_in_kernel().empty() ? unbound : bound);
     } catch (const Failure& failure) {
-      // Don't fail: without a running driver, the guard's rules would never be written.
+      // Only warn: if the driver failed to start, nothing would rewrite the guard's firewall rules.
       log(SKEP_LOG_WARNING, std::string("the saved guard isn't in force: ") + failure.what());
     }
   }
@@ -54,8 +54,8 @@ class VxlanDriver final : public sdk::NetworkDriver {
     const std::scoped_lock lock(shape_);
     const std::optional<Network> known = find(settings.id);
     if (known) {
-      // Endpoints have the MTU that the network was created with, unless it is or was encrypted.
-      // Besides that only the node's address may change.
+      // Only three settings of an existing network may change: the node's address, encryption, and
+      // the MTU if the network is or was encrypted. Otherwise endpoints keep the original MTU.
       NetworkSettings moved = known->settings;
       moved.tunnel.local = settings.tunnel.local;
       if (moved.encryption || settings.encryption) moved.mtu = settings.mtu;
@@ -68,7 +68,7 @@ class VxlanDriver final : public sdk::NetworkDriver {
     if (settings.encryption) remove_clear_tunnel(settings);
     if (settings.mtu == 0 || settings.encryption) settings.mtu = fitting_mtu(settings);
     const bool existed = in_kernel(settings);
-    // A sandbox whose file was unmounted lives on, and its VXLAN would block the tunnel's id.
+    // A namespace whose file was unmounted lives on, and its VXLAN would keep the VXLAN id in use.
     if (!existed && known && known->sandbox) known->sandbox->remove_links();
     try {
       build(settings, known && existed ? known->sandbox : nullptr);
@@ -132,7 +132,7 @@ class VxlanDriver final : public sdk::NetworkDriver {
     for (const SubnetSettings& one : network.settings.subnets()) {
       if (one.gateway != gateway) pair.interface.more_subnets.push_back(one.subnet.text());
     }
-    // A balancer may hand frames to the task's end directly, past the port's egress.
+    // Inbound frames are filtered at the task's end, since a balancer may bypass the bridge port.
     const net::PortRules rules = {joining.mac, joining.address, request.router};
     pair.port.ingress = net::filter_from_task(rules);
     pair.interface.ingress = net::filter_to_task(rules);
@@ -192,14 +192,14 @@ class VxlanDriver final : public sdk::NetworkDriver {
     try {
       guard_->save();
     } catch (const Failure& failure) {
-      // The networks must go on with a full disk. The next change tries again.
+      // Only warn: networks must keep working when the disk is full. The next change saves again.
       log(SKEP_LOG_WARNING, failure.what());
     }
     try {
       if (guard_->nodes().known()) wireguard_namespace_->set_nodes(guard_->nodes().entries());
     } catch (const Failure& failure) {
-      // Unencrypted networks must keep working. The check of each encrypted network finds the
-      // difference.
+      // Only warn: unencrypted networks must keep working. The drift check of each encrypted
+      // network will find the missing nodes.
       log(SKEP_LOG_WARNING, std::string("WireGuard doesn't know all nodes: ") + failure.what());
     }
     for (const auto& [id, probe_namespace] : probe_namespaces_) {
@@ -210,7 +210,7 @@ class VxlanDriver final : public sdk::NetworkDriver {
           build_probe_namespace(*probe_namespace);
         }
       } catch (const Failure& failure) {
-        // The networks must go on. The next probe rebuilds the namespace, and reports a failure.
+        // Don't fail the networks. The next probe rebuilds the namespace, and reports any error.
         log(SKEP_LOG_DEBUG, "probe namespace " + id + ": " + failure.what());
       }
     }
@@ -253,7 +253,7 @@ class VxlanDriver final : public sdk::NetworkDriver {
     return {"vxlan-external", settings.device(), own, settings.mtu};
   }
 
-  // Changes nothing in the kernel: the host repeats create and join for that.
+  // Rebuilds only the in-memory record. The plugin host repeats create and join to fix the kernel.
   void restore(const sdk::RestoreNetworkObject& object) override {
     if (object.handle.is_null()) throw Failure(SKEP_E_NOTFOUND, "nothing is known of " + object.id);
     if (is_endpoint_handle(object.handle)) {
@@ -270,7 +270,7 @@ class VxlanDriver final : public sdk::NetworkDriver {
     networks_.try_emplace(object.id, std::move(network));
   }
 
-  // Also keeps objects that were restored or created since the start.
+  // Removes orphans from the kernel. Keeps `named`, and all that this process restored or created.
   void restore_done(const std::vector<std::string>& named) override {
     const std::scoped_lock lock(shape_);
     std::vector<std::string> ids = named;
@@ -304,7 +304,7 @@ class VxlanDriver final : public sdk::NetworkDriver {
     std::shared_ptr<Sandbox> sandbox = nullptr;  // shared with calls in progress; null for ingress
   };
 
-  // Other nodes may lack this node's large MTU, so jumbo frames are used only on request.
+  // The network's MTU, capped by this node's. Jumbo frames are opt-in: other nodes may lack them.
   uint32_t fitting_mtu(const NetworkSettings& settings) {
     const uint32_t overhead =
         kTunnelOverheadBytes + (settings.encryption ? kEncryptionOverheadBytes : 0);
@@ -361,7 +361,7 @@ class VxlanDriver final : public sdk::NetworkDriver {
   std::shared_ptr<ProbeNamespace> open_probe_namespace(const sdk::Reach& request) {
     const std::string path = folder_ / ProbeNamespace::name_of(request.network);
     if (!net::is_namespace(path)) {
-      // A namespace whose file was unmounted lives on, and its VXLAN would block the id.
+      // A namespace whose file was unmounted lives on, and its VXLAN would keep the VXLAN id busy.
       if (const auto old = probe_namespaces_.extract(request.network)) old.mapped()->remove_link();
       if (!request.tunnel)
         throw Failure(SKEP_E_NOTFOUND, "there is no probe namespace " + request.network);
@@ -372,7 +372,7 @@ class VxlanDriver final : public sdk::NetworkDriver {
     return probe_namespaces_.at(request.network);
   }
 
-  // Whether every address of the known nodes stays with this change.
+  // Whether `change` is a delta that removes no node and changes no known node's address.
   bool keeps_addresses(const sdk::Apply<sdk::ClusterNode>& change) const {
     const auto keeps = [&known = guard_->nodes().entries()](const sdk::ClusterNode& node) {
       if (!known.contains(node.node)) return true;
@@ -422,7 +422,7 @@ class VxlanDriver final : public sdk::NetworkDriver {
     wireguard_namespace_->compare(settings, drift);
   }
 
-  // A sandbox's file has the name of its VXLAN.
+  // The path at which an overlay's namespace is mounted. The file is named after its VXLAN.
   std::string path_of(const std::string& id) const {
     return folder_ / NetworkSettings{id}.device();
   }
@@ -512,7 +512,7 @@ class VxlanDriver final : public sdk::NetworkDriver {
   std::mutex shape_;
   std::optional<TunnelGuard> guard_;
   std::optional<WireguardNamespace> wireguard_namespace_;
-  // Shared with probes in progress.
+  // The values are shared_ptrs, so that a running probe keeps its namespace object alive.
   std::map<std::string, std::shared_ptr<ProbeNamespace>> probe_namespaces_;
   net::JoinedPairs joined_;
   std::mutex book_;

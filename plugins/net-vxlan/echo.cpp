@@ -1,6 +1,6 @@
-// Sends probes to other nodes, and answers their requests for this node's note. Each wait begins
-// after the requests are sent and ends with reading the sockets, so a thread that stalls loses no
-// answer.
+// Sends connectivity probes to other nodes, and answers their UDP probes with a short text from
+// skepd (the "note"). Each timeout starts after the requests are sent, and the sockets are read
+// once more when it expires, so a thread that stalls loses no answer.
 // SPDX-License-Identifier: Apache-2.0
 #include "echo.hpp"
 
@@ -29,14 +29,14 @@ constexpr uint16_t kNotePort = 7;
 constexpr size_t kIpHeaderBytes = 20;
 constexpr size_t kIcmpHeaderBytes = 8;
 constexpr uint32_t kSmallEchoBytes = 68;
-// The waits of one round. After each, the missing answers are requested again.
+// How long each attempt of a probe waits. The next attempt repeats the unanswered requests.
 constexpr std::array kEchoWaitsMs = {100, 200, 500};
 // By how much the MTUs of common paths fall short of 1500: PPPoE, GRE, clouds, VPNs, IPv6's
 // minimum.
 constexpr std::array<uint32_t, 15> kShortfalls = {8,   20,  24,  40,  50,  60,  80, 100,
                                                   120, 150, 200, 220, 300, 500, 870};
-// A packet for a dead node stays in the sender's buffer while ARP waits. The buffer is large, so
-// that this blocks no other packet.
+// The size of the socket buffers. A packet for a dead node stays in the send buffer while ARP
+// waits, so the buffer must be large enough that such packets block no others.
 constexpr int kEchoBufferBytes = 8 << 20;
 // The most packets read from a socket in one go, so that a flood doesn't prolong the call.
 constexpr int kPacketsReadMax = 8192;
@@ -67,7 +67,7 @@ sockaddr_in note_place(uint32_t address) {
   return place;
 }
 
-// `bytes` is the size of the IP packet. The padding is zero, so it adds nothing to the checksum.
+// Builds an ICMP echo request for an IP packet of `bytes`. The checksum can skip the zero padding.
 std::string echo_request(Nonce nonce, uint32_t bytes) {
   std::array<uint16_t, 8> words = {htons(0x0800)};
   std::memcpy(&words[4], &nonce, sizeof nonce);
@@ -123,7 +123,7 @@ class ProbeRound {
         "sending a probe");
   }
 
-  // The large echo goes first. So if the small one is back alone, the large one was lost.
+  // Sends the unanswered probes. The large echo goes first, so a lone small reply shows its loss.
   void request_missing(Nonce nonce, Target& target) {
     target.measured = false;
     if (target.largest < mtu_) {
@@ -200,7 +200,7 @@ NoteServer::NoteServer(int netns) {
   thread_ = std::thread([this] { serve(); });
 }
 
-// On a socket without a peer shutdown() reports an error, but it ends the wait all the same.
+// shutdown() reports an error on an unconnected socket, but still wakes the thread in recvfrom().
 NoteServer::~NoteServer() {
   ending_ = true;
   shutdown(socket_.get(), SHUT_RD);
@@ -212,7 +212,7 @@ void NoteServer::set_note(const std::string& note) {
   answer_ = std::string(sizeof(Nonce), '\0') + note;
 }
 
-// An answer that can't be sent is like one that is lost: the other node asks again.
+// Answers requests until destruction. Send errors are ignored, because the other node asks again.
 void NoteServer::serve() {
   while (!ending_) {
     Nonce nonce = 0;

@@ -1,9 +1,10 @@
-// The packets of a probe, inside the probe namespace (docs/drivers/tunnel.md has their format).
+// Sends and answers the packets that test connectivity between nodes, inside the probe namespace
+// (docs/drivers/tunnel.md has their format).
 //
-// ICMP echoes show whether a node is reached, and with what size. Its kernel answers them. A UDP
-// request fetches its note, a short text from its skepd, which only a running driver can send.
-// Every request has random bytes that only its receiver learns, so no third node can forge the
-// answer. Throws sdk::Failure.
+// ICMP echoes, which the other node's kernel answers, show whether it is reachable and up to what
+// packet size. A UDP request fetches the node's "note", a short text set by its skepd, which only a
+// running driver can send. Every request has a random nonce that only its receiver learns, so no
+// third node can forge the answer. Throws sdk::Failure.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -19,10 +20,10 @@
 
 namespace skep::net_vxlan {
 
-// Answers requests for the note, on a thread of its own. Thread-safe.
+// Answers other nodes' UDP probes with a short text, the note, on its own thread. Thread-safe.
 class NoteServer {
  public:
-  // `netns` is a descriptor, borrowed for the call.
+  // Listens in the network namespace `netns`, a descriptor that is borrowed for the call.
   explicit NoteServer(int netns);
   ~NoteServer();
   NoteServer(const NoteServer&) = delete;

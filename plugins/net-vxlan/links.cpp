@@ -1,5 +1,6 @@
-// Netlink requests for VXLAN devices and their peers. A peer is three entries: a neighbour (address
-// to MAC), the bridge's forwarding entry (MAC to port), and the VXLAN's own (MAC to node).
+// Netlink requests for VXLAN devices and their peers (endpoints on other nodes). A peer needs three
+// kernel entries: a neighbour entry (address to MAC), the bridge's forwarding entry (MAC to port),
+// and the VXLAN's forwarding entry (MAC to node).
 // SPDX-License-Identifier: Apache-2.0
 #include "links.hpp"
 
@@ -66,11 +67,11 @@ void add_vxlan(nl_sock* socket, const VxlanRequest& request) {
   require(rtnl_link_add(socket, link.get(), NLM_F_CREATE | NLM_F_EXCL), what);
 }
 
-// The buffer for dumps. The kernel walks a table from its start for each buffer, and this is the
-// largest size that it fills.
+// The buffer size for netlink dumps. The kernel walks a table from its start for each buffer, so we
+// use the largest size that it fills.
 constexpr size_t kDumpBufferBytes = 32 << 10;
 
-// libnl's cache isn't used: filling it takes quadratic time, 8 s for 60 000 peers.
+// Visits each neighbour entry. Filling libnl's cache would be quadratic: 8 s for 60 000 peers.
 template <class Visit>
 void each_neighbour(nl_sock* socket, unsigned char family, Visit visit) {
   struct Reading {
@@ -182,7 +183,7 @@ EntryTables read_entries(net::Netlink& netlink, int vxlan) {
       const int link = rtnl_neigh_get_ifindex(entry);
       const nl_addr* const address = rtnl_neigh_get_dst(entry);
       if (address == nullptr) {
-        // The kernel keeps a copy for the default VLAN, which this bridge doesn't use.
+        // Skip the kernel's copy of each entry for the default VLAN, which this bridge doesn't use.
         if (rtnl_neigh_get_state(entry) == NUD_NOARP && rtnl_neigh_get_vlan(entry) <= 0)
           found.ports[mac] = link;
       } else if (link == vxlan && rtnl_neigh_get_family(entry) == AF_BRIDGE) {

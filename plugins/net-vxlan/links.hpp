@@ -23,11 +23,11 @@ struct VxlanRequest {
   net::FrameFilter ingress = {};  // in force before the device comes up
 };
 
-// Removes the link `name` unless it is a VXLAN with this tunnel. Returns whether the link was kept.
+// Removes the device `name` unless it is a VXLAN set up as `tunnel`. Returns whether it was kept.
 bool keep_only_tunnel(net::Netlink& home, const std::string& name, const sdk::Tunnel& tunnel);
-// Creates the device through `node`, where its UDP socket stays. `home` is the device's namespace.
-// Corrects an existing device with the same tunnel, and replaces any other. Brings it up and
-// returns its index.
+// Creates a VXLAN whose UDP socket is in the namespace of `node`, and whose device is in that of
+// `home`. An existing device is corrected if it matches request.tunnel, and replaced otherwise.
+// Brings the device up and returns its index.
 int ensure_vxlan(net::Netlink& node, net::Netlink& home, const VxlanRequest& request);
 // Reports drift unless the device has this id, port and local address, and learning is off.
 void compare_tunnel(net::Netlink& home, const std::string& name, const sdk::Tunnel& tunnel,
@@ -40,9 +40,9 @@ uint32_t mtu_at(net::Netlink& netlink, const std::string& address);
 std::set<std::string> single_addresses(net::Netlink& netlink, int link);
 void remove_single_address(net::Netlink& netlink, int link, const std::string& address);
 
-// The bridge sends frames for `mac` to this port and no other.
+// Adds a static entry, so that the bridge sends frames for `mac` to this port and no other.
 void pin_to_port(net::Netlink& netlink, int port, const std::string& mac);
-// The VXLAN answers ARP for the peer, and tunnels its frames to its node.
+// Makes the VXLAN answer ARP for a remote endpoint, and send frames for it to its node.
 void add_peer(net::Netlink& netlink, int vxlan, const sdk::Peer& peer);
 
 // The static entries of an overlay.

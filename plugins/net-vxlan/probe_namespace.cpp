@@ -1,5 +1,5 @@
-// Builds and checks the probe namespace. The VXLAN's routes cover all addresses, so a node needs
-// only its two static entries.
+// Builds the probe namespace and checks it for drift. All addresses are routed to its VXLAN, so
+// reaching another node takes only a static ARP entry and a forwarding entry.
 // SPDX-License-Identifier: Apache-2.0
 #include "probe_namespace.hpp"
 
@@ -39,8 +39,8 @@ net::LinkSpec ProbeNamespace::link_spec() const {
   return spec;
 }
 
-// The entries that lead to `node`; nullopt for this node itself. Behind NAT, this node is listed
-// with its local address.
+// Describes `node` as a VXLAN peer; nullopt for this node itself. Behind NAT, the list of nodes has
+// this node under its local address, so that address is compared too.
 std::optional<sdk::Peer> ProbeNamespace::peer_of(const sdk::ClusterNode& node) const {
   const bool encrypted = network_.value().encryption.has_value();
   const std::string& address = encrypted ? node.inner_address : node.address;

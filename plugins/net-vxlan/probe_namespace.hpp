@@ -1,11 +1,11 @@
-// The probe namespace: probes through one tunnel begin and end here (decision 0064).
+// The probe namespace, from which a node tests its VXLAN path to other nodes (decision 0064).
 //
-//   kernel's echo, note server (echo.hpp) -- VXLAN with id 0 ~~ overlays' UDP socket ~~ other nodes
+//  ICMP and UDP probes (echo.hpp) -- VXLAN with id 0 ~~ overlays' UDP socket ~~ other nodes
 //
-// No overlay has the id 0, and no container is attached. The VXLAN is made like an overlay's VXLAN,
-// so its packets take the same path. Inside, a node has the address at which the others know it,
-// and every node has static entries. Throws sdk::Failure. Only probe() and set_note() are
-// thread-safe.
+// No overlay has the VXLAN id 0, and no container is attached. The VXLAN is set up like an
+// overlay's, so its packets take the same path. Its IP address is the one by which other nodes know
+// this node, and it has static ARP and forwarding entries for every node. Throws sdk::Failure. Only
+// probe() and set_note() are thread-safe.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -23,31 +23,31 @@ class ProbeNamespace {
   // The name of the probe namespace's VXLAN and of its file.
   static std::string name_of(const std::string& id) { return sdk::interface_name("skp", id); }
 
-  // Opens an existing namespace. Destroying the object only stops the note server.
+  // Opens an existing namespace. Destroying the object only stops the answers to UDP probes.
   explicit ProbeNamespace(const std::string& path);
 
   void set_note(const std::string& note) { notes_.set_note(note); }
-  // Sets what the kernel should have. `network` is an overlay that would use the same tunnel, and
-  // `address` is this node's. Returns whether build() must follow. It doesn't read the nodes'
-  // entries.
+  // Sets the desired settings. `network` describes an overlay on the path to be probed, and
+  // `address` is this node's. Returns whether build() must be called. For that it checks only the
+  // VXLAN device, not the static entries for other nodes.
   bool want(const NetworkSettings& network, const std::string& address);
   // The settings from the last want(); empty before the first.
   const std::optional<NetworkSettings>& network() const { return network_; }
-  // Creates or corrects the VXLAN, with its socket in `underlay`, and the entries of `nodes`.
-  // Requires: want(), like the next two.
+  // Creates or corrects the VXLAN, with its socket in `underlay`, and static entries for `nodes`.
+  // This, compare() and addresses_of() require an earlier call of want().
   void build(net::Netlink& underlay, const Nodes& nodes);
   void compare(const Nodes& nodes, net::Drift& drift);
   // Maps each of these node ids to the node's address inside the probe namespace.
   std::map<std::string, std::string> addresses_of(const Nodes& nodes,
                                                   const std::vector<std::string>& ids) const;
-  // Adds or corrects the entries of these nodes. Requires: built().
+  // Adds or corrects the static ARP and forwarding entries for these nodes. Requires: built().
   void add(const std::vector<sdk::ClusterNode>& nodes);
   bool built() const { return built_; }
   std::vector<sdk::Reached> probe(uint32_t mtu,
                                   const std::map<std::string, std::string>& addresses) const {
     return probe_nodes(file_.descriptor(), mtu, addresses);
   }
-  // Frees the VXLAN's id at once.
+  // Removes the VXLAN device, which frees its VXLAN id at once.
   void remove_link() { netlink_.remove_link(device_); }
 
  private:

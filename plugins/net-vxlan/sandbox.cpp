@@ -31,7 +31,7 @@ net::LinkSpec port_spec(const NetworkSettings& network, const std::string& name)
           .switches = {{IFLA_BRPORT_LEARNING, false}, {IFLA_BRPORT_UNICAST_FLOOD, false}}};
 }
 
-// A key has several wanted values while two endpoints claim one address. Any of them is right.
+// Reports missing or wrong entries. While two endpoints claim one address, either value is right.
 void compare_table(const std::string& entry_type,
                    const std::map<std::string, std::set<std::string>>& wanted,
                    const std::map<std::string, std::string>& present, net::Drift& drift) {

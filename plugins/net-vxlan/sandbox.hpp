@@ -1,13 +1,12 @@
-// One overlay on this node: a network namespace with a bridge, a VXLAN, and a port for each
-// endpoint.
+// One overlay on this node: a network namespace with a bridge, a VXLAN, and a bridge port for each
+// endpoint. Here "sandbox" means this namespace, not a container's.
 //
-//   task eth1 -- veth -- bridge -- VXLAN ~~ (UDP socket in the node's namespace) ~~ other nodes
+//  task eth1 -- veth -- bridge -- VXLAN ~~ (UDP socket in the node's namespace) ~~ other nodes
 //
-// The namespace keeps the node from routing into the overlay, and its firewall out of it. Nothing
-// is learned or flooded: every MAC has a static entry, and the VXLAN answers ARP for remote peers.
+// The namespace isolates the overlay from the node's routing and firewall. No MAC is learned and no
+// frame is flooded: every MAC has a static entry, and the VXLAN answers ARP for remote endpoints.
 // The bridge has the gateway's address and the virtual IPs, so the kernel answers ping for them.
-// All subnets of a network share the bridge: a task has a direct route to each, and nothing is
-// routed.
+// All subnets of a network share the bridge: a task reaches each directly, without a router.
 //
 // Throws sdk::Failure. Thread-safe.
 // SPDX-License-Identifier: Apache-2.0
@@ -30,26 +29,26 @@ class Sandbox {
   // Removes the namespace and all its links. Succeeds if it is already gone.
   static void remove(const std::string& path);
 
-  // Opens an existing sandbox. Destroying the object changes nothing in the kernel.
+  // Opens an overlay's existing namespace. Destroying the object changes nothing in the kernel.
   explicit Sandbox(const std::string& path) : file_(path), netlink_(file_.descriptor()) {}
 
-  // Creates or corrects bridge and VXLAN. After one of them was replaced, peers and virtual IPs
-  // must come as full sets. The VXLAN's socket is in the namespace of `underlay`.
+  // Creates or corrects bridge and VXLAN. If one is replaced, the next update of peers and virtual
+  // IPs must be a full set, not a delta. The VXLAN's socket is in the namespace of `underlay`.
   void build(net::Netlink& underlay, const NetworkSettings& network);
   // Removes the VXLAN and all ports.
   void remove_links();
-  // An endpoint's pair without the task's end.
+  // Describes an endpoint's veth pair. The caller fills in the task's end.
   static net::VethPair pair_of(const NetworkSettings& network, const std::string& endpoint);
-  // Creates or corrects the pair.
+  // Creates or corrects the veth pair that connects a task to the bridge.
   void join(const net::VethPair& pair);
   void leave(const std::string& endpoint);
-  // Removes the ports of all other endpoints.
+  // Removes the bridge ports of all endpoints that aren't listed.
   void keep_only(const std::vector<std::string>& endpoints);
   // Adds to `drift` how the kernel differs in devices, peers, virtual IPs and these pairs.
   void compare(const NetworkSettings& network, const std::vector<net::VethPair>& pairs,
                net::Drift& drift);
 
-  // Both return the generation in force.
+  // Update the remote endpoints or the virtual IPs. Both return the set's resulting generation.
   int64_t apply_peers(const NetworkSettings& network, sdk::Apply<sdk::Peer> change);
   int64_t apply_virtual_ips(const sdk::Apply<sdk::VirtualIp>& change);
 

@@ -1,5 +1,5 @@
-// Validates the settings of networks and endpoints, and converts them to and from handles. A handle
-// is validated like a request.
+// Validates the settings of networks and endpoints, and converts them to and from handles (the JSON
+// that the plugin host saves for a restart). A handle is validated as strictly as a request.
 // SPDX-License-Identifier: Apache-2.0
 #include "settings.hpp"
 

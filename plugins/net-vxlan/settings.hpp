@@ -1,4 +1,5 @@
-// Validated network and endpoint settings, and the handles that restore them.
+// Validated settings of networks and endpoints, and their handles: the JSON documents that the
+// plugin host saves, and passes back after a restart of the driver.
 //
 // Every function throws an sdk::Failure that names the invalid field.
 // SPDX-License-Identifier: Apache-2.0
@@ -27,13 +28,13 @@ struct NetworkSettings {
   std::vector<SubnetSettings> more_subnets = {};
   std::optional<sdk::Encryption> encryption = std::nullopt;
 
-  // All subnets, the first one included.
+  // Returns `subnet` together with `more_subnets`.
   std::vector<SubnetSettings> subnets() const;
-  // The subnet that contains the host `address`, whose prefix is optional. Errors: INVALID.
+  // The subnet that contains `address`, which may end in "/PREFIX". Errors: INVALID.
   SubnetSettings subnet_with(const std::string& address) const;
   bool is_ingress() const { return tunnel.id == 0; }
-  // The tunnel of the network's VXLAN. With encryption it ends at an inner address, not at the
-  // node's own.
+  // `tunnel` as it is set on the VXLAN device. With encryption, the local end is this node's
+  // address inside WireGuard, not its data path address.
   sdk::Tunnel device_tunnel() const;
   // The name of the network's VXLAN.
   std::string device() const { return sdk::interface_name("skx", id); }
@@ -46,16 +47,16 @@ sdk::ListedEndpoint endpoint_settings(const NetworkSettings& network,
 
 sdk::json handle_of(const NetworkSettings& network);
 sdk::json handle_of(const sdk::ListedEndpoint& endpoint);
-// Throws PRECONDITION for a handle of another version.
+// Whether the saved handle is an endpoint's. Throws PRECONDITION if it has another format version.
 bool is_endpoint_handle(const sdk::json& handle);
 NetworkSettings network_of_handle(const sdk::RestoreNetworkObject& object);
 sdk::CreateEndpoint endpoint_of_handle(const sdk::RestoreNetworkObject& object);
 
-// The address in 241.1.0.0/16 at which a node's encrypted overlays end, given its inner address
-// (wireguard_namespace.hpp).
+// Maps a node's inner address (its address inside WireGuard) to the address in 241.1.0.0/16 that
+// the VXLANs of its encrypted overlays use (wireguard_namespace.hpp).
 std::string wireguard_address(const std::string& inner);
 
-// "02:42:" and the address's four bytes.
+// The MAC for an IPv4 address: "02:42:" and the address's four bytes.
 std::string mac_of(uint32_t address);
 // Normalizes a MAC to the kernel's format. INVALID unless it is a unicast MAC.
 std::string checked_mac(const std::string& text);

@@ -1,5 +1,5 @@
-// Writes and checks the nftables table that guards the tunnels' ports. Each change is one
-// transaction, so no packet sees a partial table.
+// Writes and checks the nftables table that restricts the VXLAN UDP ports to the cluster's nodes.
+// Each change is one nftables transaction, so no packet sees a partial table.
 // SPDX-License-Identifier: Apache-2.0
 #include "tunnel_guard.hpp"
 
@@ -16,8 +16,8 @@
 
 namespace skep::net_vxlan {
 
-// The name of a placeholder VXLAN (PortReservations) has its kind, port and id. When the id
-// changes, the new VXLAN is made before the old one is removed.
+// Each port is kept bound by a placeholder VXLAN, named after its Kind, port and VXLAN id. When the
+// id changes, the new VXLAN is created before the old one is removed.
 std::map<int64_t, std::string> PortReservations::reserve(const std::map<int64_t, Kind>& ports) {
   constexpr uint32_t kAnyMtu = 1280;
   std::map<int64_t, std::string> failures;
@@ -41,7 +41,7 @@ std::map<int64_t, std::string> PortReservations::reserve(const std::map<int64_t,
                     .netns = file.descriptor(),
                     .external = kind == Kind::ingress_tunnel});
     } catch (const sdk::Failure& failure) {
-      // EXISTS: another VXLAN has this port and id, so the socket is the kernel's.
+      // EXISTS is no failure: another VXLAN has this port and id, so the kernel has the port bound.
       if (failure.code() != SKEP_E_EXISTS) failures[port] = failure.what();
     }
   }
@@ -53,12 +53,12 @@ std::map<int64_t, std::string> PortReservations::reserve(const std::map<int64_t,
 
 namespace {
 
-// SharedPort's rules use bit offsets from the UDP header on (@th): 16 destination port, 96 tunnel
-// id, 120 reserved byte.
+// Returns nftables statements that set a VXLAN packet's destination port, and set its reserved byte
+// to `mark`. Bit offsets from the UDP header (@th): 16 port, 96 VXLAN id, 120 reserved byte.
 //
-// Rewrites the destination port byte by byte, and sets the reserved byte to `mark`. `udp dport set`
-// would correct the checksum, also one that is zero. nft lists a raw write of both bytes under that
-// name, so it wouldn't survive saving and loading the rules.
+// The port is written byte by byte. `udp dport set` would adjust the checksum, even one that is
+// zero. A raw write of both bytes is listed by nft as `udp dport set`, so it wouldn't survive
+// saving and loading the rules.
 std::string readdress(int64_t port, int mark) {
   return " @th,16,8 set " + std::to_string(port / 256) + " @th,24,8 set " +
          std::to_string(port % 256) + " @th,120,8 set " + std::to_string(mark) + "\n";
@@ -83,7 +83,7 @@ std::string SharedPort::rules(const std::string& table) const {
   std::string commands = "table " + table + " {\nset sharing { type ipv4_addr; }\n";
   commands += "chain to_shared_port {\ntype filter hook output priority raw + 1\n";
   commands += own + " ip daddr @sharing" + readdress(port_, 1) + "}\n";
-  // The priority 400 is after the filters, and before lb-ipvs reads the header.
+  // Priority 400 runs after the usual firewall chains, and before lb-ipvs reads the VXLAN header.
   commands += "chain from_shared_port {\ntype filter hook input priority 400\n";
   commands +=
       "udp dport " + std::to_string(port_) + " @th,120,8 1" + readdress(port_ + 1, 0) + "}\n}\n";
@@ -92,7 +92,7 @@ std::string SharedPort::rules(const std::string& table) const {
 
 namespace {
 
-// An empty chain. It tells the next process that the table is needed without a tunnel.
+// An empty marker chain. It tells a restarted driver to keep the table even if there is no VXLAN.
 constexpr const char* kMemberMark = "chain member";
 
 std::string not_from_bridge() {
@@ -100,8 +100,8 @@ std::string not_from_bridge() {
          " != " + std::to_string(net::kGroupFamily);
 }
 
-// The commands that drop all packets for `ports`. The chain runs after the change of port
-// (class SharedPort).
+// The nftables commands that drop all packets for `ports`. The chain runs after SharedPort's rules
+// have restored the original destination port.
 std::string closing_commands(const std::string& table, const std::string& ports) {
   return "table " + table + " {\nchain closed {\ntype filter hook input priority 410\nudp dport " +
          ports + " drop\n}\n}\n";
@@ -116,7 +116,7 @@ TunnelGuard::TunnelGuard(const sdk::Place& place, net::LinkGroup owner)
       holders_(place.run_dir + "/holders") {}
 
 void TunnelGuard::load(Ports ports) {
-  // A damaged file may end in zero bytes.
+  // c_str() cuts off the zero bytes in which a damaged file may end.
   std::string commands = os::read_or_empty(file_).c_str();
   if (commands.empty() || exists()) return;
   if (ports == Ports::bound) commands += "flush chain " + table_ + " closed\n";
@@ -172,7 +172,7 @@ void TunnelGuard::write() {
   reserve_ports();
   // Flushing a table removes its rules and keeps its sets' elements.
   std::string commands = "add table " + table_ + "\nflush table " + table_ + "\n";
-  // A table that was changed may have chains, policies and flags that survive a flush.
+  // Delete the table if someone else changed it: their chains, policies and flags survive a flush.
   if (nodes_.known() && !written_.rules.empty() && contents() != written_)
     commands += "delete table " + table_ + "\n";
   commands += "table " + table_ + R"( {
@@ -268,8 +268,8 @@ void TunnelGuard::compare(net::Drift& drift) {
   for (const auto& [port, reason] : unbound_) drift.push_back(reason);
 }
 
-// The rules depend on the ports alone. While the ports stay the same, a delta changes only the
-// sets' elements.
+// The nftables rules depend only on the VXLAN ports. While those stay the same, a delta only
+// updates the nodes' addresses in the sets.
 int64_t TunnelGuard::apply(const sdk::Apply<sdk::ClusterNode>& nodes) {
   const auto none = [] { return std::set<std::string>(); };
   const auto later = [](const auto&) {};

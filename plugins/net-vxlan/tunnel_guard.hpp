@@ -1,23 +1,23 @@
-// The nftables table that opens the tunnels' UDP ports to the cluster's nodes only.
+// The tunnel guard: an nftables table that opens the VXLAN UDP ports to the cluster's nodes only.
 //
-// A packet into a tunnel reaches any container, so it must come from a node's address and not from
-// a container's bridge, where its source could be forged or masqueraded to a node's address. Tunnel
-// packets skip connection tracking. No other packet between nodes may come from a tunnel's port,
-// because its reply would go into the tunnel: masquerading keeps the source port that a container
-// chose. The receiver checks that too, and refuses IP options and very short first fragments, since
-// a packet can change after its sender's rules (sdk/net/port_filter.cpp).
+// A VXLAN packet can reach any container, so it must come from a node's address and not from a
+// container's bridge, where its source could be forged or masqueraded to a node's address. VXLAN
+// packets skip conntrack. No other packet between nodes may have a VXLAN port as its source, since
+// the reply would enter the VXLAN, and masquerading keeps the source port that a container chose.
+// The receiver checks that too, and refuses IP options and very short first fragments, since a
+// packet can change after passing the sender's rules (sdk/net/port_filter.cpp).
 //
-// No user of the node but root may send to a tunnel's port. A tunnel's own packet still belongs to
-// the socket that sent the frame inside, so the socket's owner doesn't tell it from a user's
-// packet. But only a packet that has passed a device has a link header (@ll).
+// Among the node's users, only root may send to a VXLAN port. The socket's uid can't tell a user's
+// packet from a real VXLAN packet, which still belongs to the socket that sent the inner frame. So
+// the rules look for a link-layer header (@ll), which only a packet that has passed a device has.
 //
-// Nor may a user receive a tunnel's packets. The guard keeps the ports bound (class
-// PortReservations), and drops what arrives for a port that it can't bind.
+// Nor may a user receive VXLAN packets. The guard keeps the ports bound (class PortReservations),
+// and drops what arrives for a port that it can't bind.
 //
-// The table exists while this node has a tunnel, or is a member, which means that the set of nodes
-// names tunnel ports. After a restart it stays as it is until a full set comes. A member saves it
-// as guard.nft, which is loaded after a reboot: by packaging/skep-guard.service, or else by load().
-// That copy is stricter, since nothing reserves the ports yet and nodes may have joined. Throws
+// The table exists while this node has a VXLAN, or is in a cluster whose list of nodes names VXLAN
+// ports. After a driver restart it stays unchanged until a full list arrives. In a cluster it is
+// saved as guard.nft, which packaging/skep-guard.service or else load() loads after a reboot. That
+// copy is stricter, since nothing reserves the ports yet and nodes may have joined. Throws
 // sdk::Failure. Not thread-safe.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
@@ -44,14 +44,14 @@ class PortReservations {
   // The two kinds of VXLAN, which can't share a socket.
   enum class Kind { overlay, ingress_tunnel };
 
-  // `path` is the namespace's file.
+  // `path` is where the network namespace of the placeholder VXLANs is mounted.
   explicit PortReservations(std::string path) : path_(std::move(path)), node_(net::LinkGroup()) {}
 
   // Reserves these ports and no others. Returns the ports that it can't bind, each with the reason.
   // Throws sdk::Failure.
   std::map<int64_t, std::string> reserve(const std::map<int64_t, Kind>& ports);
-  // An overlay may have any VXLAN id. If the placeholders have `id`, the next reserve() gives them
-  // another.
+  // Frees the VXLAN id `id` for an overlay. If the placeholder VXLANs that hold the ports have this
+  // id, the next reserve() gives them another.
   void avoid(int64_t id) { id_ -= id == id_ ? 1 : 0; }
 
  private:
@@ -62,22 +62,23 @@ class PortReservations {
 
 // Carries the ingress tunnel's packets on the overlays' UDP port, to nodes that accept them there.
 //
-// The two kinds of VXLAN can't share a socket. So a packet for port N + 1 leaves for N with a 1 in
-// the last byte of its VXLAN header, and the receiver undoes that just before its sockets. The two
-// changes cancel in the UDP checksum. Filters at the usual priorities see only N (decision 0065).
+// Overlays (port N) and the ingress tunnel (N + 1) can't share a socket. So a packet for N + 1 is
+// sent to N with a 1 in the last byte of its VXLAN header, and the receiver undoes that just before
+// delivery. The two changes cancel in the UDP checksum. Firewalls at the usual priorities see only
+// N (decision 0065).
 //
-// The kernel merges arriving tunnel packets (GRO) only for a port on which a VXLAN listens. The
-// port's placeholder (PortReservations) listens while the node has no overlay. Not thread-safe.
+// The kernel merges arriving VXLAN packets (GRO) only for a port on which a VXLAN listens. A
+// placeholder VXLAN (PortReservations) listens while the node has no overlay. Not thread-safe.
 class SharedPort {
  public:
-  // Takes the cluster's nodes, by id.
+  // Computes port() and addresses() from the cluster's nodes, which are keyed by id.
   void set_nodes(const std::map<std::string, sdk::ClusterNode>& nodes);
-  // The overlays' port; 0 if no node shares it.
+  // The overlays' UDP port; 0 if no node accepts the ingress tunnel's packets on it.
   int64_t port() const { return port_; }
-  // The elements of the set `sharing`, which rules() leaves empty.
+  // The nodes that share the port. The caller adds them to the nftables set `sharing` of rules().
   const std::set<std::string>& addresses() const { return addresses_; }
-  // The commands that add the rules to `table`, whose chains have been flushed. That table must
-  // keep connection tracking away from both ports.
+  // The nftables commands that add the port-rewriting rules to `table`, whose chains have been
+  // flushed. That table must exempt the overlays' and the ingress tunnel's ports from conntrack.
   std::string rules(const std::string& table) const;
 
  private:
@@ -87,26 +88,26 @@ class SharedPort {
 
 class TunnelGuard {
  public:
-  // `owner` distinguishes the tables of several plugins of this driver.
+  // `owner` goes into the nftables table's name, so each instance of this driver has its own table.
   TunnelGuard(const sdk::Place& place, net::LinkGroup owner);
 
-  // Loads the saved table, unless the kernel has one. The saved table drops all arriving tunnel
-  // packets. `Ports::bound` lifts that: it says that the tunnels of an earlier process still have
-  // the ports.
+  // load() installs the saved nftables table, unless the kernel has one. The saved table drops all
+  // arriving VXLAN packets. Pass `Ports::bound` to lift that, if the VXLANs of an earlier process
+  // still have the UDP ports bound.
   enum class Ports { unbound, bound };
   void load(Ports ports);
   // Saves the table if there are other nodes, and else removes the file. Call it after apply().
   void save();
 
-  // Guards the tunnel's port. Call it before a VXLAN of this tunnel is made.
+  // Restricts the tunnel's UDP port to the cluster's nodes. Call it before creating a VXLAN on it.
   void protect(const sdk::Tunnel& tunnel);
   // Tries again to bind the ports that were in use. Throws UNAVAILABLE, with the reason, if a port
   // is still unbound.
   void require_ports();
-  // Returns the generation in force.
+  // Updates the set of nodes that may send VXLAN packets, and returns its resulting generation.
   int64_t apply(const sdk::Apply<sdk::ClusterNode>& nodes);
   const Claims<sdk::ClusterNode>& nodes() const { return nodes_; }
-  // Call it when this node has no tunnel. Removes the table unless the node is a member.
+  // Removes the table, unless the cluster's nodes name VXLAN ports. Requires: no VXLAN is left.
   void remove_unless_member();
   // Reports drift if the table changed since it was written. protect() and apply() repair it.
   void compare(net::Drift& drift);

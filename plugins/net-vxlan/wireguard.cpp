@@ -59,8 +59,7 @@ std::optional<KeyBytes> key_bytes(const std::string& text) {
   return key;
 }
 
-// The file has the private key, a line feed, and the
-// key's name.
+// The file has the private key, a line feed, and the key's name.
 std::optional<KeyPair> read_key_pair(const std::filesystem::path& file) {
   std::ifstream lines(file);
   std::string text;
@@ -80,7 +79,7 @@ KeyPair new_key_pair(const std::filesystem::path& file, const std::string& name)
   KeyBytes secret = {};
   if (getrandom(secret.data(), secret.size(), 0) != std::ssize(secret))
     must(os::cant("get", "random bytes"));
-  // WireGuard sets these bits (RFC 7748), and the drift check compares the key that it reports.
+  // Clamp the key as WireGuard does (RFC 7748), or the drift check would read back a different key.
   secret.front() = static_cast<uint8_t>(secret.front() & 248);
   secret.back() = static_cast<uint8_t>((secret.back() & 127) | 64);
   must(os::replace_file(file, key_text(secret) + "\n" + name));
@@ -112,12 +111,12 @@ void put_nested(nl_msg* message, int attribute, const std::function<void()>& fil
   net::require(nla_nest_end(message, nest), kWireGuardRequest);
 }
 
-// Null if `nest` lacks the attribute.
+// Finds a nested netlink attribute. Returns null if `nest` lacks it.
 nlattr* child_of(nlattr* nest, int attribute) {
   return nla_find(static_cast<nlattr*>(nla_data(nest)), nla_len(nest), attribute);
 }
 
-// A null attribute leaves `value` as it is: a dump repeats a device or a peer without its settings.
+// Copies an attribute to `value` unless it is null: a dump may repeat an entry without settings.
 template <class Value>
 void take_value(const nlattr* attribute, Value& value) {
   nla_memcpy(&value, attribute, sizeof value);
@@ -148,7 +147,7 @@ void take_peer(nlattr* entry, WireGuardSettings& settings) {
   });
 }
 
-// libnl's callback. No exception may pass through C.
+// A libnl callback that parses one message of a device's dump. No exception may pass through C.
 int take_device(nl_msg* message, void* into) try {
   WireGuardSettings& settings = *static_cast<WireGuardSettings*>(into);
   const auto find = [&](int attribute) {
@@ -277,7 +276,8 @@ class ProcessWireGuard final : public WireGuard {
     return settings;
   }
 
-  // wireguard-go closes its socket for every listen_port, and a user could then bind the port.
+  // Sends listen_port only if it differs. wireguard-go closes its socket whenever that is set, and
+  // a local user could then bind the port.
   void set_own(const KeyBytes& secret, uint16_t port) override {
     const std::string move =
         read().port == port ? "" : "listen_port=" + std::to_string(port) + "\n";
@@ -299,7 +299,8 @@ class ProcessWireGuard final : public WireGuard {
   }
 
  private:
-  // An empty line ends a request, and a reply. The reply's last line is its status.
+  // Sends a request to wireguard-go and returns the reply. Each ends with an empty line, and the
+  // reply's last line is its status.
   std::string ask(const std::string& lines) const {
     const auto must = [&](bool done) {
       if (!done) throw sdk::Failure(SKEP_E_UNAVAILABLE, "no answer from " + path_);

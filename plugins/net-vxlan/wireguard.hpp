@@ -22,14 +22,14 @@ namespace skep::net_vxlan {
 using KeyBytes = std::array<uint8_t, 32>;
 
 std::string key_text(const KeyBytes& key);
-// Empty unless `text` is what key_text() writes.
+// Parses a key. Returns nullopt unless `text` has exactly the format of key_text().
 std::optional<KeyBytes> key_bytes(const std::string& text);
 
 // This node's WireGuard key, kept in one file that only root can read.
 //
-// The host names the key that it wants. A file that is lost or damaged only costs a new key, which
-// the node then reports. Keys are written as 64 hexadecimal digits. Every function throws
-// sdk::Failure.
+// The plugin host asks for the key by `name`. If the file is lost or damaged, the node just
+// generates a new key and reports it. Keys are written as 64 hexadecimal digits. Every function
+// throws sdk::Failure.
 struct KeyPair {
   std::string name;
   KeyBytes secret = {};
@@ -44,7 +44,7 @@ KeyPair new_key_pair(const std::filesystem::path& file, const std::string& name)
 struct WireGuardPeer {
   uint32_t endpoint = 0;  // 0: none. The device follows a peer that sends from elsewhere
   uint16_t keepalive_s = 0;
-  // The inner addresses that the peer may send from and that lead to it. A wider range reads as 0.
+  // WireGuard's allowed IPs for this peer, each a /32. A wider range on the device is read as 0.
   std::set<uint32_t> addresses = {};
   int64_t handshake_s = 0;  // the last handshake, in Unix time; never written
 };
@@ -57,16 +57,16 @@ struct WireGuardSettings {
 
 class WireGuard {
  public:
-  // Whether the kernel has the driver. Asking makes it load the module.
+  // Whether the kernel supports WireGuard. Asking makes it load the module.
   static bool in_kernel();
   // Whether the module is installed and not loaded, and nothing is likely to keep it from loading.
   static bool can_be_loaded();
-  // `link` is in the namespace `netns` (a descriptor, borrowed).
+  // Opens the WireGuard device `link` in the network namespace `netns` (a descriptor, borrowed).
   static std::unique_ptr<WireGuard> open(const net::LinkInfo& link, int netns);
   virtual ~WireGuard() = default;
 
   virtual WireGuardSettings read() = 0;
-  // EXISTS if another socket has the port.
+  // Sets the device's private key and UDP port. Throws EXISTS if another socket has the port.
   virtual void set_own(const KeyBytes& secret, uint16_t port) = 0;
   // Adds or changes a peer. Without an endpoint, or without addresses, the peer keeps its present
   // ones.

@@ -1,5 +1,5 @@
-// Builds and checks the WireGuard namespace. The check and the repair walk the same differences:
-// one reports them, the other corrects them.
+// Builds the WireGuard namespace and checks it for drift. Both use the same comparison functions,
+// with a callback that either corrects or reports each difference.
 // SPDX-License-Identifier: Apache-2.0
 #include "wireguard_namespace.hpp"
 
@@ -13,7 +13,7 @@ namespace {
 
 constexpr const char* kDevicePrefix = "skepwg";
 constexpr uint16_t kKeepaliveS = 25;  // NAT forgets an idle UDP flow after 30 s at the earliest
-// A peer that sends keepalives has a more recent handshake.
+// The oldest that the last WireGuard handshake can be while a peer is sending keepalives.
 constexpr int64_t kHandshakeAgeMaxS = 240;
 
 std::optional<net::LinkInfo> wireguard_link(net::Netlink& netlink) {
@@ -34,7 +34,7 @@ void move_link(net::Netlink& from, int index, int netns) {
   });
 }
 
-// The device's socket stays in the namespace through which it is created.
+// Creates the WireGuard device in `netns`. Its UDP socket stays in the namespace of `node`.
 void add_wireguard_link(net::Netlink& node, int netns) {
   const net::Link link(net::checked(rtnl_link_alloc()));
   net::require(rtnl_link_set_type(link.get(), "wireguard"), "the WireGuard device");
@@ -104,7 +104,7 @@ void WireguardNamespace::set_nodes(const std::map<std::string, sdk::ClusterNode>
   update_device();
 }
 
-// A missing device is left to the check and its repair.
+// Corrects the device's key, port and peers. A missing device is left to the next drift repair.
 void WireguardNamespace::update_device() {
   if (!built_ || !key_ || !net::is_namespace(path_)) return;
   OpenWireguardNamespace wireguard_namespace(path_);
@@ -114,13 +114,13 @@ void WireguardNamespace::update_device() {
       WireGuard::open(*link, wireguard_namespace.file.descriptor());
   const WireGuardSettings present = device->read();
   compare_own(*device, present, correct_difference);
-  // The kernel starts a handshake with a new peer only if the device is up, and binds its port
-  // then.
+  // Bring the device up before adding peers. Only then does the kernel bind its port, and start a
+  // handshake with a new peer.
   net::correct_link(wireguard_namespace.netlink, device_spec(link->name));
   compare_peers(*device, present, correct_difference);
 }
 
-// The WireGuard veth's rules come first: they must be in force also while the node can't encrypt.
+// The veth's firewall rules come first: they must block clear traffic even if WireGuard fails.
 void WireguardNamespace::build(const NetworkSettings& network, uint32_t underlay_mtu) {
   built_ = network.encryption;
   mtu_ = underlay_mtu - kEncryptionOverheadBytes;
@@ -151,7 +151,7 @@ void WireguardNamespace::build(const NetworkSettings& network, uint32_t underlay
   }
 }
 
-// The prefix /15 covers the nodes' inner addresses and those of their WireGuard namespaces.
+// The /15 covers both ranges used inside WireGuard: 241.0.x.y (nodes), 241.1.x.y (this namespace).
 net::LinkSpec WireguardNamespace::device_spec(const std::string& name) const {
   return {.name = name, .mtu = mtu_, .address = wireguard_address(built_->address) + "/15"};
 }
@@ -163,9 +163,9 @@ void WireguardNamespace::compare_own(WireGuard& device, const WireGuardSettings&
   found("WireGuard has a wrong key or port", [&] { device.set_own(key_->secret, port); });
 }
 
-// The device learns where a peer behind NAT is, so an endpoint is set only when the host changes
-// it. After a restart the host's last value is unknown, so an endpoint with a recent handshake is
-// kept.
+// Calls `found` for each wrong peer. WireGuard learns the real address of a peer behind NAT, so we
+// overwrite a peer's address only when the plugin host changes it. After a restart the previous
+// value is unknown, so an address with a recent handshake is kept.
 void WireguardNamespace::compare_peers(WireGuard& device, const WireGuardSettings& present,
                                        const Found& found) {
   if (!nodes_) return;
@@ -204,8 +204,8 @@ void WireguardNamespace::compare_peers(WireGuard& device, const WireGuardSetting
     if (change.endpoint == 0 && change.addresses.empty() && has.keepalive_s == keepalive_s)
       continue;
     found("WireGuard's peer " + node.address + " is missing or was changed", [&] {
-      // A first keepalive starts a handshake. A peer that has a session from before our reboot
-      // would otherwise use it for 15 s more.
+      // Turn keepalives on briefly for a new peer, to force a handshake. Otherwise the peer would
+      // use its WireGuard session from before our reboot for 15 s more.
       if (is_new) device.set_peer(shared, {endpoint, kKeepaliveS, change.addresses}, port);
       device.set_peer(shared, is_new ? WireGuardPeer{0, keepalive_s} : change, port);
       told_[shared] = endpoint;

@@ -1,16 +1,17 @@
-// The WireGuard namespace, whose only way out is a WireGuard device (decision 0066).
+// The WireGuard namespace, whose only way out is a WireGuard device (decision 0066). The VXLAN
+// packets of encrypted networks pass through it:
 //
-//   overlay's VXLAN ~~ socket in this namespace, 241.1.x.y -------------+
-//                                                                       +-- WireGuard ~~ UDP 7946
-//   ingress tunnel ~~ socket in the node, 241.0.x.y -- veth (wireguard_veth.hpp) -+
+//  overlay's VXLAN ~~ socket in this namespace, 241.1.x.y --+
+//                                                           +-- WireGuard ~~ UDP 7946
+//  ingress tunnel ~~ socket in the node, 241.0.x.y -- veth -+
 //
-// If the device, a key or a route is lost, traffic stops and never leaves unencrypted. The peers
-// are all nodes with a key. After a restart they stay as they are until the nodes are known, and
-// only those that differ are ever changed, so no packet is lost.
+// If the device, a key or a route is lost, traffic stops and never leaves unencrypted. Every node
+// with a key is a WireGuard peer. After a driver restart the peers are left alone until the list of
+// nodes arrives, and only peers that differ are ever changed, so no packet is lost.
 //
-// The device is the kernel's, unless the node has a tun device named skepwg* that wireguard-go
-// serves. That device is moved into the namespace, and back at the end. Throws sdk::Failure. Not
-// thread-safe.
+// The kernel's WireGuard is used, unless the node has a tun device named skepwg* that wireguard-go
+// serves. That device is moved into the namespace, and back by remove(). The veth is in
+// wireguard_veth.hpp. Throws sdk::Failure. Not thread-safe.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -22,21 +23,21 @@ namespace skep::net_vxlan {
 
 class WireguardNamespace {
  public:
-  // `owner` distinguishes the WireGuard veths of several plugins of this driver.
+  // `owner` goes into the veth's name, so each instance of this driver has its own veth.
   WireguardNamespace(const sdk::Place& place, net::LinkGroup owner);
 
-  // Implements the operation `key` of skep/network.h.
+  // Returns this node's public key, generating a new one if need be (`key` in skep/network.h).
   sdk::NodeKey key(const std::string& name);
-  // Takes all nodes of the cluster, by id.
+  // Updates WireGuard's peers from the full list of the cluster's nodes, keyed by id.
   void set_nodes(const std::map<std::string, sdk::ClusterNode>& nodes);
 
   // Creates or corrects what this encrypted network needs. `underlay_mtu` is in bytes. UNAVAILABLE,
   // with the reason, if the node can't encrypt.
   void build(const NetworkSettings& network, uint32_t underlay_mtu);
-  // Adds the differences from what build() made for this network.
+  // Adds to `drift` how the kernel differs from what build() set up for this network.
   void compare(const NetworkSettings& network, net::Drift& drift);
 
-  // The namespace's file.
+  // The path at which the namespace is mounted.
   const std::string& path() const { return path_; }
   // Whether the kernel may have the namespace or its veth.
   bool exists() const;
@@ -45,7 +46,7 @@ class WireguardNamespace {
   void remove();
 
  private:
-  // Receives the description of a difference, and a function that corrects it.
+  // A callback for each drift that is found. It gets a description, and a function that repairs it.
   using Found = std::function<void(const std::string&, const std::function<void()>&)>;
 
   std::string encryption_error();

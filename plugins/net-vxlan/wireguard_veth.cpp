@@ -1,5 +1,5 @@
-// The links, nftables rules and routing rules of the WireGuard veth. The WireGuard namespace
-// answers ARP for all other nodes, and forwards their packets.
+// Sets up the veth between the node and the WireGuard namespace, with its nftables and routing
+// rules. That namespace answers ARP on behalf of all other nodes, and forwards packets to them.
 // SPDX-License-Identifier: Apache-2.0
 #include "wireguard_veth.hpp"
 
@@ -46,10 +46,11 @@ constexpr const char* kNamespaceChains = R"(
     }
 )";
 
-// The rules in the node's namespace. lb-ipvs runs before the chain `output` and after `input`. The
-// change of port (class SharedPort) runs after `output` and before `input`. The mark is the
-// sender's address, as lb-ipvs sets it for a request. tunnel_guard.hpp explains the test for local
-// users.
+// The nftables rules in the node's namespace. The priorities give this order:
+//  outgoing: lb-ipvs, chain `output`, SharedPort's rewrite of the UDP port
+//  incoming: SharedPort's rewrite, chain `input`, lb-ipvs
+// Admitted packets are marked with the sender's address, just as lb-ipvs marks a request. A local
+// user's packet is recognized by its lack of a link-layer header (see tunnel_guard.hpp).
 constexpr const char* kNodeChains = R"(
     chain input {
       type filter hook input priority 450
@@ -76,13 +77,13 @@ constexpr const char* kNodeChains = R"(
     }
 )";
 
-// The priorities of the routing rules for the ingress tunnel's port. The first takes a route to an
-// inner address if it is as specific as the WireGuard veth's, and the second refuses all others.
+// The priorities of two routing rules for the ingress tunnel's UDP port. The first allows a route
+// to 241.0.0.0/16 if it is as specific as the WireGuard veth's. The second refuses all others.
 constexpr uint32_t kToVethPriority = 241;
 constexpr uint32_t kRefusalPriority = 242;
 
-// Adds or deletes one of the two routing rules. Only adding needs `port`. libnl 3.7 can't write all
-// of these attributes.
+// Adds or deletes the routing rule with this priority. Only adding needs `port`. The message is
+// built by hand, because libnl 3.7 can't write all of its attributes.
 int send_routing_rule(net::Netlink& node, int command, uint32_t priority, uint16_t port) {
   std::unique_ptr<nl_msg, net::Freer<nlmsg_free>> owner(net::checked(
       nlmsg_alloc_simple(command, command == RTM_NEWRULE ? NLM_F_CREATE | NLM_F_EXCL : 0)));
@@ -137,7 +138,7 @@ std::string WireguardVeth::name_of(net::LinkGroup owner) {
   return sdk::interface_name("skw", std::to_string(owner.number));
 }
 
-// The veth has its own link group, because links in the driver's group count as networks.
+// The veth has its own link group: a device in the driver's group would be taken for a network.
 WireguardVeth::WireguardVeth(net::LinkGroup owner, std::string wireguard_namespace)
     : name_(name_of(owner)),
       table_("table inet skep_veth_" + std::to_string(owner.number)),
@@ -157,8 +158,8 @@ std::string WireguardVeth::write_rules(const char* chains, int64_t port) const {
   return written;
 }
 
-// The prefix covers the WireGuard namespace's address, or a strict rp_filter would drop its ARP
-// requests.
+// Describes the node's end of the veth. The /15 must cover the WireGuard namespace's address, or a
+// strict rp_filter would drop that namespace's ARP requests.
 net::LinkSpec WireguardVeth::near_spec(const NetworkSettings& ingress, uint32_t mtu) const {
   return {.name = name_, .mtu = mtu, .address = ingress.encryption->address + "/15"};
 }

@@ -1,14 +1,14 @@
 // The WireGuard veth: packets of an encrypted ingress tunnel pass through it between the node and
 // the WireGuard namespace.
 //
-// The ingress tunnel's socket stays in the node's namespace, because a balancer may rewrite the
-// outer header there. So rules must do what the WireGuard namespace does for overlays: the ingress
-// tunnel's UDP port takes packets from this veth only, and sends to it only. Nothing else passes
-// the veth, and nothing that comes through it reaches an overlay's socket.
+// An encrypted overlay can't leak clear packets, because its VXLAN socket is inside the WireGuard
+// namespace. The ingress tunnel's socket must stay in the node's namespace, where a balancer may
+// rewrite the outer header. So nftables rules restrict its UDP port to this veth, in both
+// directions. Nothing else passes the veth, and nothing from it reaches an overlay's socket.
 //
-// `nft flush ruleset` must not let clear packets pass, so two more things are outside nftables. A
-// filter on the ingress tunnel's device drops what the rules haven't marked, and routing rules
-// refuse the ingress tunnel's port any route but this veth's. Throws sdk::Failure. Not thread-safe.
+// Two more safeguards survive `nft flush ruleset`. A tc filter on the ingress tunnel's device drops
+// packets that the nftables rules haven't marked, and routing rules allow the ingress tunnel's port
+// no route but this veth's. Throws sdk::Failure. Not thread-safe.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -33,8 +33,8 @@ class WireguardVeth {
   // Creates or corrects rules and links for this encrypted ingress network. `mtu` is in bytes.
   void build(const NetworkSettings& ingress, uint32_t mtu);
   void compare(const NetworkSettings& ingress, uint32_t mtu, net::Drift& drift);
-  // Succeeds if the veth is already gone. Call it when the ingress tunnel is gone or no longer
-  // encrypted.
+  // Removes the veth and its rules, if they exist. Call it when the ingress tunnel is gone or no
+  // longer encrypted.
   void remove();
 
  private:
@@ -46,7 +46,7 @@ class WireguardVeth {
   const std::string table_;  // in both namespaces
   const std::string wireguard_namespace_;
   net::Netlink node_;
-  // The tables as the kernel listed them; empty before this process has written them.
+  // The nftables listings right after this process wrote the tables, for drift checks; else empty.
   std::string written_in_node_;
   std::string written_in_wireguard_namespace_;
 };

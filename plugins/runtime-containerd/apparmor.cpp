@@ -20,8 +20,8 @@ namespace {
 constexpr const char* kParser = "/sbin/apparmor_parser";
 constexpr const char* kParserTimeout = "30s";  // half of a create's deadline
 constexpr const char* kLoadedProfiles = "/sys/kernel/security/apparmor/profiles";
-// Unless its configuration pins a feature set, the parser silently drops the network rules of a
-// profile that names none. AppArmor 3 and later have this file.
+// The feature set (ABI) that our profile declares; AppArmor 3 and later have this file. Without one
+// in the profile or in its own configuration, apparmor_parser silently drops network rules.
 constexpr const char* kFeatureSet = "/etc/apparmor.d/abi/3.0";
 constexpr const char* kProfileName = "skep-default";
 

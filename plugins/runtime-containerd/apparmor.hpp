@@ -17,7 +17,7 @@ namespace skep::containerd {
 // Whether the kernel enforces profiles, but the program that loads them isn't installed.
 bool apparmor_lacks_parser();
 
-// Thread-safe.
+// Loads skep's AppArmor profile on demand. Thread-safe.
 class AppArmor {
  public:
   // The profile's source and the parser's output are written to `folder`.

@@ -1,10 +1,10 @@
-// Gets the sources of a container's binds ready for runc: makes them, checks their propagation, and
-// pins their subpaths.
+// Prepares the sources of a container's bind mounts for runc: creates them, checks their mount
+// propagation, and pins subpaths (mounts of only a part of a volume).
 //
-// A subpath lies in a volume, where a container can replace any folder by a link at any moment. A
-// path that was checked may lead to the node's root by the time runc uses it (CVE-2017-1002101). So
-// the kernel resolves it beneath the volume, and the open file is mounted in the driver's own
-// folder. runc gets that path. The mount is needed only until the container's task is created.
+// A container can replace any folder in a volume by a symlink at any moment. So a subpath that was
+// checked may lead to the node's root by the time runc uses it (CVE-2017-1002101). To pin it, the
+// kernel resolves it beneath the volume, and the open file is bind-mounted in the driver's own
+// folder. runc gets that path. The mount is needed only until runc has created the container.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

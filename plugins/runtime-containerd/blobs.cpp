@@ -1,4 +1,4 @@
-// Calls to containerd's content service. containerd computes the digests.
+// Reads and writes image blobs through containerd's content service, which computes the digests.
 // SPDX-License-Identifier: Apache-2.0
 #include "runtime-containerd/blobs.hpp"
 

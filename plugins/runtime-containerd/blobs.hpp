@@ -1,7 +1,8 @@
-// Reads and writes the blobs of containerd's content store, piece by piece.
+// Streams blobs (image layers, configs and manifests) from and to containerd's content store.
 //
-// All functions block, and throw Failure. They end within a second after `unwanted` returns true. A
-// new blob lives only as long as the lease that it was written under, unless an image refers to it.
+// All functions block, and throw Failure. They end within a second after the cancellation callback
+// `unwanted` returns true. Unless an image refers to it, a new blob lives only as long as the
+// containerd lease that it was written under.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -26,11 +27,11 @@ struct Blob {
 // Each call returns the next bytes of a stream, or an empty string at its end.
 using Pieces = std::function<std::string()>;
 
-// nullopt if the store doesn't have the blob.
+// The blob's size in bytes, or nullopt if containerd's content store doesn't have it.
 std::optional<int64_t> blob_size(Rpc& rpc, const std::string& digest);
-// Reading the first piece throws SKEP_E_NOTFOUND if the store doesn't have the blob.
+// Streams a blob from `offset` on. The first read throws SKEP_E_NOTFOUND if the blob is missing.
 Pieces read_blob(Rpc& rpc, const std::string& digest, int64_t offset, Unwanted unwanted);
-// Throws SKEP_E_INVALID unless `expected` is empty or the digest of the bytes.
+// Stores a stream as a blob. Throws SKEP_E_INVALID unless `expected` is empty or equals its digest.
 Blob write_blob(Rpc& rpc, const std::string& lease, const Pieces& pieces,
                 const std::string& expected, const Unwanted& unwanted);
 

@@ -91,7 +91,7 @@ bool can_limit_swap() {
     if (fs::exists(entry.path() / "memory.max", error))
       return fs::exists(entry.path() / "memory.swap.max", error);
   }
-  // Without systemd, the memory controller is off until runc makes the first container.
+  // Without systemd, no cgroup has memory files before the first container. Guess from /proc/swaps.
   return fs::exists("/proc/swaps", error);
 }
 

@@ -16,7 +16,7 @@ struct CgroupUsage {
   uint64_t pids = 0;
 };
 
-// `path` is the container's cgroup below the mounts: "/skep/NODE/ID". [any-thread]
+// Reads a cgroup's usage. `path` is relative to the cgroup mounts: "/skep/NODE/ID". [any-thread]
 std::optional<CgroupUsage> read_usage(const std::string& path);
 // True if the kernel OOM-killed a process in the cgroup. False if that can't be determined.
 bool was_oom_killed(const std::string& path);

@@ -1,4 +1,4 @@
-// Starts the driver's programs, and locks a container's root with flock.
+// Starts the driver's helper programs, and guards mounts of a container's root with flock.
 // SPDX-License-Identifier: Apache-2.0
 #include "runtime-containerd/child.hpp"
 

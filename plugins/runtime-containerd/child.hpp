@@ -1,7 +1,8 @@
-// Starts the programs that the driver ships, and locks a container's root while it is mounted.
+// Starts the helper programs skep-archive and skep-log, and locks a container's root file system
+// while it is mounted.
 //
 // A program gets only the descriptors that it is given, and an empty environment. The functions
-// block, and may be called on any host thread.
+// block, and may be called on any thread of the plugin host.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -21,7 +22,7 @@ namespace skep::containerd {
 // a volume. Destroying the object kills the process and waits for it. One thread at a time.
 class ArchiveJob {
  public:
-  // Starts the process, which shares `lock`. Throws Failure.
+  // Starts the process, which inherits the file lock `lock`. Throws Failure.
   ArchiveJob(const std::filesystem::path& program, const char* action, const sdk::json& job,
              const Descriptor& lock);
   ~ArchiveJob();
@@ -41,9 +42,9 @@ class ArchiveJob {
 // Failure(SKEP_E_INTERNAL).
 pid_t spawn_program(std::vector<std::string> arguments, const std::vector<int>& files);
 
-// Creates a container's `folder` if need be, and locks it until the result is closed, also by any
-// program that got it. Any code that mounts the container's root holds this lock: a second mount of
-// an overlay would break the first. Throws Failure(SKEP_E_BUSY) after 20 s.
+// Creates a container's `folder` if need be, and locks it until the returned descriptor and all
+// inherited copies are closed. Any code that mounts the container's root holds this lock: a second
+// overlayfs mount would break the first. Throws Failure(SKEP_E_BUSY) after 20 s.
 Descriptor lock_root(const std::filesystem::path& folder);
 
 }  // namespace skep::containerd

@@ -1,6 +1,6 @@
-// Parses the configuration. The logger is next to the driver's .so, unless "log_program" overrides
-// that. The host supplies the directory (plugin_dir), because it may have loaded the library from a
-// copy.
+// Parses the driver's configuration. The program skep-log is expected next to the driver's .so,
+// unless "log_program" overrides that. The plugin host supplies that directory as "plugin_dir",
+// because it may have loaded the library from a copy elsewhere.
 // SPDX-License-Identifier: Apache-2.0
 #include "runtime-containerd/config.hpp"
 

@@ -25,7 +25,7 @@ struct Config {
   std::filesystem::path data_dir;
   std::string node;
 
-  // From configure's request. Throws Failure(SKEP_E_INVALID), naming the field.
+  // Parses the request of configure(). Throws Failure(SKEP_E_INVALID), naming the bad field.
   static Config parse(const sdk::json& request);
   bool operator==(const Config&) const = default;
 };

@@ -1,6 +1,6 @@
-// skep.runtime.files/1: finds a container's root, and has skep-archive work in it.
-//
-// No host thread waits for the program: a timer checks whether it has ended.
+// Copies files into and out of containers (the interface skep.runtime.files/1). Finds a container's
+// root file system, and runs the helper program skep-archive on it. No thread of the plugin host
+// waits for the program: a timer checks whether it has ended.
 // SPDX-License-Identifier: Apache-2.0
 #include <algorithm>
 
@@ -23,7 +23,7 @@ constexpr int kCopyPollMaxMs = 50;
 // half-written file before it exits.
 constexpr int kCopyGraceMs = 2000;
 
-// Completes `held` when the job ends. `unwanted_ms` have passed since the call was cancelled.
+// Polls `job`, and completes `held` when it ends. `unwanted_ms` is the time since a cancellation.
 void follow_copy(Rpc& rpc, const PendingCallPtr& held, const std::shared_ptr<ArchiveJob>& job,
                  int delay_ms = 1, int unwanted_ms = 0) {
   if (unwanted_ms > kCopyGraceMs) job->kill();

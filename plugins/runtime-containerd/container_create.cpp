@@ -1,11 +1,11 @@
-// Creates a container in this order: lease and image lookup in parallel, snapshot, record, task.
-// The lease protects everything from garbage collection. Each step is undone if a later one fails.
-// Leftovers from a crash are found by their label.
+// Creates a container in containerd, in this order: a lease against garbage collection (in parallel
+// with the image lookup), the root file system's snapshot, the container record, and the containerd
+// task. Each is undone if a later one fails. Leftovers from a crash are found by their node label.
 //
-// Note that containerd keeps working after its client is killed. When it notices, it removes the
-// unfinished task, which takes time. So the next create with the same id may run into leftovers
+// If the driver is killed midway, containerd keeps working. When it notices, it removes the
+// unfinished task, which takes time. So the next create() with the same id may run into leftovers
 // that are still being removed, and sometimes into a shim that containerd has lost track of
-// (orphans.hpp). Create waits for both.
+// (orphans.hpp). create() waits until both are gone.
 // SPDX-License-Identifier: Apache-2.0
 #include <google/protobuf/empty.pb.h>
 #include <sys/stat.h>
@@ -195,7 +195,7 @@ json Containers::create(const json& request) {
   });
   if (std::optional<json> answer = create_again(request)) return *answer;
   if (std::optional<json> answer = try_create_container(request)) return *answer;
-  // This container's leftovers from a crash have now been removed.
+  // The first attempt found and removed leftovers of a crash, so try once more.
   if (std::optional<json> answer = try_create_container(request)) return *answer;
   throw Failure(SKEP_E_BUSY, "the remains of an earlier container with the id " + id +
                                  " reappeared after they were removed");
@@ -208,7 +208,7 @@ std::optional<json> Containers::try_create_container(const json& request) {
   draft.leased = leases_.take_for_container(draft.id);
   try {
     draft.image = images_.find(text_of(request, "image"));
-    // An existing lease is reused. It shows that an earlier create crashed.
+    // If the containerd lease already existed, an earlier create crashed: wait for its cleanup.
     if (draft.leased.get()) await_cleanup({draft.id});
     prepare_snapshot(draft);
     unpin_subpaths(pins_folder(draft.id));  // left by a create that crashed
@@ -229,7 +229,7 @@ std::optional<json> Containers::try_create_container(const json& request) {
   return create_reply(request, draft.image->id);
 }
 
-// The container's record keeps the snapshot from being collected, so this needs no lease.
+// Needs no containerd lease: the existing record protects the snapshot from garbage collection.
 std::optional<json> Containers::create_again(const json& request) {
   if (!request.value("keep_files", false)) return std::nullopt;
   Draft draft(request);
@@ -313,7 +313,7 @@ void Containers::write_record(Draft& draft) {
   record.mutable_spec()->set_value(draft.spec.dump());
   (*record.mutable_labels())[kNodeLabel] = config_.node;
   (*record.mutable_labels())[kImageIdLabel] = draft.image->id;
-  // By the time of the stop, the tag may name another image, or none.
+  // Save the image's stop signal now: by the time of stop(), its tag may have moved or be gone.
   const std::string stop_signal = image.value("StopSignal", std::string());
   (*record.mutable_labels())[kStopSignalLabel] = stop_signal.empty() ? "SIGTERM" : stop_signal;
   auto& extension = (*record.mutable_extensions())[kRequestExtension];
@@ -339,7 +339,7 @@ void Containers::create_task(Draft& draft) {
   monitor_.own(draft.id);
   auto request = for_task<tasks::CreateTaskRequest>(draft.id);
   *request.mutable_rootfs() = draft.snapshot.mounts();
-  // runc labels only the mounts that it makes itself.
+  // Add the SELinux label to the root's mounts: runc labels only the mounts that it makes itself.
   if (const std::string label = draft.spec.at("linux").value("mountLabel", std::string());
       !label.empty()) {
     for (auto& root : *request.mutable_rootfs()) root.add_options("context=\"" + label + "\"");
@@ -373,8 +373,8 @@ void Containers::create_task(Draft& draft) {
 }
 
 void Containers::undo(const Draft& draft) {
-  // Best effort: anything that can't be undone now is found by its label after the next restore.
-  // Its lease is left to expire, so that it shows in the list of leases until then.
+  // Best effort: anything that can't be undone now is found by its label after the next restart. In
+  // that case the containerd lease is kept until it expires, so that clean_up() finds it.
   bool leave_to_clean_up = false;
   const auto attempt = [&](auto action) {
     try {
@@ -388,7 +388,7 @@ void Containers::undo(const Draft& draft) {
     containers::DeleteContainerRequest request;
     request.set_id(draft.id);
     attempt([&] {
-      // First: only the record leads to the task and its cgroup.
+      // End the process first: without the record, its task and cgroup couldn't be found.
       end_process(draft.id, draft.request);
       rpc_.call<Empty>("Containers/Delete", request);
     });

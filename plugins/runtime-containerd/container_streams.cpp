@@ -1,12 +1,12 @@
-// The standard streams of a container's main process, and skep.runtime.attach/1.
+// Sets up the standard streams of a container's main process, and implements skep.runtime.attach/1.
 //
-// Output always goes to skep-log, which serves attached clients on a socket. Input is a FIFO that
-// the shim copies from, and keeps open. So both outlive the host and the driver.
+// Output always goes to the logger process skep-log, which serves attached clients on a socket.
+// Input is a FIFO that containerd's shim reads and keeps open. So both survive a restart of skepd.
 //
-// The shim usually starts skep-log itself. But it then gives no input to a process without a
-// terminal. For such a process all three streams are FIFOs, and the driver starts skep-log.
-// skep-log then ends with the last writer, so a create that fails or crashes leaves no logger
-// behind.
+// The shim usually starts skep-log itself, but in that mode it provides no stdin without a
+// terminal. For a process with stdin and no terminal, all three streams are FIFOs, and the driver
+// starts skep-log. It exits when the last writer closes, so a create that fails or crashes leaves
+// no logger behind.
 // SPDX-License-Identifier: Apache-2.0
 #include <fcntl.h>
 #include <google/protobuf/empty.pb.h>

@@ -1,8 +1,8 @@
 // Runs, inspects and removes containers. Creation is in container_create.cpp.
 //
-// A record without a task means that the container's shim died, that the machine rebooted, or that
-// the container was created without a process ("files_only") or was released. It is reported as
-// stopped. Unless release has saved its exit, it is "lost", with exit code 255.
+// containerd may have a container's record but no task (process) for it: its shim died, the machine
+// rebooted, it was created with "files_only", or release() freed its shim. Such a container is
+// reported as stopped. Unless release() saved its exit status, it is "lost", with exit code 255.
 // SPDX-License-Identifier: Apache-2.0
 #include "runtime-containerd/containers.hpp"
 
@@ -55,8 +55,8 @@ const char* state_name(types::Status status) {
   }
 }
 
-// containerd and the shim get the same deadline as we do. They may time out first, and report it
-// with their own message, sometimes under the code "unknown".
+// Whether a call timed out. containerd and the shim share our deadline, so they may time out first
+// and report it with their own message, sometimes under the code "unknown".
 bool ran_out_of_time(const RpcStatus& status) {
   return status.code == RpcCode::deadline_exceeded ||
          status.message.find("context deadline exceeded") != std::string::npos;
@@ -67,7 +67,7 @@ Failure still_running(const std::string& id) {
                  "container " + id + " is running: stop it first, or use force");
 }
 
-// SIGKILL goes to all of the container's processes.
+// A request that sends SIGKILL to all of the container's processes.
 tasks::KillRequest kill_all(const std::string& id) {
   auto request = for_task<tasks::KillRequest>(id);
   request.set_signal(SIGKILL);
@@ -267,7 +267,7 @@ void Containers::stop(PendingCallPtr held) {
   if (state == TaskState::none || state == TaskState::stopped) return held->reply(json::object());
   if (state == TaskState::paused) set_paused(id, false);
   if (state == TaskState::created) {
-    // A driver that was killed just before the start has recorded a start that never happened.
+    // The container never started, but a driver that crashed in start() may have saved a time.
     std::error_code ignored;
     fs::remove(start_file(id), ignored);
   }
@@ -284,8 +284,8 @@ void Containers::stop(PendingCallPtr held) {
 json Containers::signal(const json& request) {
   const std::string id = id_of(request);
   const uint32_t number = parse_signal(text_of(request, "signal"));
-  // containerd also signals containers that were only created, which would then exit without having
-  // started.
+  // Throws unless the container is running or paused. containerd would also signal one that was
+  // only created, which would then exit without having started.
   live_state(id);
   auto kill = for_task<tasks::KillRequest>(id);
   kill.set_signal(number);
@@ -398,7 +398,7 @@ void Containers::end_process(const std::string& id, const json& request) {
 void Containers::delete_task(const std::string& id) {
   const TaskState state = task_state(id);
   if (state == TaskState::paused) set_paused(id, false);
-  // A process that is waiting to start must be killed too. Each kill costs a run of runc.
+  // Kill even a process that hasn't started. Skip stopped ones, because each kill runs runc.
   if (state != TaskState::stopped && state != TaskState::none) {
     const RpcStatus sent = rpc_.begin<Empty>("Tasks/Kill", kill_all(id)).status();
     if (sent.code == RpcCode::unavailable) throw_if_failed(sent);
@@ -412,7 +412,7 @@ void Containers::delete_task(const std::string& id) {
                                              {.timeout_ms = kTaskTimeoutMs});
 }
 
-// Returns true if no snapshot of that name remains. A snapshot that isn't ours is left alone.
+// Deletes the containerd snapshot `id`, if any. Returns false, and keeps it, if it isn't ours.
 bool Containers::delete_own_snapshot(const std::string& id) {
   const auto found = rpc_.call_if_exists<snapshots::StatSnapshotResponse>(
       "Snapshots/Stat", for_snapshot<snapshots::StatSnapshotRequest>(config_.snapshotter, id));
@@ -584,7 +584,7 @@ std::shared_ptr<const std::set<std::string>> Containers::claim(
   return result;
 }
 
-// Touches only ids that it has claimed. A create in progress cleans up for itself.
+// Touches only ids that claim() has reserved. A create() in progress cleans up for itself.
 void Containers::clean_up(bool may_wait) {
   const Leases::Remains remains = leases_.remains();
   const auto interrupted = claim(remains.containers);

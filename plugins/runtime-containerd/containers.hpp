@@ -1,9 +1,9 @@
-// This node's containers: the operations of skep.runtime/1 except the streams, which the monitor
-// handles. containerd holds the state: the request is an extension of the container record, and the
-// shim has the process's status. The start time, which containerd doesn't keep, is stored in a
-// small file in the driver's data directory. Without that file started_at is absent, and the reason
-// for a lost exit status is less precise. A second file has the exit of a container whose shim was
-// released.
+// This node's containers: the operations of skep.runtime/1, except the event and health streams
+// (monitor.hpp). containerd holds the state: the create request is stored in its container record,
+// and its shim has the process's status. The driver keeps two small files per container in its data
+// directory. One has the start time, which containerd doesn't keep; without it, started_at is
+// absent and the reason for a lost exit status is less precise. The other has the exit status, once
+// the `release` operation has ended the container's shim.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -38,8 +38,8 @@ using ProcessRecord = ::containerd::v1::types::Process;
 
 inline constexpr int kTaskTimeoutMs = 120'000;  // shim and runc, on a machine that is overloaded
 
-// Each method implements the runtime.h operation of the same name. Blocking ones must run on host
-// threads.
+// Manages this node's containers. Each method implements the runtime.h operation of the same name.
+// Methods that block must run on the plugin host's threads.
 class Containers {
  public:
   Containers(Rpc& rpc, const Config& config, Leases& leases, ImageStore& images, Monitor& monitor);
@@ -59,9 +59,9 @@ class Containers {
   sdk::json attach(const sdk::json& request);
   sdk::json resize(const sdk::json& request);
   sdk::json close_stdin(const sdk::json& request);
-  // `action` names the operation of skep.runtime.files/1.
+  // Runs `action`, an operation of skep.runtime.files/1, on a container's files.
   void copy(PendingCallPtr held, const char* action);
-  // Throws Failure(SKEP_E_NOTFOUND) when it does not exist.
+  // Takes over a container after a driver restart. Throws Failure(SKEP_E_NOTFOUND) if it is gone.
   void restore(const std::string& id);
   // Deletes snapshots and leases of this node that no container and no create in flight needs.
   // It may have to wait 20 s for containerd to undo an interrupted create. Without `may_wait` it
@@ -82,7 +82,7 @@ class Containers {
 
  private:
   struct Draft;  // a container being created
-  // A new task's stdio streams, and the descriptors that must stay open until it is created.
+  // The stdio paths for a new containerd task, and descriptors to keep open until it is created.
   struct Streams {
     std::string in;
     std::string out;
@@ -94,9 +94,9 @@ class Containers {
   // Like record(), but returns nullopt if this node has no such container.
   std::optional<ContainerRecord> find_record(const std::string& id);
   std::optional<sdk::json> existing(const sdk::json& request);
-  // Makes one attempt. Returns nullopt if it found and removed an earlier attempt's leftovers.
+  // One attempt of create(). Returns nullopt if it found and removed an earlier one's leftovers.
   std::optional<sdk::json> try_create_container(const sdk::json& request);
-  // Gives a container with keep_files new settings. Returns nullopt if there is no such container.
+  // Recreates a stopped "keep_files" container on its old files. nullopt if there is no such one.
   std::optional<sdk::json> create_again(const sdk::json& request);
   void prepare_snapshot(Draft& draft);
   void populate_mounts(const Draft& draft);
@@ -118,12 +118,12 @@ class Containers {
   // Returns running or paused. Throws Failure(SKEP_E_NOTFOUND or SKEP_E_PRECONDITION) otherwise.
   TaskState live_state(const std::string& id);
   void set_paused(const std::string& id, bool paused);
-  // Deletes the task, and what it leaves: an orphaned shim, the cgroup.
+  // Deletes the containerd task, and then any orphaned shim and the cgroup.
   void free_process(const std::string& id, const sdk::json& request);
   // Like free_process(), but also ends the log forwarder, and deletes the saved start and exit.
   void end_process(const std::string& id, const sdk::json& request);
-  // Returns the `ids` that no create is working on. New creates of them wait until the result is
-  // destroyed.
+  // Reserves for cleanup, and returns, the `ids` that no create() is working on. A new create() of
+  // a reserved id waits until the result is destroyed.
   std::shared_ptr<const std::set<std::string>> claim(const std::vector<std::string>& ids);
   // Waits until containerd has cleaned up after interrupted creates of these ids, and kills shims
   // that it has lost track of.
@@ -138,10 +138,10 @@ class Containers {
   std::filesystem::path start_file(const std::string& id) const;
   std::string started_at(const std::string& id) const;  // empty when it isn't known
   std::filesystem::path exit_file(const std::string& id) const;
-  // What release has written to exit_file(): {"pid", "exit": the reply of wait}. Null if there is
-  // none.
+  // The exit status that release() has saved in exit_file(), as {"pid", "exit"}, where "exit" is
+  // the reply for wait(). Null if there is none.
   sdk::json saved_exit(const std::string& id) const;
-  // Explains why the exit status of a container without a task is unknown.
+  // Explains why the exit status is unknown for a container whose containerd task has vanished.
   std::string lost_reason(const std::string& id) const;
 
   Rpc& rpc_;

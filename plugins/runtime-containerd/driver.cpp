@@ -1,6 +1,7 @@
-// The "runtime-containerd" driver: the descriptor, the tables, and the instance that connects the
-// modules. Nothing happens before configure(). Afterwards one thread handles containerd's replies,
-// and a timer on it polls the host for pending operations that were cancelled.
+// The entry point of the driver runtime-containerd: the plugin descriptor, the operation tables,
+// and the class that wires the modules together. Nothing happens before configure(). Afterwards one
+// thread handles containerd's replies, and a timer on it checks whether the plugin host has
+// cancelled any pending operation.
 //
 // Shutdown order: pending operations, then the connection and its callbacks, then the objects that
 // the callbacks use.
@@ -49,8 +50,8 @@ struct Session {
         transfers(rpc, config, leases, store),
         sweep([this](bool may_wait) { containers.clean_up(may_wait); },
               [this] { return monitor.health().healthy; }, std::move(log)) {}
-  // Stop the callbacks first, because they use all the members below. Closing the connection also
-  // ends a running sweep.
+  // Stop the RPC callbacks first, because they use all the members below. Closing the connection
+  // also ends any cleanup that `sweep` is running.
   ~Session() {
     sweep.stop();
     rpc.stop();
@@ -58,8 +59,8 @@ struct Session {
   Session(const Session&) = delete;
   Session& operator=(const Session&) = delete;
 
-  // Callbacks use the session directly. The driver's pointer to it is already null during
-  // destruction.
+  // Periodically ends pending calls that were cancelled or timed out. The callback captures `this`,
+  // because the driver's `session_` is already null while the Session is being destroyed.
   void check_pending() {
     rpc.after(kCheckIntervalMs, [this] {
       check_pending();  // reschedule first, in case this check throws

@@ -1,6 +1,6 @@
-// Exec processes. User names are looked up in the running container's root, through its main
-// process, so additions to /etc/passwd since its start count. A process that fails to start is
-// deleted immediately, because no caller would wait for it.
+// Runs exec processes in containers. User names are looked up in the running container's root file
+// system, so users added to /etc/passwd since its start are found. A process that fails to start is
+// deleted from containerd immediately, because no caller would wait for it.
 // SPDX-License-Identifier: Apache-2.0
 #include "runtime-containerd/exec.hpp"
 
@@ -111,7 +111,7 @@ json Execs::create(const json& request) {
   exec.set_stdin(request.value("stdin", std::string()));
   exec.set_stdout(request.value("stdout", std::string()));
   if (!tty) exec.set_stderr(request.value("stderr", std::string()));
-  // The shim wants both outputs or no stream at all.
+  // containerd's shim needs both stdout and stderr as soon as any stream is set.
   if (!exec.stdin().empty() || !exec.stdout().empty() || !exec.stderr().empty()) {
     if (exec.stdout().empty()) exec.set_stdout("/dev/null");
     if (exec.stderr().empty() && !tty) exec.set_stderr("/dev/null");
@@ -201,8 +201,8 @@ void Execs::wait(PendingCallPtr held) {
   const CallHandlePtr handle = rpc_.async<tasks::WaitResponse>(
       "Tasks/Wait", wait, {.timeout_ms = 0},
       [this, held](RpcStatus status, tasks::WaitResponse& reply) {
-        // The exec vanished with an earlier run of its container, and the next run may reuse its
-        // id.
+        // Forget an exec that vanished with an earlier run of its container, because the next run
+        // may reuse its id.
         if (status.code == RpcCode::not_found) forget(id_of(held->request(), "exec_id"));
         if (!status.ok()) return held->fail(status);
         // Deleting the process also waits until all its output has reached the FIFOs.
@@ -227,7 +227,7 @@ json Execs::signal(const json& request) {
   auto message = for_process<tasks::KillRequest>(request);
   message.set_signal(parse_signal(text_of(request, "signal")));
   if (request.value("group", false)) {
-    // containerd signals one process, or the whole container. runc gives each exec its own group.
+    // containerd can't signal a process group, so do it here. runc gives each exec its own group.
     const std::optional<ProcessRecord> there = at_containerd(request);
     const auto pid =
         static_cast<pid_t>(there && there->status() == types::RUNNING ? there->pid() : 0);

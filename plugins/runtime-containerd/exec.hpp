@@ -1,6 +1,6 @@
-// Additional processes in a running container: skep.runtime.exec/1. The shim connects the process
-// to the host's FIFOs; no data passes through the driver. Clients resize terminals without waiting,
-// so a window size that arrives early is saved and applied right after the start.
+// Runs additional processes in a container, as `docker exec` does (skep.runtime.exec/1).
+// containerd's shim connects the process to the caller's FIFOs; no data passes through the driver.
+// Clients may resize a terminal before the process starts; that size is applied right afterwards.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -13,8 +13,8 @@
 
 namespace skep::containerd {
 
-// Each method implements the runtime.h operation of the same name. Blocking ones must run on host
-// threads.
+// Manages exec processes. Each method implements the runtime.h operation of the same name. Methods
+// that block must run on the plugin host's threads.
 class Execs {
  public:
   Execs(Rpc& rpc, Containers& owner) : rpc_(rpc), containers_(owner) {}

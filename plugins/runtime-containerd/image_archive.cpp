@@ -1,4 +1,5 @@
-// Stores an archive's files, reads its table of contents in either format, and writes both.
+// Reads and writes image archives. An archive may list its images in OCI's index.json or in
+// Docker's manifest.json. Either is read, and both are written.
 // SPDX-License-Identifier: Apache-2.0
 #include "runtime-containerd/image_archive.hpp"
 
@@ -52,7 +53,7 @@ std::string layer_type(std::string_view first_bytes) {
   return first_bytes.starts_with("\x28\xb5\x2f\xfd") ? type + "+zstd" : type;
 }
 
-// A name from an archive must not pose as an id or a digest, which promise certain content.
+// Validates an archived image's name. It must not pose as an id or digest, which vouch for content.
 std::string archived_name(const std::string& given) {
   if (given.empty() || given.find('@') != std::string::npos) return {};
   const std::string name = normalise_reference(given);
@@ -179,7 +180,7 @@ json ArchiveReader::document(const Blob& blob) const {
   return parse_document(text);
 }
 
-// An archive often has the blobs of only one of an index's platforms.
+// Follows indexes to this machine's manifest. Archives often omit some manifests of an index.
 Blob ArchiveReader::own_manifest(const std::string& digest) const {
   Blob blob = file(blob_path(digest));
   for (int depth = 0; depth < kIndexDepthMax; ++depth) {
@@ -194,13 +195,13 @@ Blob ArchiveReader::own_manifest(const std::string& digest) const {
   refuse_archive("has indexes that are nested too deeply");
 }
 
-// Entries with the same name are one image's versions for several platforms.
+// Lists the images in index.json. Entries with the same name are one image for several platforms.
 std::vector<ArchivedImage> ArchiveReader::of_index(const json& entries) const {
   std::map<std::string, json> by_name;
   for (const json& entry : entries) {
     if (entry.value("platform", json::object()).value("os", "") == "unknown") continue;
     const json notes = entry.value("annotations", json::object());
-    // The standard annotation is often a tag alone, which names nothing.
+    // OCI's name annotation often holds only a tag. Use it only if it is a whole image name.
     const std::string ref = notes.value(kRefAnnotation, "");
     const bool is_whole = ref.find_first_of(":/") != std::string::npos;
     by_name[archived_name(notes.value(kNameAnnotation, is_whole ? ref : ""))]["manifests"]
@@ -253,7 +254,7 @@ std::vector<ArchivedImage> ArchiveReader::images() const {
   return all;
 }
 
-// libarchive writes into a buffer, which is passed on between its calls.
+// Writes a tar stream. libarchive fills a buffer, which goes to `output` after each of its calls.
 class ArchiveWriter {
  public:
   explicit ArchiveWriter(const std::function<void(std::string_view)>& output) : output_(output) {

@@ -1,10 +1,10 @@
-// The archives of `docker load` and `docker save`. libarchive reads and writes the tar format.
+// Reads and writes the tar archives of `docker load` and `docker save`, with libarchive.
 //
 // An archive comes as a stream, and its table of contents often comes last. So every file is stored
-// as a blob first, and only then do we learn which of them are images. No path of an archive is
-// ever used on the disk. Docker before 25 writes no manifests, so those are made up here.
+// as a blob first, and only then do we learn which of them form images. No path from an archive is
+// ever used on the disk. Docker before 25 writes no OCI manifests, so they are generated here.
 //
-// This file knows neither containerd nor the host. Everything blocks, and throws Failure.
+// This file depends on neither containerd nor the plugin host. All calls block, and throw Failure.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -16,9 +16,9 @@
 
 namespace skep::containerd {
 
-// Where the files of an archive go, and come from.
+// The blob store that receives an archive's files on load, and supplies them on save.
 struct ArchiveStore {
-  // As write_blob() and read_blob().
+  // Store a stream as a blob, checking any `expected` digest, and stream a blob back (blobs.hpp).
   std::function<Blob(const Pieces& pieces, const std::string& expected)> write;
   std::function<Pieces(const std::string& digest)> read;
 };
@@ -29,7 +29,7 @@ struct ArchivedImage {
   std::vector<Blob> blobs{};  // its config, then its layers; only for writing
 };
 
-// Reads `input` to its end. From an index it takes the manifest for this machine. Manifests aren't
+// Stores all of `input` and returns its images, for this machine's platform. Manifests aren't
 // validated. Throws SKEP_E_INVALID for an archive that is truncated, hostile or without images.
 std::vector<ArchivedImage> read_archive(const Pieces& input, const ArchiveStore& store);
 

@@ -1,5 +1,5 @@
-// Parses an image's documents and selects this machine's platform. Attestation entries of an index
-// ("unknown/unknown") are skipped like any other platform.
+// Parses an image's JSON documents, and selects this machine's manifests from a multi-platform
+// index. Attestations have the platform "unknown/unknown", so they never match.
 // SPDX-License-Identifier: Apache-2.0
 #include "runtime-containerd/image_documents.hpp"
 

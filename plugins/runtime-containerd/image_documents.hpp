@@ -17,14 +17,14 @@ namespace skep::containerd {
 inline constexpr size_t kDocumentBytesMax = 8u << 20;  // of a manifest or config
 inline constexpr int kIndexDepthMax = 4;               // an index may name an index
 inline constexpr const char* kOciManifestType = "application/vnd.oci.image.manifest.v1+json";
-// These bounds also apply to a registry's answers. A config has five levels, and two values for
-// each port that it exposes.
+// Limits on an image's JSON documents and on a registry's answers. For scale: an image config is
+// nested five levels deep, and has two values for each port that it exposes.
 inline constexpr JsonBounds kDocumentBounds{.depth = 32, .values = 300'000};
 
 // Throws Failure(SKEP_E_INVALID) if `text` is malformed or exceeds kDocumentBounds.
 sdk::json parse_document(std::string_view text);
 
-// "linux/amd64"
+// This machine's platform, such as "linux/amd64".
 std::string own_platform();
 // The digests of the manifests for this machine. There are several if the image has variants, such
 // as amd64/v3. Throws Failure(SKEP_E_NOTFOUND) with the index's platforms if there is none.

@@ -1,5 +1,5 @@
-// Reads manifests and configs. A document with a field of the wrong type is refused here, so that
-// no later reader trips over it.
+// Reads image manifests and configs from containerd. A document with a field of the wrong JSON type
+// is rejected here, so that later code can rely on the types.
 // SPDX-License-Identifier: Apache-2.0
 #include "runtime-containerd/image_store.hpp"
 
@@ -100,7 +100,7 @@ ImageFactsPtr ImageStore::load(const std::string& target_digest) {
                        manifest.value("mediaType", kOciManifestType)};
     if (!manifest.contains("config")) digests = own_manifests(manifest);
   }
-  // The media type becomes the value of an HTTP header.
+  // Reject line breaks: the media type is later sent as the value of an HTTP header.
   if (facts->manifest.media_type.find_first_of("\r\n") != std::string::npos) {
     throw sdk::Failure(SKEP_E_INVALID, "the image's manifest has an invalid media type");
   }
@@ -148,9 +148,9 @@ std::optional<Blob> ImageStore::target_of(const std::string& reference) {
   images::GetImageRequest request;
   request.set_name(normalise_reference(reference));
   const auto found = rpc_.call_if_exists<images::GetImageResponse>("Images/Get", request);
-  // CRI's record under an image id points to the same manifest or index as the tag's.
+  // This also finds an image id: containerd's CRI plugin records each image under its id too.
   if (found) return target(found->image());
-  // An image that was imported, or pulled under another name, has no record for this one.
+  // Fall back to the digest, for an image that was imported or pulled under another name.
   const size_t at = reference.find('@');
   if (at == std::string::npos) return std::nullopt;
   images::ListImagesRequest list;

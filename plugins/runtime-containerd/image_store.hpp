@@ -27,15 +27,15 @@ struct ImageFacts {
   std::string platform;     // "linux/amd64"
   std::string created_at;
   sdk::json config;  // the OCI config document
-  // If run_config() is too large for the host to run, replies have this summary instead. Otherwise
-  // null.
+  // A summary that replaces run_config() in replies if that is too large for skepd to run the
+  // image. Otherwise null.
   sdk::json short_config;
   // The document's "config" field: Env, Cmd, User, ... Always an object, possibly empty.
   const sdk::json& run_config() const;
 };
 using ImageFactsPtr = std::shared_ptr<const ImageFacts>;
 
-// The name of the snapshot that has one more layer than `parent`, which is empty for the first.
+// The OCI chain id (snapshot name) of layer `diff_id` on `parent`, which is empty for a base layer.
 std::string chain_id(const std::string& parent, const std::string& diff_id);
 // Throws Failure(SKEP_E_NOTFOUND) if the store lacks one of the image's blobs. Blocks.
 void check_complete(Rpc& rpc, const ImageFacts& image);
@@ -46,9 +46,9 @@ class ImageStore {
   // Finds an image by reference, in any of its spellings, or by image id. A digest matches under
   // any name. Blocks. Throws Failure(SKEP_E_NOTFOUND) "No such image: REF". [any-thread]
   ImageFactsPtr find(const std::string& reference);
-  // The manifest or index that find() would begin with, or nullopt. Blocks.
+  // The top-level manifest or index of the image `reference`, or nullopt if it is absent. Blocks.
   std::optional<Blob> target_of(const std::string& reference);
-  // Looks up an image by the descriptor digest that its record points to. Blocks.
+  // Looks up an image by the digest of its top-level manifest or index. Blocks.
   ImageFactsPtr facts(const std::string& target_digest);
 
  private:

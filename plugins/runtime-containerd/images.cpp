@@ -1,7 +1,7 @@
 // Pulls, lists and removes images. Finishing a pull reads the new image's config, which blocks. A
-// separate thread does that, since neither the host's threads nor the callback thread may wait for
-// a pull. A registry's response is available only as error text. fail_pull() has the patterns that
-// distinguish wrong credentials, a missing image and an unreachable registry.
+// separate thread does that, since neither the plugin host's threads nor the gRPC callback thread
+// may wait for a pull. containerd reports a registry's errors only as text, so fail_pull() matches
+// patterns to distinguish wrong credentials, a missing image and an unreachable registry.
 // SPDX-License-Identifier: Apache-2.0
 #include "runtime-containerd/images.hpp"
 
@@ -109,7 +109,8 @@ void Images::pull(PendingCallPtr held) {
   request.mutable_image()->set_image(reference);
   const json auth = held->request().value("auth", json::object());
   if (auth.is_object() && !auth.empty()) {
-    // CRI ignores a token that comes with a name, which is how `docker login` stores it.
+    // Omit the user name if there is a token: `docker login` stores both, but CRI then ignores the
+    // token.
     const std::string token = auth.value("identity_token", std::string());
     request.mutable_auth()->set_identity_token(token);
     request.mutable_auth()->set_username(token.empty() ? auth.value("username", "") : "");
@@ -209,8 +210,8 @@ json Images::inspect(const json& request) {
   return describe(find(text_of(request, "image")));
 }
 
-// The host bounds a reply, so a few huge configurations would hide all images. An image that needs
-// more than its share is listed with its labels only, or else without them too.
+// The plugin host limits a reply's size, so a few huge image configs could fail the whole list. An
+// image that exceeds its share has its config cut down to the labels, or if need be to nothing.
 json Images::list() {
   const std::vector<Known> present = all();
   const size_t shares = std::max<size_t>(present.size(), 64);

@@ -20,8 +20,8 @@ class PullImageRequest;
 
 namespace skep::containerd {
 
-// Each method implements the runtime.h operation of the same name. Blocking ones must run on host
-// threads.
+// Manages the node's images. Each method implements the runtime.h operation of the same name.
+// Methods that block must run on the plugin host's threads.
 class Images {
  public:
   Images(Rpc& rpc, Leases& leases, ImageStore& store) : rpc_(rpc), leases_(leases), store_(store) {}

@@ -1,4 +1,4 @@
-// Calls to containerd's lease service.
+// Creates and deletes containerd leases, which protect work in progress from garbage collection.
 // SPDX-License-Identifier: Apache-2.0
 #include "runtime-containerd/leases.hpp"
 
@@ -158,7 +158,7 @@ void Leases::end_all(const std::vector<std::string>& names) {
   std::vector<Started<Empty>> started;
   {
     const std::lock_guard lock(mutex_);
-    // A create may have taken over an earlier create's lease.
+    // Skip leases that are in use again: a new create may have taken over a crashed one's lease.
     for (const std::string& name : names) {
       if (!held_.contains(name))
         started.push_back(rpc_.begin<Empty>(kDeleteMethod, deletion(name)));
@@ -168,9 +168,9 @@ void Leases::end_all(const std::vector<std::string>& names) {
   if (!started.empty()) collect_garbage();
 }
 
-// By default containerd collects after a hundred changes, which a quiet node may never reach.
-// Deleting a lease can request a collection. Nothing waits for the deletion, so use a lease that no
-// create reuses.
+// Triggers containerd's garbage collection. By default it runs after a hundred changes, which a
+// quiet node may never reach. Deleting a lease with `sync` forces it. We don't wait for the
+// deletion, so the lease gets a random name that nothing else will reuse.
 void Leases::collect_garbage() {
   const std::string name = random_name("skep-collect");
   rpc_.call<leases::CreateResponse>(kCreateMethod, new_lease(name, config_.node));

@@ -1,10 +1,10 @@
-// The driver's leases, one per create, pull and transfer, which protect work in progress from
-// containerd's garbage collection. CRI pulls under the lease passed with the call instead of its
-// own, which we couldn't identify. So an interrupted pull's data is freed with our lease, not a day
-// later.
+// containerd leases, which protect work in progress from its garbage collection. The driver takes
+// one for each container creation, image pull and image transfer. We pass our lease to containerd's
+// CRI plugin for a pull, since we couldn't identify the one that it would take itself. So an
+// interrupted pull's data is freed with our lease, not a day later.
 //
 // Each lease carries the node's label and ends with its operation. A lease left by a crash is found
-// by its label after the next restore or outage, and expires in any case.
+// by its label after the next driver restart or containerd outage, and expires in any case.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -20,7 +20,7 @@
 
 namespace skep::containerd {
 
-// [any-thread]
+// Takes and ends containerd leases, which protect data from garbage collection. [any-thread]
 class Leases {
  public:
   Leases(Rpc& rpc, const Config& config) : rpc_(rpc), config_(config) {}
@@ -34,13 +34,13 @@ class Leases {
   // Takes a lease for a pull and hands its name to `done`, which runs on the callback thread.
   void take_for_pull(std::function<void(RpcStatus, std::string name)> done);
 
-  // Protects a blob for an hour, until the next clean_up, or until end_for_blob(). Blocks.
+  // Keeps a blob from garbage collection for an hour, or until a cleanup or end_for_blob(). Blocks.
   void take_for_blob(const std::string& digest);
   // Ends the blob's lease, without waiting.
   void end_for_blob(const std::string& digest);
 
-  // The lease of one transfer. The destructor blocks until containerd has removed what only this
-  // lease protected.
+  // A containerd lease for the duration of one image transfer. The destructor blocks until
+  // containerd has removed the data that only this lease protected.
   class Scoped {
    public:
     explicit Scoped(Leases& owner);
@@ -49,7 +49,8 @@ class Leases {
     Scoped& operator=(const Scoped&) = delete;
 
     const std::string& name() const { return name_; }
-    // Protects something that may exist already. `type` is "content" or "snapshots/SNAPSHOTTER".
+    // Adds a blob or snapshot, which may exist already, to the lease. `type` is "content" or
+    // "snapshots/SNAPSHOTTER".
     void hold(const std::string& type, const std::string& id) { owner_.hold(name_, type, id); }
 
    private:
@@ -61,7 +62,7 @@ class Leases {
   void end(const std::string& name);
   // Ends a lease and waits.
   void end_and_wait(const std::string& name);
-  // Abandons a lease until it expires or the next clean_up.
+  // Marks a lease as unused. It stays in containerd until it expires or a cleanup removes it.
   void leave(const std::string& name);
 
   struct Remains {

@@ -1,10 +1,10 @@
-// The monitor's states: connecting (query the version) -> subscribing (publish proof events until
-// one comes back) -> established -> broken -> connecting. Everything runs on the callback thread.
-// `generation_` makes late callbacks from an earlier attempt harmless.
+// Subscribes to containerd's events. The states are: connecting (query the version) -> subscribing
+// (publish test events until one comes back) -> established -> broken -> connecting. Everything
+// runs on the gRPC callback thread. `generation_` lets it ignore an earlier attempt's callbacks.
 //
-// The shim sends a container's events in order, but duplicates and reorders them after containerd
-// was unavailable. advance() restores create < start < exit < delete: it drops a step that was
-// already passed, and emits the start first if an exit arrives before it.
+// A shim sends its container's events in order, but duplicates and reorders them after containerd
+// was unavailable. advance() restores the order create, start, exit, delete: it drops an event for
+// a stage that was already passed, and emits the start first if an exit arrives before it.
 // SPDX-License-Identifier: Apache-2.0
 #include "runtime-containerd/monitor.hpp"
 

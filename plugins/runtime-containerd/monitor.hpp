@@ -1,11 +1,12 @@
-// The driver's single subscription to containerd's task events. Its state drives the health that
-// fingerprint() reports, the events() streams, and the "gap" that asks the host to list again.
-// containerd doesn't confirm a subscription, so the monitor publishes its own event as proof. It
-// reports "healthy" and the gap only after that event comes back. If the connection breaks, it
-// retries forever with a bounded, jittered back-off.
+// The driver's single subscription to containerd's task events. It feeds two streams to the plugin
+// host: fingerprint(), the driver's health, and events(). There a "gap" item says that events may
+// have been missed, so the containers must be listed again. containerd doesn't confirm a
+// subscription, so the monitor publishes a test event, and reports "healthy" and the gap only after
+// that event comes back. If the connection breaks, it retries forever with a bounded, jittered
+// back-off.
 //
-// Events for other containers are dropped. The set of our ids is filled by create and, after each
-// reconnect, by a listing that finishes before the gap is emitted.
+// Events for other clients' containers are dropped. Our containers' ids come from create() and,
+// after each reconnect, from a listing that finishes before the gap is emitted.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -31,13 +32,13 @@ class Monitor {
 
   // Starts connecting. Call it once. `on_return` runs on the callback thread after each outage.
   void begin(std::function<void()> on_return);
-  // Adds a stream. Its first item is sent immediately (fingerprint) or once the subscription is
-  // established (events). [any-thread]
+  // Subscribe a caller to health reports (fingerprint) or container events. The first report is
+  // sent at once, and the first event once containerd's subscription is established. [any-thread]
   void add_fingerprint(PendingCallPtr held);
   void add_events(PendingCallPtr held);
   // Starts forwarding this container's events. Call it before creating the task. [any-thread]
   void own(const std::string& id);
-  // Call it after the container is fully removed. Its later delete event is still forwarded.
+  // Undoes own(), once the container is fully removed. A late delete event is still forwarded.
   void disown(const std::string& id);
 
   struct Health {
@@ -59,7 +60,7 @@ class Monitor {
   void on_broken(const std::string& reason);
   void set_health(bool healthy, const std::string& reason);
   void on_task_event(const std::string& topic, const std::string& bytes, const std::string& time);
-  // Drops duplicates and fills in a missing start. Returns false if the event should be dropped.
+  // Records a container's new stage, and emits a missed start event. False for a duplicate event.
   bool advance(const std::string& id, Stage stage, const std::string& time);
   void broadcast(sdk::json item);
   sdk::json fingerprint_item() const;  // requires mutex_

@@ -1,6 +1,6 @@
-// Builds the OCI specification from Docker's defaults as data, and the few rules that combine them
-// with the request. cgroup v1 hosts get the host's cgroup namespace and v2 hosts a private one, as
-// with Docker. Networking is deliberately left out: the host's namespace path is used unchanged.
+// Builds a container's OCI specification by combining Docker's defaults with the create request. As
+// in Docker, a container shares the node's cgroup namespace with cgroup v1, and gets a private one
+// with v2. Networking isn't set up here: the request's network namespace path is used unchanged.
 // SPDX-License-Identifier: Apache-2.0
 #include "runtime-containerd/oci_spec.hpp"
 
@@ -231,7 +231,7 @@ json process_field(const json& request, const json& image, const User& user) {
   return process;
 }
 
-// "mode=1770"
+// Formats permission bits as a mount option, such as "mode=1770".
 std::string octal_mode(int64_t bits) {
   std::ostringstream text;
   text << "mode=" << std::oct << bits;
@@ -324,8 +324,8 @@ json device_rules(bool privileged) {
   };
 }
 
-// Adds the device at `source`, or those below it, to the OCI `member`. Links are followed only at
-// the top: /dev is full of them.
+// Adds the device at `source`, or those below it, to `field`, the OCI spec's "linux" object. Only
+// `source` itself may be a symlink; those below it are skipped, because /dev is full of them.
 void add_devices(const std::filesystem::path& source, const std::string& target,
                  const std::string& permissions, json& field) {
   struct stat about {};
@@ -371,7 +371,7 @@ void add_devices(const json& request, json& field) {
   field["resources"]["devices"] = device_rules(privileged);
 }
 
-// Interrupt, power and throttling counters are side channels to other containers.
+// The paths hidden from containers. Interrupt, power and throttling counters are side channels.
 json masked_paths() {
   json paths = {"/proc/acpi",        "/proc/asound",  "/proc/interrupts",
                 "/proc/kcore",       "/proc/keys",    "/proc/latency_stats",
@@ -405,7 +405,7 @@ json linux_field(const json& request) {
   // These sysctls affect only the container: any user in it may bind any port and use ping.
   json sysctl = {{"net.ipv4.ip_unprivileged_port_start", "0"},
                  {"net.ipv4.ping_group_range", "0 2147483647"}};
-  // Leave the node's settings alone.
+  // In the node's own network namespace, these defaults would change the node, so drop them.
   if (is_own_network(network.value("path", std::string()))) sysctl.clear();
   sysctl.update(request.value("sysctls", json::object()));
 
@@ -416,7 +416,7 @@ json linux_field(const json& request) {
                                     request.at("id").get<std::string>()}};
   field["resources"]["devices"] = device_rules(request.value("privileged", false));
   add_devices(request, field);
-  // By default runc makes all mounts slaves of the node's before it binds any of them.
+  // A shared mount needs a shared root: by default runc makes all mounts slaves of the node's.
   for (const json& mount : request.value("mounts", json::array())) {
     if (mount.value("propagation", std::string()).ends_with("shared"))
       field["rootfsPropagation"] = "shared";
@@ -485,7 +485,7 @@ json cgroup_limits(const json& wanted) {
   }
   if (const int64_t bytes = wanted.value("memory_bytes", int64_t{0}); bytes > 0) {
     out["memory"] = {{"limit", bytes}};
-    // As in Docker, the default is as much swap again. runc's "swap" is the sum of memory and swap.
+    // As in Docker, the swap limit defaults to the memory limit. runc's "swap" is the sum of both.
     const int64_t swap = wanted.value("swap_bytes", bytes);
     if (swap <= INT64_MAX - bytes && can_limit_swap())
       out["memory"]["swap"] = swap < 0 ? int64_t{-1} : bytes + swap;

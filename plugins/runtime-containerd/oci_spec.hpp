@@ -23,7 +23,7 @@ sdk::json oci_mount(const std::string& target, const char* type, const std::stri
 // Converts the "resources" of a request into runc's format.
 sdk::json cgroup_limits(const sdk::json& wanted);
 
-// A sentence about the limits that container_spec() leaves out on this node; usually empty.
+// A warning about the resource limits that this node can't enforce; usually empty.
 std::string unenforced_limits(const sdk::json& request);
 
 // The process field for an exec: the container's, with the request's overrides.

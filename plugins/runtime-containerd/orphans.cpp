@@ -101,7 +101,7 @@ fs::path bundle_of(const std::string& id, const Config& config) {
 // that runc left may still use the root.
 void unmount_root(const fs::path& bundle) {
   const fs::path root = bundle / "rootfs";
-  // Private first, or the mounts below it would be unmounted in a shared bind's source too.
+  // Make it private first, or the unmount would propagate to the sources of shared bind mounts.
   while (mount(nullptr, root.c_str(), nullptr, MS_REC | MS_PRIVATE, nullptr) == 0 &&
          umount2(root.c_str(), MNT_DETACH | UMOUNT_NOFOLLOW) == 0) {
   }
@@ -179,7 +179,7 @@ void end_orphans(const Config& config, const std::set<std::string>& ids,
   }
 }
 
-// The path is the shim's default for runc's state. Like a bundle, it is a folder of a few files.
+// Assumes runc's default state path. The folder has only a few files, so remove_bundle() fits.
 void remove_runc_state(const Config& config, const std::string& id) {
   remove_bundle(fs::path("/run/containerd/runc") / config.space / id);
 }

@@ -1,12 +1,12 @@
-// Cleans up shims without a task. If a client is killed while creating a task, containerd undoes
-// its work. That takes a while, during which the id can't be reused. If the kill comes while the
-// shim is setting up the container, containerd forgets the shim and its logger runs forever (seen
-// once in thirty tries). A shim's bundle directory is removed last. So a shim that has no task and
-// runs in a deleted directory is certainly orphaned, and is killed here.
+// Cleans up shims (containerd's per-container processes) that have no containerd task. If a client
+// is killed while creating a task, containerd undoes its work, and the id can't be reused until
+// then. If the shim was just setting up the container, containerd forgets it, and its logger runs
+// forever (seen once in thirty tries). containerd removes a shim's working directory, the bundle,
+// last. So a shim that has no task and runs in a deleted directory is orphaned, and is killed here.
 //
 // A shim's command line identifies it: namespace, container id and containerd's address. The caller
-// supplies the ids, from records or leases with our label. If containerd's processes aren't visible
-// to this one, nothing is found and nothing is done.
+// supplies the ids, from containerd's records or leases with our label. If containerd's processes
+// aren't visible to this process, nothing is found and nothing is done.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

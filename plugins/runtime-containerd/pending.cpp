@@ -1,5 +1,6 @@
-// Pending operations. The host's functions are called under the operation's lock, so an item can
-// never follow the completion; they only copy and return. The abandon action runs without the lock.
+// Calls from the plugin host that the driver answers later. Replies and stream items are delivered
+// under the call's lock, so an item can never follow the reply. That is safe, because the plugin
+// host only copies them. The on_abandon() callback runs without the lock.
 // SPDX-License-Identifier: Apache-2.0
 #include "runtime-containerd/pending.hpp"
 

@@ -1,6 +1,6 @@
-// Host operations that the driver keeps pending: waits and streams. One timer polls all of them for
-// cancellation. A pending operation completes exactly once, on whichever comes first: its result,
-// cancellation by the host, its deadline, or driver shutdown.
+// Calls from the plugin host that the driver answers later, such as `wait` and event streams. One
+// timer polls all of them for cancellation. A pending call completes exactly once, on whichever
+// comes first: its result, its cancellation, its deadline, or driver shutdown.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -17,7 +17,7 @@
 
 namespace skep::containerd {
 
-// One pending operation. [any-thread]
+// A call from the plugin host that the driver will answer later. [any-thread]
 class PendingCall {
  public:
   explicit PendingCall(sdk::Call call) : call_(std::move(call)) {}
@@ -31,7 +31,7 @@ class PendingCall {
   bool finished() const;
   // A copy of the request document.
   const sdk::json& request() const { return request_; }
-  // Milliseconds until the host's deadline, or nothing when there is none.
+  // Milliseconds until the call's deadline, or nullopt if it has none.
   std::optional<int64_t> remaining_ms() const;
   // Fails the operation if it was cancelled or its deadline has passed. Returns true if it has
   // completed.
@@ -66,7 +66,7 @@ class CallThreads {
  public:
   // While `most` threads are running, run() throws Failure(SKEP_E_BUSY) with `refusal`.
   CallThreads(size_t most, const char* refusal) : most_(most), refusal_(refusal) {}
-  // Completes `held` with what `work` returns or throws.
+  // Runs `work` on a new thread, and completes `held` with what it returns or throws.
   void run(PendingCallPtr held, std::function<sdk::json()> work);
 
  private:

@@ -1,4 +1,5 @@
-// The steps of populating a volume: lock, check, copy, move.
+// Fills an empty volume from an image: locks the volume, checks that it is empty, copies the files
+// to a staging directory inside it, and moves them into place.
 // SPDX-License-Identifier: Apache-2.0
 #include "runtime-containerd/populate.hpp"
 
@@ -74,13 +75,13 @@ class Work {
     }
   }
 
-  // Another node may be filling the same shared volume. If its folder counted as data, both nodes
-  // would give up and leave the volume empty.
+  // Whether the volume has anything but staging directories. Another node may be filling the same
+  // shared volume; if its staging directory counted, both would give up and leave the volume empty.
   bool has_data() const {
     return !std::ranges::all_of(names_in(folder_), &FillingRecords::is_filling_name);
   }
 
-  // For example a share that is mounted read-only, and has no files yet.
+  // Whether the volume can't be written, such as an empty network share that is mounted read-only.
   bool is_read_only() const { return faccessat(folder_, ".", W_OK, 0) != 0 && errno == EROFS; }
 
   void gather(const Begun& begun) {
@@ -94,8 +95,8 @@ class Work {
     records_.end(begun);
   }
 
-  // Cleans up immediately, so that a volume that was too small isn't left full. If that fails, for
-  // example after cancellation, the record remains and the next call cleans up.
+  // Removes a failed copy at once, so that a volume that was too small isn't left full. If that
+  // fails, for example after cancellation, the record remains and the next populate() cleans up.
   void give_back(const Begun& begun) {
     try {
       take_back(begun);

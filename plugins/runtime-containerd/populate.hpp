@@ -30,7 +30,7 @@ struct Filling {
   std::string folder;  // the volume's host path
   std::string target;  // the absolute path in the container
   RootLayers layers;   // the image's, top layer first
-  // The driver's own directory, not above the volume; created if missing.
+  // The driver's directory for progress records; created if missing. Must not contain the volume.
   std::filesystem::path state;
   // Called repeatedly on the calling thread. It may throw to abort; populate rethrows the
   // exception.

@@ -1,5 +1,5 @@
-// The records of volumes that are being populated. Each record is a small file that changes phase
-// by being renamed.
+// Crash-recovery records for volumes that are being populated from an image. Each record is a small
+// file, which is renamed when copying ends and moving the files into place begins.
 // SPDX-License-Identifier: Apache-2.0
 #include "runtime-containerd/populate_record.hpp"
 

@@ -1,10 +1,10 @@
-// Records which directories are being populated. The records are in the driver's own data, which no
-// container can reach.
+// Records which volumes are being populated from an image, for recovery after a crash. The records
+// are in the driver's data directory, which no container can reach.
 //
 // Each record is one file, created before anything is written to the volume and removed after
 // everything is in place. Its name consists of the staging directory's unguessable name and the
-// current phase. Its content is the volume's path. So nothing that a container writes to its volume
-// can be mistaken for ours.
+// phase (copying or moving). Its content is the volume's path. So nothing that a container writes
+// to its volume can be mistaken for our staging directory.
 //
 // Callers that populate the same directory exclude each other by locking one byte of a shared file,
 // chosen by the directory's inode. That avoids lock files that would need cleaning up. The copying
@@ -45,7 +45,7 @@ class FillingRecords {
 
   // The unfinished record for `volume`, if any.
   std::optional<Filling> find(const std::string& volume) const;
-  // These three flush to disk before they return.
+  // Create a record, mark its copy as complete, and delete it. Each syncs to disk before returning.
   Filling begin(const std::string& volume) const;
   void set_moving(Filling& filling) const;
   void end(const Filling& filling) const;

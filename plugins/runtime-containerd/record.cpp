@@ -1,5 +1,6 @@
-// Reads a container's record. The original request is stored in an extension. If that is missing or
-// isn't a JSON object, this driver didn't create the record, and the request reads as empty.
+// Reads containerd's record of a container. The create request is stored in one of its extension
+// fields. If that is missing or isn't a JSON object, this driver didn't create the record, and the
+// request reads as empty.
 // SPDX-License-Identifier: Apache-2.0
 #include "runtime-containerd/record.hpp"
 

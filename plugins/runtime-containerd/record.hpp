@@ -20,7 +20,7 @@ inline constexpr const char* kImageIdLabel = "io.skep.image-id";
 inline constexpr const char* kKeepLabel = "io.skep.keep";  // a label of an image's record
 inline constexpr const char* kStopSignalLabel = "io.skep.stop-signal";
 inline constexpr const char* kRequestExtension = "io.skep/spec";
-// With keep_files: the image's run configuration, because the image may be removed between runs.
+// Holds the image's config for a "keep_files" container, whose image may be removed between runs.
 inline constexpr const char* kImageExtension = "io.skep/image";
 
 // A request to containerd about the task of this container.

@@ -53,7 +53,7 @@ json ask_in_order(const std::vector<RegistryHost>& hosts, const PendingCall& hel
   throw Failure(code, reasons.empty() ? "its hosts.toml allows no server to answer" : reasons);
 }
 
-// `progress` gets the number of bytes that were read so far.
+// Streams a blob from containerd for an upload. `progress` gets the number of bytes read so far.
 RegistryUpload upload_of(Rpc& rpc, const PendingCall& held, const Blob& blob,
                          std::function<void(int64_t)> progress) {
   const auto open = [&rpc, &held, digest = blob.digest, progress]() -> Pieces {
@@ -67,7 +67,7 @@ RegistryUpload upload_of(Rpc& rpc, const PendingCall& held, const Blob& blob,
   return {blob, open};
 }
 
-// As in Docker, only layers show progress.
+// Uploads a blob unless the registry has it. As in Docker, progress is reported only for layers.
 void push_blob(Rpc& rpc, PendingCall& held, RegistryClient& client, const std::string& repository,
                const Blob& blob, bool is_layer) {
   const auto report = [&](const char* status, int64_t current) {
@@ -167,7 +167,7 @@ std::vector<RegistryHost> Registries::hosts_of(const std::string& registry) {
     if (entry.key() == "config") config = parse_json(entry.value());
   }
   if (config.is_discarded()) throw Failure(SKEP_E_INTERNAL, "containerd's settings can't be read");
-  // containerd 2 no longer shows these settings.
+  // containerd 2 no longer reports its registry settings, so assume the default folders.
   if (!config.contains("registry")) return registry_hosts(kContainerd2Folders, registry);
   json& settings = config["registry"];
   const std::string folders = settings.value("configPath", "");

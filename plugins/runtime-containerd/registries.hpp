@@ -1,9 +1,8 @@
-// Asks a registry for the digest of a tag, checks a login there, and pushes images to it.
+// Talks to image registries: resolves a tag to its digest, checks a login, and pushes images.
 //
-// containerd can do none of these, so the driver asks the registry itself. It asks the running
-// containerd where the registries' settings are, so a lookup reaches the servers that a pull
-// reaches. Each request has its own thread: a silent registry must not block the host's threads,
-// which start containers.
+// containerd's API offers none of these, so the driver contacts the registry directly. It uses
+// containerd's registry settings, so it reaches the same servers as a pull. Each request has its
+// own thread: a hung registry must not block the plugin host's threads, which start containers.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -54,7 +54,7 @@ void set_tls(CURL* curl, const RegistryHost& host) {
     if (!text) throw sdk::Failure(SKEP_E_PRECONDITION, text.error().message());
     certificates += *text + "\n";
   }
-  // This replaces libcurl's file of CAs. Its folder of CAs, which has the same ones, still counts.
+  // This replaces libcurl's CA bundle. The system's CAs are still trusted through its CA directory.
   curl_blob blob{certificates.data(), certificates.size(), CURL_BLOB_COPY};
   if (!certificates.empty()) curl_easy_setopt(curl, CURLOPT_CAINFO_BLOB, &blob);
   if (!host.client_certificate.empty()) {
@@ -156,7 +156,7 @@ json platform_of(const json& described) {
   return platform;
 }
 
-// An entry without a platform runs anywhere. "unknown" marks an attestation, which is no image.
+// An index's platforms; empty (any) if an entry names none. Attestations ("unknown") are skipped.
 json platforms_of_index(const json& entries) {
   json platforms = json::array();
   for (const json& entry : entries) {
@@ -309,7 +309,7 @@ RegistryAnswer RegistryClient::send(const Request& request,
     answer.media_type = type.substr(0, type.find(';'));
   }
   for (const std::string& place : headers_named(curl, "Location")) answer.location = place;
-  // The target of a redirect, such as a CDN, must not choose where the login goes.
+  // Ignore a login challenge after a redirect: a CDN must not choose where the credentials go.
   const char* last_url = nullptr;
   curl_easy_getinfo(curl, CURLINFO_EFFECTIVE_URL, &last_url);
   if (last_url != nullptr && same_server(last_url, url)) {

@@ -1,8 +1,8 @@
-// Requests to one registry server, with the login that it asks for. libcurl does the HTTP and TLS.
+// Sends requests to one image registry server, and logs in when asked. libcurl does HTTP and TLS.
 //
 // The first request is anonymous. A 401 names the scheme: Basic repeats the request with the
-// password, and Bearer first trades the login for a token at the server that the answer names.
-// Redirects of reads are followed, and never carry the login to another server.
+// password, and Bearer first trades the credentials for a token at the server that the 401 names.
+// Redirects of reads are followed, but never carry the credentials to another server.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -36,7 +36,7 @@ struct RegistryUpload {
   std::function<Pieces()> open;  // called again if the request is repeated
 };
 
-// Not thread-safe.
+// An HTTP client for one registry server. Not thread-safe.
 class RegistryClient {
  public:
   // `scope` is what a token must allow ("repository:a/b:pull"); empty for a mere login. All
@@ -47,7 +47,7 @@ class RegistryClient {
   // Gets `path` below the API's root. Blocks. Throws Failure for anything but 200: SKEP_E_DENIED,
   // SKEP_E_NOTFOUND, or else SKEP_E_UNAVAILABLE. The message names the server.
   RegistryAnswer get(const std::string& path);
-  // `repository` begins with a slash. These block, and throw as get() does.
+  // The calls of an image push. `repository` begins with "/". They block, and throw as get() does.
   bool has_blob(const std::string& repository, const std::string& digest);
   void put_blob(const std::string& repository, const RegistryUpload& upload);
   void put_manifest(const std::string& repository, const std::string& tag,
@@ -60,7 +60,7 @@ class RegistryClient {
     std::string form{};                      // the body of a POST
     const RegistryUpload* upload = nullptr;  // the body of a PUT
   };
-  // Logs in if the server asks for it, also when a token has expired.
+  // Sends a request. On a 401, as after a token has expired, logs in and sends it again.
   RegistryAnswer ask(const Request& request);
   RegistryAnswer send(const Request& request, const std::string& authorization) const;
   std::string token_for(const std::string& challenge) const;

@@ -1,4 +1,4 @@
-// Finds a registry's folder and parses hosts.toml.
+// Finds containerd's settings folder for an image registry, and parses the hosts.toml in it.
 // SPDX-License-Identifier: Apache-2.0
 #include "runtime-containerd/registry_hosts.hpp"
 
@@ -63,7 +63,7 @@ RegistryHost host_of_table(std::string server, const toml::table& table, const f
   for (const std::string& file : toml_strings(table.get("ca"))) {
     host.ca_files.push_back(folder / file);
   }
-  // One file, a list of files, or a list of [certificate, key]. Only the first is used.
+  // The client certificate: a file, or a list of files or [certificate, key] pairs. Use the first.
   const toml::node* client = table.get("client");
   if (client != nullptr && client->is_array()) client = client->as_array()->get(0);
   const std::vector<std::string> pair = toml_strings(client);

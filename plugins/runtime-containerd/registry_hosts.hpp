@@ -1,9 +1,9 @@
-// The servers that stand for a registry, read from the files that containerd reads for a pull.
+// Finds the servers and mirrors of an image registry, in the files that containerd uses for a pull.
 //
 // A registry has a folder, such as /etc/containerd/certs.d/HOST. Its hosts.toml lists mirrors and
 // then the server itself. Without that file, the folder holds certificates in Docker's layout.
-// containerd has no call that only resolves a tag, so these rules repeat its own. A file that it
-// would skip with a line in its log is an error here, so that the user sees it.
+// containerd has no call that only resolves a tag, so its rules are reimplemented here. containerd
+// only logs and skips a malformed file; here that is an error, so that the user sees it.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -12,7 +12,7 @@
 
 namespace skep::containerd {
 
-// One server to ask, and how.
+// The address and connection settings of one registry server or mirror.
 struct RegistryHost {
   std::string url;         // of the API's root: "https://mirror.example/v2"
   bool resolves = true;    // is trusted to say which digest a tag has

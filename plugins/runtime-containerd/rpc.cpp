@@ -1,10 +1,10 @@
-// The one place that includes gRPC. Messages cross as ByteBuffers through the generic stub, so a
-// single instantiation of gRPC's templates serves every method. A call with streamed replies is
-// opened as a two-way stream that writes one message: on the wire it is the same.
+// The gRPC client for containerd, and the only file that includes gRPC. Messages pass as
+// ByteBuffers through the generic stub, so one instantiation of gRPC's templates serves every
+// method. A server-streaming call is opened as a two-way stream, which is the same on the wire.
 //
-// Lifetime: each operation owns itself and ends in proceed(), on the queue's thread. `live` lists
-// those that a shutdown must cancel. Operations start only under the lock that guards `closing`,
-// because gRPC aborts the process if one starts on a queue that was shut down.
+// Lifetime: each Operation (a call or timer) is deleted on the completion queue's thread when its
+// proceed() returns true. The set `live` has those that a shutdown must cancel. Operations start
+// only under the lock that guards `closing`, since gRPC aborts if one starts on a shut-down queue.
 // SPDX-License-Identifier: Apache-2.0
 #include "runtime-containerd/rpc.hpp"
 
@@ -37,7 +37,7 @@ std::string method_path(const std::string& method) {
   return "/containerd.services." + package + ".v1." + method;
 }
 
-// The contract's code for each gRPC error. Any other error is SKEP_E_INTERNAL.
+// Maps gRPC errors to skep's status codes. Any other error becomes SKEP_E_INTERNAL.
 constexpr std::pair<RpcCode, skep_status> kStatusCodes[] = {
     {RpcCode::cancelled, SKEP_E_CANCELLED},
     {RpcCode::invalid_argument, SKEP_E_INVALID},
@@ -66,9 +66,9 @@ bool to_bytes(const grpc::ByteBuffer& buffer, std::string& bytes) {
   return true;
 }
 
-// Delivers the outcome. No exception may escape the queue's thread, because that would terminate
-// the host's process. If the callback throws (out of memory, unreadable reply), it is called once
-// more with that error, so that the waiting caller is notified. A second exception is only logged.
+// Calls `done` with a call's status. No exception may escape the queue's thread, because that would
+// terminate the process. If the callback throws (out of memory, unreadable reply), it is called
+// once more with that error, so the waiting caller is notified. A second exception is only logged.
 void complete(const Rpc::Done& done, RpcStatus status, const Rpc::Log& log) {
   std::string reason;
   try {
@@ -301,7 +301,7 @@ Rpc::Rpc(const std::string& address, std::string containerd_namespace, Log log)
   arguments.SetInt(GRPC_ARG_MIN_RECONNECT_BACKOFF_MS, kReconnectMaxMs);
   arguments.SetInt(GRPC_ARG_INITIAL_RECONNECT_BACKOFF_MS, kReconnectMinMs);
   arguments.SetInt(GRPC_ARG_MAX_RECONNECT_BACKOFF_MS, kReconnectMaxMs);
-  // A connection of our own: another driver's channel to the same socket has its own back-off.
+  // Don't share a connection, and with it the reconnect back-off, with another driver's channel.
   arguments.SetInt(GRPC_ARG_USE_LOCAL_SUBCHANNEL_POOL, 1);
   arguments.SetMaxReceiveMessageSize(-1);
   impl_->channel =

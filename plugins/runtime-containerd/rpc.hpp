@@ -1,8 +1,9 @@
-// Calls containerd over gRPC without generated stubs. A call consists of a method name, a request
-// message and an empty reply. Only rpc.cpp includes gRPC, because its headers and symbols are the
+// Calls containerd over gRPC without generated stubs. A call takes a method name, a request message
+// and a reply message to fill. Only rpc.cpp includes gRPC, because its headers and symbols are the
 // most expensive part of this driver. One thread serves the completion queue and runs all callbacks
-// and timers, so callbacks never overlap and must not block. If a Done throws, it is called once
-// more with the exception as an error. If an OnMessage throws, its stream ends with that error.
+// and timers, so callbacks never overlap and must not block. If a completion callback throws, it is
+// called once more with the exception as an error. If a stream's message callback throws, the
+// stream ends with that error.
 //
 // Each call carries the containerd namespace. A call on a broken connection fails immediately. gRPC
 // reconnects by itself, with a back-off of at most two seconds.
@@ -47,7 +48,7 @@ struct RpcStatus {
 // Throws skep::sdk::Failure with the matching code, unless the status is ok.
 void throw_if_failed(const RpcStatus& status);
 
-// True once the work should stop. [any-thread]
+// A cancellation check: returns true once the work should stop. [any-thread]
 using Unwanted = std::function<bool()>;
 
 struct CallOptions {
@@ -95,8 +96,8 @@ class Started {
   std::future<RpcStatus> future_;
 };
 
-// A `method` is a gRPC path, or a short name for a method of containerd's own services: "Tasks/Get"
-// stands for "/containerd.services.tasks.v1.Tasks/Get".
+// The connection to containerd. A `method` is a gRPC path, or a short name for one of containerd's
+// own methods: "Tasks/Get" stands for "/containerd.services.tasks.v1.Tasks/Get".
 class Rpc {
  public:
   using Done = std::function<void(RpcStatus)>;
@@ -134,7 +135,7 @@ class Rpc {
           [state](RpcStatus status) { state->promise.set_value(std::move(status)); });
     return started;
   }
-  // Blocks. Throws Failure.
+  // Makes a call and blocks until its reply arrives. Throws Failure.
   template <class Reply>
   Reply call(const char* method, const Message& request, const CallOptions& options = {}) {
     return begin<Reply>(method, request, options).get();
@@ -156,12 +157,12 @@ class Rpc {
     });
   }
 
-  // A call that its caller drives, one message at a time, so that neither side outruns the other.
-  // It has no deadline, and is cancelled once `unwanted` returns true. Everything blocks. Not for
-  // the callback thread. The Rpc must outlive it.
+  // A two-way gRPC stream that the caller drives one message at a time, so neither side outruns the
+  // other. It has no deadline, and is cancelled once `unwanted` returns true. All methods block, so
+  // don't use it on the callback thread. The Rpc must outlive it.
   class Dialogue {
    public:
-    // `lease` is as in CallOptions.
+    // Opens the stream. The containerd lease `lease` protects new data from garbage collection.
     Dialogue(Rpc& rpc, const char* method, std::string lease, Unwanted unwanted);
     ~Dialogue();
     Dialogue(const Dialogue&) = delete;
@@ -170,7 +171,7 @@ class Rpc {
     // If these fail, the next receive() says why.
     void send(const Message& message);
     void send_last(const Message& message);
-    // Returns false at the end. Throws Failure.
+    // Reads the next message. Returns false at the end of the stream. Throws Failure.
     bool receive(Message& message);
 
    private:

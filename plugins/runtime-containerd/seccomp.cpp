@@ -1,5 +1,6 @@
-// Evaluates the conditions of a profile. Actions and argument comparisons are passed on unchanged;
-// runc validates them, and skips system calls whose names its libseccomp doesn't know.
+// Turns a Docker seccomp profile into an OCI filter, keeping the rules that apply to the container
+// and this machine. Actions and argument comparisons are passed on unchanged; runc validates them,
+// and skips system calls whose names its libseccomp doesn't know.
 // SPDX-License-Identifier: Apache-2.0
 #include "runtime-containerd/seccomp.hpp"
 
@@ -30,7 +31,7 @@ constexpr Architecture kArchitectures[] = {
     {"ppc64le", "ppc64le", "SCMP_ARCH_PPC64LE"}, {"s390x", "s390x", "SCMP_ARCH_S390X"},
     {"riscv64", "riscv64", "SCMP_ARCH_RISCV64"}};
 
-// An unknown machine gets the rules that name no architecture.
+// The target's architecture names. Empty if unknown, so only rules for any architecture apply.
 Architecture architecture_of(const SeccompTarget& target) {
   for (const Architecture& known : kArchitectures) {
     if (target.machine.starts_with(known.machine)) return known;
@@ -42,7 +43,7 @@ Failure malformed_profile(const std::string& reason) {
   return Failure(SKEP_E_INVALID, "seccomp_profile: " + reason);
 }
 
-// Null, which iterates as an empty list, if the field or the object itself is absent.
+// Returns a field, or null (which iterates as an empty list) if the field or the object is absent.
 json field_or_null(const json& object, const char* name) {
   return object.is_null() ? json() : object.value(name, json());
 }

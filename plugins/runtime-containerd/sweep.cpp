@@ -1,4 +1,4 @@
-// Removes orphaned resources at once, or retries on a background thread.
+// Runs the cleanup of orphans in containerd. If containerd isn't ready, retries in the background.
 // SPDX-License-Identifier: Apache-2.0
 #include "runtime-containerd/sweep.hpp"
 

@@ -1,7 +1,7 @@
-// Removes orphaned resources for restore_done(). The node's start waits for that call, so the sweep
-// moves to the background if containerd is down or is still undoing an interrupted create. It is
-// repeated after each outage of containerd, because operations that failed during it couldn't undo
-// their work.
+// Schedules the sweep, which removes what crashed operations left in containerd. It first runs in
+// restore_done(), which the node's startup waits for, so it moves to the background if containerd
+// is down or is still undoing an interrupted container creation. It is repeated after each outage
+// of containerd, because operations that failed during the outage couldn't undo their work.
 //
 // Uses at most one thread, and only while a sweep is pending. It polls once a second: containerd
 // takes longer than that to start, and no caller is waiting.
@@ -19,13 +19,12 @@ namespace skep::containerd {
 
 class Sweep {
  public:
-  // `clean_up` does the removal; it blocks and throws Failure, with SKEP_E_UNAVAILABLE to be
-  // retried in the background, where it may wait. `answers` returns whether an attempt is
-  // worthwhile. `log` gets one line when the sweep is deferred, and one when it finishes or gives
-  // up.
+  // `clean_up` does the removal; it blocks and throws Failure. After SKEP_E_UNAVAILABLE it is
+  // retried in the background with `may_wait` set, once `answers` says that containerd is up. `log`
+  // gets one line when the sweep is deferred, and one when it finishes or gives up.
   Sweep(std::function<void(bool may_wait)> clean_up, std::function<bool()> answers,
         std::function<void(int, std::string)> log);
-  // Waits for a sweep in progress, so close its connection first.
+  // Waits for a sweep in progress. Close the connection to containerd first, so that it ends.
   ~Sweep();
   Sweep(const Sweep&) = delete;
   Sweep& operator=(const Sweep&) = delete;

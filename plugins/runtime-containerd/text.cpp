@@ -33,10 +33,10 @@ constexpr std::array<std::pair<std::string_view, int>, 34> kSignalNames{{
     {"CLD", SIGCLD},       {"POLL", SIGPOLL},
 }};
 constexpr uint32_t kSignalMax = 64;
-// The first realtime signal as containers know it; the C library's SIGRTMIN leaves out two.
+// SIGRTMIN as programs in containers see it: the C library reserves the kernel's 32 and 33.
 constexpr uint32_t kFirstRealtimeSignal = 34;
 
-// "RTMIN", "RTMIN+3", "RTMAX-1".
+// Parses a realtime signal's name, such as "RTMIN", "RTMIN+3" or "RTMAX-1".
 bool parse_realtime(std::string_view name, uint32_t& number) {
   const bool from_min = name.starts_with("RTMIN");
   if (!from_min && !name.starts_with("RTMAX")) return false;
@@ -110,7 +110,7 @@ std::string normalise_reference(std::string_view reference) {
   }
   const size_t first_slash = name.find('/');
   const std::string first = name.substr(0, first_slash);
-  // Docker's rule. A repository's name has no capitals, so a part with one is a host.
+  // Docker's rule for whether the first part is a registry. Repository names have no capitals.
   const bool has_registry =
       first_slash != std::string::npos &&
       (first.find_first_of(".:ABCDEFGHIJKLMNOPQRSTUVWXYZ") != std::string::npos ||

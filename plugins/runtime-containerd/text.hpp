@@ -1,5 +1,5 @@
-// Small conversions between containerd's formats and the contract's: times, signals, image
-// references, and the useful part of runc's error messages. No state.
+// Small conversions between containerd's formats and those of skep's driver API: times, signals,
+// image references, and the useful part of runc's error messages. No state.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -13,7 +13,7 @@ class Timestamp;
 
 namespace skep::containerd {
 
-// "2026-01-02T03:04:05.000000006Z".
+// Formats a time as in "2026-01-02T03:04:05.000000006Z".
 std::string rfc3339(int64_t seconds, int32_t nanos);
 std::string rfc3339(const google::protobuf::Timestamp& time);
 std::string now_rfc3339();

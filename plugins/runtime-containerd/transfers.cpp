@@ -1,5 +1,5 @@
-// Moves images between the host's FIFO and containerd, unpacks them, and writes the records that
-// name them.
+// Copies image data between containerd and a FIFO that the caller provides. Unpacks the layers of
+// incoming images, and registers their names in containerd.
 // SPDX-License-Identifier: Apache-2.0
 #include "runtime-containerd/transfers.hpp"
 
@@ -57,7 +57,7 @@ bool has_snapshot(Rpc& rpc, const std::string& snapshotter, const std::string& n
   return rpc.call_if_exists<snapshots::StatSnapshotResponse>("Snapshots/Stat", request).has_value();
 }
 
-// Returns the digest of the layer's content.
+// Unpacks a layer onto `snapshot`, and returns the digest of its uncompressed content.
 std::string apply_layer(Rpc& rpc, const Blob& layer,
                         const snapshots::PrepareSnapshotResponse& snapshot,
                         const Unwanted& unwanted) {
@@ -117,8 +117,8 @@ void unpack_image(Rpc& rpc, const std::string& snapshotter, const ImageFacts& im
   for (size_t at = 0; at < image.diff_ids.size(); ++at) {
     const Blob& layer = image.blobs[at + 1];
     const std::string& diff_id = image.diff_ids[at];
-    // An uncompressed layer's digest is that of its content, so it is checked even if the snapshot
-    // exists.
+    // An uncompressed layer's digest must equal its diff_id. That check needs no unpacking, so do
+    // it even if the snapshot exists.
     if (layer.media_type.ends_with("v1.tar")) check_layer(layer, layer.digest, diff_id);
     const std::string chain = chain_id(parent, diff_id);
     lease.hold("snapshots/" + snapshotter, chain);
@@ -178,7 +178,7 @@ class HostFifo {
   }
 
  private:
-  // Takes the result of a read or a write, and waits if that would have blocked.
+  // Returns the bytes that a read or write moved. If it would have blocked, waits and returns 0.
   size_t moved(ssize_t count, short awaited) const {
     const int error = errno;
     if (held_.finished()) throw Failure(SKEP_E_CANCELLED, "cancelled by the host");

@@ -1,9 +1,9 @@
-// Reads and writes the content of the node's images: skep.runtime.content/1, except for push
-// (registries.hpp).
+// Transfers image data into and out of containerd, as for `docker load` and `docker save`.
+// Implements skep.runtime.content/1, except for push (registries.hpp).
 //
-// Each transfer has a thread of its own, which waits for the FIFO and for containerd in turn.
-// Whatever it stores is under a lease until an image's name refers to it. So after a failure or a
-// crash, containerd's garbage collector removes it all.
+// Each transfer has its own thread, which copies between the caller's FIFO and containerd. Only a
+// temporary containerd lease protects the new data until an image's name refers to it. So after a
+// failure or a crash, containerd's garbage collector removes it all.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -1,9 +1,9 @@
-// Looks up users and groups in a container's files. The first layer that has the file wins. A
-// character device 0/0 is an overlayfs whiteout: an upper layer deleted the file. An /etc with the
-// opaque attribute also ends the search.
+// Looks up users and groups in a container's /etc/passwd and /etc/group. The topmost image layer
+// that has the file wins. The search also ends where a layer has deleted the file, which overlayfs
+// marks with a whiteout (a character device 0/0) or an opaque /etc.
 //
-// The image's author chose these files, and we are root on the node: opening a device is enough to
-// arm a watchdog or rewind a tape. So a path is first resolved without opening what it names.
+// The files are untrusted and may be devices, and we are root on the node: opening a device is
+// enough to arm a watchdog or rewind a tape. So each path is first inspected with O_PATH.
 // SPDX-License-Identifier: Apache-2.0
 #include "runtime-containerd/user.hpp"
 
@@ -47,7 +47,7 @@ bool is_whiteout(int root, const char* path) {
          about.st_rdev == makedev(0, 0);
 }
 
-// A running container's link may also lead to files such as /proc/kmsg, which look regular.
+// Whether this is a regular file outside /proc and /sys. A symlink could lead to /proc/kmsg, say.
 bool holds_plain_data(const Descriptor& file) {
   struct stat about {};
   struct statfs system {};

@@ -19,8 +19,8 @@ struct User {
 
 using RootLayers = std::vector<std::filesystem::path>;
 
-// `text` is empty for root. `groups` are names or numbers added by the caller. Throws
-// Failure(SKEP_E_INVALID) "unable to find user NAME: ...".
+// Resolves `text`, "USER[:GROUP]" or empty for root. `groups` are additional groups, by name or id.
+// Throws Failure(SKEP_E_INVALID) "unable to find user NAME: ...".
 User resolve_user(const std::string& text, const std::vector<std::string>& groups,
                   const RootLayers& layers);
 

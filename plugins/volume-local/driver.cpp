@@ -1,14 +1,14 @@
 // volume-local: node-local volumes, like those of Docker's local driver.
 //
-// A volume is a directory under the driver's own. With the options type, device and o, a file
-// system is mounted on it while the volume has users. The state is in the directories
+// A volume is a subdirectory of the driver's directory. With Docker's options `type`, `device` and
+// `o`, a file system is mounted on it while it is in use. The state is in the directories
 // (folders.hpp) and the kernel's mounts (mounts.hpp). Both outlive the driver, so a restart loses
 // and repeats nothing. A removed volume disappears immediately and is deleted in the background
-// (sweeper.hpp); deletion resumes after a restart. Sharing is "all": every container on the node
-// may use a volume and write to it.
+// (sweeper.hpp); deletion resumes after a restart. Any number of containers on the node may use a
+// volume and write to it (sharing mode "all").
 //
 // Calls for one volume never overlap. Calls for different volumes share only the file system and
-// the allocation of quota projects (quota.hpp).
+// the allocation of project ids for disk quotas (quota.hpp).
 // SPDX-License-Identifier: Apache-2.0
 #include <sys/statvfs.h>
 
@@ -169,8 +169,8 @@ class LocalVolumes final : public sdk::VolumeDriver {
     if (request.handle == handle(Record())) folders_->repair_plain_record(request.volume);
   }
 
-  // Keeps volumes that the host didn't list: deleting data is the user's decision. Removes mounts
-  // without a user and leftovers from a crash.
+  // Removes mounts without a holder, and leftovers from a crash. Keeps even the volumes that skepd
+  // didn't list, because deleting data is the user's decision.
   void restore_done(const std::vector<std::string>&) override {
     for (const sdk::VolumeMount& mount : mounts()) {
       if (!holders_of(mount.volume).empty()) continue;
@@ -189,8 +189,8 @@ class LocalVolumes final : public sdk::VolumeDriver {
 
  private:
   static json handle() { return {{"version", 1}}; }
-  // The handle says whether the volume is a plain folder, so that restore() can repair a lost
-  // record. Guessing that could put an empty folder in place of a mount.
+  // The handle that skepd saves for a volume. It marks plain folders, so that restore() can rewrite
+  // their lost volume.json. Guessing instead could put an empty folder in place of a mount.
   static json handle(const Record& record) {
     json known = handle();
     if (record.options.empty() && !record.capacity_bytes) known["plain"] = true;

@@ -29,7 +29,7 @@ constexpr const char* kOldPrefix = ".old-";
   throw std::system_error(errno, std::generic_category(), path);
 }
 
-// Who can read a volume must not depend on the umask.
+// Creates a folder with exactly this mode: access to a volume must not depend on the umask.
 void make_folder(const std::string& path, mode_t mode) {
   if (mkdir(path.c_str(), mode) != 0 || chmod(path.c_str(), mode) != 0) fail(path);
 }
@@ -152,7 +152,7 @@ std::vector<std::string> Folders::unfinished() const {
   std::vector<std::string> paths;
   for (const std::string& name : names) {
     if (name.starts_with(kOldPrefix)) paths.push_back(root_ + "/" + name);
-    // Rename it, because the same name may be created again during the deletion.
+    // Move an unfinished volume aside: its name may be needed again while it is being deleted.
     if (name.starts_with(kUnfinishedPrefix)) {
       paths.push_back(put_aside(root_ + "/" + name, name.substr(strlen(kUnfinishedPrefix))));
     }
@@ -160,7 +160,7 @@ std::vector<std::string> Folders::unfinished() const {
   return paths;
 }
 
-// Picks an unused name: a volume may be recreated and removed again before its old data is deleted.
+// Renames `path` for deletion. Names are numbered: an older volume of that name may still be there.
 std::string Folders::put_aside(const std::string& path, const std::string& name) const {
   for (uint64_t number = 1;; ++number) {
     std::string aside = root_ + "/" + kOldPrefix + std::to_string(number) + "-" + name;

@@ -42,7 +42,7 @@ class Folders {
   bool has(const std::string& volume) const;
   // nullopt when there is no such volume; throws Failure(SKEP_E_INTERNAL) when it can't be read.
   std::optional<Record> read(const std::string& volume) const;
-  // If the record of this volume is missing or is no JSON, writes one without options.
+  // If the volume's volume.json is missing or isn't valid JSON, writes one without options.
   void repair_plain_record(const std::string& volume) const;
   // Creates a volume. `prepare` gets the data directory before the volume becomes visible, and
   // completes the record. On failure, throws and leaves nothing behind.

@@ -168,8 +168,8 @@ void mount_on(const MountPlan& plan, const std::string& path) {
       fail(plan, number);
     }
   }
-  // A bind mount's flags and any mount's propagation need separate calls. A driver that was killed
-  // in between leaves a mount without them.
+  // A bind mount's flags and any mount's propagation need separate calls. Make them for an existing
+  // mount too, since a driver that was killed in between left it without them.
   const unsigned long own = plan.flags & ~static_cast<unsigned long>(MS_BIND | MS_REC);
   const bool flagged =
       !plan.bind() || own == 0 ||
@@ -198,7 +198,7 @@ void unmount_below(const std::string& path, bool force) {
       return umount2(last.c_str(), UMOUNT_NOFOLLOW | (force ? MNT_DETACH : 0));
     };
     const int number = has_server(last) ? with_timeout(call) : call() == 0 ? 0 : errno;
-    // The kernel removes a mount first, and then waits to disconnect from its server.
+    // A timeout is fine if the mount is gone: the kernel unmounts first, then waits for the server.
     if (number == 0 || (number == ETIMEDOUT && mounts_below(last).empty())) continue;
     // EINVAL: a forced unmount has already detached this one too.
     if (number == EINVAL && force) continue;

@@ -1,8 +1,8 @@
-// Parses the options of Docker's local driver into a volume's description.
+// Parses the volume options of Docker's local driver into a mount and a size limit.
 //
 // Without options a volume is a plain directory. `type`, `device` and `o` describe what to mount on
-// it while it has users. Entries of `o` that name kernel mount flags become flags; the rest is
-// passed to the file system unchanged. `size`, or the contract's capacity_bytes, sets a limit: a
+// it while it is in use. Entries of `o` that name kernel mount flags become flags; the rest is
+// passed to the file system unchanged. `size`, or the request's capacity_bytes, sets a limit: a
 // tmpfs's size or a directory's quota (quota.hpp). A limit that can't be enforced is rejected here,
 // never ignored.
 // SPDX-License-Identifier: Apache-2.0
@@ -37,7 +37,7 @@ struct Shape {
   std::optional<int64_t> capacity_bytes;
 };
 
-// Throws Failure(SKEP_E_INVALID), naming the option.
+// Parses a volume's options. Throws Failure(SKEP_E_INVALID), naming the bad option.
 Shape shape_of(const sdk::TextMap& options, std::optional<int64_t> capacity_bytes);
 
 }  // namespace skep::volume_local

@@ -1,5 +1,5 @@
-// Sets project quotas with quotactl_fd(2), which needs no device path, and the ioctl that sets a
-// directory's project.
+// Limits a directory's size with an ext4 or XFS project quota. An ioctl gives the directory a
+// project id, and quotactl_fd(2), which needs no device path, sets that project's limit.
 // SPDX-License-Identifier: Apache-2.0
 #include "quota.hpp"
 

@@ -15,7 +15,7 @@ namespace skep::volume_local {
 
 class ProjectQuota {
  public:
-  // For folders of the file system that `root` is on.
+  // Manages the quotas of the file system that `root` is on.
   explicit ProjectQuota(std::string root) : root_(std::move(root)) {}
 
   // Empty if limits are enforced here, otherwise the reason. [any-thread]

@@ -1,4 +1,4 @@
-// Deletes trees with unlink, rename and rmdir.
+// Deletes the directory trees of removed volumes in the background, without recursion.
 // SPDX-License-Identifier: Apache-2.0
 #include "sweeper.hpp"
 
@@ -52,8 +52,7 @@ void move_up(int from, const std::string& name, int top, uint64_t& last) {
   }
 }
 
-// Calls `each` for every name in the directory, until no new names appear. Returns true if the
-// sweep should continue.
+// Calls `each` for every name in the directory. Stops and returns false as soon as `each` does.
 template <class Each>
 bool for_each_name(DIR* folder, Each each) {
   rewinddir(folder);

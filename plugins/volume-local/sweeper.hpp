@@ -23,7 +23,7 @@ class Sweeper {
  public:
   using Log = std::function<void(int32_t level, const std::string& line)>;
   explicit Sweeper(Log log) : log_(std::move(log)) {}
-  // Doesn't finish pending deletions. The remaining paths must be submitted again.
+  // Doesn't finish pending deletions. After a restart, pass the remaining paths to sweep() again.
   ~Sweeper();
   Sweeper(const Sweeper&) = delete;
   Sweeper& operator=(const Sweeper&) = delete;

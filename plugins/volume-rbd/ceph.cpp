@@ -1,4 +1,4 @@
-// Runs Ceph's programs, which exit with an errno and print JSON on request.
+// Runs Ceph's command-line programs and parses their JSON output. Their exit status is an errno.
 // SPDX-License-Identifier: Apache-2.0
 #include "ceph.hpp"
 
@@ -41,7 +41,7 @@ std::string source_towards(const std::string& host) {
 
 }  // namespace
 
-// Also takes a monitor as ceph.conf names it: "[v2:10.0.0.1:3300", "mon1:6789", "fd00::1".
+// Also parses a Ceph monitor's address from ceph.conf: "[v2:10.0.0.1:3300", "mon1:6789", "fd00::1".
 std::string address_of(const std::string& client) {
   std::string rest = client;
   for (const std::string_view protocol : {"[v1:", "[v2:", "v1:", "v2:"}) {
@@ -53,7 +53,7 @@ std::string address_of(const std::string& client) {
 
 std::string clients_at(const std::string& address) {
   const std::string text = canonical(address);
-  // Managers compare the nodes' names as text, so another spelling could fence another node.
+  // Managers compare these addresses as text, so a second spelling could fence another node.
   if (text != address) throw Failure(SKEP_E_INVALID, "the node must be named " + text);
   return (text.find(':') == text.npos ? text : "[" + text + "]") + ":0/0";
 }

@@ -1,8 +1,8 @@
-// One pool of a Ceph cluster, reached through the programs `rbd` and `ceph`.
+// One pool of a Ceph cluster, reached by running the programs `rbd` and `ceph`.
 //
-// Every command is a new client, so it starts with a cluster map that has every earlier fence.
-// Methods block, and throw Failure: NOTFOUND for a missing image or snapshot, EXHAUSTED, and
-// otherwise UNAVAILABLE with Ceph's message. Any thread.
+// Every command is a new Ceph client, so it fetches the current cluster map and sees every earlier
+// fence (blocklist entry). Methods block, and throw Failure: NOTFOUND for a missing RBD image or
+// snapshot, EXHAUSTED if out of space, and otherwise UNAVAILABLE with Ceph's message. Any thread.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -14,7 +14,7 @@
 
 namespace skep::volume_rbd {
 
-// Ceph refuses this node's address.
+// Thrown when this node's address is on Ceph's blocklist.
 struct Fenced : Failure {
   Fenced() : Failure(SKEP_E_UNAVAILABLE, "Ceph refuses this node: it is fenced") {}
 };
@@ -28,7 +28,7 @@ struct Image {
 // The address in a client's name, "10.0.0.1:0/NONCE" or "[fd00::1]:0/NONCE".
 std::string address_of(const std::string& client);
 
-// The name that stands for all clients at `address`. Throws INVALID if that is no IP address.
+// The Ceph blocklist entry for all clients at `address`. Throws INVALID if that is no IP address.
 std::string clients_at(const std::string& address);
 
 class Ceph {

@@ -1,5 +1,5 @@
-// The driver's child processes. A program's output goes to files in memory, so it never waits for a
-// reader.
+// Runs the driver's child processes. Their output goes to in-memory files instead of pipes, so a
+// child never blocks on writing it.
 // SPDX-License-Identifier: Apache-2.0
 #include "child.hpp"
 
@@ -35,8 +35,8 @@ std::optional<int> run_child(const std::function<int()>& body, std::chrono::seco
   return child.wait();
 }
 
-// Raises the limits and executes the program. Ceph's programs would abort under the limits that the
-// host sets for a driver.
+// Raises the rlimits and executes the program. Ceph's programs would abort under the limits that
+// the plugin host sets for a driver.
 int execute(const std::vector<char*>& arguments) {
   os::raise_limit(RLIMIT_AS);
   os::raise_limit(RLIMIT_NOFILE);

@@ -1,9 +1,9 @@
-// Runs whatever may wait for the storage in a child process.
+// Uses child processes for all programs and system calls that may hang on the storage.
 //
-// A thread that waits for a dead disk can't be interrupted. The host would kill the driver, and the
-// calls for all other volumes with it. A child is killed instead when its call is cancelled or near
-// its deadline; the functions then throw as sdk::end_if_unwanted() does. It also dies with the
-// driver, so it never races with the next one. Any thread.
+// A thread that waits for a dead disk can't be interrupted. The plugin host would kill the driver,
+// and with it the calls for all other volumes. A child can be killed on its own when its call is
+// cancelled or near its deadline; the functions then throw as sdk::end_if_unwanted() does. A child
+// also dies with the driver, so it never races with a restarted driver. Any thread.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -20,7 +20,7 @@ using sdk::Failure;
 using sdk::json;
 using Arguments = std::vector<std::string>;
 
-// No limit besides the call's deadline.
+// A timeout so long that only the deadline of the current driver call applies.
 inline constexpr std::chrono::seconds kUntilDeadline = std::chrono::hours(1);
 
 struct Exit {
@@ -36,10 +36,10 @@ struct Exit {
 // Runs a program from PATH. Throws SKEP_E_UNAVAILABLE if it hasn't ended after `timeout`.
 Exit run(const Arguments& command, std::chrono::seconds timeout = kUntilDeadline);
 
-// Starts a program that outlives the driver. `prepare` runs first in its process, as for attempt().
+// Starts a program that outlives the driver. `prepare` (system calls only) runs before the exec.
 void start_daemon(const Arguments& command, const std::function<bool()>& prepare);
 
-// Runs `calls`, which may make only system calls. Returns 0 if it returns true, or else its errno.
+// Runs `calls` (system calls only) in a child process. Returns 0 if it returns true, else errno.
 int attempt(const std::function<bool()>& calls);
 
 // Unless `error` is 0, throws it as std::system_error.

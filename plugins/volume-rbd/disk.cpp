@@ -1,5 +1,5 @@
-// Formats, mounts, grows and releases a volume's ext4. The file "bytes" is written last by mount(),
-// and holds the size that the file system is known to fill.
+// Formats, mounts, grows and releases a volume's ext4. As its last action, mount() writes the state
+// file "bytes", which holds the device size that the file system has been grown to.
 // SPDX-License-Identifier: Apache-2.0
 #include "disk.hpp"
 
@@ -22,17 +22,17 @@ bool grows_while_mounted() {
 
 }  // namespace
 
-// blkid can only forbid formatting: it also finds nothing on a device that it can't read. mkfs
-// writes the superblock last, so a signature is a complete file system, or something that an
-// operator wrote.
+// Skips formatting if blkid finds a signature. mkfs writes the superblock last, so that means a
+// complete file system, or an operator's data. Finding none doesn't prove the device new, since
+// blkid also finds nothing on a device that it can't read; the caller must know that it is new.
 void format(const std::string& device) {
   const Exit probed = run({"blkid", "--probe", device});
   if (probed.status != kBlkidFoundNothing) {
     probed.checked();
     return;
   }
-  // A new image reads as zeros. The usage type "default" gives a small volume a layout that can
-  // grow.
+  // A new RBD image reads as zeros, so mkfs needn't discard or zero anything. -Tdefault gives even
+  // a small volume a layout that can grow.
   run({"mkfs.ext4", "-q", "-m0", "-Tdefault", "-Enodiscard,lazy_itable_init=1,lazy_journal_init=1",
        device})
       .checked();
@@ -77,7 +77,7 @@ bool Disk::grow(const Image& image) {
 
 void Disk::release() {
   if (!fs::exists(folder_)) return;
-  // umount flushes too, but reports no error.
+  // Flush with syncfs first: umount flushes too, but doesn't report write errors.
   const auto flush = [&] {
     const int root = open(root_.c_str(), O_RDONLY);
     return root >= 0 && syncfs(root) == 0;
@@ -96,7 +96,7 @@ void Disk::discard() {
   remove_folder();
 }
 
-// Not remove_all, which would enter a mount.
+// Doesn't use fs::remove_all, which would delete the volume's data if it were still mounted.
 void Disk::remove_folder() {
   for (const fs::path& file : fs::directory_iterator(folder_)) fs::remove(file);
   fs::remove(folder_);

@@ -1,8 +1,8 @@
-// A volume on this node: a mapping, and the ext4 on it.
+// A Ceph volume on this node: its RBD image mapped as a device, and the ext4 file system on it.
 //
-// Its folder is in the run folder, and whether it is mapped or mounted is asked of the kernel. So a
-// restart of the driver loses nothing, and a reboot leaves nothing. Methods throw. Those that
-// aren't const wait for the storage, and run one at a time for a volume.
+// Its state is only in the kernel (mapping and mount) and in a folder under run_dir. So a restart
+// of the driver loses nothing, and a reboot leaves nothing. Methods throw. Non-const methods may
+// block on the storage, and run one at a time for a volume.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -36,9 +36,9 @@ class Disk {
   // Grows the mounted file system if the image has grown. Returns false if this node can do that
   // only at the next mount.
   bool grow(const Image& image);
-  // Flushes, unmounts and unmaps. A failed flush is thrown once, and the next call goes on.
+  // Flushes, unmounts and unmaps. Throws if the flush fails; calling it again then finishes up.
   void release();
-  // Unmaps first, so that the unmount can't write.
+  // Like release(), but drops unwritten data: it unmaps first, so that the unmount can't write.
   void discard();
 
  private:

@@ -1,12 +1,13 @@
-// volume-rbd: Ceph block devices that follow their task. docs/drivers/block.md explains the rules.
+// volume-rbd: cluster volumes on Ceph block devices (RBD). docs/drivers/block.md has the rules.
 //
-// A volume is the image of the same name, and a node is the address from which it reaches Ceph. A
-// fence puts that address on Ceph's blocklist, which cuts the node off from every image. stage
-// checks that Ceph really sees the node at that address, before the first write.
+// A volume is the RBD image of the same name. A node is identified by the address from which it
+// reaches Ceph. A fence puts that address on Ceph's blocklist, which cuts the node off from every
+// image. Before the first write, stage() checks that Ceph really sees the node at that address.
 //
-// The controller keeps its state in the image's metadata. Ceph can't compare and set that, so a
-// paused controller may overwrite the record of the attached node with an older one. The record
-// therefore only refuses calls that are older still. Safety rests on the fence.
+// The controller (the driver instance that attaches volumes to nodes) records the attached node and
+// the request's epoch, a counter, in the image's metadata. Ceph has no compare-and-set for it, so a
+// stalled controller may overwrite a newer record. The record therefore only serves to refuse calls
+// with an even older epoch. Safety rests on the fence.
 // SPDX-License-Identifier: Apache-2.0
 #include <random>
 #include <sstream>
@@ -37,11 +38,11 @@ constexpr const char* kConfigSchema = R"({
 constexpr int64_t kMiB = 1 << 20;
 constexpr int64_t kImageBytesMin = 16 * kMiB;  // a much smaller ext4 gets no journal
 constexpr int64_t kImageBytesMax = int64_t{1} << 50;
-// Ten years: a blocked write would land when the fence expires.
+// How long a fence lasts: ten years, because a blocked write would go through when it expires.
 constexpr const char* kFenceSeconds = "315360000";
 
-// Keys of an image's metadata. The first two are never removed, so a late call can't make an image
-// new again. The third ends in the image's id, because a clone inherits all keys.
+// Keys of an RBD image's metadata. The first two are never removed, so a delayed call can't make an
+// image look unformatted again. kHolder gets the image's id appended, as a clone inherits all keys.
 constexpr const char* kCreatedBlank = "skep.created-blank";
 constexpr const char* kFormatted = "skep.formatted";
 constexpr const char* kHolder = "skep.holder.";
@@ -72,7 +73,7 @@ std::string size_option(int64_t bytes) {
   return "--size=" + std::to_string(bytes / kMiB);
 }
 
-// What the user asks of a volume.
+// The size and the source snapshot that the user requests for a new volume.
 struct Wanted {
   int64_t bytes = 0;  // at least
   std::string from;   // VOLUME@SNAPSHOT, or empty
@@ -114,7 +115,7 @@ class RbdVolumes final : public sdk::VolumeDriver {
     return {.scope = "global", .cluster = {{.nodes = "single", .fence = "node"}}};
   }
 
-  // ---- on the controller
+  // ---- Controller operations, which manage a volume for the whole cluster.
 
   void validate(const sdk::CreateVolume& request) override {
     wanted_by(request.options, request.capacity_bytes);
@@ -130,7 +131,7 @@ class RbdVolumes final : public sdk::VolumeDriver {
       throw Failure(SKEP_E_EXISTS,
                     "Ceph has an image " + name + " that is smaller or of another origin");
     }
-    // An adopted image may carry the epochs of an earlier cluster.
+    // Reset the attachment record of an existing, unused image: it may be from an earlier cluster.
     if (found && ceph_->clients(name).empty()) record(name, image.id, {});
     return {handle_of(image), image.bytes};
   }
@@ -180,8 +181,8 @@ class RbdVolumes final : public sdk::VolumeDriver {
     return {{"address", request.node}};
   }
 
-  // In detach and fence, the controller may be the fenced node itself. It can't reach the image
-  // then, but the call must succeed so that unfence can follow.
+  // detach() and fence() may run on the fenced node itself. Ceph then refuses access to the image,
+  // but the call must succeed so that unfence() can follow.
   void detach(const sdk::DetachVolume& request) override try {
     const std::string holder =
         holder_unless_late({request.volume, request.handle, request.node, request.epoch});
@@ -202,7 +203,7 @@ class RbdVolumes final : public sdk::VolumeDriver {
     ceph_->blocklist({"add", clients, kFenceSeconds});
   }
 
-  // ---- on the node that uses the volume
+  // ---- Operations that run on the node that uses the volume.
 
   sdk::VolumeNode node_info() override { return {.node = ceph_->own_address()}; }
 
@@ -248,12 +249,12 @@ class RbdVolumes final : public sdk::VolumeDriver {
     for (const fs::path& folder : fs::directory_iterator(disks_)) {
       const std::string volume = folder.filename();
       if (!disk_of(volume).mapped()) continue;
-      // The call for another volume may have lifted the fence before this one was mapped.
+      // A mapped volume is fine if unfence() for another volume has already lifted the fence.
       if (("\n" + ceph_->blocklist({"ls"})).find("\n" + clients + " ") == std::string::npos) return;
       throw Failure(SKEP_E_BUSY, "volume " + volume + " is still mapped on this node");
     }
-    // TCP goes on sending what a dead client wrote, so the discarded clients stay blocked, for
-    // Ceph's usual hour.
+    // Keep the Ceph clients of discarded mappings on the blocklist, for its default of one hour:
+    // TCP may still be retransmitting their writes.
     for (const fs::path& file : fs::directory_iterator(discarded_)) {
       std::istringstream names(read_line(file));
       for (std::string name; names >> name;) ceph_->blocklist({"add", name});
@@ -312,8 +313,8 @@ class RbdVolumes final : public sdk::VolumeDriver {
     return image_of(name, nullptr);
   }
 
-  // rbd deletes by name, and a name can pass to a new image at any moment. So the image first gets
-  // a name that no volume can have, and is identified again.
+  // Deletes the RBD image with this id. rbd deletes by name, and a name can pass to a new image at
+  // any moment. So it is first renamed to a name that no volume can have, and its id checked again.
   void remove_image(const std::string& name, const std::string& id) const {
     const std::string doomed = ".removed." + id;
     const std::string pool = "--dest-pool=" + ceph_->pool();
@@ -347,7 +348,7 @@ class RbdVolumes final : public sdk::VolumeDriver {
                 std::to_string(holder.epoch) + " " + holder.node});
   }
 
-  // The image's clients, separated by spaces. Throws `code` if a fence of `node` would miss one.
+  // Lists the image's Ceph clients, space-separated. Throws `code` if one isn't at address `node`.
   std::string clients_only_at(const std::string& node, const std::string& volume,
                               skep_status code) const {
     std::string names;
@@ -361,8 +362,8 @@ class RbdVolumes final : public sdk::VolumeDriver {
     return names;
   }
 
-  // The checks come after the mapping: from then on unfence refuses, so a later fence stays in
-  // force.
+  // Maps the image, checks that it is attached to this node, and mounts it. Mapping comes first:
+  // unfence() refuses while an image is mapped, so a fence set after the checks stays in force.
   void map_and_mount(const sdk::StageVolume& request, const Image& image, Disk& disk) {
     const std::string& name = request.volume;
     const std::string address = ceph_->own_address();

@@ -1,8 +1,8 @@
-// Maps an image with rbd-fuse and a loop device, for tests on kernels without rbd.
+// Maps a Ceph image with rbd-fuse and a loop device, for tests on kernels without the rbd module.
 //
-// rbd-fuse shows the image as a file, and removing that file deletes the image. The process holds a
-// lock, which reveals its pid for as long as it lives. The loop device ends with the file system's
-// last mount, and keeps the FUSE mount busy until then.
+// rbd-fuse shows the image as a file; beware that removing that file deletes the image. Its process
+// holds a file lock, through which we find its pid. The loop device is freed when the file system's
+// last mount is gone, and keeps the FUSE mount busy until then.
 // SPDX-License-Identifier: Apache-2.0
 #include <linux/loop.h>
 #include <sys/ioctl.h>
@@ -17,7 +17,7 @@
 namespace skep::volume_rbd {
 namespace {
 
-// `mount -o loop` would look at every loop device, and so wait for other volumes' storage.
+// Like `mount -o loop`, which we avoid: it inspects all loop devices, and may hang on another one.
 bool mount_through_loop(const char* file, const char* target, const char* options) {
   const int backing = open(file, O_RDWR);
   const int control = open("/dev/loop-control", O_RDWR);
@@ -54,17 +54,17 @@ class FuseMapping final : public Mapping {
 
   std::string map(const Image&) override {
     fs::create_directory(point_);
-    // With its cache, rbd-fuse reports a good fsync for a write that a fence has refused.
-    // e2fsck and mkfs ask for the attributes of every loop device's file, also of one that hangs.
-    // A refused read looks like the end of the file. Without direct_io the kernel repeats it
-    // forever, and its process can't be killed.
+    // No cache: with it, rbd-fuse reports a good fsync for a write that a fence has refused.
+    // attr_timeout: e2fsck and mkfs stat the file of every loop device, even of one that hangs.
+    // direct_io: a refused read looks like the end of the file. Without this option the kernel
+    // repeats it forever, and the reading process can't be killed.
     Arguments arguments = {"--rbd-cache=false", "-o", "attr_timeout=1e9,direct_io", "-f", point_};
     arguments.insert(arguments.end(), {"-p", ceph_.pool(), "-r", file_.filename()});
     start_daemon(ceph_.command("rbd-fuse", arguments), [&] {
       const struct flock lock = whole_file();
       const int log = open(log_.c_str(), O_WRONLY | O_CREAT | O_TRUNC, 0600);
-      // If rbd-fuse is killed as the last process of its mount namespace, it would unmount the ext4
-      // and wait for itself. An open namespace ends only after /dev/fuse is closed.
+      // Keep the mount namespace open, so that it ends only after /dev/fuse is closed. Otherwise a
+      // killed rbd-fuse, as the namespace's last process, would unmount the ext4 and deadlock.
       return open("/proc/self/ns/mnt", O_RDONLY) >= 0 && dup2(log, STDOUT_FILENO) >= 0 &&
              dup2(log, STDERR_FILENO) >= 0 &&
              fcntl(open(lock_.c_str(), O_WRONLY | O_CREAT, 0600), F_SETLK, &lock) == 0;

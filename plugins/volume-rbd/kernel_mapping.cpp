@@ -1,5 +1,5 @@
-// Maps an image with the kernel's rbd. The image's id is saved first, so that the mapping can be
-// found again in sysfs.
+// Maps a Ceph image to a block device with the kernel's rbd module. The image's id is saved to a
+// file first, so that the device can be found again in sysfs.
 // SPDX-License-Identifier: Apache-2.0
 #include "files.hpp"
 #include "mapping.hpp"

@@ -1,8 +1,9 @@
-// An image as a device of this node: through the kernel's rbd, or through rbd-fuse for tests.
+// Maps a Ceph image to a device on this node: with the kernel's rbd, or with rbd-fuse for tests.
 //
-// Each mapping is a new Ceph client. `blocklist add` returns before the OSDs know of it, but an OSD
-// serves a new client only once it has that client's cluster map, which has the fence. A mapping
-// outlives the driver. These objects hold no state, and ask the kernel. Methods block and throw.
+// Each mapping is a new Ceph client, which makes fences safe. `blocklist add` returns before Ceph's
+// storage daemons (OSDs) know of the fence, but an OSD serves a new client only once it has that
+// client's cluster map, which includes the fence. A mapping outlives the driver, so these objects
+// hold no state and ask the kernel. Methods block and throw.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -19,17 +20,17 @@ class Mapping {
  public:
   virtual ~Mapping() = default;
 
-  // Whether the client exists. Doesn't wait for Ceph.
+  // Whether the image is mapped. Doesn't wait for Ceph.
   virtual bool exists() const = 0;
-  // Starts the client, and returns the path of the image's bytes. Writes nothing to the image.
+  // Maps the image, and returns the path of its device or file. Writes nothing to the image.
   virtual std::string map(const Image& image) = 0;
   // Mounts the image's ext4.
   virtual void mount(const fs::path& target, const char* options) = 0;
   // Makes the mounted `device` notice that the image has grown.
   virtual void refresh(const std::string& device) = 0;
-  // Ends the client, if any. BUSY while the device is open, or mounted in any mount namespace.
+  // Unmaps the image, if mapped. Throws BUSY while the device is open, or mounted in any namespace.
   virtual void unmap() = 0;
-  // Ends the client, if any, without a flush. A process that still uses it gets I/O errors.
+  // Unmaps the image by force, without a flush. A process that still uses it gets I/O errors.
   virtual void sever() = 0;
 };
 

@@ -1,5 +1,5 @@
-// Sends requests to a Docker plugin: the handshake, queries (which may be abandoned), and changes
-// (which may not).
+// Sends requests to a Docker volume plugin: the handshake, read-only queries, and changes such as
+// Mount. A query that times out is abandoned, but a change stays open until it is answered.
 // SPDX-License-Identifier: Apache-2.0
 #include "client.hpp"
 
@@ -58,7 +58,7 @@ void Client::activate(milliseconds timeout) {
 sdk::Health Client::probe() {
   try {
     activate(kProbeTimeout);
-    // The method is optional, so a refusal means the default scope.
+    // Capabilities is optional in the protocol, so an error means the default scope, "local".
     const Answer answer = query("VolumeDriver.Capabilities", json::object(), kProbeTimeout);
     global_ = answer.text("/Capabilities/Scope") == "global";
     return {};
@@ -121,7 +121,7 @@ std::optional<std::string> Client::look_up(const std::string& volume) {
   activate(timeout_);
   const Answer got = query("VolumeDriver.Get", {{"Name", volume}}, timeout_);
   if (got.ok() && !got.text("/Volume/Name").empty()) return got.text("/Volume/Mountpoint");
-  // Errors have no codes. Only the list distinguishes "no such volume" from "the storage is down".
+  // Get's errors have no codes. Only List distinguishes "no such volume" from "storage is down".
   Answer all = query("VolumeDriver.List", json::object(), timeout_);
   if (!all.ok()) throw Failure(SKEP_E_UNAVAILABLE, all.refusal);
   for (const json& one : all.document["Volumes"]) {

@@ -1,13 +1,14 @@
-// The Docker volume plugin protocol, with at most one change in flight for each volume.
+// A client for Docker's volume plugin protocol. At most one change (Create, Remove, Mount or
+// Unmount) is in flight for each volume.
 //
 // The protocol can't cancel. If a Mount times out and an Unmount follows, the plugin may finish the
 // Mount last, and the volume stays mounted for good. So a change that times out is kept open, and
 // the next call for that volume waits for it first. If that call is the same change again, it
-// returns the late answer. A slow plugin thus sees one request however often the host retries.
+// returns the late answer. A slow plugin thus sees one request however often skepd retries.
 //
 // Calls throw Failure: DEADLINE while a change is unanswered, UNAVAILABLE if the plugin is down or
-// returns garbage. A refusal is an Answer. Retries and back-off are left to the host. Any thread,
-// but one at a time per volume.
+// returns garbage. An error reply from the plugin is returned, not thrown. Retries and back-off are
+// left to skepd. Any thread, but one at a time per volume.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -26,9 +27,9 @@ class Client {
   Client(std::string name, std::vector<std::string> directories, std::chrono::milliseconds timeout)
       : name_(std::move(name)), directories_(std::move(directories)), timeout_(timeout) {}
 
-  // Whether the plugin answers and is a volume plugin. Also learns its scope.
+  // Whether the Docker plugin answers and is a volume plugin. Also updates is_global().
   sdk::Health probe();
-  // Whether the last successful probe found the scope "global".
+  // Whether the plugin's volumes are cluster-wide (scope "global"), as of the last good probe().
   bool is_global() const { return global_; }
 
   // Whether the plugin is reached over TCP, and so may not be a program of this machine.
@@ -36,7 +37,7 @@ class Client {
 
   // Sends Create, Remove, Mount or Unmount. `arguments` are the fields besides "Name".
   Answer change(const std::string& verb, const std::string& volume, sdk::json arguments);
-  // Whether such a change has timed out and is still open.
+  // Whether a `verb` request for this volume has timed out, and its answer is still awaited.
   bool awaits(const std::string& verb, const std::string& volume) const;
   // The volume's mount point, which may be empty; nothing if the plugin doesn't know the volume.
   std::optional<std::string> look_up(const std::string& volume);
@@ -46,7 +47,7 @@ class Client {
   void activate(std::chrono::milliseconds timeout);
   Answer query(const std::string& method, const sdk::json& body, std::chrono::milliseconds timeout);
   void send(const std::string& volume, std::unique_ptr<Request> request);
-  // Waits for the volume's open change and returns it; null if there is none.
+  // Waits for the volume's outstanding change() request and returns it; null if there is none.
   std::unique_ptr<Request> finish(const std::string& volume);
 
   const std::string name_;

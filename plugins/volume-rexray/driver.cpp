@@ -1,15 +1,15 @@
-// volume-rexray: the volumes of one Docker volume plugin, such as REX-Ray or rclone.
+// volume-rexray: an adapter for one Docker volume plugin, such as REX-Ray or rclone.
 //
-// The host repeats its calls after every crash, but a plugin's Mount and Unmount are not
+// skepd repeats its calls after every crash, but a Docker plugin's Mount and Unmount are not
 // idempotent: some plugins count calls, some count ids, some refuse a repetition. So the plugin
-// sees the whole node as one client, with one Mount for the first user and one Unmount after the
-// last. If a Mount's outcome is unknown, an Unmount goes before the next one.
+// sees the whole node as one client, with one Mount for a volume's first holder and one Unmount
+// after the last. If a Mount's outcome is unknown, an Unmount is sent before the next Mount.
 //
-// The driver manages the volumes that were created through it (records.hpp). It lists and restores
+// The driver keeps a record of each volume created through it (records.hpp). It lists and restores
 // them without the plugin, so an unavailable plugin delays only the tasks that need it. A volume
 // that the plugin has forgotten is recreated with the same options.
 //
-// A cluster volume has a record, and is mounted, from stage to unstage. It is never recreated.
+// A cluster volume is recorded and mounted only from stage() to unstage(), and is never recreated.
 // SPDX-License-Identifier: Apache-2.0
 #include "client.hpp"
 #include "mount_point.hpp"
@@ -44,7 +44,7 @@ constexpr const char* kConfigSchema = R"({
 
 constexpr int64_t kTimeoutMsDefault = 30'000;
 constexpr int64_t kTimeoutMsMax = 120'000;  // no call of the host lasts longer
-// A plugin that refuses more often has probably mounted the volume for another of its clients.
+// Give up after this many refused Unmounts: another client of the plugin probably uses the volume.
 constexpr int kRefusedUnmountsMax = 8;
 
 std::string with_volume_name(std::string text, const std::string& volume) {
@@ -72,13 +72,13 @@ class DockerVolumes final : public sdk::VolumeDriver {
     if (preempt_ && !single_node_)
       throw Failure(SKEP_E_INVALID, "\"config.preempt\" needs single_node");
     mount_id_ = "skep-" + place.node;
-    // skepd gives a driver the folders DATA_DIR/plugins/NAME and RUN_DIR/plugins/NAME.
+    // Volumes must not expose skepd's DATA_DIR or RUN_DIR. Our folders are plugins/NAME in each.
     for (const std::filesystem::path own : {place.data_dir, place.run_dir}) {
       const bool of_skepd = own.parent_path().filename() == "plugins";
       reserved_.push_back(of_skepd ? own.parent_path().parent_path() : own);
     }
     records_.emplace(place.data_dir + "/volumes");
-    // Never undone: other users of libcurl may share the process.
+    // curl_global_cleanup() is never called: other users of libcurl may share the process.
     if (curl_global_init(CURL_GLOBAL_DEFAULT) != CURLE_OK) {
       throw Failure(SKEP_E_INTERNAL, "libcurl can't be initialised");
     }
@@ -176,7 +176,7 @@ class DockerVolumes final : public sdk::VolumeDriver {
     Record record = records_->find(request.volume).value_or(Record());
     record.volume = request.volume;
     record.options = request.options;
-    // The volume may have been in use before single_node was set.
+    // Mark it as a cluster volume. It may have been mounted before the option single_node was set.
     if (!std::exchange(record.cluster, true) && record.owes_unmount) records_->put(record);
     ensure_mounted(record);
   }
@@ -191,7 +191,7 @@ class DockerVolumes final : public sdk::VolumeDriver {
     records_->erase(record.volume);
   }
 
-  // There is nothing to do yet: the next node's Mount takes the disk.
+  // Does nothing: with the option `preempt`, the next node's Mount takes the disk from the old one.
   void fence(const sdk::AttachVolume&) override {
     if (!preempt_) throw Failure(SKEP_E_UNIMPLEMENTED, "without preempt this driver can't fence");
   }
@@ -261,13 +261,13 @@ class DockerVolumes final : public sdk::VolumeDriver {
       options.emplace(option, with_volume_name(value, record.volume));
     }
     const Answer created = client_->change("Create", record.volume, {{"Opts", options}});
-    // Another node may have been faster.
+    // An error is fine if the volume exists now: another node may have created it first.
     if (!created.ok() && !client_->look_up(record.volume))
       throw Failure(if_refused, created.refusal);
   }
 
-  // Why a task must not get the directory that the plugin has named, or null. A local plugin is
-  // root anyway, but a server on a TCP port must not choose among the machine's folders.
+  // Returns why the mount point that the Docker plugin named is unsafe for a task, or null. A local
+  // plugin is root anyway, but one reached over TCP must not pick any folder of this machine.
   const char* objection(const std::string& volume, const std::string& path) const {
     for (const std::filesystem::path& folder : reserved_) {
       if (overlap(path, folder)) return "would expose skep's own files";
@@ -306,8 +306,8 @@ class DockerVolumes final : public sdk::VolumeDriver {
     return mount(record);
   }
 
-  // Reports errors as transient. A waiting task that shows the reason helps the user more than a
-  // series of rejected tasks, and a disk that is attached elsewhere may become free.
+  // Sends Mount and returns the checked mount point. Errors are transient: a waiting task that
+  // shows the reason beats a series of rejected tasks, and a disk attached elsewhere may come free.
   std::string mount(Record& record) {
     const Answer mounted = client_->change("Mount", record.volume, {{"ID", mount_id_}});
     if (!mounted.ok()) throw Failure(SKEP_E_BUSY, mounted.refusal);
@@ -327,7 +327,7 @@ class DockerVolumes final : public sdk::VolumeDriver {
     return path;
   }
 
-  // Sends the outstanding Unmount, if any. A refusal counts only while the kernel has the mount.
+  // Sends Unmount if a Mount was sent. The plugin's error is ignored if the kernel's mount is gone.
   void unmount(Record& record) {
     if (!record.owes_unmount) return;
     if (std::exchange(record.device, 0) != 0) records_->put(record);
@@ -342,7 +342,7 @@ class DockerVolumes final : public sdk::VolumeDriver {
         records_->put(record);
         throw Failure(SKEP_E_BUSY, answer.refusal);
       } else {
-        // Still outstanding: the next publish, remove or restart retries.
+        // Give up for now. owes_unmount stays set, so the next publish, remove or restart retries.
         return warn(record.volume, "stays mounted: " + answer.refusal);
       }
     }
@@ -350,9 +350,9 @@ class DockerVolumes final : public sdk::VolumeDriver {
     records_->put(record);
   }
 
-  // Unmounts a cluster volume. This is stricter than unmount(), because another node mounts it
-  // next. A refusal without a mount may be a failed detach. It may also last for ever, as after a
-  // reboot, so it counts only a few times.
+  // Unmounts a cluster volume. Stricter than unmount(), because another node mounts it next: a
+  // refusal is an error even if the mount is gone, since the disk may still be attached. Such
+  // refusals can go on for ever, as after a reboot, so they are ignored after kRefusedUnmountsMax.
   void hand_back(Record& record) {
     if (std::exchange(record.device, 0) != 0) records_->put(record);
     const Answer answer = client_->change("Unmount", record.volume, {{"ID", mount_id_}});

@@ -1,5 +1,5 @@
-// Inspects the paths that a plugin returns. statfs reaches a FUSE server every time, while stat may
-// be answered from the kernel's cache.
+// Inspects the mount points that a Docker volume plugin reports. A dead FUSE server is detected
+// with statfs, which always reaches the server, while stat may be answered from the kernel's cache.
 // SPDX-License-Identifier: Apache-2.0
 #include "mount_point.hpp"
 

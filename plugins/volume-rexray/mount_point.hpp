@@ -1,8 +1,8 @@
-// Asks the kernel about a path that a plugin returned.
+// Checks with the kernel the mount points that a Docker volume plugin reports.
 //
-// A plugin's answers are verified, since it may have crashed or may run in another mount namespace.
-// These calls block while the file system's server hangs. That server is often the plugin, so
-// callers first query the plugin, with a timeout.
+// The plugin's answers are verified, since it may have crashed or may run in another mount
+// namespace. These calls block while the file system's server hangs. With FUSE that server is often
+// the plugin itself, so callers first query the plugin, with a timeout.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -50,7 +50,7 @@ std::vector<std::string> Records::names() const {
 }
 
 void Records::put(const Record& record) const {
-  // The usual NAME.json.new could be too long for a file's name.
+  // The temporary file is NAME.new: the usual NAME.json.new could exceed the limit on file names.
   const fs::path draft = file_of(record.volume).replace_extension(".new");
   os::must(os::replace_file(file_of(record.volume), sdk::json(record).dump(), {.draft = draft}));
 }

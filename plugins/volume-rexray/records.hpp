@@ -18,7 +18,7 @@ struct Record {
   sdk::TextMap options;       // the user's, without the configured defaults
   bool owes_unmount = false;  // a Mount was sent, whatever its result
   std::string path;           // the last mount point that the plugin named
-  // The file system at `path` after a successful Mount; 0 once an Unmount may have been sent.
+  // The device number of `path` after a successful Mount; 0 once an Unmount may have been sent.
   uint64_t device = 0;
   int refused_unmounts = 0;  // since the last Mount
   bool cluster = false;      // made by stage, and erased by unstage

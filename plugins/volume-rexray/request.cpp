@@ -1,5 +1,5 @@
-// Reads a plugin's discovery file, sends a request through libcurl's multi interface, and reads the
-// protocol's ways to report an error.
+// Reads the file in which a Docker plugin announces its address, sends it requests through
+// libcurl's multi interface, and parses its replies and errors.
 // SPDX-License-Identifier: Apache-2.0
 #include "request.hpp"
 
@@ -15,7 +15,7 @@ namespace {
 
 constexpr size_t kDiscoveryBytesMax = 64 << 10;  // an address and three paths
 
-// `tcp_scheme` is what tcp:// stands for.
+// Parses a Docker plugin's URL from `file`. tcp:// is replaced by `tcp_scheme`, http or https.
 Endpoint endpoint_at(const std::string& url, const std::string& tcp_scheme,
                      const std::string& file) {
   const size_t colon = url.find("://");
@@ -183,7 +183,7 @@ Answer Request::answer() const {
   curl_easy_getinfo(easy_.get(), CURLINFO_RESPONSE_CODE, &status);
   Answer answer;
   answer.document = parse_json(received_);
-  // An error is "Err" with any status, or any body with a bad status.
+  // A plugin reports an error by a non-empty field "Err", or by an HTTP status other than 200.
   answer.refusal = answer.text("/Err");
   if (answer.ok() && status != 200) {
     answer.refusal = "HTTP status " + std::to_string(status) + ": " + received_;

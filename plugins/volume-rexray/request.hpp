@@ -1,4 +1,4 @@
-// Where a Docker plugin listens, and one HTTP request to it, which can be waited for repeatedly.
+// Finds a Docker plugin's address, and sends it an HTTP request that can be waited for repeatedly.
 //
 // A wait that times out leaves the connection open, so a later wait still gets the answer. No
 // thread runs in between: the answer stays in the socket. One thread at a time.
@@ -37,7 +37,7 @@ struct Endpoint {
 std::optional<Endpoint> find_endpoint(const std::string& name,
                                       const std::vector<std::string>& directories);
 
-// A well-formed answer.
+// A Docker plugin's parsed reply: a JSON document, or an error message.
 struct Answer {
   sdk::json document = sdk::json::object();
   std::string refusal;  // the plugin's message; empty: success

@@ -54,7 +54,7 @@ std::string syslog_message(const Settings& settings, const Line& line) {
   return is_5424 && settings.transport == "tls" ? std::to_string(out.size()) + " " + out : out;
 }
 
-// journald takes capitals, digits and underscores, and keeps a leading underscore for itself.
+// Makes a valid journald field name: capitals, digits and underscores, with no leading underscore.
 std::string journal_name(const std::string& name) {
   std::string out;
   for (const unsigned char c : name) {
@@ -84,7 +84,7 @@ std::string journal_message(const Settings& settings, const Line& line) {
   }
   std::string out;
   for (const auto& [name, value] : fields) {
-    // The form with a length, in which a value may hold newlines.
+    // journald's length-prefixed field format, in which a value may hold newlines.
     out += name + "\n";
     for (int shift = 0; shift < 64; shift += 8) {
       out += static_cast<char>(uint64_t{value.size()} >> shift);

@@ -1,11 +1,11 @@
 // The parts of skep-log-forward, which sends one container's log to syslog, journald or fluentd.
 //
-// It reads the files that skep-log writes, so those files are its buffer. The container never waits
-// for it, and it may block on a server for as long as it likes. Lines are lost only if they are
-// rotated away before they were sent. What goes wrong is written to the file "problem".
+// It reads the files that the container's logger, skep-log, writes, so those files are its buffer.
+// The container never waits for it, so it may block on a server indefinitely. Lines are lost only
+// if they are rotated away before they were sent. Errors go to the log folder's file "problem".
 //
 // tail.cpp follows the files, formats.cpp makes messages, link.cpp sends them, main.cpp retries.
-// One thread. Failures are std::runtime_error with a sentence for the user.
+// One thread. Failures are std::runtime_error with a message for the user.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -85,7 +85,7 @@ class Tail {
 
 // The bytes to send for `line`; empty if the protocol has no message for it.
 std::string message_of(const Settings& settings, const Line& line);
-// The bytes with which the server confirms that message; empty if it isn't asked to.
+// The bytes with which the server confirms `line`; empty if it isn't asked to confirm.
 std::string acknowledgement_of(const Settings& settings, const Line& line);
 
 // Thrown for a message that no retry would get through.
@@ -97,7 +97,7 @@ class Link {
   // Resolves the server's name and connects.
   explicit Link(const Settings& settings);
 
-  // Calls `on_stall` every few seconds while the server takes nothing.
+  // Sends all of `bytes`. Calls `on_stall` every few seconds while the server accepts no data.
   void send(std::string_view bytes, const std::function<void()>& on_stall);
   // Reads the server's answer, which must end in `wanted`.
   void expect(std::string_view wanted);

@@ -1,15 +1,14 @@
-// skep-log-forward DIR [again]: joins the log's records into lines, and sends each until it
-// arrives.
+// skep-log-forward DIR [again]: reads a container's log files in DIR, joins their records into
+// lines, and sends each line to a log server, with retries.
 //
-// skep-log starts this program. A byte on stdin says that the log has grown, and the end of stdin
-// that the container's run is over. Its settings are in DIR/forward. DIR/sent says how far it got,
-// so the next forwarder goes on from there, also in the container's next run. With `again` it
-// replaces a forwarder that died. If the container has no next run, it outlives skep-log until all
-// lines are sent. The driver kills it when the container is removed.
+// The container's logger, skep-log, starts this program, with `again` if it replaces one that died.
+// A byte on stdin means that the log has grown, and EOF that the container has exited. The settings
+// are in DIR/forward. DIR/sent records the last position sent, so the next forwarder resumes there,
+// also after a restart of the container. If the container can't run again, the forwarder outlives
+// skep-log until all lines are sent. The driver kills it when the container is removed.
 //
-// DIR/problem holds one sentence while something is wrong. The sentence has no counts or times,
-// because each change of it is reported to the managers. A sentence about lost lines stays for
-// good.
+// DIR/problem holds an error message while something is wrong. It has no counts or times, because
+// each change of it is reported to the managers. A message about lost lines is never cleared.
 // SPDX-License-Identifier: Apache-2.0
 #include <poll.h>
 #include <sys/prctl.h>
@@ -34,7 +33,7 @@ using std::chrono::milliseconds;
 constexpr size_t kPieceBytes = (16 << 10) - 4;  // skep-log's longest record, less a character
 // After this much silence an unfinished line is sent as a piece.
 constexpr int kSilenceMs = 1000;
-// A problem is over once a connection has lasted this long: the refusal of a datagram comes late.
+// An error is cleared only after this long without a new one, since UDP errors arrive late.
 constexpr milliseconds kRecovery{1000};
 
 Settings read_settings() {
@@ -56,7 +55,7 @@ timespec time_of(const std::string& text) {
   return {.tv_sec = timegm(&parts), .tv_nsec = rest ? std::strtol(rest, nullptr, 10) : 0};
 }
 
-// Returns the lock by which the driver finds this process. Without a lock, it ends with skep-log.
+// Lets this process outlive skep-log, if it gets the returned lock, by which the driver finds it.
 Descriptor outlive_logger() {
   Descriptor file(open("lock", O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK, 0600));
   if (lockf(file.get(), F_TLOCK, 0) != 0 || prctl(PR_SET_PDEATHSIG, 0) != 0) file.reset();
@@ -68,7 +67,7 @@ class Forwarder {
   explicit Forwarder(Settings settings)
       : settings_(std::move(settings)), tail_(settings_.container_id) {}
 
-  // The earlier process may have lost lines, and so may the pause since its end.
+  // Reports that lines may have been lost, by the previous forwarder or since it died.
   void note_restart() { lose("skep-log-forward was restarted"); }
 
   void run() {

@@ -13,7 +13,7 @@ namespace {
 constexpr int kFilesMax = 1000;              // skep-log's limit
 constexpr size_t kMarkedBytesMax = 1 << 20;  // no record is longer; a power loss can damage a mark
 
-// A record and its place in a file. The inode wouldn't do: a deleted file's number is used again.
+// Identifies the last record sent, by offset, size and hash. An inode number could be reused.
 struct Mark {
   off_t begin = 0;
   size_t size = 0;
@@ -55,7 +55,7 @@ Descriptor Tail::open_next() {
   return Descriptor();
 }
 
-// logrotate may have copied the lines that weren't sent yet to the next older file.
+// Finds our position again. logrotate's copytruncate may have moved unsent lines to an older file.
 void Tail::go_on_after_truncation() {
   bytes_.clear();
   truncation_ = {};
@@ -74,7 +74,7 @@ bool Tail::read_more() {
       continue;
     }
     if (got <= 0 && file_ && is_at(0)) return false;
-    // The file may have grown between that read and its rotation.
+    // Read once more: the file may have grown between the read above and its rotation.
     if (got <= 0) got = read(file_.get(), chunk, sizeof chunk);
     if (got > 0) {
       bytes_.append(chunk, static_cast<size_t>(got));
@@ -96,7 +96,7 @@ std::optional<std::string> Tail::next() {
     bytes_.erase(0, std::exchange(taken_, 0));
     at_end_ = !read_more();
     if (at_end_) {
-      // On a full disk, skep-log takes back a record that it has written in part.
+      // Rewind over a partial record: skep-log removes it again if the disk is full.
       lseek(file_.get(), -static_cast<off_t>(bytes_.size()), SEEK_CUR);
       bytes_.clear();
       return std::nullopt;
