@@ -1,12 +1,13 @@
-// The jobs for the runtime driver, which runs `skep-archive ACTION`:
+// The actions of skep-archive that serve the runtime driver: `docker cp`, and filling a volume from
+// an image. The driver runs `skep-archive ACTION`; quoted names are fields of its request.
 //
-//   stat, read, write   one call of skep.runtime.files/1, on a container's files
-//   look                replies whether the image of "layers" has a folder at "path"
+//   stat, read, write   one call of the interface skep.runtime.files/1, on a container's files
+//   look                replies whether the image made of "layers" has a folder at "path"
 //   populate            copies that folder to the folder "staging" in "volume"
 //   discard             removes "staging" from "volume", if it is there
 //
-// Descriptor 3 has the job as JSON. The reply goes to descriptor 4, or else {"code", "message"}.
-// Descriptor 5 is the driver's lock of the container's root or of the volume.
+// The JSON request is read from descriptor 3. The reply, or {"code", "message"} on error, goes to
+// descriptor 4. Descriptor 5 holds the driver's lock on the container's root or on the volume.
 // SPDX-License-Identifier: Apache-2.0
 #include <fcntl.h>
 #include <linux/openat2.h>
@@ -55,8 +56,8 @@ Result<Descriptor> mount_privately(const std::string& folder,
   return tree;
 }
 
-// All options of a mount must fit into a page, so each layer gets a short link in the working
-// directory.
+// Builds the overlayfs option "lowerdir=". A mount's options must fit into one memory page, so each
+// layer is named by a short symlink, created in the working directory.
 Result<std::string> lowerdir_option(const std::vector<std::string>& layers) {
   std::string option = "lowerdir=";
   for (size_t i = 0; i < layers.size(); ++i) {
@@ -66,7 +67,7 @@ Result<std::string> lowerdir_option(const std::vector<std::string>& layers) {
   return option;
 }
 
-// Mounts a snapshot of containerd at "root".
+// Mounts a containerd snapshot (a container's root file system) on the folder "root".
 Status mount_snapshot(const json& snapshot) {
   const std::string type = snapshot.at("type");
   const std::string source = snapshot.at("source");
@@ -105,7 +106,8 @@ Status add_mount(Tree& tree, const json& wanted) {
     SKEP_TRY(tree.make_folders(target));
   } else if (!tree.find(target, 0)) {
     SKEP_TRY_ASSIGN(const Descriptor parent, tree.make_folders(target.parent_path()));
-    // EEXIST: a link to nowhere, such as /etc/resolv.conf in some images. A copy sees the link.
+    // Create a file to mount on. EEXIST means a dangling symlink, such as /etc/resolv.conf in some
+    // images. The mount is then skipped, and `docker cp` sees the symlink.
     if (mknodat(parent.get(), target.filename().c_str(), S_IFREG | 0644, 0) != 0)
       return must_at(errno == EEXIST ? 0 : -1, what);
   }
@@ -114,7 +116,8 @@ Status add_mount(Tree& tree, const json& wanted) {
                  what);
 }
 
-// One call on a container's files: those that its process sees, or else its root and its mounts.
+// Runs one stat, read or write on a container's files. A running container's files are reached
+// through its process. For a stopped one, its root and its mounts are mounted first.
 class FilesCall {
  public:
   explicit FilesCall(const json& job) : job_(job), id_(job.at("id")) {}
@@ -144,8 +147,8 @@ class FilesCall {
     Descriptor file;   // O_PATH
   };
 
-  // Opens the root of the container's process. Its pid may have been reused by now, or belong to
-  // another PID namespace.
+  // Opens the root directory of the container's process. Checks the process's cgroup, because the
+  // pid may have been reused by now, or belong to another PID namespace.
   Result<Descriptor> open_running() {
     const pid_t pid = job_.at("pid");
     const std::string folder = "/proc/" + std::to_string(pid);
@@ -176,7 +179,7 @@ class FilesCall {
     });
   }
 
-  // Fails if the container has stopped or was removed since the start: its mounts went with it.
+  // Fails if the container has stopped or was removed during this call: its mounts are then gone.
   Status check_unchanged() const {
     pollfd exited = {process_.get(), POLLIN, 0};
     if (poll(&exited, 1, 0) > 0)
@@ -260,7 +263,7 @@ class FilesCall {
 
   Status copy_in(const Found& folder) const {
     std::string piece(kPieceBytes, '\0');
-    // Reads first: a FIFO whose writer left before it was opened never becomes readable.
+    // Read before polling: poll() never reports a FIFO whose writer closed before we opened it.
     const Input input = [&]() -> Result<std::string_view> {
       while (true) {
         const ssize_t got = read(fifo_.get(), piece.data(), piece.size());
@@ -299,10 +302,10 @@ Result<Descriptor> mount_image(const json& job) {
   });
 }
 
-// Finds out whether a file system stores modes and owners, by changing an open folder of ours and
-// changing it back. An object store behind FUSE has neither modes nor owners, and an NFS export
-// that squashes root doesn't let us set owners. Some file systems report success and change
-// nothing.
+// Returns the write options that suit `folder`'s file system. Tests whether it stores modes and
+// owners, by changing those of `folder` and changing them back. An object store behind FUSE stores
+// neither, and an NFS export that squashes root doesn't let us set owners. Some file systems report
+// success and change nothing.
 Result<WriteOptions> options_that_suit(int folder) {
   struct stat before {};
   struct stat after {};
@@ -351,7 +354,7 @@ Result<json> image_job(const std::string& action, const json& job) {
 void limit_memory() {
   rlim_t pages = 0;
   std::ifstream usage("/proc/self/statm");
-  // The sixth field is the data size; terabytes with a sanitizer.
+  // Add the limit to the current data size (the sixth field), which is terabytes with a sanitizer.
   for (int field = 0; field < 6; ++field) usage >> pages;
   const rlim_t bytes = pages * static_cast<rlim_t>(getpagesize()) + kMemoryBytesMax;
   const rlimit memory = {bytes, bytes};

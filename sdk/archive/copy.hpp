@@ -1,10 +1,11 @@
-// The two readers and two writers of which every copy is made, and the jobs that connect them.
+// Readers and writers of directory trees and tar archives. Every copy that skep-archive makes
+// connects one reader to one writer:
 //
 //   read_tree -> write_tar    a backup; `docker cp` out of a container
 //   read_tar  -> write_tree   a restore; `docker cp` into a container
 //   read_tree -> write_tree   populating a volume from an image
 //
-// Readers and writers require the sandbox. All calls block, and errors name the file. One thread.
+// Call enter_sandbox() before using them. All calls block, and errors name the file. One thread.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -19,10 +20,10 @@ namespace skep::archiver {
 
 inline constexpr off_t kPieceBytes = 128 << 10;  // read at once; a volume's digest depends on it
 
-// Takes the piece of a file that begins at byte `at`. Pieces come in order, and a gap is a hole.
+// Receives a file's `bytes` at offset `at`. Pieces come in order; a gap is a sparse file's hole.
 using PieceSink = std::function<Status(off_t at, std::string_view bytes)>;
 
-// One name in a tree or an archive.
+// One file, folder or link in a directory tree or an archive.
 struct Entry {
   std::string name;
   struct stat about {};
@@ -30,13 +31,13 @@ struct Entry {
   std::string hardlink;  // an earlier name of the same file
   Attributes attributes;
   std::vector<std::pair<off_t, off_t>> extents;  // start and size of a sparse file's data
-  // Reads the content. Only the first name of a regular file has it.
+  // Reads a regular file's content. Unset for other types, and if `hardlink` is set.
   std::function<Status(const PieceSink&)> content;
 };
 using Sink = std::function<Status(const Entry&)>;  // the entry is valid during the call
 using Source = std::function<Status(const Sink&)>;
 
-// How much of a file a copy keeps. Sockets are never kept: tar can't hold them.
+// Which file types and metadata a copy preserves. Sockets are never copied: tar can't hold them.
 enum class Detail : uint8_t {
   content,  // only folders, regular files and, if possible, symbolic links
   basic,    // also owners (by number), modes, times, hard links and FIFOs
@@ -47,13 +48,13 @@ struct ReadOptions {
   Detail detail = Detail::exact;
   // Selects which names of the top folder are read. If it is unset, all are.
   std::function<bool(const std::string&)> includes;
-  // A file that vanishes is always left out. If this function is set, a file that shrinks is padded
-  // with zeros instead of failing the copy, no file lease is waited for, and such changes are
-  // reported.
+  // Receives a warning if files change during the copy. If it is set, a file that shrinks is padded
+  // with zeros instead of failing the copy, and open() doesn't wait for a file lease (F_SETLEASE).
+  // A file that vanishes is left out either way.
   std::function<Status(const std::string&)> warn;
   bool uncached = false;  // reads the disk and not its cache, if the files are synced
 };
-// Reads `top`, a file of `tree` that gets the name `name`, and all below it.
+// Passes `top`, a file or folder in `tree`, to `sink` as `name`, followed by everything below it.
 Status read_tree(const Tree& tree, const Descriptor& top, const std::string& name,
                  const ReadOptions& options, const Sink& sink);
 
@@ -68,7 +69,7 @@ struct WriteOptions {
 // for a bad entry.
 Status write_tree(const Tree& tree, const WriteOptions& options, const Source& source);
 
-// Gives the next bytes of a stream, valid until the next call; none at its end.
+// Returns the next bytes of a stream, valid until the next call. Empty at the end of the stream.
 using Input = std::function<Result<std::string_view>()>;
 using Output = std::function<Status(std::string_view)>;
 // Reads `input` to its end, and drops the bytes.
@@ -76,11 +77,11 @@ Status drain(const Input& input);
 // Parses a tar, and leaves the rest of `input` unread. For Detail::basic it may be compressed or
 // empty. Errors: invalid for a bad archive.
 Status read_tar(const Input& input, Detail detail, const Sink& sink);
-// Writes a tar. After an error it lacks the end mark.
+// Writes the entries of `source` as a tar. After an error the end-of-archive marker is left out.
 Status write_tar(const Output& output, Detail detail, const Source& source);
 
-// Each of these runs one job, for skepd or for the runtime driver (volume.cpp, container.cpp), and
-// fails only if it can't send the answer.
+// Run one action of skep-archive, for skepd (volume.cpp) or the runtime driver (container.cpp). The
+// action's errors go into the reply; these functions fail only if they can't send it.
 Status serve_daemon(const std::string& action, const std::string& folder, const std::string& id);
 Status serve_runtime(const std::string& action);
 

@@ -1,8 +1,8 @@
 // skep-archive: the program that copies trees of files. skepd runs it to back up, restore and move
 // a volume. The runtime driver runs it for `docker cp`, and to populate a volume from an image.
 //
-// Every job opens its trees, enters the sandbox (sandbox.hpp), and connects a reader to a writer
-// (copy.hpp). It is a process of its own for the sandbox's sake, and because storage can hang.
+// Each run opens its directories, chroots so that it can reach nothing else (sandbox.hpp), and
+// copies (copy.hpp). It is a separate process because of the chroot, and because storage can hang.
 // SPDX-License-Identifier: Apache-2.0
 #include <csignal>
 #include <cstdio>

@@ -1,16 +1,16 @@
-// What skepd and skep-archive say to each other, on a stream socket that is the program's standard
-// input. Each message is a Head and its payload.
+// The protocol between skepd and skep-archive, the program that copies a volume's files. It runs on
+// a stream socket that is the program's standard input. Each message is a Head and its payload.
 //
-//   skep-archive ACTION FOLDER ID     FOLDER is the volume, and ID names the copy
+//   skep-archive ACTION FOLDER ID     FOLDER is the volume, and ID identifies the copy operation
 //
-//   measure   sends `progress`
-//   pack      sends `data`, `progress` and `warning`
-//   unpack    receives `data` up to an empty one, sends `staged`, and waits for `commit`
-//   verify    the same, but before `staged` it compares the disk with the archive's digest
-//   tidy      cleans up after any interrupted unpack with this ID, and sends `room`
+//   measure   counts files and bytes, and sends them as `progress`
+//   pack      sends an archive of the volume as `data`, along with `progress` and `warning`
+//   unpack    extracts `data` messages until an empty one, sends `staged`, and waits for `commit`
+//   verify    like unpack, but before `staged` it compares the disk with the archive's digest
+//   tidy      cleans up after any interrupted unpack with this ID, and sends `room` (free space)
 //   recover   cleans up after every interrupted unpack. Requires: no other node is unpacking
 //
-// Each ends with `done` or `failed`.
+// Every action ends by sending `done` or `failed`.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -29,7 +29,7 @@ struct Head {
   ErrorKind error = ErrorKind::internal;  // with `failed`, whose payload is the message
   bool has_data = false;                  // with `room`: the volume isn't empty
   uint32_t size = 0;                      // of the payload
-  // With `progress`: disk space and inodes of the files so far. With `room`: those that are free.
+  // Disk space and inodes: used by the files read so far (in `progress`), or free (in `room`).
   uint64_t bytes = 0;
   uint64_t files = 0;
 };

@@ -1,5 +1,5 @@
-// Walks a tree by descriptors. Each name is opened with O_PATH, and is opened for reading only once
-// that descriptor has proved to be a folder or a regular file.
+// Implements read_tree(), which walks a directory tree by file descriptors instead of paths. Each
+// file is first opened with O_PATH, and for reading only if it is a folder or a regular file.
 // SPDX-License-Identifier: Apache-2.0
 #include <fcntl.h>
 #include <linux/magic.h>
@@ -31,13 +31,13 @@ bool is_named(const Descriptor& file, const Descriptor& folder, const std::strin
          opened.st_ino == named.st_ino;
 }
 
-// Where the next data begins. If the file system can't tell, everything is data.
+// The first offset at or after `from` that isn't in a hole; `from` if the file system can't tell.
 off_t next_data(const Descriptor& file, off_t from, off_t size) {
   const off_t found = lseek(file.get(), from, SEEK_DATA);
   return found >= 0 ? std::min(found, size) : errno == ENXIO ? size : from;
 }
 
-// libarchive's own search for holes would first flush each file to the disk.
+// Lists a sparse file's data ranges. libarchive's own search would first flush the file to disk.
 void find_extents(Entry& entry, const Descriptor& file) {
   const off_t size = entry.about.st_size;
   if (entry.about.st_blocks * S_BLKSIZE >= size) return;
@@ -63,7 +63,7 @@ class TreeReader {
   }
 
  private:
-  // A file with hard links. It is remembered until its last name was seen.
+  // A file with several hard links. It is remembered until all of them have been visited.
   struct Linked {
     std::string first_name;
     nlink_t names_left = 0;
@@ -79,7 +79,7 @@ class TreeReader {
   Status add(const Descriptor& file, const std::string& name, int depth) {
     Entry entry{name};
     if (!file || fstat(file.get(), &entry.about) != 0) return skip_if_gone(name);
-    // A backup with a longer name couldn't be restored.
+    // Limit the nesting. A backup with a path of PATH_MAX bytes or more couldn't be restored.
     if (tree_.is_container ? depth > kContainerDepthMax : name.size() >= PATH_MAX)
       return fail(ErrorKind::invalid, "the folders are nested too deeply");
     const mode_t mode = entry.about.st_mode;
@@ -131,16 +131,16 @@ class TreeReader {
     return sink_(entry);
   }
 
-  // Returns false, with errno, on failure.
+  // Reads the file's extended attributes into `entry`. Returns false, with errno, on failure.
   bool read_attributes(const Descriptor& file, Entry& entry) {
     std::optional<Attributes> all = attributes_of(path_of(file));
     if (!all) {
-      // How rclone says that it has no attributes.
+      // rclone's FUSE mount returns EIO to say that it has no extended attributes.
       lacks_attributes_ = errno == EIO && is_on_fuse(file);
       return lacks_attributes_;
     }
     entry.attributes = std::move(*all);
-    // XFS shows root each ACL a second time.
+    // Drop duplicates: for the root user, XFS lists each ACL again under these names.
     for (const char* name : {"trusted.SGI_ACL_FILE", "trusted.SGI_ACL_DEFAULT"})
       entry.attributes.erase(name);
     return true;

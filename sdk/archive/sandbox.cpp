@@ -1,4 +1,4 @@
-// The system calls behind the sandbox: detached mounts, chroot and openat2.
+// Restricts skep-archive to the files that it copies, using detached mounts, chroot and openat2.
 // SPDX-License-Identifier: Apache-2.0
 #include "sdk/archive/sandbox.hpp"
 
@@ -57,8 +57,8 @@ Status enter_sandbox(const Descriptor& folder) {
   const std::string what = "entering the sandbox";
   SKEP_TRY(must(fchdir(folder.get()), what));
   SKEP_TRY(must(chroot("/proc/self/fd"), what));
-  // Replace the standard streams, or a link to "/2" would lead to the node's log. A socket may
-  // stay, because it can't be opened by a path.
+  // Replace the standard streams: in this chroot, a symlink to "/2" would open standard error, the
+  // node's log. A socket may stay, because it can't be opened by a path.
   for (const int stream : {STDIN_FILENO, STDOUT_FILENO, STDERR_FILENO}) {
     struct stat about {};
     if (stream == STDIN_FILENO && fstat(stream, &about) == 0 && S_ISSOCK(about.st_mode)) continue;

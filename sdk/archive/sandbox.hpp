@@ -1,13 +1,13 @@
-// The sandbox of skep-archive, and access to files from inside it.
+// The chroot sandbox in which skep-archive copies files, and file access from inside it.
 //
-// Trees and archives may be hostile, and a container may swap a folder for a link at any moment.
-// There are three defences:
+// Directory trees and archives may be hostile, and a container may swap a folder for a symlink at
+// any moment. There are three defences:
 //
-// - The root of the process is its own table of descriptors, /proc/self/fd. So a path can lead only
-//   to something that the job has opened, and no library can be loaded (CVE-2019-14271).
+// - The process chroots into its own descriptor table, /proc/self/fd. So a path can lead only to
+//   something that it has already opened, and no library can be loaded (CVE-2019-14271).
 // - A volume or an image is a detached mount: ".." ends at its top, and no device can be opened.
 // - A copy never checks a path first to use it later (CVE-2018-15664). The kernel resolves each
-//   path inside the tree, and all further steps use the descriptor and a single name. A copy opens
+//   path inside the tree, and later calls use that descriptor and one path component. A copy opens
 //   no device or FIFO of the tree, and writes only to files that it has just created.
 //
 // All calls block. One thread.
@@ -37,24 +37,24 @@ Status must_at(long result, const std::string& path);
 // A detached copy of the mount at `file`, which lasts as long as the result. `flags` is 0 or
 // AT_RECURSIVE. `attributes` are MOUNT_ATTR_* bits; any of them needs Linux 5.12.
 Result<Descriptor> clone_mount(const Descriptor& file, unsigned flags, uint64_t attributes);
-// A detached mount of `folder`, without devices and programs. With Access::read it is read-only and
-// includes the mounts below it. With Access::write it excludes them, so that nothing is deleted
+// isolate() returns a detached nodev, noexec mount of `folder`. With Access::read it is read-only
+// and includes the mounts below it. With Access::write it excludes them, so that nothing is deleted
 // through a mount.
 enum class Access : uint8_t { read, write };
 Result<Descriptor> isolate(const std::string& folder, Access access);
-// Confines the process for good, with `folder` as its working directory. Standard output and
-// standard error stop working.
+// Permanently chroots the process into /proc/self/fd, with `folder` as its working directory.
+// Standard output and standard error stop working.
 Status enter_sandbox(const Descriptor& folder);
 
-// Inside the sandbox, the path of exactly this file, even if it is a link.
+// A path that refers to the open `file` itself, even a symlink. Valid after enter_sandbox().
 std::string path_of(const Descriptor& file);
-// Opens `path` with O_PATH and `flags`, under the RESOLVE_* `rules` of openat2. Follows no link of
-// /proc. Returns none, with errno, on failure.
+// Opens `path` with O_PATH and `flags`, under the RESOLVE_* `rules` of openat2. Follows no magic
+// link of /proc. On failure, returns an empty Descriptor and sets errno.
 Descriptor open_within(const Descriptor& folder, const fs::path& path, int flags, uint64_t rules);
-// Calls `visit` for each name in the open folder, which errors call `path`.
+// Calls `visit` for each name in the open folder. `path` is only for error messages.
 Status each_name(Descriptor folder, const std::string& path,
                  const std::function<Status(const std::string&)>& visit);
-// The text of a link that was opened with O_PATH, and which errors call `path`.
+// Reads the target of a symlink that was opened with O_PATH. `path` is only for error messages.
 Result<std::string> link_text(const Descriptor& link, const std::string& path);
 
 // Extended attributes by name. ACLs are among them, in the kernel's format.
@@ -67,17 +67,17 @@ std::optional<Attributes> attributes_of(const std::string& path);
 
 // A folder that acts as the root of all paths in it.
 struct Tree {
-  // Opens `path` with O_PATH and `flags`. Returns none, with errno, on failure.
+  // Opens `path` with O_PATH and `flags`. On failure, returns an empty Descriptor and sets errno.
   Descriptor find(const fs::path& path, int flags) const;
-  // Opens a folder, and first creates what is missing of it.
+  // Opens a folder, first creating it and its parents if they are missing.
   Result<Descriptor> make_folders(const fs::path& path) const;
-  // Whether `file` is stored data, unlike a container's files in /proc or in a mount that isn't
-  // there.
+  // Whether `file` is real data that can be copied. False for a container's kernel files (/proc),
+  // and for the placeholder of a mount that exists only while the container runs.
   Result<bool> stores(const Descriptor& file) const;
 
   Descriptor root;
-  // In a container's tree links are followed, but can't lead out. In any other tree they are
-  // refused.
+  // Whether this is a container's file system. If so, symlinks in a path are followed, but can't
+  // lead out of `root`. Otherwise they are refused.
   bool is_container = false;
   std::optional<dev_t> placeholders;  // the device of the folders that stand in for absent mounts
 };

@@ -50,7 +50,7 @@ Result<bool> is_there(const std::string& path) {
 // Moves all files but `staging`, and never replaces a file. It can't use RENAME_NOREPLACE, which
 // NFS lacks.
 Status move_files(const std::string& from, const std::string& to, const std::string& staging) {
-  // Some file systems skip names if a folder changes while it is read.
+  // Repeat until nothing moves: some file systems skip names if a folder changes while it is read.
   for (bool moved = true; std::exchange(moved, false);) {
     SKEP_TRY(each_name(open_folder(from), from, [&](const std::string& name) -> Status {
       if (name == staging) return {};
@@ -86,7 +86,7 @@ Status replace_attributes(const std::string& path, const Attributes& wanted) {
   return {};
 }
 
-// Returns the time at which `from` was modified.
+// Gives `to` the owner and mode of `from`. Returns the modification time of `from`.
 Result<timespec> copy_owner_and_mode(const std::string& from, const std::string& to) {
   struct stat about {};
   SKEP_TRY(must(stat(from.c_str(), &about), from));

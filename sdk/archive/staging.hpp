@@ -1,4 +1,5 @@
-// Replaces all files of a volume at once. The volume is the working directory in the sandbox.
+// Atomically replaces all files of a volume, by way of a staging folder inside it. Requires that
+// enter_sandbox() has made the volume the working directory.
 //
 // All calls block. Errors name the file, and are `exhausted` if the disk is full. One thread.
 // SPDX-License-Identifier: Apache-2.0
@@ -10,14 +11,14 @@
 
 namespace skep::archiver {
 
-// Whether a name in the volume is the user's, unlike a staging folder or an empty lost+found.
+// Whether a top-level entry of the volume is user data: no staging folder or empty lost+found.
 bool is_data(const std::string& name);
-// Replaces all files with those that `fill` makes in an empty tree, which is the working directory
-// meanwhile. Call tidy() afterwards.
+// Replaces the volume's files with those that `fill` creates in an empty tree. That tree is the
+// working directory while `fill` runs. Call tidy() afterwards.
 Status replace_files(const std::string& id, const std::function<Status(const Tree&)>& fill);
-// The ids of the copies that have a staging folder in the volume at `path`. Needs no sandbox.
+// The ids of all staging folders left in the volume at `path`. Works before enter_sandbox().
 Result<std::vector<std::string>> interrupted_copies(const std::string& path);
-// Completes or undoes replace_files(), wherever that has stopped. Idempotent.
+// Finishes a replace_files() that has committed, or rolls back one that hasn't. Idempotent.
 Status tidy(const std::string& id);
 
 }  // namespace skep::archiver

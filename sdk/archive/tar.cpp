@@ -1,8 +1,8 @@
-// Converts between entries and tar archives. libarchive only parses and prints; it touches no file.
+// Reads and writes tar archives. libarchive only parses and formats bytes; it touches no file.
 //
-// An exact copy is written in the pax format. Any other copy has GNU tar's format, which has no
-// limit on names and sizes either. libarchive warns of a name outside the locale, but keeps its
-// bytes.
+// A copy with all metadata (Detail::exact) is written in the pax format, and any other in GNU
+// tar's. Neither format limits name lengths or file sizes. libarchive warns about a file name that
+// isn't valid in the locale, but preserves its bytes.
 // SPDX-License-Identifier: Apache-2.0
 #include <archive.h>
 #include <archive_entry.h>
@@ -20,7 +20,7 @@
 namespace skep::archiver {
 namespace {
 
-// The kernel's tags of ACL rules, in the order that it requires, and those of libarchive.
+// Maps the kernel's ACL entry tags to libarchive's, in the order that the kernel requires.
 constexpr std::pair<uint16_t, int> kAclTags[] = {
     {ACL_USER_OBJ, ARCHIVE_ENTRY_ACL_USER_OBJ},   {ACL_USER, ARCHIVE_ENTRY_ACL_USER},
     {ACL_GROUP_OBJ, ARCHIVE_ENTRY_ACL_GROUP_OBJ}, {ACL_GROUP, ARCHIVE_ENTRY_ACL_GROUP},
@@ -133,7 +133,7 @@ class TarReader {
     if (!exact_ || !archive_entry_atime_is_set(header))
       entry.about.st_atim = exact_ ? timespec{0, UTIME_NOW} : entry.about.st_mtim;
     if (exact_) entry.attributes = attributes_in(header);
-    // Nothing is written to an existing file, so this content would be lost.
+    // Reject a hard link with content, which would be lost: we never write to an existing file.
     if (exact_ && !entry.hardlink.empty() && entry.about.st_size > 0)
       return fail(ErrorKind::invalid, "can't extract " + entry.name + ": a hard link has content");
     if (S_ISREG(entry.about.st_mode) && entry.hardlink.empty())
@@ -196,7 +196,7 @@ class TarWriter {
     if (!entry.content) return {};
     off_t end = 0;
     const PieceSink append = [&](off_t at, std::string_view bytes) -> Status {
-      // libarchive wants the zeros of a hole too, and drops them.
+      // libarchive must be given zeros for a sparse file's holes, although it doesn't store them.
       for (; end < at; end += kPieceBytes) {
         const size_t size = static_cast<size_t>(std::min(at - end, kPieceBytes));
         SKEP_TRY(written(archive_write_data(tar_, zeros_.data(), size)));

@@ -1,8 +1,9 @@
-// The jobs for skepd, which protocol.hpp lists: measuring, packing and replacing a volume's files.
+// The actions of skep-archive that serve skepd (protocol.hpp): measuring, packing and replacing a
+// volume's files.
 //
-// The digest of the files is a sum of one hash for each name. So it depends neither on the order in
-// a folder nor on where a file has holes, which both differ between file systems. It detects
-// accidents, not forgery.
+// A copy is verified by a digest: the sum of one hash per directory entry. So it depends neither on
+// the order in a folder nor on where a file has holes, which both differ between file systems. It
+// detects accidental damage, not forgery.
 // SPDX-License-Identifier: Apache-2.0
 #include <fcntl.h>
 #include <sys/socket.h>
@@ -35,7 +36,7 @@ namespace {
 // All calls block. One thread.
 // Compression has its own threads, so it overlaps with reading the disk and with sending.
 
-// Compresses into `data` messages.
+// Compresses a stream with zstd, and sends it to skepd in `data` messages.
 class Compressor {
  public:
   Compressor();
@@ -50,12 +51,12 @@ class Compressor {
   std::string output_ = std::string(kPayloadBytesMax, '\0');
 };
 
-// Decompresses `data` messages.
+// Receives `data` messages from skepd, and decompresses the zstd stream in them.
 class Decompressor {
  public:
   // The next bytes, valid until the next call; none at the end. Errors: invalid for a bad stream.
   Result<std::string_view> read();
-  // Requires: read() has reached the end.
+  // Whether the stream's last frame holds `digest`. Requires: read() has reached the end.
   bool ends_with_digest(uint64_t digest) const;
 
  private:
@@ -72,14 +73,14 @@ tl::unexpected<Error> truncated() {
   return fail(ErrorKind::invalid, "the archive is truncated");
 }
 
-// The fastest level, because the volume's users wait during a copy. At zstd's default of 3,
-// compression is half of a move's work.
+// The fastest zstd level, because the volume's tasks wait during a copy. At the default of 3,
+// compression is half the work of moving a volume.
 constexpr int kLevel = 1;
 constexpr int kThreads = 2;
 constexpr int kJobBytes = 1 << 20;  // zstd buffers about ten jobs, by default of 8 MB each
 constexpr size_t kDigestFrameBytes = 16;
 
-// The magic number of a skippable frame, its length and the digest, all little-endian.
+// Encodes `digest` as a zstd skippable frame: magic number, length and digest, all little-endian.
 std::string digest_frame(uint64_t digest) {
   std::string frame("\x5b\x2a\x4d\x18\x08\0\0\0", 8);
   for (; frame.size() < kDigestFrameBytes; digest >>= 8) frame += static_cast<char>(digest);
@@ -140,7 +141,8 @@ Status Compressor::finish(uint64_t digest) {
 Result<std::string_view> Decompressor::read() {
   ZSTD_outBuffer out{output_.data(), output_.size(), 0};
   while (out.pos == 0) {
-    // zstd leaves a frame's last byte unread until it has handed out all of the frame.
+    // Fetch input once all is consumed. zstd consumes a frame's last byte only after it has
+    // returned all of the frame's output, so none is lost at the end.
     if (unread_.pos == unread_.size) {
       SKEP_TRY_ASSIGN(input_, receive_message(Kind::data));
       if (input_.empty() && !frame_ended_) return truncated();
@@ -163,9 +165,9 @@ bool Decompressor::ends_with_digest(uint64_t digest) const {
   return tail_ == digest_frame(digest);
 }
 
-// --- the jobs
+// --- the actions that skepd requests (protocol.hpp)
 
-// Progress is sent after this many files or pieces. It also tells skepd that the storage answers.
+// Progress is sent after this many files or chunks. It also shows skepd that storage isn't hung.
 constexpr uint64_t kStepsPerReport = 32;
 
 uint64_t hash(std::string_view bytes, uint64_t seed) {
@@ -199,11 +201,11 @@ class Scan {
     return send_message(progress_);
   }
 
-  // Requires: the sink has read all content.
+  // The digest of all scanned files. Requires: the sink given to run() has read all their content.
   uint64_t digest() const { return digest_; }
 
  private:
-  // A file with hard links. It is remembered until its last name was seen.
+  // A file with several hard links. It is remembered until all of them have been visited.
   struct Linked {
     uint64_t content = 0;  // its hash
     nlink_t names_left = 0;

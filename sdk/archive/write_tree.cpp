@@ -1,9 +1,9 @@
-// Creates files in a tree. An owner or mode that the file system refuses is an error: a database
-// with other owners doesn't start.
+// Implements write_tree(), which creates the files of a copy. Failing to set an owner or mode is an
+// error: a database doesn't start if its files have the wrong owner.
 //
-// A container's tree is in use. There, everything but a folder is made under a temporary name and
-// then renamed, so an archive that breaks off leaves no part of a file, and the old one stays. Any
-// other tree is a staging folder, which is removed after an error.
+// A container's files may be in use. There, everything but a folder is written under a temporary
+// name and then renamed, so a truncated archive leaves the old file and no partial one. Any other
+// destination is a staging folder, which is removed after an error.
 // SPDX-License-Identifier: Apache-2.0
 #include <fcntl.h>
 #include <sys/random.h>
@@ -20,7 +20,7 @@
 namespace skep::archiver {
 namespace {
 
-// A record of each folder stays in memory until the end.
+// Each folder's metadata stays in memory until the copy ends. These constants bound that memory.
 constexpr size_t kRecordBytes = 256;  // of a folder or an attribute, without its strings
 constexpr size_t kFolderMemoryBytesMax = size_t{1} << 30;
 // A file of at least this size starts being flushed to the disk while the next files arrive.
@@ -41,7 +41,7 @@ class TreeWriter {
       const Descriptor folder = tree_.find(path, O_DIRECTORY | O_NOFOLLOW);
       if (!folder && (errno == ENOENT || errno == ENOTDIR || errno == ELOOP)) continue;  // replaced
       SKEP_TRY(must_at(folder.get(), path));
-      // In a container the path may lead to another folder by now, which must keep its owner.
+      // In a container, set only times: the path may now be another folder, whose owner must stay.
       SKEP_TRY(tree_.is_container ? set_times(folder, metadata, path)
                                   : set_metadata(folder, metadata, path));
     }
@@ -59,8 +59,8 @@ class TreeWriter {
                 (tree_.is_container ? "bad archive: " : "can't extract the archive: ") + why);
   }
 
-  // The path in the tree for an entry's name. Docker accepts absolute names, and a ".." that stays
-  // inside.
+  // Maps an entry's name to its destination path. Like Docker, a copy into a container accepts
+  // absolute names, and a ".." that stays inside the destination.
   Result<fs::path> place_of(const std::string& name) const {
     if (name.size() >= PATH_MAX) return refuse("a name has more than 4095 bytes");
     const fs::path given(name);
@@ -136,7 +136,7 @@ class TreeWriter {
     return {};
   }
 
-  // Creates anything but a folder as `name` in `parent`. Errors call it `path`.
+  // Creates an entry that isn't a folder, as `name` in `parent`. `path` is for error messages.
   Status make(const Entry& entry, int parent, const char* name, const std::string& path) {
     const mode_t type = entry.about.st_mode & S_IFMT;
     if (!entry.hardlink.empty()) {
@@ -185,8 +185,8 @@ class TreeWriter {
     return must_at(close(file.release()), path);  // NFS and FUSE report a failed write here
   }
 
-  // The order of the steps matters: a new owner clears the set-user-ID bit and capabilities, and a
-  // mode changes the ACL.
+  // Sets owner, mode, extended attributes and times. The order matters: chown clears the
+  // set-user-ID bit and capabilities, and chmod changes the ACL.
   Status set_metadata(const Descriptor& file, const Metadata& wanted, const std::string& path) {
     if (!keeps_metadata()) return {};
     const std::string self = path_of(file);

@@ -1,7 +1,7 @@
-// A conformance case, the driver kind it may need, and the context it runs in.
+// The types for writing a test case of the conformance kit, the test suite for drivers.
 //
-// A case is a function that takes a Run. It starts drivers, calls them, and returns the first
-// failed check. Checks are methods of Run, whose errors have the details for the report:
+// A case is a function that takes a Run, its context. It starts drivers, calls them, and returns
+// the first failed check. Checks are methods of Run, whose errors have the details for the report:
 //
 //     Status remove_of_a_held_volume(Run& run) {
 //       SKEP_TRY_ASSIGN(Driver* const driver, run.started());
@@ -10,8 +10,8 @@
 //       return run.fails(driver->call(remove, {{"volume", "v"}}), {SKEP_E_BUSY});
 //     }
 //
-// A Kind tells the generic cases how to create and remove its objects, so that the cases for
-// retries, crashes and concurrency are written once for all kinds.
+// A Kind describes how one kind of driver creates and removes its objects (such as volumes or
+// networks), so that the cases for retries, crashes and concurrency are written only once.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -33,14 +33,14 @@ namespace skep::conformance {
 class Kind;
 class Run;
 
-// What a case tests. A numbered rule holds for all kinds; any other cites a section of the
-// contract.
+// The rule of the driver contract that a case tests. A numbered rule holds for all drivers; any
+// other is named after a section of one C header.
 struct Rule {
   std::string_view id;        // "11", or "volume.h publish"
   std::string_view sentence;  // what must hold, for a driver's author
 };
 
-// The rule with this number. Requires: a driver (and not only a host) can break it.
+// Looks up a numbered rule of the contract. Requires: it binds drivers, not only the plugin host.
 const Rule& rule(int number);
 
 inline constexpr bool kKills = true;  // for Case::process_only
@@ -55,7 +55,7 @@ struct Case {
   const Kind* kind = nullptr;  // set by the kit for every case that runs on a kind
 };
 
-// One operation in an object's lifecycle.
+// One driver operation in the lifecycle of a test object, such as `publish` for a volume.
 struct Step {
   // The step's phase. Up steps create the object and put it to use, read steps inspect it while it
   // is in use, and down steps undo the up steps in reverse. Up and down steps change state.
@@ -65,54 +65,54 @@ struct Step {
   std::function<json(const Object&)> request;
   // Additional reply fields that vary between calls ("time"). Comparisons ignore them.
   std::vector<std::string> volatile_fields;
-  // For a down step: the up step that it undoes. Empty means the last one not yet undone.
+  // For a teardown step: the setup operation that it undoes. Empty: the last one not yet undone.
   std::string undoes;
 };
 
-// Describes a driver kind to the kit. One constant object per kind; [any thread].
+// Tells the cases how to test one kind of driver, e.g. volume. One constant each; [any thread].
 class Kind {
  public:
   virtual ~Kind() = default;
   virtual std::string_view name() const = 0;  // as host::Interface::kind
 
-  // Checks that objects can be created here. Returns run.skip(reason) if the machine lacks
-  // something.
+  // Checks that this kind of driver can be tested on this machine. Returns run.skip(reason) if the
+  // machine lacks something.
   virtual Status prepare(Run&) const { return {}; }
-  // Returns object `number` (from 0) of this run, with its id, and creates the external resources
-  // that its first operation needs (a namespace, ..). They must be under run.scratch().
+  // Returns the test object with index `number` (from 0), and creates the external resources that
+  // its first operation needs, such as a namespace. They must be under run.scratch().
   virtual Result<Object> object(Run& run, int number) const = 0;
-  // All lifecycle steps in order: up, read, down. Includes only operations that `driver`
-  // implements.
+  // The steps of a test object's lifecycle, in order: setup, reads, teardown. Includes only
+  // operations that `driver` implements.
   virtual std::vector<Step> life(Driver& driver) const = 0;
-  // The requests for restore, in order, after the up steps in `done`: {"id", "handle", ...} for the
-  // object, and for each that it contains.
+  // The `restore` requests ({"id", "handle", ...}) to send after a restart: for `object`, then for
+  // each object that it contains. `done` names the setup operations that have run.
   virtual std::vector<json> restore_requests(const Object& object,
                                              const std::vector<std::string>& done) const;
-  // A conflicting request for the first step: same id, different arguments. It must fail with
-  // EXISTS.
+  // A request that creates `object` again, with the same id but different arguments. The driver
+  // must fail it with EXISTS.
   virtual json altered(const Object& object) const = 0;
   // The ids of the objects that the driver lists, including duplicates.
   virtual Result<std::vector<std::string>> existing(Run& run, Driver& driver) const = 0;
   // How many objects have this id. The default counts them in existing().
   virtual Result<int64_t> count(Run& run, Driver& driver, const std::string& id) const;
-  // Whether an object appears in existing() after these up steps.
+  // Whether existing() lists an object once the setup operations in `done` have run.
   virtual bool exists_after(const std::vector<std::string>& done) const { return !done.empty(); }
   // External resources (mounts, interfaces, processes) that remain after all objects were removed,
   // one per line.
   virtual std::vector<std::string> left_over(Run&, Driver&) const { return {}; }
-  // Problems with an object at this point of its lifecycle: "the mount of c1 is there twice". The
-  // crash matrix calls this after each restart.
+  // Lists what is wrong with `object` after the operations in `done`, such as "the mount of c1 is
+  // there twice". The crash cases call this after each restart of the driver.
   virtual std::vector<std::string> wrong_with(Run& run, Driver& driver, const Object& object,
                                               const std::vector<std::string>& done) const = 0;
-  // Whether the host replays all up steps, in order, after a restart. If so, restore doesn't report
-  // whether the driver has the object.
+  // Whether the plugin host repeats all setup operations, in order, after the driver restarts. If
+  // so, the `restore` operation doesn't report whether the driver has the object.
   virtual bool replayed_after_restart() const { return false; }
   virtual std::vector<Case> cases() const = 0;
 };
 
-// The kinds that the kit has cases for.
+// The driver kinds (volume, network, lb) that have conformance cases.
 std::vector<const Kind*> kinds();
-// The cases for every driver, and those that run on the objects of any kind.
+// The cases that apply to every driver, and the object lifecycle cases for one driver kind.
 std::vector<Case> generic_cases();
 std::vector<Case> life_cases(const Kind& kind);
 
@@ -123,7 +123,7 @@ class Run {
   Run& operator=(const Run&) = delete;
 
   const Plugin& plugin() const { return plugin_; }
-  // A field of the profile, e.g. fact("image", "alpine"), or `otherwise` if it is absent.
+  // A field of the profile (the user's JSON file about the driver), or `otherwise` if it is absent.
   json fact(std::string_view name, const json& otherwise = nullptr) const;
   const Kind& kind() const;                                // the case must have a kind
   const std::string& scratch() const { return scratch_; }  // absolute, initially empty, per case
@@ -137,8 +137,8 @@ class Run {
   Driver& driver(const std::string& folder = "driver");
   // Like driver(), but also ensures that it is loaded, configured and ready.
   Result<Driver*> started(const std::string& folder = "driver");
-  // Replaces the driver by a new one on the same directories, as a host does. Each of `objects` is
-  // a request for restore, which must end in one of the statuses `with`.
+  // Restarts the driver on the same directories, as skepd would. Sends each of `objects` as a
+  // `restore` request, which must end in one of the statuses `with`.
   Status restart(Driver& driver, const std::vector<json>& objects,
                  std::initializer_list<skep_status> with = {SKEP_OK});
 
@@ -150,18 +150,18 @@ class Run {
   // Like fails(), and the error message must contain `word`.
   Status fails_naming(const Outcome& outcome, std::initializer_list<skep_status> with,
                       std::string_view word);
-  // Both calls succeeded with the same reply, ignoring the fields in `but`.
+  // Checks that both calls succeeded with the same reply, ignoring the fields in `but`.
   Status same(const Outcome& first, const Outcome& again, const std::vector<std::string>& but = {});
   Status that(bool holds, std::string_view expected, std::string_view came);
-  // Like the above, for the outcome of an operation.
+  // Check that `holds` is true. A failure also reports the operation that produced the Outcome.
   Status that(bool holds, std::string_view expected, std::string_view came, const Outcome& about);
   Status that(bool holds, std::string_view expected, const Outcome& came);
-  // Sets the context for findings until the next call: "killed during publish".
+  // Sets the circumstance that is printed with any later failure, such as "killed during publish".
   void when(std::string circumstance) { when_ = std::move(circumstance); }
   // Ends the case as skipped.
   Status skip(std::string reason);
 
-  // ---- for the kit
+  // ---- for the test runner, not for cases
   const std::string& circumstance() const { return when_; }
   const std::optional<std::string>& skipped() const { return skipped_; }
   std::vector<Observation> take_observations();

@@ -1,8 +1,8 @@
-// Forks, runs the case, passes the result to the parent in a file, and cleans up.
+// Runs a conformance test case in a forked child, collects its result, and cleans up.
 //
-// The child dies with its parent (death signal), and its helpers die with it. The result goes to a
-// file next to the scratch directory, not to a pipe: if a driver kills the child midway, there is
-// simply no file.
+// The child dies with its parent (PR_SET_PDEATHSIG), and the driver's helper processes die with the
+// child. The result goes to a file next to the scratch directory, not to a pipe: if a driver kills
+// the child midway, there is simply no file.
 // SPDX-License-Identifier: Apache-2.0
 #include "sdk/conformance/child.hpp"
 

@@ -1,4 +1,4 @@
-// Runs one case in its own process: forks, monitors, and cleans up.
+// Runs one conformance test case in its own process: forks, monitors, and cleans up.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -1,6 +1,6 @@
-// The command line of `skep-plugin-test`, which `skep plugin test` starts.
+// The command line of `skep-plugin-test`, the test suite for drivers that `skep plugin test` runs.
 //
-// Each file gets its own report, and the worst result sets the exit code.
+// Each driver library in the arguments gets its own report; the worst result sets the exit code.
 // SPDX-License-Identifier: Apache-2.0
 #include <fmt/format.h>
 
@@ -66,7 +66,7 @@ Result<Asked> parse(const std::vector<std::string>& words) {
   return asked;
 }
 
-// Returns the exit code.
+// Runs the cases for one driver library, or only lists them with --list. Returns the exit code.
 Result<int> test_file(const Asked& asked, const std::string& file, std::ostream& out) {
   KitOptions options = asked.options;
   options.file = file;

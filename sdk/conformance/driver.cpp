@@ -1,4 +1,4 @@
-// Implements Driver on top of an engine and a ledger, and checks every reply.
+// Calls the driver under test for the conformance cases, and checks each reply against its schema.
 // SPDX-License-Identifier: Apache-2.0
 #include "sdk/conformance/driver.hpp"
 
@@ -20,11 +20,11 @@ constexpr int64_t kTimeoutWithoutDeadlineMs = 30'000;
 constexpr auto kReadyTimeout = std::chrono::seconds(10);
 constexpr auto kProbePause = std::chrono::milliseconds(20);
 
-// The host's wording when a driver gives no reason.
+// Part of the error message that the plugin host substitutes when a driver fails without one.
 constexpr std::string_view kNoReason = " and no reason";
 
-// How a reply or an item violates its schema. An operation without a schema accepts any JSON
-// document.
+// Describes how a reply or a stream item violates its schema; nullopt if it is valid. An operation
+// without a schema accepts any JSON document.
 std::optional<std::string> misfit(const host::Operation& operation, schema::Part part,
                                   std::string_view text) {
   const Status status = documents().check(operation.interface, operation.name, part, text);
@@ -142,7 +142,7 @@ void Driver::drop() {
     engine_.reset();
     return;
   }
-  // Cancel as a host would: a failed case returns with its streams and waits still open.
+  // Cancel streaming and waiting calls, as skepd would: a failed case leaves them open.
   std::vector<uint64_t> endless;
   ledger_->with([&](Ledger& book) {
     for (const auto& [number, entry] : book.entries) {
@@ -234,7 +234,7 @@ uint64_t Driver::begin_text(const host::Operation& operation, std::string_view r
     plugin_.crumb->write(fmt::format("{} with {}", operation.name, shortened(request)));
   }
 
-  // The host serializes only calls that change an object; see skep/abi.h.
+  // Calls with the same key are serialized. Only calls that change an object get one (skep/abi.h).
   std::string key;
   if (operation.effect == host::Effect::changes && !operation.key.empty()) {
     const json document = json::parse(request, nullptr, false);
@@ -251,7 +251,7 @@ Outcome Driver::wait(uint64_t number, std::optional<int64_t> timeout_ms) {
   const Clock::time_point until =
       timeout_ms ? Clock::now() + at_most(plugin_, *timeout_ms)
                  : ledger_->with([&](Ledger& book) { return book.entries.at(number).give_up_at; });
-  // A killed or dropped driver has no engine, but its ledger has all the outcomes.
+  // After kill() or drop() there is nothing to wait for: `ledger_` already has all outcomes.
   if (engine_) {
     engine_->wait_until([&] { return ledger_->entries.at(number).ended; }, until);
   }

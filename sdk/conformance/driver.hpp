@@ -1,10 +1,10 @@
-// The driver under test. Cases use the same interface whether it runs in a helper process or in
-// this one.
+// The driver under test, as conformance cases call it. The interface is the same whether it runs in
+// a helper process or in this one.
 //
-// The driver's Ledger records all its output: completions, items, log lines, metrics. Violations
-// such as a second completion, an item after completion or a reply that doesn't match its schema
-// don't fail the current call. They become Observations, which the kit reports under their own
-// rule. All calls must come from one thread.
+// A Ledger records all the driver's output: completions, stream items, log lines, metrics. Contract
+// violations such as a second completion, an item after completion or a reply that doesn't match
+// its schema don't fail the current call. They are collected as Observations, and reported
+// separately under the rule that they break. All calls must come from one thread.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -37,7 +37,7 @@ struct Observation {
   std::string text;
 };
 
-// Describes the file under test, without running any of its code, and how to run it.
+// The driver library under test, and how to run it. Filled in without running any of its code.
 struct Plugin {
   std::string path;
   host::PluginIdentity identity;
@@ -59,7 +59,7 @@ Result<Plugin> plugin_of(const KitOptions& options);
 // The given timeout, capped by the user's limit.
 std::chrono::milliseconds at_most(const Plugin& plugin, int64_t timeout_ms);
 
-// An object that the host requested, as the host would store it.
+// A test object, such as a volume or a network, with what skepd would store about it.
 struct Object {
   std::string id;
   json handle;                          // from the creating call; null until then
@@ -97,10 +97,10 @@ class Driver {
   Driver(const Driver&) = delete;
   Driver& operator=(const Driver&) = delete;
 
-  // ---- lifecycle. Errors carry the host's messages.
-  // Maps the library and creates an instance, without configuring it.
+  // ---- lifecycle. Errors carry the plugin host's messages.
+  // Loads the library and creates a driver instance, without configuring it.
   Status load(const LoadOptions& options = {});
-  // configure with `config` (absent: the plugin's), this driver's folders and a node name.
+  // Calls `configure` with `config` (or default_config()), this driver's folders and a node name.
   Outcome configure(const std::optional<json>& config = std::nullopt);
   Outcome restore(const json& request);  // {"id", "handle", ..}
   Outcome restore_done(const std::vector<std::string>& ids);
@@ -113,7 +113,7 @@ class Driver {
   void drop();
   // Sends SIGKILL and waits for the exit. Requires process mode.
   void kill();
-  // Kills the driver if it has a process of its own, and otherwise drops it.
+  // Calls kill() if the driver has a process of its own, and otherwise drop().
   void stop();
 
   bool loaded() const { return engine_ != nullptr; }
@@ -125,7 +125,7 @@ class Driver {
   const std::string& config_schema() const;
   const std::string& options_schema() const;
   pid_t pid() const;  // of the driver's process
-  // The default configuration: the plugin's, or else the schema's defaults.
+  // The configuration that the user gave (Plugin::config), or else the defaults from its schema.
   json default_config() const;
 
   // ---- operations
@@ -150,7 +150,7 @@ class Driver {
   std::map<std::string, int64_t> metrics() const;
   void set_log_level(int32_t level);
 
-  // ---- its directories: absolute paths that exist
+  // ---- the driver's directories: absolute paths that exist
   const std::string& folder() const { return folder_; }
   std::string run_dir() const { return folder_ + "/run"; }
   std::string data_dir() const { return folder_ + "/data"; }
@@ -165,18 +165,18 @@ class Driver {
   std::vector<Observation>& observations_;
   std::unique_ptr<Engine> engine_;
   Ledger* ledger_ = nullptr;
-  // In in-process mode the ledgers live as long as the process: a driver's threads may still call
-  // them.
+  // The recorded output of each instance. In in-process mode the ledgers live as long as the
+  // process, because a driver's threads may still write to them.
   std::vector<std::unique_ptr<Ledger>> ledgers_;
 };
 
-// An operation by its name, which must exist: base("probe").
+// Look up an operation by name, which must exist. base() looks in skep.base/1: base("probe").
 const host::Operation& operation_of(std::string_view interface, std::string_view name);
 inline const host::Operation& base(std::string_view name) {
   return operation_of(SKEP_BASE_1, name);
 }
 
-// The published schemas, compiled at the first call.
+// The JSON schemas of all driver requests and replies, compiled at the first call.
 const schema::Documents& documents();
 
 }  // namespace skep::conformance

@@ -1,4 +1,4 @@
-// The ledger that records a driver's output, and the engine that runs a driver in this process.
+// For conformance tests: records a driver's output (Ledger), and runs a driver in this process.
 // SPDX-License-Identifier: Apache-2.0
 #include "sdk/conformance/engine.hpp"
 
@@ -18,7 +18,7 @@ constexpr size_t kWorkersMax = 32;
 constexpr std::chrono::milliseconds kExitTimeout = std::chrono::seconds(10);
 constexpr size_t kTextKept = 200;  // of a driver's text in an observation, bytes
 
-// The host reports a driver's violations in the driver's own log, with this prefix.
+// The plugin host reports contract violations in the driver's own log, with this prefix.
 constexpr std::string_view kMisbehaving = "plugin misbehaving: ";
 
 int rule_of_misbehaviour(std::string_view line) {
@@ -232,7 +232,7 @@ class InProcess : public Engine {
 
 Result<std::unique_ptr<Engine>> start_here(const Plugin& plugin, const LoadOptions& options,
                                            Ledger& ledger) {
-  // In-process mode is meant for debugging.
+  // In-process mode is meant for debugging, so load by path, which lets a debugger find symbols.
   const bool debug = options.debug || plugin.mode == Mode::in_process;
   SKEP_TRY_ASSIGN(host::CheckedFile file,
                   host::CheckedFile::open(plugin.path, std::nullopt, load_by(debug)));

@@ -1,8 +1,8 @@
-// The engine that hosts a driver during a case, and the ledger that records its output.
+// An Engine runs the driver during a conformance case, in a helper process or in this one. It only
+// forwards calls and checks nothing. A Ledger records the driver's output for class Driver to read.
 //
-// The Ledger is written by the helper's event handlers on the case's thread or, in-process, by the
-// driver's own threads. The Driver reads it. It lives as long as the process, because an in-process
-// driver may call late. An Engine only forwards calls and checks nothing.
+// With a helper process, the Ledger is written on the case's thread; in-process, by the driver's
+// own threads. It lives as long as the process, because those threads may call back late.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -39,7 +39,7 @@ struct Entry {
   std::deque<std::string> items;
 };
 
-// Records one instance's output. [any thread]
+// Records a driver instance's replies, stream items, log lines and metrics. [any thread]
 class Ledger final : public host::Listener {
  public:
   uint64_t open(Entry entry);
@@ -53,7 +53,7 @@ class Ledger final : public host::Listener {
   void metric(std::string_view name, int64_t value, bool set) override;
   // The helper has died: completes all open operations with PLUGIN_LOST.
   void lost(std::string_view how);
-  // The instance was destroyed: any further output is a finding.
+  // Marks the driver instance as destroyed: any further output violates the contract.
   void close();
 
   // Calls `read` with the ledger locked.
@@ -107,14 +107,15 @@ class Engine {
   Loaded loaded_;
 };
 
-// Both functions start an instance and wait until it is up. `ledger` lives as long as the process.
+// Start a driver instance, in a helper process or in this one, and wait until it is up. `ledger`
+// must live as long as the process.
 Result<std::unique_ptr<Engine>> start_helper(const Plugin& plugin, const LoadOptions& options,
                                              Ledger& ledger);
 Result<std::unique_ptr<Engine>> start_here(const Plugin& plugin, const LoadOptions& options,
                                            Ledger& ledger);
 
 int64_t monotonic_ms();
-// The argument to dlopen: the path itself for a debugger, else the sealed copy.
+// Chooses what dlopen loads: the original path if `debug`, otherwise a sealed in-memory copy.
 host::CheckedFile::LoadBy load_by(bool debug);
 
 }  // namespace skep::conformance

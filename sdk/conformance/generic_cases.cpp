@@ -1,4 +1,4 @@
-// The cases for every driver: its file, its tables, its configuration and the base operations.
+// Conformance cases for every driver: its ELF file, function tables, configuration and skep.base/1.
 // SPDX-License-Identifier: Apache-2.0
 #include <fmt/format.h>
 
@@ -27,7 +27,7 @@ Status well_linked(Run& run) {
                   "the library has one");
 }
 
-// The host binds all symbols at load time and compares the note with the descriptor.
+// Loading also checks that all symbols resolve, and that the ELF note matches struct skep_plugin.
 Status loads(Run& run) {
   return run.driver().load();
 }
@@ -37,8 +37,8 @@ bool names(const Run& run, std::string_view id) {
          run.plugin().identity.interfaces.end();
 }
 
-// The note declares what a driver implements. skep.base/1 and every interface in it must be
-// complete.
+// Checks that the driver has every required function of skep.base/1, and of each interface that its
+// ELF note declares.
 Status required_functions(Run& run) {
   Driver& driver = run.driver();
   SKEP_TRY(driver.load());
@@ -110,8 +110,8 @@ Status probe_is_cheap(Run& run) {
   return {};
 }
 
-// The profile's "unready": {"config": {..}, "names": WORD} is a configuration whose dependency is
-// unavailable.
+// Checks that the driver names a missing dependency. The test profile's "unready" field gives a
+// configuration that lacks one, and the word to expect: {"config": {..}, "names": WORD}.
 Status missing_dependency_is_named(Run& run) {
   const json unready = run.fact("unready");
   if (!unready.is_object()) {

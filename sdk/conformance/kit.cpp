@@ -1,4 +1,4 @@
-// Selects the cases, runs them, and reports: a line as each case ends, and a JUnit file for CI.
+// Selects and runs a driver's conformance cases. Prints a line for each, and writes a JUnit file.
 // SPDX-License-Identifier: Apache-2.0
 #include "sdk/conformance/kit.hpp"
 
@@ -33,7 +33,7 @@ struct Selection {
   std::map<std::string, std::string> skips;  // glob over names -> reason, from the profile
 };
 
-// The kinds of driver that the interfaces in the file's note belong to.
+// The driver kinds (such as "volume") of the interfaces that the library's ELF note declares.
 std::set<std::string_view> kind_names(const host::PluginIdentity& identity) {
   std::set<std::string_view> names;
   for (const std::string& id : identity.interfaces) {
@@ -52,7 +52,7 @@ bool chosen(const std::string& filter, const std::string& name) {
   return false;
 }
 
-// The kinds of driver to test: `wanted`, or else all that the file's note declares.
+// The kinds of driver to test: `wanted`, or if that is empty, all that the ELF note declares.
 Result<std::vector<const Kind*>> kinds_of(const Plugin& plugin, const std::string& wanted) {
   std::vector<const Kind*> found;
   const std::set<std::string_view> named = kind_names(plugin.identity);
@@ -131,7 +131,7 @@ std::string sentence_of(const Rule& rule) {
   return fmt::format("{}{}: {}", numbered ? "rule " : "", rule.id, rule.sentence);
 }
 
-// The violations of one rule that were seen in passing, each with the first case that saw it.
+// The violations of a rule that every call checks: description -> the first case that saw it.
 using Violations = std::map<std::string, std::string>;
 
 CaseResult failure_of(int number, const Violations& seen) {
@@ -166,7 +166,7 @@ std::string_view first_line(std::string_view text) {
   return text.substr(0, text.find('\n'));
 }
 
-// The line of a finding that shows the actual result.
+// The line of a failure report that shows the actual result ("came: ..."), or else its first line.
 std::string_view essence(std::string_view text) {
   const size_t came = text.find("came: ");
   return first_line(came == std::string_view::npos ? text : text.substr(came));

@@ -1,5 +1,5 @@
-// The conformance kit's entry point: runs a driver file through the cases for its kind and reports
-// which rules it follows.
+// The entry point of the conformance kit, the test suite for drivers: runs the test cases that
+// apply to a driver library, and reports which rules of the driver contract it follows.
 //
 // Every case runs in its own child process, so a crash or a hang fails only that case. The child
 // loads the driver in a helper process or, with Mode::in_process, into itself. One exception helps
@@ -10,8 +10,8 @@
 // started. A case that runs without a fork leaves this process in that namespace.
 //
 // A case passes, fails (with the rule, the operation, its request, and the expected and actual
-// result) or is skipped (with the reason). Some rules are checked in every call. Each of
-// those that was broken adds a failure at the end, generic.seen.rule-N.
+// result) or is skipped (with the reason). Some rules are checked in every call. If such a rule N
+// is broken, the report ends with an extra failure named generic.seen.rule-N.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -47,7 +47,7 @@ struct CaseResult {
   std::string name;
   std::string sentence;  // "rule 11: an operation completes exactly once"
   Verdict verdict = Verdict::passed;
-  // failed: the whole finding in several lines; skipped: the reason.
+  // For a failed case, the multi-line failure report. For a skipped case, the reason.
   std::string text;
   int64_t took_ms = 0;
 };

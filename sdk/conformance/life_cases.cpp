@@ -1,9 +1,9 @@
-// The cases that are written once and run on the objects of every kind: repeated, malformed,
-// concurrent and cancelled calls, restarts, and a crash around every step.
+// Conformance cases for the lifecycle of any driver's objects (such as volumes or networks):
+// repeated, malformed, concurrent and cancelled calls, restarts, and a crash around each operation.
 //
-// They act like a real host. They record an object from before its first step until its last step
-// succeeds, restore the recorded objects, and retry the step whose reply was lost. The object must
-// then exist exactly once and be intact, finish its lifecycle, and leave nothing behind.
+// The cases act like skepd. They record an object from before its creation until its removal
+// succeeds. After a restart they restore the recorded objects, and retry the call whose reply was
+// lost. The object must then exist exactly once, intact, finish its lifecycle, and leave no trace.
 // SPDX-License-Identifier: Apache-2.0
 #include <fmt/format.h>
 
@@ -20,17 +20,17 @@ namespace {
 
 // --- the walk
 //
-// Steps an object through its lifecycle and tracks it as a host would.
+// A Walk takes a test object, such as a volume, through the driver calls (steps) of its lifecycle.
 //
-// The host persists its intent before the first step. After a crash it therefore restores the
-// object whether or not that step succeeded. A Walk keeps the same record.
+// It keeps the same record as skepd, which stores the object before the first call. After a crash
+// the object is therefore restored whether or not that call succeeded.
 
 class Walk {
  public:
-  // Creates object `number` of the run's kind. Requires a loaded driver.
+  // Starts a walk for the test object with index `number`. Requires a loaded driver.
   static Result<Walk> begin(Run& run, Driver& driver, int number);
 
-  // The lifecycle's steps: up, read, down.
+  // The driver calls of the object's lifecycle, in order: setup, reads, teardown.
   const std::vector<Step>& steps() const { return steps_; }
   // Indices of the mutating steps, in order.
   std::vector<size_t> changes() const;
@@ -42,25 +42,25 @@ class Walk {
   Outcome take(size_t step);
   uint64_t begin_step(size_t step);
   void remember(size_t step, const Outcome& outcome);
-  // Runs the mutating steps in [`from`, `to`) that aren't done yet.
+  // Runs the mutating steps with an index in [`from`, `to`).
   Status take_changes(size_t from, size_t to);
-  // Runs the up steps, and checks the object.
+  // Runs the setup steps, and checks that the object exists and is intact.
   Status bring_up();
-  // Runs all remaining steps.
+  // Runs the mutating steps from index `from` on, and checks that the object is gone.
   Status finish(size_t from);
 
-  // Makes the host forget the object, as if its store predated the first step.
+  // Drops the record of the object, as if skepd's stored state predated the object's creation.
   void forget() {
     known_ = false;
     done_.clear();
     object_.handle = nullptr;
   }
 
-  // The requests with which the host restores the object after a restart.
+  // The `restore` requests that skepd would send for the object after a restart of the driver.
   std::vector<json> restore_requests() const;
 
-  // Restarts the driver on the same directories: load, configure, restore (if the host knows this
-  // object), restore_done, ready.
+  // Restarts the driver on the same directories: load, configure, restore (if the object is on
+  // record), restore_done, and a wait until it is ready.
   Status restart();
   // Checks that the object exists once and is intact, if the steps so far have made it.
   Status check_there();
@@ -152,7 +152,7 @@ std::vector<json> Walk::restore_requests() const {
 }
 
 Status Walk::restart() {
-  // The host may list an object whose first step never took effect, or whose last step already has.
+  // Accept NOTFOUND: the object's creation may not have taken effect, or its removal already has.
   SKEP_TRY(run_.restart(driver_, restore_requests(), {SKEP_OK, SKEP_E_NOTFOUND}));
   if (!run_.kind().replayed_after_restart()) return {};
   const std::vector<std::string> told = done_;
@@ -190,7 +190,7 @@ constexpr const char* kReplayedAfterRestart =
 Status repeated(Run& run, Driver& driver, Walk& walk) {
   for (size_t i = 0; i < walk.steps().size(); ++i) {
     const Step& step = walk.steps()[i];
-    // Reuse the first request: a host that lost the reply has no handle yet.
+    // Repeat the identical request: a caller that lost the reply doesn't know the object's handle.
     const json request = walk.request(i);
     const Outcome first = walk.take(i);
     SKEP_TRY(run.ok(first));
@@ -207,7 +207,7 @@ Status other_arguments(Run& run, Driver& driver, Walk& walk) {
   const json other = run.kind().altered(walk.object());
   SKEP_TRY(run.ok(walk.take(0)));
   const Outcome refused = driver.call(*walk.steps()[0].operation, other);
-  // The driver may also not support these arguments at all.
+  // Expect EXISTS, or another refusal if the driver doesn't support the altered arguments at all.
   SKEP_TRY(
       run.fails(refused, {SKEP_E_EXISTS, SKEP_E_INVALID, SKEP_E_UNIMPLEMENTED, SKEP_E_EXHAUSTED}));
   SKEP_TRY(run.ok(driver.call(*walk.steps()[0].operation, walk.request(0))));
@@ -263,7 +263,7 @@ Status bad_requests(Run& run, Driver& driver, Walk& walk) {
   return {};
 }
 
-// Starts each step for sixteen objects at once.
+// Takes sixteen objects through their lifecycle, running each operation on all of them at once.
 Status distinct_objects(Run& run, Driver& driver, Walk& first) {
   std::vector<Walk> walks{first};
   for (int i = 1; i < kAtOnce; ++i) {
@@ -302,7 +302,7 @@ Status one_object(Run& run, Driver& driver, Walk& walk) {
   return walk.check_gone();
 }
 
-// A cancelled call may also finish. The state stays readable.
+// Cancels each call of the lifecycle. It may still succeed; the object must be intact either way.
 Status cancelled(Run& run, Driver& driver, Walk& walk) {
   for (size_t i = 0; i < walk.steps().size(); ++i) {
     const uint64_t number = walk.begin_step(i);
@@ -317,7 +317,7 @@ Status cancelled(Run& run, Driver& driver, Walk& walk) {
   return walk.check_gone();
 }
 
-// Two graceful restarts while the object is in use.
+// Checks that an object in use survives two graceful restarts of the driver.
 Status orderly_restart(Run& run, Driver& driver, Walk& walk) {
   SKEP_TRY(walk.bring_up());
   for (const std::string_view which : {"first", "second"}) {
@@ -329,7 +329,7 @@ Status orderly_restart(Run& run, Driver& driver, Walk& walk) {
   return walk.finish(walk.first_down());
 }
 
-// The host's store is out of date: it has no record of the object.
+// Restarts the driver without restoring its object, as if skepd's stored state were out of date.
 Status host_forgot(Run& run, Driver& driver, Walk& walk) {
   SKEP_TRY(walk.bring_up());
   driver.stop();
@@ -344,7 +344,7 @@ Status host_forgot(Run& run, Driver& driver, Walk& walk) {
   return walk.finish(0);
 }
 
-// The host's store is ahead: it lists an object that the driver doesn't have.
+// Restores an object that the driver no longer has, and expects NOTFOUND.
 Status driver_forgot(Run& run, Driver& driver, Walk& walk) {
   if (run.kind().replayed_after_restart()) return run.skip(kReplayedAfterRestart);
   SKEP_TRY(walk.take_changes(0, walk.first_down()));
@@ -373,7 +373,7 @@ Status restored_one_by_one(Run& run, Driver& driver, Walk& one) {
 
 enum class Moment { before, during, after };
 
-// One lifecycle in which the process dies around step `step`.
+// Runs an object's lifecycle, and kills the driver before, during or after the call at `step`.
 Status lifecycle_with_crash(Run& run, Driver& driver, size_t step, int number, Moment moment,
                             int64_t delay_ms) {
   SKEP_TRY_ASSIGN(Walk walk, Walk::begin(run, driver, number));
@@ -403,7 +403,7 @@ Status lifecycle_with_crash(Run& run, Driver& driver, size_t step, int number, M
       break;
   }
   SKEP_TRY(walk.restart());
-  // An interrupted step's progress is unknown until it is retried.
+  // Skip the check after a kill in mid-call: the object's state is unknown until the retry.
   if (moment != Moment::during) SKEP_TRY(walk.check_there());
   const Outcome again = driver.call(operation, request);
   if (moment == Moment::after) {

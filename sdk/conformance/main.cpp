@@ -1,5 +1,5 @@
-// skep-plugin-test: the conformance kit. `skep plugin test` starts it; the package and the SDK have
-// it.
+// skep-plugin-test: the conformance test suite for drivers, which `skep plugin test` starts. It
+// ships both in skep's package and in the SDK.
 // SPDX-License-Identifier: Apache-2.0
 #include <iostream>
 

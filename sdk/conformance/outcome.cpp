@@ -1,4 +1,4 @@
-// Describes an operation's outcome as text, for the kit's reports.
+// Formats the result of a driver call as text, for conformance test reports.
 // SPDX-License-Identifier: Apache-2.0
 #include "sdk/conformance/outcome.hpp"
 

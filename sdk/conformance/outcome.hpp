@@ -1,4 +1,4 @@
-// An operation's outcome, with everything that a failed check prints about it.
+// The result of one driver call in a conformance test, with all that a failed check prints of it.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -33,7 +33,7 @@ struct Outcome {
   json field(std::string_view name) const;
 };
 
-// "SKEP_E_BUSY", "SKEP_OK"; an unknown code as its number.
+// The name of a status, such as "SKEP_E_BUSY" or "SKEP_OK". An unknown code is shown as a number.
 std::string status_name(skep_status status);
 // A one-line description: "BUSY: held by c1", "OK {...}", "no answer within 5000 ms".
 std::string described(const Outcome& outcome);

@@ -1,5 +1,6 @@
-// Describes a driver's file from its note and the user's options, for the kit and for
-// `skep plugin run`. It knows nothing of the cases, which `skep` doesn't link.
+// Builds a Plugin (a driver library and how to run it) from its ELF note and the user's options.
+// Used by the conformance kit and by `skep plugin run`. It must not depend on the test cases, which
+// aren't linked into `skep`.
 // SPDX-License-Identifier: Apache-2.0
 #include <fmt/format.h>
 #include <stdlib.h>

@@ -1,7 +1,7 @@
-// The engine for a helper process. It polls the helper's socket whenever a case waits.
+// Runs the driver under test in a helper process, for the conformance cases.
 //
-// The ledger is updated only while a case waits; until then the driver's output stays in the
-// socket. That is enough, because cases wait for everything they check.
+// The helper's socket is polled only while a case waits; until then the driver's output stays in
+// the socket, unrecorded. That is enough, because cases wait for everything they check.
 // SPDX-License-Identifier: Apache-2.0
 #include <fmt/format.h>
 #include <poll.h>

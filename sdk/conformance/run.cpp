@@ -1,4 +1,5 @@
-// The numbered rules, the checks, and the drivers of one case.
+// Implements Run, which gives a conformance case its drivers and checks. Also lists the numbered
+// rules of the driver contract.
 // SPDX-License-Identifier: Apache-2.0
 #include <fmt/format.h>
 
@@ -12,7 +13,7 @@
 namespace skep::conformance {
 namespace {
 
-// The sentences address the driver's author.
+// The numbered rules of the driver contract, worded for the author who reads a failure report.
 constexpr std::array kTable{
     Rule{"1", "a driver exports only skep_plugin_query, and has no writable code"},
     Rule{"2", "the note in the file and the descriptor in memory agree"},

@@ -1,11 +1,11 @@
-// Tracks which calls are currently inside the driver, and which of them it has already completed.
+// Tracks the calls into a driver that haven't returned yet, and which of them it has completed.
 //
-// When a driver's function returns, the host must know whether the operation was completed during
-// the call, possibly on another thread. A locked map would cost more than the rest of the call, so
-// there are 64 one-word slots. Each holds a call's number, with the top bit set once it is
-// completed. A call takes the slot that its number maps to, or one of the next three. If all are
-// taken, it goes to a locked overflow list, which is then searched too. Numbers are sequential, so
-// that is rare.
+// When a driver's function returns, the plugin host must know whether the driver has already called
+// complete(), possibly on another thread. A locked map would cost more than the rest of the call,
+// so there are 64 atomic slots. Each holds a call's id (`number`), with the top bit set once it is
+// completed. A call takes the slot that its id maps to, or one of the next three. If all are taken,
+// it goes to a locked overflow list, which is then searched too. Ids are sequential, so that is
+// rare.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -19,7 +19,7 @@
 
 namespace skep::host {
 
-// [any thread] Numbers are nonzero and below 2^63, and are unique among the calls inside.
+// The set of running driver calls. Each has a unique `number` from 1 to 2^63 - 1. [any thread]
 class CallsInside {
  public:
   void enter(uint64_t number) {
@@ -34,7 +34,7 @@ class CallsInside {
     crowded_.store(crowd_.size(), std::memory_order_release);
   }
 
-  // Marks the call as completed. Does nothing if it isn't inside.
+  // Marks the call as completed. Does nothing unless it is between enter() and leave().
   void completed(uint64_t number) {
     for (size_t step = 0; step < kSteps; ++step) {
       uint64_t expected = number;
@@ -50,7 +50,7 @@ class CallsInside {
     if (found != crowd_.end()) *found |= kDone;
   }
 
-  // Returns whether the call was completed. Requires that it is inside.
+  // Removes the call, and returns whether it was completed. Requires an earlier enter(number).
   bool leave(uint64_t number) {
     for (size_t step = 0; step < kSteps; ++step) {
       std::atomic<uint64_t>& place = slot(number, step);

@@ -1,4 +1,4 @@
-// Lookups in the catalog, whose rows sdk/schema/generate.py makes from the C headers.
+// Looks up driver operations in the lists that sdk/schema/generate.py makes from the C headers.
 // SPDX-License-Identifier: Apache-2.0
 #include "sdk/host/catalog.hpp"
 
@@ -10,8 +10,8 @@
 namespace skep::host {
 namespace {
 
-// Checks that every slot is listed once, in order. `Table` consists of struct_size, a reserved
-// word, and the slots.
+// Checks that `operations` lists every function pointer of `Table` once, in order. `Table` consists
+// of struct_size, a reserved word, and the function pointers.
 template <class Table, size_t Size>
 constexpr bool complete(const std::array<Operation, Size>& operations) {
   constexpr size_t kHead = 2 * sizeof(uint32_t);

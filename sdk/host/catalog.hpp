@@ -1,9 +1,9 @@
-// A catalog of all operations of all kinds, so that a host can call them generically.
+// A catalog of the operations of all driver interfaces, so that they can be called generically.
 //
-// An operation is a slot in a table, identified by the interface id and the function's offset. All
-// hosts (the daemon, the helper process, the conformance kit, `skep plugin run`) call through this
-// pair, so one proxy serves every kind, in-process or not. The lists are generated from the
-// tables in sdk/include/skep/*.h, and follow their order.
+// An operation is a function pointer in an interface's table, identified by the interface id and
+// its offset. All plugin hosts (the daemon, the helper process, the conformance kit, `skep plugin
+// run`) call through this pair, so one proxy serves every kind of driver, in-process or not. The
+// lists are generated from the tables in sdk/include/skep/*.h, and follow their order.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -19,7 +19,7 @@
 
 namespace skep::host {
 
-// Classifies an operation for generic callers.
+// What a driver operation does, which determines the calls that it may run concurrently with.
 enum class Effect : uint8_t {
   reads,    // changes nothing; may overlap everything
   changes,  // changes one object; calls with the same key are serialized
@@ -37,8 +37,8 @@ struct Operation {
   std::string_view interface;  // "skep.volume/1"; NUL-terminated
   std::string_view name;       // "publish", the name of the field
   uint32_t offset = 0;         // of the skep_call in the table, bytes
-  // The request field that identifies the object. Empty if there is none, or if calls are
-  // deliberately unordered (signal). Only calls with effect `changes` are ordered.
+  // The request field that names the affected object, such as "volume". Calls with effect `changes`
+  // are serialized by it. Empty if there is none, or if calls are unordered on purpose (`signal`).
   std::string_view key;
   Effect effect = Effect::reads;
   bool required = true;          // a driver of the kind must have it
@@ -56,20 +56,19 @@ struct Interface {
   std::span<const Operation> operations;
 };
 
-// In a fixed order: base, runtime and its optional interfaces, network, lb, volume.
+// All driver interfaces, in order: base, runtime and its optional interfaces, network, lb, volume.
 std::span<const Interface> interfaces();
 // These return nullptr if there is no match.
 const Interface* find_interface(std::string_view id);
 const Operation* find_operation(std::string_view interface, std::string_view name);
 const Operation* find_operation_at(std::string_view interface, uint32_t offset);
 
-// The operation in this slot, for callers that need a specific one:
-//     SKEP_OPERATION(SKEP_VOLUME_1, skep_volume_1, publish)
-// Requires that it exists.
+// The operation at `offset` in the interface's function table. Requires that it exists. Usually
+// called through the macro SKEP_OPERATION.
 const Operation& operation_at(std::string_view interface, uint32_t offset);
 
 }  // namespace skep::host
 
-// SKEP_OPERATION(SKEP_VOLUME_1, skep_volume_1, publish)
+// Looks up an Operation by its C field: SKEP_OPERATION(SKEP_VOLUME_1, skep_volume_1, publish).
 #define SKEP_OPERATION(id, type, field) \
   ::skep::host::operation_at(id, static_cast<uint32_t>(offsetof(type, field)))

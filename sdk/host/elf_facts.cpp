@@ -1,7 +1,7 @@
-// Reads ELF with libelf, which tolerates files with wrong size fields.
+// Reads a shared object's exports and dependencies with libelf, which tolerates wrong size fields.
 //
 // Symbols and dynamic entries are found through section headers, which linkers write and strip
-// keeps. A handmade file without them is reported as such, not as empty.
+// keeps. A handmade file without section headers gives an error, not an empty result.
 // SPDX-License-Identifier: Apache-2.0
 #include "sdk/host/elf_facts.hpp"
 
@@ -57,7 +57,7 @@ bool read_dynamic(Elf_Data* data, size_t count, const Names& name_at, ElfFacts& 
   return true;
 }
 
-// Reads both tables from their sections. Returns false if one is missing or damaged.
+// Reads the dynamic symbols and the dynamic section. Returns false if either is missing or damaged.
 bool read_sections(Elf* elf, ElfFacts& facts) {
   bool symbols = false;
   bool dynamic = false;

@@ -22,8 +22,8 @@ struct ElfFacts {
   bool writable_code = false;         // a segment that is both writable and executable
 };
 
-// `descriptor` is only read and stays open; `path` is for messages. Errors use the format of
-// note.hpp, with the code word not_elf.
+// Parses the shared object open at `descriptor`, which stays open. `path` is for messages. Errors
+// have the format of load errors (note.hpp), with the code not_elf.
 Result<ElfFacts> read_elf_facts(int descriptor, const std::string& path);
 
 }  // namespace skep::host

@@ -1,10 +1,10 @@
-// The host's end of a helper process.
+// The parent's side of a helper process, the child process in which a driver runs.
 //
 // One epoll descriptor covers the socket, the output pipe, the process and a timer. Process exit is
 // the subtle part. Death doesn't always close the socket, because a forked child may hold it open.
 // So the pidfd decides, and data already in the socket is read first. Conversely, a closed socket
 // doesn't always mean death, because the driver may have closed it. The process then gets a moment
-// to exit on its own, which preserves the real cause, before it is killed.
+// to exit on its own, which preserves its real exit status, before it is killed.
 // SPDX-License-Identifier: Apache-2.0
 #include "sdk/host/helper.hpp"
 
@@ -67,7 +67,7 @@ class PrintedLines {
     while (!piece.empty()) {
       const size_t end = piece.find('\n');
       const std::string_view part = piece.substr(0, end);
-      // A longer line is truncated: the remainder would be useless without its beginning.
+      // Truncate at kLogLineMax instead of splitting: a line's rest is useless without its start.
       begun_.append(part.substr(0, kLogLineMax - std::min(begun_.size(), kLogLineMax)));
       if (end == std::string_view::npos) return;
       print(std::exchange(begun_, {}));
@@ -139,7 +139,7 @@ struct Helper::Parts {
   void want_to_write(bool wanted);
   void write_more();
   void forget_sent();
-  // Returns false when the socket is closed.
+  // Reads and handles the helper's frames, up to `bytes_max`. Returns false if the socket closed.
   bool read_socket(size_t bytes_max);
   void read_printed(size_t bytes_max);
   void handle(const Frame& frame);
@@ -198,7 +198,7 @@ void Helper::Parts::send(FrameHead head, std::string_view first, std::string_vie
                          std::string_view rest) {
   if (!socket) return;
   FramePieces pieces(head, first, second, rest);
-  // A dead helper is detected by its exit, not here.
+  // Ignore send errors: a dead helper process is detected by its exit.
   if (unsent.empty() && pieces.send_some(socket.get()) != FramePieces::Sent::part) return;
   forget_sent();
   unsent += pieces.left();
@@ -261,7 +261,8 @@ void Helper::Parts::read_printed(size_t bytes_max) {
   }
 }
 
-// The driver shares the helper's memory and socket, so the host repeats the helper's checks.
+// Validates and dispatches a frame. The helper's own checks aren't enough, because the driver
+// shares its memory and socket.
 void Helper::Parts::handle(const Frame& frame) {
   const FrameHead& head = frame.head;
   bool sound = false;
@@ -337,7 +338,7 @@ void Helper::Parts::give_up(std::string why) {
   socket.reset();
 }
 
-// The socket is closed. The process should have exited, or be about to.
+// Handles a closed socket: starts a timer that gives the process a moment to exit on its own.
 void Helper::Parts::await_end() {
   socket.reset();
   itimerspec when{};
@@ -449,8 +450,8 @@ void Helper::step() {
 void Helper::call(const Operation& operation, uint64_t number, std::string_view key,
                   int64_t deadline_ms, std::string_view request) {
   if (parts_->done) return;
-  // One byte over the limit is enough to be rejected, and truncating keeps the frame within its own
-  // limit.
+  // Cut an oversized request to one byte over the limit: the helper still rejects it, and the frame
+  // stays within the maximum frame size.
   const std::string_view bounded = request.substr(0, size_t{SKEP_REQUEST_MAX} + 1);
   const bool ordered = operation.effect == Effect::changes;
   parts_->in_flight.emplace(number, 0);

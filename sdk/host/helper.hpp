@@ -1,14 +1,14 @@
-// The host's side of a driver in its own process: spawns the process, talks to it over a
-// socketpair, monitors it, and stops it.
+// Runs a driver in a helper process (skep-plugin-host). This is the parent's side: it spawns the
+// process, talks to it over a socketpair, monitors it, and stops it.
 //
-// A Helper has no thread or event loop. The owner calls `step()` when `descriptor()` is readable,
-// and step() delivers the driver's pending output to HelperEvents. The daemon does this on its Asio
-// loop; the conformance kit polls. All calls except spawn() must come from one thread. Events come
-// only from step().
+// A Helper has no thread or event loop. Call `step()` when `descriptor()` is readable; it delivers
+// the driver's pending output to HelperEvents. The daemon does this on its Asio loop; the
+// conformance kit polls. All calls except spawn() must come from one thread. Events come only from
+// step().
 //
-// The helper dies with its host, on the death signal or on socket EOF, whichever comes first. The
-// host detects a helper's death immediately, through its pidfd. `lost` then reports the signal or
-// exit code, and no more events follow.
+// The helper dies with its parent, by PR_SET_PDEATHSIG or on socket EOF, whichever comes first. The
+// parent detects a helper's death immediately, through its pidfd. HelperEvents::lost() then reports
+// the signal or exit code, and no more events follow.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -47,28 +47,28 @@ class HelperEvents {
   // operations that the driver implements.
   virtual void ready(const std::vector<const Operation*>& present, std::string_view config_schema,
                      std::string_view options_schema, uint32_t flags) = 0;
-  // The library was refused, with a message in the format of note.hpp. The helper exits on its own,
-  // and lost() follows.
+  // The driver library couldn't be loaded; `reason` is a load error as note.hpp defines it. The
+  // helper process exits on its own, and lost() follows.
   virtual void refused(Error reason) = 0;
   virtual void completed(uint64_t number, skep_status status, std::string_view reply,
                          std::string_view error) = 0;
   virtual void emitted(uint64_t number, std::string_view item) = 0;
   virtual void logged(uint64_t number, int32_t level, std::string_view message) = 0;
-  // One sanitized line of its standard output or error. Limited to 1000 per second, followed by a
-  // line that says how many were dropped.
+  // One sanitized line of the helper process's standard output or error. Limited to 1000 per
+  // second, followed by a line that says how many were dropped.
   virtual void printed(std::string_view line) = 0;
   virtual void metric(std::string_view name, int64_t value, bool set) = 0;
   // The process has exited, or violated the protocol and was killed. `how` is human-readable:
   // "killed by signal 11 (Segmentation fault)", "exited with code 0". This is the last event. The
-  // owner must fail the calls still in flight.
+  // receiver must fail the calls still in flight.
   virtual void lost(std::string_view how) = 0;
 };
 
 class Helper {
  public:
-  // Starts the process from the permanent spawner thread (the death signal is tied to the thread)
-  // and passes it the file. Returns before the library is mapped. `events` must outlive the object.
-  // [any thread]
+  // Starts the helper process and passes it `file`. Forks on a permanent thread, because
+  // PR_SET_PDEATHSIG fires when the forking thread exits. Returns before the library is loaded.
+  // `events` must outlive the Helper. [any thread]
   static Result<std::unique_ptr<Helper>> spawn(const CheckedFile& file,
                                                const PluginIdentity& identity,
                                                const HelperOptions& options, HelperEvents& events);
@@ -84,19 +84,19 @@ class Helper {
   // readable. An event handler may call any method of this object except the destructor.
   void step();
 
-  // Starts an operation; before ready() it is queued. The caller chooses `number` (1 to 2^63 - 1)
-  // and never reuses it. `key` (at most SKEP_ID_MAX bytes) orders calls with effect `changes` in
-  // the helper; a call with an empty key may overlap everything. `deadline_ms` is CLOCK_MONOTONIC,
-  // or kNoDeadline. It is passed to the driver, but the owner enforces it. The call ends with
-  // completed(), or with a lost() that covers all calls; both apply only to numbers in flight. A
-  // request over SKEP_REQUEST_MAX fails with SKEP_E_INVALID. Never blocks: data that the socket
-  // doesn't accept is buffered.
+  // Starts an operation; before ready() it is queued. The caller chooses its id, `number` (1 to
+  // 2^63 - 1), and never reuses it. Calls with effect `changes` and the same `key` (at most
+  // SKEP_ID_MAX bytes) run in order; a call with an empty key may overlap everything. `deadline_ms`
+  // is CLOCK_MONOTONIC, or kNoDeadline. It is passed to the driver, but the caller enforces it. The
+  // call ends with completed(), or with a lost() that covers all calls; both apply only to calls in
+  // flight. A request over SKEP_REQUEST_MAX fails with SKEP_E_INVALID. Never blocks: data that the
+  // socket doesn't accept is buffered.
   void call(const Operation& operation, uint64_t number, std::string_view key, int64_t deadline_ms,
             std::string_view request);
   void cancel(uint64_t number);
   void set_log_level(int32_t level);
-  // Asks the helper to destroy the instance and exit; lost("exited with code 0") follows. The owner
-  // chooses a timeout and calls kill() when it expires.
+  // Asks the helper to destroy the driver instance and exit; lost("exited with code 0") follows.
+  // The caller chooses a timeout and calls kill() when it expires.
   void end();
   void kill();  // SIGKILL; lost() follows from step()
 

@@ -1,8 +1,8 @@
-// Loads a library, calls it, and implements its callbacks.
+// Loads a driver's shared library, calls it, and implements the callbacks that it uses.
 //
-// All driver output passes through here once, in both modes. Sizes, UTF-8, status codes and log
-// lines are made to conform to the contract before the Listener sees them. Violations are reported
-// in the driver's own log as "plugin misbehaving: ...".
+// All driver output passes through here once, whether in the daemon or in a helper process. Sizes,
+// UTF-8, status codes and log lines are made to conform to the driver contract before they are
+// passed on. Violations are reported in the driver's own log as "plugin misbehaving: ...".
 //
 // dlopen's error message is parsed for the two cases that an operator can fix: a missing library
 // and a missing symbol. Boost.DLL's message isn't used, because it adds an unrelated errno.
@@ -119,8 +119,8 @@ class HostSide {
   MetricNames metric_names;
 
  private:
-  // Stored as words for alignment. Longer or shorter than skep_host when simulating another host
-  // version.
+  // The callback table (skep_host), stored as words for alignment. It is longer or shorter than
+  // that struct when a test simulates another ABI version.
   std::vector<uint64_t> table_;
 };
 
@@ -161,7 +161,7 @@ int32_t log_level(const skep_host* host) {
   return side(host).listener.log_level();
 }
 
-// Why a reply document can't be passed on; empty if it can.
+// Why a driver's reply or stream item is rejected (too large, or not UTF-8). Empty if it is fine.
 std::string fault_of(std::string_view what, std::string_view document, size_t bytes_max) {
   if (document.size() > bytes_max) {
     return std::string(what) + " of " + std::to_string(document.size()) +
@@ -259,7 +259,7 @@ std::string version_text(uint32_t major, uint32_t minor) {
   return std::to_string(major) + "." + std::to_string(minor);
 }
 
-// The descriptor must match the note, or this isn't the file that was checked.
+// Checks that the loaded library's `descriptor` matches the ELF note that was read before loading.
 Status compare(const skep_plugin& descriptor, const PluginIdentity& identity,
                const std::string& path) {
   const auto differs = [&](const std::string& what, std::string_view in_note,
@@ -294,7 +294,7 @@ Status compare(const skep_plugin& descriptor, const PluginIdentity& identity,
   return {};
 }
 
-// Maps the file and queries its descriptor.
+// Loads the library, and returns the result of its skep_plugin_query().
 Result<const skep_plugin*> query(CheckedFile file) {
   auto loaded = std::make_unique<LeakedLibrary>(LeakedLibrary{std::move(file), {}});
   const std::string path = loaded->file.path();
@@ -337,7 +337,7 @@ struct Instance::Parts {
     const void* table = nullptr;
   };
 
-  // The driver's table of this interface, or nullptr.
+  // The driver's function table for this interface, or nullptr.
   const void* table(std::string_view interface) const {
     for (const Table& known : tables) {
       if (known.interface == interface) return known.table;
@@ -418,8 +418,8 @@ bool Instance::has(const Operation& operation) const {
 
 namespace {
 
-// The contract violation in returning this status without completing the call. Empty if there is
-// none.
+// Describes how a driver violates the contract if it returns this status without having completed
+// the call. Empty if that is allowed.
 std::string contract_violation(skep_status returned) {
   if (returned == SKEP_OK) return "said that the call is done, but gave no reply";
   if (returned > SKEP_PENDING || returned <= SKEP_E_PLUGIN_LOST) {

@@ -1,4 +1,4 @@
-// Resource limits for a driver's process, and their minimums.
+// Resource limits for the helper process that runs a driver, and their minimums.
 //
 // The minimums let a helper with a small C++ driver start and serve calls on several threads at
 // once. Below them a driver could never start, and would be reported as crashing.
@@ -10,7 +10,7 @@
 
 namespace skep::host {
 
-// Mostly thread stacks, 4 MiB each. A helper needs 10 MiB to start.
+// The lowest RLIMIT_AS allowed. Most goes to 4 MiB thread stacks; starting takes 10 MiB.
 inline constexpr int64_t kAddressSpaceMin = int64_t{32} << 20;  // bytes
 inline constexpr int64_t kOpenFilesMin = 16;
 

@@ -1,4 +1,4 @@
-// File checks and the ELF note.
+// Checks a plugin file's owner, mode and hash, and reads the ELF note that identifies the plugin.
 //
 // The reader handles 64-bit little-endian ELF, which all our targets use. It walks the program
 // headers (PT_NOTE), because section headers may be stripped. The file is untrusted, so every
@@ -132,8 +132,8 @@ Result<int> sealed_copy(int source, const std::string& path) {
     }
     offset += static_cast<uint64_t>(count);
   }
-  // F_SEAL_WRITE would also wait for pinned pages and eventually fail, and on a busy machine the
-  // kernel itself pins them. This seal is enough, because the file isn't mapped yet.
+  // Avoid F_SEAL_WRITE, which waits for pinned pages and may fail: on a busy machine the kernel
+  // itself pins them. F_SEAL_FUTURE_WRITE is enough, because the file isn't mapped yet.
   const int seals = F_SEAL_FUTURE_WRITE | F_SEAL_SHRINK | F_SEAL_GROW | F_SEAL_SEAL;
   if (fcntl(copy, F_ADD_SEALS, seals) != 0) {
     const std::string reason = errno_text(errno);
@@ -177,7 +177,7 @@ Result<std::vector<Elf64_Phdr>> program_headers(int descriptor, const std::strin
   }
   const auto size = static_cast<uint64_t>(status.st_size);
   for (const Elf64_Phdr& segment : headers) {
-    // The dynamic linker maps without checking. A missing page would kill the daemon with SIGBUS.
+    // Reject a truncated file: dlopen doesn't, and a missing page would kill us with SIGBUS.
     if (segment.p_type == PT_LOAD &&
         (segment.p_offset > size || segment.p_filesz > size - segment.p_offset)) {
       return fail(ErrorKind::invalid,
@@ -379,7 +379,7 @@ Result<PluginIdentity> parse_note(std::string_view text, std::string_view path) 
                     path, identity.abi_major, identity.abi_minor, SKEP_ABI_MAJOR, SKEP_ABI_MINOR,
                     identity.id, SKEP_ABI_MAJOR));
   }
-  // Only minor 0 exists today. The comparison is written to work for later ones too.
+  // Only ABI minor version 0 exists today. The comparison is written to work for later ones too.
   if (identity.host_minor_needed > uint32_t{SKEP_ABI_MINOR}) {
     return fail(ErrorKind::precondition,
                 fmt::format("host_too_old: {} needs plugin ABI {}.{}, this host has {}.{}; update "

@@ -1,12 +1,11 @@
-// Reads a plugin file's identity before any of its code runs.
+// Checks a plugin file, and reads its id, version and interfaces, before any of its code runs.
 //
 // Opening a file checks for operator mistakes: the file type, the owner and mode of the file and
 // all its parent directories, and the pinned hash. The identity comes from the ELF note
 // (SKEP_DECLARE_NOTE in skep/abi.h), which survives strip. Nothing here loads the file, because
 // dlopen runs static constructors.
 //
-// Every error message has one format: a stable code word, a colon, the fact, a semicolon, the
-// remedy.
+// Every load error reads "code: problem; remedy", with a stable code such as bad_owner.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -22,8 +21,8 @@
 
 namespace skep::host {
 
-// The code words for refusing a driver, here and in the daemon. They never change, because programs
-// match on them. docs/drivers/trust.md has a remedy for each.
+// The codes that begin the error message when a driver is refused, here or in the daemon. They
+// never change, because programs match on them. docs/drivers/trust.md has a remedy for each.
 inline constexpr std::array<std::string_view, 16> kRefusalWords = {
     "not_a_file",   "bad_owner",       "bad_mode",       "bad_hash",
     "not_elf",      "wrong_machine",   "no_note",        "abi_major",
@@ -41,8 +40,9 @@ struct PluginIdentity {
   bool operator==(const PluginIdentity&) const = default;
 };
 
-// A file that passed the checks, held open so that what was checked is what gets loaded.
-// All but open() is inline, so that the helper process links neither OpenSSL nor the ELF reader.
+// A plugin file whose owner, mode and hash were checked, held open so that the same bytes get
+// loaded. All but open() is inline, so that skep-plugin-host links neither OpenSSL nor the ELF
+// reader.
 class CheckedFile {
  public:
   // The argument to dlopen: the open descriptor, or the path itself, so that a debugger finds
@@ -85,17 +85,17 @@ struct Place {
   Status verdict;      // whether owner and mode let a plugin be loaded from here
 };
 
-// The file, then each parent directory up to the root. Applies the same checks as
-// CheckedFile::open, but returns all results for display.
+// Checks the owner and mode of the file and of each parent directory, as CheckedFile::open does,
+// but returns all results for display: the file first, the root last.
 Result<std::vector<Place>> places_of(const std::string& path);
 
-// Reads the note. Refuses what this host cannot load: another machine, another ABI major, a plugin
-// that needs a newer host. `file` is only read.
+// Reads the plugin's ELF note. Refuses a plugin that is for another CPU architecture or ABI major
+// version, or that needs a newer skep. `file` is only read.
 Result<PluginIdentity> read_note(const CheckedFile& file);
-// Reads the note of a file that is only inspected, never loaded. `path` is for messages.
+// Reads the ELF note of a file that is only inspected, never loaded. `path` is for messages.
 Result<PluginIdentity> read_note(int descriptor, const std::string& path);
 
-// Parses a note's text, "abi=1.0;host=0;id=..;ver=..;ifs=..". `path` is for the message.
+// Parses the ELF note's text, "abi=1.0;host=0;id=..;ver=..;ifs=..". `path` is for messages.
 Result<PluginIdentity> parse_note(std::string_view text, std::string_view path);
 
 // SHA-256 of an open file as 64 lower-case hex digits.

@@ -1,4 +1,4 @@
-// The thread that starts helper processes and reaps killed ones. The thread never exits.
+// The thread that starts drivers' helper processes and reaps killed ones. The thread never exits.
 // SPDX-License-Identifier: Apache-2.0
 #include "sdk/host/spawner.hpp"
 
@@ -50,7 +50,7 @@ class Spawner {
     std::optional<Result<Child>> child;
   };
 
-  // Polls dying processes ten times a second.
+  // The thread's loop: starts requested processes, and tries to reap killed ones every 100 ms.
   [[noreturn]] void serve() {
     std::unique_lock lock(mutex_);
     for (;;) {
@@ -78,7 +78,7 @@ class Spawner {
   std::thread thread_;
 };
 
-// Never destroyed: the helpers die with its thread, and that dies with the process.
+// The Spawner is never destroyed: if its thread ended, the kernel would kill all helper processes.
 Spawner& the_spawner() {
   static auto* const spawner = new Spawner;
   return *spawner;

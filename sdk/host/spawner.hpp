@@ -1,9 +1,9 @@
-// The single thread that starts all helper processes.
+// The single thread that starts all helper processes, the child processes in which drivers run.
 //
 // A helper asks the kernel to kill it when its parent dies (PR_SET_PDEATHSIG). For the kernel, the
-// parent is the *thread* that created the process: a helper spawned by a pool worker dies when that
-// worker exits, though the host is still running. So one thread spawns them all; it starts on first
-// use and never exits. tests/unit/plugin_host shows both behaviours.
+// parent is the *thread* that created the process: a helper spawned by a pool thread dies when that
+// thread exits, though the daemon still runs. So one thread spawns them all; it starts on first use
+// and never exits. tests/unit/plugin_host shows both behaviours.
 //
 // The thread also reaps killed processes that don't exit immediately (on a hung disk, for example),
 // so that no caller has to wait.

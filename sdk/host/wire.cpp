@@ -1,4 +1,4 @@
-// Encodes and decodes the frames between a host and its helper process.
+// Encodes and decodes the frames exchanged with a helper process, in which a driver runs.
 // SPDX-License-Identifier: Apache-2.0
 #include "sdk/host/wire.hpp"
 
@@ -14,8 +14,8 @@ namespace {
 
 constexpr size_t kBufferUsual = size_t{64} << 10;
 constexpr size_t kBufferKept = size_t{1} << 20;  // a larger buffer is freed once it is empty
-// A request over the ABI's limit must get through, so that it can be rejected with an error
-// message.
+// The largest call frame. It exceeds SKEP_REQUEST_MAX, so that an oversized request gets through
+// and can be rejected with an error message.
 constexpr size_t kCallMax = size_t{64} << 20;
 constexpr size_t kSchemasMax = size_t{4} << 20;
 constexpr size_t kSmallMax = size_t{64} << 10;
@@ -125,7 +125,7 @@ std::span<char> FrameReader::room() {
       capacity_ = kBufferUsual;
     }
   }
-  // next() has validated the head, so its size is bounded.
+  // Make room for the whole frame. next() has validated its head, so its size is bounded.
   const size_t needed = wanted();
   if (begin_ + needed > capacity_ || end_ == capacity_) {
     const size_t size = std::max(needed, capacity_);
@@ -153,7 +153,7 @@ FrameReader::Next FrameReader::next(Frame& frame) {
   return Next::frame;
 }
 
-// The body is just before begin_.
+// Wipes the body of the frame that next() returned last, which ends at begin_.
 void FrameReader::forget(const Frame& frame) {
   explicit_bzero(buffer_.get() + begin_ - frame.head.size, frame.head.size);
 }

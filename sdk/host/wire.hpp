@@ -1,17 +1,17 @@
-// The protocol between a host and a helper process. A frame has a fixed head and a body of strings.
+// The protocol between a host (such as skepd) and the helper process that runs one of its drivers.
+// A frame has a fixed-size head and a body of up to three strings.
 //
-// Both ends are built from the same tree and use the same version, which the first frame states.
-// Numbers are in native byte order. The head gives the body's length and where its strings begin;
-// documents are sent unchanged. No input is trusted. A frame is `broken` if it is too long for its
-// kind, points beyond its end, or comes from the wrong side. The receiver then closes the
-// connection.
+// Both ends are built from the same source and use the same version, which the first frame states.
+// Integers are in native byte order. The head gives the body's length and where its strings begin;
+// JSON is sent unchanged. No input is trusted: the receiver closes the connection if a frame is too
+// long for its type, points beyond its end, or comes from the wrong side. `number` is a call's id.
 //
 //   host                                     helper
 //   hello   (limits, identity, ...)    ->
-//                                      <-    ready (what the driver has) | refused (why)
+//                                      <-    ready (the driver's operations) | refused (why)
 //   call    number, deadline, request  ->
-//                                      <-    item number, document    any times
-//   taken   number, count              ->    so many items were read
+//                                      <-    item number, document    zero or more, for a stream
+//   taken   number, count              ->    (acknowledges `count` items)
 //                                      <-    reply number, status, reply, error
 //   cancel  number, log_level, end     ->
 //                                      <-    log, metric              at any time
@@ -43,7 +43,7 @@ enum class FrameKind : uint16_t {
   taken = 4,      // number; value: items read since the last such frame
   log_level = 5,  // code
   end = 6,
-  // The helper sends the kinds from here on.
+  // The frames below are sent by the driver's helper process, and those above by its parent.
   ready = 16,
   refused = 17,  // code: ErrorKind; rest: message
   reply = 20,    // number; code: status; second: reply; rest: error
@@ -71,7 +71,7 @@ struct Frame {
   std::string_view rest;
 };
 
-// Who may send a frame.
+// The sender of a frame: the parent process (host), or the helper process that runs the driver.
 enum class Side : uint8_t { host, helper };
 
 // Whether a frame with this head may come from `sender`.
@@ -87,8 +87,8 @@ class FrameReader {
   void received(size_t count) { end_ += count; }
 
   enum class Next : uint8_t { frame, more, broken };
-  // Returns `frame` after filling in `frame`, which is valid until room(). Returns `more` if it
-  // needs more data.
+  // Parses the next frame into `frame`, which is valid until room() is called. Returns Next::more
+  // if the frame is incomplete, and Next::broken if it is invalid.
   Next next(Frame& frame);
   // Wipes a frame's body, which may hold secrets. The frame must still be valid.
   void forget(const Frame& frame);
@@ -126,7 +126,7 @@ class FramePieces {
   size_t left_ = 0;  // bytes
 };
 
-// The first frame: everything that a helper needs before it maps the library.
+// The first frame: everything that the helper process needs before it loads the driver's library.
 struct Hello {
   std::string name;
   std::string path;  // of the library, for messages

@@ -1,4 +1,4 @@
-// The pool's worker loop and its shutdown.
+// Implements WorkerPool, a thread pool for blocking jobs: its threads' loop and its shutdown.
 // SPDX-License-Identifier: Apache-2.0
 #include "sdk/host/worker_pool.hpp"
 
@@ -38,7 +38,7 @@ bool WorkerPool::close(std::chrono::milliseconds timeout) {
   return quiet;
 }
 
-// Takes the calling thread off the list. Requires: the mutex is held.
+// Removes the calling thread from the pool, to be joined later. Requires: the mutex is held.
 void WorkerPool::retire() {
   if (retired_.joinable()) retired_.join();
   const auto self = std::ranges::find(threads_, std::this_thread::get_id(), &std::thread::get_id);
@@ -69,7 +69,7 @@ void WorkerPool::serve() {
       if (found->second.empty()) {
         held_.erase(found);
       } else {
-        // This thread loops again anyway, so there is no need to wake another.
+        // Queue the key's next job. This thread loops again anyway, so no other needs waking.
         ready_.push_back(std::move(found->second.front()));
         found->second.pop_front();
       }

@@ -1,5 +1,5 @@
-// Compares links with their desired state, and repairs them. A snapshot costs five netlink dumps,
-// whatever the number of links, and one more for each filter.
+// Compares network interfaces with their desired state, and repairs them. Reading the kernel's
+// state costs five netlink dumps for any number of interfaces, and one more for each tc filter.
 // SPDX-License-Identifier: Apache-2.0
 #include "sdk/net/drift.hpp"
 
@@ -17,7 +17,7 @@
 namespace skep::net {
 namespace {
 
-// 10.1.2.0/24 for "10.1.2.3/24".
+// The subnet of an address: 10.1.2.0/24 for "10.1.2.3/24".
 Address subnet_of(const std::string& cidr) {
   Address subnet = parse(cidr, AF_INET);
   uint32_t number = 0;
@@ -28,7 +28,7 @@ Address subnet_of(const std::string& cidr) {
   return subnet;
 }
 
-// The same route that the kernel adds with a new address. Packets to `cidr` come from `own`.
+// Adds a route to `cidr`'s subnet with source address `own`, as the kernel does for a new address.
 void add_subnet_route(nl_sock* socket, int link, const std::string& cidr, const std::string& own) {
   const Route route(checked(rtnl_route_alloc()));
   const Address source = parse(own.substr(0, own.find('/')), AF_INET);
@@ -85,7 +85,7 @@ int keep_message(nl_msg* message, void* messages) try {
   return -NLE_NOMEM;
 }
 
-// An unparsed netlink dump. confirmed() deals with interrupted dumps.
+// Returns a netlink dump's raw messages. It may be incomplete, so confirmed() reads twice.
 template <class Head>
 Messages dump_with(nl_sock* socket, int type, Head head, const char* what) {
   Messages messages;
@@ -101,8 +101,8 @@ Messages dump(nl_sock* socket, int type, unsigned char family, const char* what)
   return dump_with(socket, type, rtgenmsg{family}, what);
 }
 
-// The tc filter with the lowest priority number runs first. `hook` is TC_H_MIN_INGRESS or
-// TC_H_MIN_EGRESS.
+// The netlink header for our tc filter on an interface. It has priority 1, so it runs first. `hook`
+// is TC_H_MIN_INGRESS or TC_H_MIN_EGRESS.
 tcmsg first_filter(int link, uint32_t hook) {
   constexpr uint32_t kPriority = 1;
   return {.tcm_ifindex = link,
@@ -111,7 +111,7 @@ tcmsg first_filter(int link, uint32_t hook) {
           .tcm_info = TC_H_MAKE(kPriority << 16, htons(ETH_P_ALL))};
 }
 
-// libnl 3.7 knows neither this qdisc nor this kind of filter. The qdisc has no `filter`.
+// Requests a BPF tc filter, or the clsact qdisc if `filter` is empty. libnl 3.7 supports neither.
 int send_to_tc(nl_sock* socket, int type, int flags, tcmsg head, const FrameFilter& filter) {
   std::unique_ptr<nl_msg, Freer<nlmsg_free>> owner(checked(nlmsg_alloc_simple(type, flags)));
   nl_msg* const message = owner.get();
@@ -129,7 +129,7 @@ int send_to_tc(nl_sock* socket, int type, int flags, tcmsg head, const FrameFilt
   return nl_send_sync(socket, owner.release());
 }
 
-// The kernel replaces a filter in one step, so no frame passes unchecked.
+// Installs a tc filter. The kernel replaces an old one atomically, so no frame passes unchecked.
 void set_filter(Netlink& netlink, const LinkInfo& link, uint32_t hook, const FrameFilter& filter) {
   if (filter.empty()) return;
   netlink.request([&](nl_sock* socket) {
@@ -225,7 +225,7 @@ void LinkSnapshot::read_addresses(nl_sock* socket) {
   });
 }
 
-// libnl's own dump fails entirely if one route has an unknown encapsulation.
+// Parses routes one by one: libnl's own dump fails entirely if one has an unknown encapsulation.
 void LinkSnapshot::read_routes(nl_sock* socket) {
   for (const auto& message : dump(socket, RTM_GETROUTE, AF_INET, "the list of routes")) {
     rtnl_route* route = nullptr;
@@ -243,7 +243,7 @@ void LinkSnapshot::read_routes(nl_sock* socket) {
   }
 }
 
-// libnl 3.7 doesn't parse the isolation flag.
+// Reads the bridge ports' flags from raw messages: libnl 3.7 doesn't parse the isolation flag.
 void LinkSnapshot::read_switches(nl_sock* socket) {
   for (const auto& message : dump(socket, RTM_GETLINK, AF_BRIDGE, "the list of ports")) {
     nlmsghdr* const header = nlmsg_hdr(message.get());
@@ -258,7 +258,7 @@ void LinkSnapshot::read_switches(nl_sock* socket) {
   }
 }
 
-// A link's IPv6 settings are an array of 32-bit numbers, which libnl 3.7 doesn't expose.
+// Finds the interfaces with IPv6 on. The settings are an int32 array that libnl 3.7 doesn't expose.
 void LinkSnapshot::read_ipv6(nl_sock* socket) {
   for (const auto& message : dump(socket, RTM_GETLINK, AF_INET6, "the list of IPv6 links")) {
     nlmsghdr* const header = nlmsg_hdr(message.get());
@@ -305,7 +305,7 @@ bool LinkSnapshot::compare(const LinkSpec& spec, const std::string& subject, Dri
     report("lacks its address filter");
   if (!spec.mac_behind.empty() && !has_entry({link.index, "", spec.mac_behind, NTF_MASTER}))
     report("lacks the forwarding entry " + spec.mac_behind);
-  // Each of these faults causes the later ones too, so only the first is reported.
+  // Report only the first fault below: a missing address also takes routes and neighbours with it.
   const size_t reported = drift.size();
   const auto need = [&](const auto& present, const std::string& what, const std::string& value) {
     if (drift.size() == reported && !present.contains({link.index, value}))

@@ -1,6 +1,6 @@
-// Compares a link's desired state with the kernel, and corrects it.
+// Compares the desired state of a network interface (a "link") with the kernel, and corrects it.
 //
-// Comparing and correcting use the same description, so every reported difference can also be
+// Comparing and correcting use the same LinkSpec, so every reported difference can also be
 // repaired. Extra addresses and routes don't count as differences. Every function throws
 // sdk::Failure.
 // SPDX-License-Identifier: Apache-2.0
@@ -16,16 +16,15 @@
 
 namespace skep::net {
 
-// One message per difference.
+// The differences between the kernel's state and the desired one, as one message each.
 using Drift = std::vector<std::string>;
 
-// Returns the differences found by two consecutive calls of `read`. A single reading may be wrong:
-// the kernel's lists skip entries while they change, and an endpoint may leave while it is being
-// read.
+// Returns only the differences that two consecutive calls of `read` both report. One call may be
+// wrong: netlink dumps skip entries during changes, and an endpoint may leave meanwhile.
 Drift confirmed(const std::function<void(Drift&)>& read);
 
-// The desired state of a link. It must be up and have no IPv6. Only an adopted bridge may have
-// IPv6: it could be the node's uplink. Empty members match anything.
+// The desired state of a network interface. It must be up and have no IPv6, but a bridge that skep
+// didn't create may have IPv6: it could be the node's uplink. Empty members match anything.
 struct LinkSpec {
   std::string name;
   uint32_t mtu = 0;
@@ -36,27 +35,28 @@ struct LinkSpec {
   std::map<int, bool> switches = {};             // of the port, by IFLA_BRPORT_*
   std::vector<std::string> more_addresses = {};  // like `address`
   std::vector<std::string> more_subnets = {};    // on the link, reached from `address`
-  // The first tc filters of the link. Other filters there don't count as differences.
+  // The tc filters that must run first on the interface. Any others don't count as drift.
   FrameFilter ingress = {};
   FrameFilter egress = {};
   std::map<std::string, std::string> neighbours = {};  // permanent: address to MAC
   std::string mac_behind = {};  // of the port: it has the bridge's static entry for this MAC
 };
 
-// Makes an existing link match and returns its index. UNAVAILABLE if the link or its bridge is
-// gone.
+// Makes an existing interface match `spec`, and returns its index. Throws UNAVAILABLE if the
+// interface or its bridge is gone.
 int correct_link(Netlink& netlink, const LinkSpec& spec);
 
-// The links of one namespace, read once for any number of comparisons. `netlink` must outlive it:
-// filters and static entries are read when a comparison needs them. Not thread-safe.
+// The network interfaces of one namespace, read once for many comparisons. `netlink` must outlive
+// it: tc filters and static neighbour and forwarding entries are read on demand. Not thread-safe.
 class LinkSnapshot {
  public:
   explicit LinkSnapshot(Netlink& netlink);
 
-  // Adds messages that begin with `subject`. Returns false if the link is missing, down or off its
-  // bridge. The kernel then drops its routes and entries, so only the cause is reported.
+  // Adds each difference from `spec` to `drift`, prefixed with `subject`. Returns false if the
+  // interface is missing, down or off its bridge. Only that cause is then reported, not the routes
+  // and entries that the kernel drops as a result.
   bool compare(const LinkSpec& spec, const std::string& subject, Drift& drift) const;
-  // 0 when there is no such link.
+  // The index of the interface with this name, or 0 if there is none.
   int index_of(const std::string& name) const;
 
  private:
@@ -69,7 +69,7 @@ class LinkSnapshot {
   Netlink& netlink_;
   mutable std::optional<std::set<StaticEntry>> entries_;
   std::map<std::string, LinkInfo> links_;
-  // Each entry below begins with a link's index.
+  // In the sets below, the first int of each entry is an interface index.
   std::set<std::pair<int, std::string>> addresses_;
   std::set<std::pair<int, std::string>> subnets_;
   std::set<std::pair<int, std::string>> gateways_;

@@ -1,5 +1,5 @@
-// Owning wrappers for libnl's objects, and its errors as sdk::Failure. For code that builds
-// requests.
+// Helpers for code that builds netlink requests: smart pointers for libnl's objects, and functions
+// that throw libnl's errors as sdk::Failure.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -41,8 +41,8 @@ using Cache = std::unique_ptr<nl_cache, Freer<nl_cache_free>>;
   throw Failure(code, what + ": " + nl_geterror(error));
 }
 
-// The message is built only on failure, so a successful request can't fail by running out of memory
-// here.
+// Throws if a libnl call has failed. The message is built only then, so a successful request can't
+// fail by running out of memory here.
 inline void require(int result, std::string_view what, std::string_view subject = {}) {
   if (result < 0) throw_failure(std::string(what) + std::string(subject), result);
 }

@@ -1,4 +1,4 @@
-// The namespace functions of sdk/os, with their errors thrown as a driver's.
+// Wraps the network namespace functions of sdk/os for drivers: errors are thrown as sdk::Failure.
 // SPDX-License-Identifier: Apache-2.0
 #include "sdk/net/namespace_file.hpp"
 

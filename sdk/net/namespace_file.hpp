@@ -1,7 +1,7 @@
-// Network namespaces that are pinned by a file, and running code inside them.
+// Creates network namespaces that are kept alive by a bind mount, and runs code inside them.
 //
-// A driver's threads belong to its host and must never change namespace, so each entry uses a new
-// thread. Every function throws sdk::Failure.
+// A driver's threads belong to the plugin host and must never change namespace, so the code always
+// runs on a new thread. Every function throws sdk::Failure.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -13,7 +13,7 @@
 
 namespace skep::net {
 
-// An open network namespace; NOTFOUND when its path is gone.
+// An open network namespace. The constructor throws NOTFOUND if `path` is gone.
 class NamespaceFile {
  public:
   explicit NamespaceFile(const std::string& path);

@@ -1,4 +1,4 @@
-// Implements Netlink, a thin wrapper around libnl-route.
+// Manages network interfaces, addresses and routes, as a thin wrapper around libnl-route.
 // SPDX-License-Identifier: Apache-2.0
 #include "sdk/net/netlink.hpp"
 
@@ -111,7 +111,7 @@ int Netlink::make_bridge(const std::string& name, const std::string& mac,
     const Link bridge(checked(rtnl_link_bridge_alloc()));
     rtnl_link_set_name(bridge.get(), name.c_str());
     rtnl_link_set_group(bridge.get(), own_.number);
-    // A bridge keeps an explicit MAC. Otherwise its MAC would change with each port.
+    // Set the MAC explicitly. Otherwise a bridge's MAC changes as ports are added and removed.
     const Address address = parse(mac, AF_LLC);
     rtnl_link_set_addr(bridge.get(), address.get());
     require(rtnl_link_add(socket_.get(), bridge.get(), NLM_F_CREATE | NLM_F_EXCL), "the bridge ",
@@ -177,7 +177,7 @@ void Netlink::set_up(int index) {
   require(rtnl_link_change(socket_.get(), link.get(), change.get(), 0), "setting a link up");
 }
 
-// Netlink can read this setting but not change it.
+// Uses sysctl, because netlink can read this setting but not change it.
 void Netlink::disable_ipv6(const std::string& name) {
   const Descriptor netns(ioctl(nl_socket_get_fd(socket_.get()), SIOCGSKNS));
   if (!netns) throw Failure(SKEP_E_UNAVAILABLE, "can't open the network namespace of " + name);
@@ -189,7 +189,7 @@ void Netlink::make_port(int link, int bridge) {
   require(rtnl_link_enslave_ifindex(socket_.get(), bridge, link), "making a link a bridge's port");
 }
 
-// libnl 3.7 supports only some of the port flags.
+// Builds the message by hand, because libnl 3.7 supports only some of a bridge port's flags.
 void Netlink::set_port_switch(int link, int attribute, bool on) {
   const std::lock_guard lock(mutex_);
   std::unique_ptr<nl_msg, Freer<nlmsg_free>> message(checked(nlmsg_alloc_simple(RTM_SETLINK, 0)));

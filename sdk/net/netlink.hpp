@@ -1,8 +1,8 @@
-// Links, addresses and routes of one network namespace, over one netlink socket that stays open.
+// Manages one network namespace's interfaces (links), addresses and routes over a netlink socket.
 //
-// A socket stays in the namespace where it was opened, whichever thread uses it. So no thread has
-// to stay inside a container: a short-lived thread enters the namespace, opens the socket and
-// exits. No other thread ever changes namespace.
+// The socket stays open, in the namespace where it was opened, whichever thread uses it. So no
+// thread has to stay inside a container: a short-lived thread enters the namespace, opens the
+// socket and exits. No other thread ever changes namespace.
 //
 // Every function throws sdk::Failure. Thread-safe: one request at a time.
 // SPDX-License-Identifier: Apache-2.0
@@ -34,18 +34,18 @@ struct LinkInfo {
   bool adopted = false;  // a bridge of the node that no driver made
 };
 
-// Marks a link with its owner. The kernel sets the group when it creates the link, so a crash can't
-// leave a link unmarked. The group is derived from the owner's name, so two owners on one node
-// never mistake each other's links for their own.
+// An interface group (IFLA_GROUP) that marks which plugin created an interface. The kernel sets it
+// at creation, so a crash can't leave an interface unmarked. It is derived from the plugin's name,
+// so two plugins on one node never mistake each other's interfaces for their own.
 struct LinkGroup {
   uint32_t number = 0;  // 0: makes no links
 };
 LinkGroup link_group(const std::string& maker);
-// The prefix of all owners' groups ("s"). The remaining bits identify the owner.
+// The top byte (ASCII "s") of all skep's interface groups. The other bits identify the plugin.
 inline constexpr uint32_t kGroupFamily = 0x73000000;
 inline constexpr uint32_t kGroupFamilyMask = 0xff000000;
 
-// Both ends of a pair. The far end is created inside the namespace `netns`.
+// A veth pair to create. The peer end is created inside the namespace `netns`.
 struct VethRequest {
   std::string name;
   int bridge = 0;  // index
@@ -57,9 +57,9 @@ struct VethRequest {
 
 class Netlink {
  public:
-  // In the namespace of the calling thread.
+  // Opens a socket in the calling thread's namespace. New interfaces get the group `own`.
   explicit Netlink(LinkGroup own);
-  // In the namespace that `netns` (a descriptor, borrowed) refers to.
+  // Opens a socket in the namespace that `netns` (a descriptor, borrowed) refers to.
   explicit Netlink(int netns);
   ~Netlink();
   Netlink(const Netlink&) = delete;
@@ -68,16 +68,16 @@ class Netlink {
   std::optional<LinkInfo> link(const std::string& name);
   std::vector<LinkInfo> links();
   std::vector<LinkInfo> ports(int bridge);
-  // The bridges that make_bridge() created for this owner, in any process.
+  // The bridges that make_bridge() created with this object's LinkGroup, in any process.
   std::vector<LinkInfo> own_bridges();
 
-  // Creates a bridge that is up and has a fixed MAC, or adopts an existing one. Fails for another
-  // kind of link (EXISTS) or another owner's bridge (PRECONDITION). A new bridge is marked as ours,
-  // gets the alias and has no IPv6. Set its MTU afterwards: an MTU given at creation would be lost
-  // with the last port.
+  // Creates a bridge that is up and has a fixed MAC, or adopts an existing one. Fails if `name` is
+  // not a bridge (EXISTS) or is another plugin's (PRECONDITION). A new bridge gets our LinkGroup
+  // and the alias, and has no IPv6. Set its MTU afterwards: an MTU given at creation would be lost
+  // when the last port is removed.
   int make_bridge(const std::string& name, const std::string& mac, const std::string& alias);
-  // The near end is created up and marked as ours; the far end is neither. EXISTS when `name` or
-  // `peer_name` is taken.
+  // Creates a veth pair. The end in this namespace is up and has our LinkGroup; the peer is down
+  // and doesn't. Throws EXISTS if `name` or `peer_name` is taken.
   void make_veth(const VethRequest& request);
   // Succeeds if the link is already gone.
   void remove_link(const std::string& name);
@@ -88,13 +88,13 @@ class Netlink {
   void disable_ipv6(const std::string& name);
   // Attaches a link to a bridge, even if it is attached to another.
   void make_port(int link, int bridge);
-  // `attribute` is one of the kernel's IFLA_BRPORT_*.
+  // Turns a flag of a bridge port on or off. `attribute` is one of the kernel's IFLA_BRPORT_*.
   void set_port_switch(int link, int attribute, bool on);
   // These succeed if the address or route already exists.
   void add_address(int index, const std::string& cidr);
   void add_default_route(int index, const std::string& gateway);
 
-  // Calls `send` with the socket, for a request that this class doesn't have.
+  // Calls `send` with the locked socket, for a netlink request that this class has no method for.
   template <class Send>
   auto request(Send send) {
     const std::lock_guard lock(mutex_);

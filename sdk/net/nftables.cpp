@@ -19,17 +19,17 @@
 namespace skep::net {
 namespace {
 
-// All contexts of a process share one unguarded cache of interfaces, so two calls at once corrupt
-// the heap. Drivers share no variable with each other. So they use a recursive lock of the C
-// library that no other code needs.
+// Serializes libnftables calls in the process. All its contexts share one unguarded cache of
+// interfaces, so two calls at once corrupt the heap. Separate driver libraries can't share a mutex
+// variable, so they borrow libc's recursive lock on stdin, which no other code needs.
 struct LibraryLock {
   LibraryLock() { ::flockfile(stdin); }
   LibraryLock(const LibraryLock&) = delete;
   ~LibraryLock() { ::funlockfile(stdin); }
 };
 
-// A context keeps half a megabyte for each table that it has read, and reads it again anyway. Only
-// a command that fails makes it free that.
+// Frees libnftables' cache by running an invalid command, which is the only way. The cache takes
+// half a megabyte for each table, and is useless because the tables are read again anyway.
 void drop_cache(nft_ctx* context) {
   nft_run_cmd_from_buffer(context, "?");
   static_cast<void>(nft_ctx_get_error_buffer(context));

@@ -1,6 +1,6 @@
-// The nftables rules of the namespace in which the object was created, as text.
+// Runs nftables commands, given as text, in the network namespace where Nftables was constructed.
 //
-// Throws sdk::Failure. Thread-safe: of all drivers in a process, one call runs at a time.
+// Throws sdk::Failure. Thread-safe: calls are serialized across all drivers in the process.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -16,7 +16,7 @@ class Nftables {
 
   // Runs all commands in one transaction. UNAVAILABLE with the reason when they are refused.
   void run(const std::string& commands);
-  // `object` is "table ip NAME" or the like. Empty when there is none.
+  // The output of `nft list` for `object`, such as "table ip NAME". Empty if it doesn't exist.
   std::string list(const std::string& object);
 
  private:

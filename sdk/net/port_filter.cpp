@@ -2,13 +2,12 @@
 // first rule whose tests all pass decides; if none does, the frame is dropped.
 //
 // A load beyond the frame's end would make the program return 0, which tc takes for "accept". So
-// every program begins by dropping short frames. It also drops VLAN tags, which the kernel has
-// taken out of the frame by then: a receiver would ignore a tag of 0, and a balancer would skip the
-// frame.
+// every program begins by dropping short frames. It also drops VLAN-tagged frames (the tag is in
+// the metadata by then): a receiver would ignore a tag of 0, but a balancer would skip the frame.
 //
-// A sender can leave a checksum to the device and choose its place. So two adjacent bytes of a
-// frame may change after all filters have seen it: into a tunnel's port, or a peer's address
-// (decision 0059).
+// With checksum offload, a sender chooses the offset at which the device writes the checksum. So an
+// attacker can change any two adjacent bytes after all filters have run, for example to forge a
+// tunnel's UDP port or another task's address (docs/decisions/0059).
 // SPDX-License-Identifier: Apache-2.0
 #include "sdk/net/port_filter.hpp"
 
@@ -50,7 +49,7 @@ constexpr uint32_t kGroupBits = 0xe0000000;  // multicast, and 255.255.255.255
 constexpr auto kPassFrame = static_cast<uint32_t>(TC_ACT_UNSPEC);
 constexpr uint32_t kDropFrame = TC_ACT_SHOT;
 
-// Whether the masked bytes at a place of the frame have a value.
+// One condition of a filter rule: compares the frame's bytes at offset `at`, masked, with `value`.
 struct FrameTest {
   uint32_t at = 0;
   uint32_t value = 0;
@@ -67,7 +66,7 @@ constexpr FrameTest kIsForGroup = {kIpDestinationAt, kGroupBits, kGroupBits};
 constexpr FrameTest kIsMulticast = {kIpDestinationAt, kGroupBits, 0xf0000000};
 constexpr FrameTest kIsFirstFragment = {kIpFragmentAt, 0, IP_OFFMASK, BPF_H};  // or a whole packet
 
-// `count` bytes of an address, from the byte `first` on.
+// Parses an IP or MAC address, and returns `count` bytes from index `first` as a big-endian number.
 uint32_t number_in(const std::string& text, int family, unsigned first, unsigned count) {
   const Address address = parse(text, family);
   if (nl_addr_get_len(address.get()) < first + count)
@@ -78,7 +77,7 @@ uint32_t number_in(const std::string& text, int family, unsigned first, unsigned
   return number;
 }
 
-// A MAC takes two tests.
+// BPF loads at most four bytes, so a MAC takes two tests: its first two bytes and its last four.
 FrameTest mac_begins(uint32_t at, const std::string& mac) {
   return {at, number_in(mac, AF_LLC, 0, 2), kAllBits, BPF_H};
 }
@@ -104,7 +103,7 @@ class FilterRules {
     add(kDropFrame, {!FrameTest{kHasVlanTagAt, 0}});
   }
 
-  // The rule doesn't match a frame that is too short for one of its tests.
+  // Adds a rule that returns `verdict` if all `tests` pass. A test beyond the frame's end fails.
   void add(uint32_t verdict, std::initializer_list<FrameTest> tests) {
     size_t end = program_.size() + 1;
     uint32_t bytes = 0;
@@ -131,8 +130,9 @@ class FilterRules {
     add(kDropFrame, {!mac_ends(at, mac)});
   }
 
-  // Drops IPv4 whose header is malformed or has a wrong checksum. So a header that is changed after
-  // this filter is wrong at the receiver. Classic BPF has no loops: X sums the header word by word.
+  // Drops IPv4 whose header is malformed or has a wrong checksum. A header that is altered after
+  // this filter then fails the receiver's check. Classic BPF has no loops, so the sum (in register
+  // X) is unrolled.
   void require_ip_checksum() {
     std::vector<size_t> to_sum;  // the jumps that are taken at the header's end
     const size_t other_type = jump_if(kIsIp);
@@ -166,7 +166,7 @@ class FilterRules {
     return program_.back();
   }
 
-  // Returns the place of the jump, whose targets the caller sets.
+  // Emits a conditional jump for `test`, and returns its index. The caller sets its targets.
   size_t jump_if(const FrameTest& test) {
     emit(BPF_LD | test.width | BPF_ABS, test.at);
     if (test.mask != kAllBits) emit(BPF_ALU | BPF_AND | BPF_K, test.mask);
@@ -188,8 +188,8 @@ class FilterRules {
   FrameFilter program_;
 };
 
-// The first two rules keep the headers where the other rules look for them: no options, and no
-// fragment below 64 bytes but the last.
+// Adds rules that drop VXLAN and forged ICMP errors. The first two keep the headers at fixed
+// offsets: they drop IP options, and any fragment below 64 bytes except a packet's last.
 void restrict_forwarded(FilterRules& filter, const std::string& address) {
   using Numbers = std::initializer_list<uint32_t>;
   filter.add(kDropFrame, {!FrameTest{kIpVersionAt, 0x45, kAllBits, BPF_B}, kIsIp, !kIsMulticast});
@@ -201,7 +201,8 @@ void restrict_forwarded(FilterRules& filter, const std::string& address) {
   filter.add(kPassFrame, {kIsIp, is_address(kIpSourceAt, address), !is_icmp, !is_vxlan});
   for (const uint32_t type : Numbers{ETH_P_IP, ETH_P_ARP, ETH_P_8021Q, ETH_P_8021AD})
     filter.add(kDropFrame, {is_vxlan, FrameTest{kTunnelledTypeAt, type, kAllBits, BPF_H}});
-  // Conntrack and the balancers take an ICMP error for a packet of the flow that it quotes.
+  // Drop ICMP errors that quote another endpoint's packet: conntrack and the balancers would treat
+  // them as part of the quoted flow.
   for (const uint32_t type : Numbers{ICMP_DEST_UNREACH, ICMP_SOURCE_QUENCH, ICMP_REDIRECT,
                                      ICMP_TIME_EXCEEDED, ICMP_PARAMETERPROB}) {
     filter.add(kDropFrame,
@@ -225,7 +226,7 @@ FrameFilter filter_from_task(const PortRules& rules) {
     filter.add(kDropFrame, {in_subnet_of(kIpDestinationAt, rules.address),
                             !is_address(kIpDestinationAt, rules.gateway), kIsIp,
                             mac_ends(kDestinationMacAt, rules.gateway_mac)});
-    // A bridge hands frames for 01:80:c2:00:00:0x to the node past its own filter.
+    // Drop frames for 01:80:c2:00:00:0x, which reach the node without passing the bridge's filter.
     filter.add(kDropFrame, {FrameTest{kDestinationMacAt, 0x0180c200}});
   }
   if (rules.forwarded) restrict_forwarded(filter, rules.address);
@@ -244,14 +245,14 @@ FrameFilter filter_in_task(const PortRules& rules) {
   FilterRules filter;
   if (rules.router) filter.add(kPassFrame, {kIsIp});
   filter.add(kPassFrame, {kIsIp, is_address(kIpSourceAt, rules.address)});
-  // A packet socket can declare another protocol than the frame's own, and a balancer trusts that
-  // declaration.
+  // Pass ARP only if the metadata says ARP too: a packet socket can declare another protocol than
+  // the frame's own, and a balancer trusts that declaration.
   filter.add(kPassFrame, {kIsArp, FrameTest{kClaimedTypeAt, ETH_P_ARP}});
   return filter.finish();
 }
 
-// Every port checks sources, so the source tells a neighbour's packet from the gateway's, even one
-// that the gateway has routed.
+// These rules can trust source addresses, because every bridge port checks them. So they recognize
+// another task's packet even if the gateway has routed it.
 FrameFilter filter_to_task(const PortRules& rules) {
   FilterRules filter;
   if (rules.apart) {

@@ -1,11 +1,10 @@
-// The programs that keep a task to its own MAC and address (docs/decisions/0059).
+// Anti-spoofing filters that restrict a task to its own MAC and IP address (docs/decisions/0059).
 //
-// They are classic BPF for a tc hook, and are attached as part of a LinkSpec (drift.hpp). A frame
-// that passes goes on to the link's other filters, such as a balancer's. The programs have no
-// state, so they hold without skepd, netfilter and eBPF.
+// They are classic BPF programs for a tc hook, and are attached as part of a LinkSpec (drift.hpp).
+// A frame that passes goes on to the interface's other filters, such as a balancer's. The programs
+// have no state, so they work without skepd, netfilter and eBPF.
 //
-// These functions only build programs. They throw sdk::Failure for a malformed address. [any
-// thread]
+// These functions only build programs, and throw sdk::Failure for a bad address. [any thread]
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -23,26 +22,26 @@ struct PortRules {
   std::string mac;
   std::string address;  // with prefix
   bool router = false;  // the endpoint may use any address, but no other MAC
-  // Set these two members if the gateway routes. The gateway then gets no packet for the subnet's
-  // other hosts.
+  // Set these two members if the gateway routes packets. The endpoint then can't send through the
+  // gateway to other addresses of its own subnet.
   std::string gateway = {};
   std::string gateway_mac = {};
   bool apart = false;  // it exchanges frames with that gateway only, and can't broadcast
-  // The endpoint sends no IPv4 to that gateway or to a multicast group. Its peers' MACs must begin
-  // like the gateway's.
+  // If set, the endpoint may send IPv4 only to other endpoints, not to the gateway or by multicast.
+  // Their MACs must have the same first two bytes as `gateway_mac`.
   bool peers_only = false;
-  // The gateway passes the endpoint's packets on. The endpoint may send no VXLAN, no IP options
-  // except to a group, and no ICMP error about another endpoint's packet.
+  // Set if the gateway forwards the endpoint's packets. The endpoint may then send no VXLAN, no IP
+  // options except by multicast, and no ICMP error about another endpoint's packet.
   bool forwarded = false;
 };
 
-// Passes IPv4 and ARP from the endpoint's MAC and address.
+// The filter for frames that a task sends: passes IPv4 and ARP from its own MAC and address.
 FrameFilter filter_from_task(const PortRules& rules);
-// Passes ARP, and IPv4 from the endpoint's address. It is for the task's own interface, where a
-// balancer would otherwise record a forged packet's flow before the port drops it.
+// The filter for the task's own interface: passes ARP, and IPv4 from its address. Without it, a
+// balancer there would record a forged packet's flow before the bridge port drops the packet.
 FrameFilter filter_in_task(const PortRules& rules);
-// Passes ARP, and IPv4 for the endpoint's address or a group. Without it, a task would accept
-// packets for its addresses on other networks.
+// The filter for frames sent to a task: passes ARP, and IPv4 to its address or by multicast or
+// broadcast. Without it, a task would accept packets for its addresses on other networks.
 FrameFilter filter_to_task(const PortRules& rules);
 // For a bridge with this address and prefix: passes ARP, and IPv4 from its subnet.
 FrameFilter filter_from_subnet(const std::string& address);

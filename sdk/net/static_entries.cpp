@@ -15,7 +15,7 @@ using Neighbour = std::unique_ptr<rtnl_neigh, Freer<rtnl_neigh_put>>;
 Neighbour neighbour_of(const StaticEntry& entry) {
   Neighbour neighbour(checked(rtnl_neigh_alloc()));
   rtnl_neigh_set_ifindex(neighbour.get(), entry.link);
-  // In a bridge's table, "permanent" would mark the MAC as the bridge's own.
+  // A bridge's static entry needs NUD_NOARP: NUD_PERMANENT would mark the MAC as the bridge's own.
   rtnl_neigh_set_state(neighbour.get(), entry.table == NTF_MASTER ? NUD_NOARP : NUD_PERMANENT);
   if (!entry.mac.empty()) rtnl_neigh_set_lladdr(neighbour.get(), parse(entry.mac, AF_LLC).get());
   if (!entry.address.empty()) {

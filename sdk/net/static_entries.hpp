@@ -1,7 +1,7 @@
-// Entries of the kernel's neighbour and forwarding tables that no packet can change.
+// Manages static entries in the kernel's neighbour (ARP) and forwarding (FDB) tables.
 //
-// Adding an existing entry replaces it, and removing a missing one succeeds. Every function throws
-// sdk::Failure. Thread-safe.
+// No packet can change them. Adding an existing entry replaces it, and removing a missing one
+// succeeds. Every function throws sdk::Failure. Thread-safe.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -25,7 +25,7 @@ struct StaticEntry {
 
 void add_entry(Netlink& netlink, const StaticEntry& entry);
 void remove_entry(Netlink& netlink, const StaticEntry& entry);
-// The permanent IPv4 neighbours and the bridges' static entries. MACs are in lower case.
+// Lists the permanent IPv4 neighbours and the bridges' static FDB entries. MACs are in lower case.
 std::set<StaticEntry> static_entries(Netlink& netlink);
 
 }  // namespace skep::net

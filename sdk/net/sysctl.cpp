@@ -1,5 +1,5 @@
-// Reads and writes network settings in /proc/sys/net. The kernel chooses the namespace when a file
-// is opened.
+// Reads and writes network settings in /proc/sys/net. They are those of the network namespace of
+// the thread that opens the file.
 // SPDX-License-Identifier: Apache-2.0
 #include "sdk/net/sysctl.hpp"
 
@@ -31,7 +31,7 @@ void write_sysctls(const Sysctls& settings) {
   }
 }
 
-// Writing 0 to all/disable_ipv6 switches every link on again, but leaves accept_ra as it is.
+// Also clears accept_ra, which stays off even if all/disable_ipv6=0 turns IPv6 back on everywhere.
 Sysctls without_ipv6(const std::string& link) {
   const std::string folder = "ipv6/conf/" + link;
   if (access(sysctl_path(folder).c_str(), F_OK) != 0) return {};

@@ -22,7 +22,7 @@ void write_sysctls(const Sysctls& settings);
 // The settings that switch IPv6 off on a link. None if the kernel has no IPv6 there.
 Sysctls without_ipv6(const std::string& link);
 
-// One message for each setting that has another value.
+// Returns one message for each of `settings` whose value in the kernel differs.
 std::vector<std::string> sysctl_drift(const Sysctls& settings);
 
 }  // namespace skep::net

@@ -8,7 +8,7 @@
 
 namespace skep {
 
-// It only computes the delays; the caller waits. One thread at a time.
+// Computes exponentially growing retry delays; the caller does the waiting. One thread at a time.
 class Backoff {
  public:
   using Delay = std::chrono::milliseconds;

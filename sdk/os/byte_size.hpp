@@ -1,5 +1,5 @@
-// Sizes as users write them in a volume's options. The shipped drivers share this; it isn't part of
-// the contract with drivers.
+// Parses sizes such as "10m" in a volume's options. skep's own drivers share this; it isn't part of
+// the public driver API.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

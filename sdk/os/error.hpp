@@ -1,8 +1,8 @@
 // How the functions of sdk/os report a failed system call.
 //
-// Drivers use these functions too, and don't know the core's Error. So a failure is a value of
-// errno with the action that failed. A driver throws it with must(); a program converts it with
-// fail.hpp.
+// Drivers use these functions too, and can't depend on skep::Error. So os::Error is just an errno
+// and the action that failed. A driver throws it with must(); the daemon and the command line
+// convert it to skep::Error with fail.hpp.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -18,9 +18,9 @@ struct Error {
   int number = 0;      // of errno
   std::string action;  // "can't read /etc/hosts"
 
-  // "Permission denied"
+  // The text of the errno, such as "Permission denied".
   std::string reason() const { return std::generic_category().message(number); }
-  // "can't read /etc/hosts: Permission denied"
+  // The whole message, such as "can't read /etc/hosts: Permission denied".
   std::string message() const { return action + ": " + reason(); }
 };
 

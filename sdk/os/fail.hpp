@@ -8,17 +8,17 @@
 
 namespace skep {
 
-// An internal error with the same message.
+// Converts a system call's error into an ErrorKind::internal error with the same message.
 inline tl::unexpected<Error> fail(const os::Error& error) {
   return fail(ErrorKind::internal, error.message());
 }
 
-// The internal error "WHAT: the text of `number`".
+// An internal error whose message is `what`, a colon, and the text of the errno `number`.
 inline tl::unexpected<Error> fail_errno(const std::string& what, int number = errno) {
   return fail(os::Error{number, what});
 }
 
-// Converts `result`, and gives its error this `kind`.
+// Converts an os::Result into a skep::Result. An error gets this `kind`.
 template <class T>
 Result<T> or_error(ErrorKind kind, os::Result<T> result) {
   if (!result) return fail(kind, result.error().message());

@@ -14,7 +14,7 @@ namespace skep::os {
 Result<std::string> read_up_to(int file, size_t size, std::string_view name,
                                std::optional<off_t> offset) {
   std::string bytes;
-  // Reads at an offset are usually parts of a large file, and fill their size.
+  // Reserve memory for a read at an offset: it is usually within a large file, and gets all bytes.
   if (offset) bytes.reserve(std::min<size_t>(size, 1 << 20));
   char piece[64 << 10];
   while (bytes.size() < size) {
@@ -44,7 +44,7 @@ Result<> write_all(int file, std::string_view bytes, std::string_view name,
 Result<std::string> read_file(const std::string& path, const ReadOptions& options) {
   const Descriptor file(open(path.c_str(), O_RDONLY | O_CLOEXEC | options.flags));
   if (!file) return cant("read", path);
-  // One more byte shows that the file is too large.
+  // Read one byte beyond the limit, to detect a file that is too large.
   Result<std::string> bytes =
       read_up_to(file.get(), std::min(options.bytes_max, SIZE_MAX - 1) + 1, path);
   if (bytes && bytes->size() > options.bytes_max) return cant("read", path, EFBIG);

@@ -1,7 +1,7 @@
 // Reads and writes whole files.
 //
 // All functions block, continue after a signal or a partial transfer, and may run on any thread.
-// Every read has a bound. A `name` is what an error calls the descriptor, which stays the caller's.
+// Every read has a size limit. Descriptors are borrowed; their `name` is only for error messages.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -27,7 +27,7 @@ struct ReadOptions {
   int flags = 0;                // more flags for open(), such as O_NOFOLLOW
 };
 Result<std::string> read_file(const std::string& path, const ReadOptions& options = {});
-// For a file that may be missing or vanish, as in /proc: any failure gives an empty text.
+// Reads a file that may be missing or vanish, as in /proc. Returns "" on any failure.
 std::string read_or_empty(const std::string& path);
 
 // Overwrites the file in place, and doesn't sync it. `flags` are for open(). A new file gets the
@@ -40,7 +40,7 @@ struct ReplaceOptions {
   std::string draft = {};  // the temporary file; draft_of() the path if empty
 };
 // Writes a temporary file and renames it, so readers see the old content or the new. It follows no
-// link at either name, so a container may have access to the folder. One writer at a time.
+// symlink at either name, so it is safe in a folder shared with a container. One writer at a time.
 Result<> replace_file(const std::string& path, std::string_view bytes,
                       const ReplaceOptions& options = {});
 // The temporary file that remains if the process is killed inside replace_file().
@@ -52,7 +52,7 @@ Result<> sync_path(const std::string& path);
 // A file in memory with this content, positioned at its start. Unlike a pipe, it never fills.
 Result<Descriptor> memory_file(std::string_view content = {});
 
-// Device and inode: it changes when a file that is in use is replaced. Empty if there is no file.
+// The file's device and inode as text, to detect that an open file was replaced. Empty if missing.
 std::string file_identity(const std::string& path);
 
 }  // namespace skep::os

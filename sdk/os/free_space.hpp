@@ -1,7 +1,7 @@
-// The free space of a file system, as far as it can be used.
+// Computes the usable free space of a file system.
 //
-// A disk without inodes refuses every new file, however many bytes `df` shows. It counts as full,
-// so that all rules for a full disk apply to it.
+// A disk that is out of inodes refuses every new file, however many bytes `df` shows. So it is
+// reported as having no free space, and is handled like any full disk.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

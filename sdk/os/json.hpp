@@ -1,12 +1,12 @@
 // The one parser for JSON from outside a program: from a client, a node, a driver or a registry.
 //
-// The library parses any depth, but it copies, compares and prints a value by recursion, so a deep
-// one overflows the stack later. A value of three bytes can also take a hundred in memory. So the
-// text is measured first, and nothing is built unless it is within bounds. The caller bounds its
-// length.
+// nlohmann::json parses any depth, but it copies, compares and prints by recursion, so a deep value
+// overflows the stack later. Three bytes of text can also take a hundred in memory. So the text is
+// parsed only after a scan has found its depth and its count of values within limits. The caller
+// limits its length.
 //
-// skep's programs and shipped drivers share this; it isn't part of the contract with drivers.
-// Pure; any thread. See docs/decisions/0085.
+// skep's programs and its own drivers share this; it isn't part of the public driver API. Pure; any
+// thread. See docs/decisions/0085.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -18,7 +18,7 @@
 
 namespace skep {
 
-// The most that a document may have.
+// Limits on the nesting and size of a JSON document.
 struct JsonBounds {
   size_t depth = 64;          // of objects and arrays, as in a request to a driver
   size_t values = 2'000'000;  // in all; an empty object or array counts twice
@@ -51,9 +51,9 @@ inline std::string json_excess(std::string_view text, const JsonBounds& bounds) 
   return "";
 }
 
-// Doesn't throw. If `text` is malformed or exceeds `bounds`, the result is_discarded(). Such a
-// value has no type and contains nothing, and its at(), value() and get() throw as for any wrong
-// type.
+// Parses untrusted JSON without throwing. If `text` is malformed or exceeds `bounds`,
+// is_discarded() is true of the result. Such a value has no type and contains nothing, and its
+// at(), value() and get() throw as for any wrong type.
 template <class Json = nlohmann::json>
 Json parse_json(std::string_view text, const JsonBounds& bounds = {}) {
   if (!json_excess(text, bounds).empty()) return Json(Json::value_t::discarded);

@@ -14,7 +14,7 @@ namespace skep::os {
 // Runs `work` on a thread that exits afterwards. Waits for it, and rethrows its exceptions.
 void on_new_thread(const std::function<void()>& work);
 
-// These move the calling thread. EINVAL: the file exists, but no namespace is mounted on it.
+// These move the calling thread into a network namespace. EINVAL: the file isn't a namespace.
 Result<> enter_namespace(const std::string& path);
 Result<> enter_namespace(int file);
 Result<> enter_new_namespace();

@@ -26,7 +26,8 @@ Result<Child> own_child(pid_t pid, std::string_view name) {
   return cant("start", name, number);
 }
 
-// Returns 0 or a value of errno. `copies` must stay open until the program has started.
+// Adds the `actions` that give the child its descriptors. Returns 0 or an errno. `copies` must stay
+// open until the program has started.
 int assign_files(const Command& command, posix_spawn_file_actions_t& actions,
                  std::vector<Descriptor>& copies) {
   std::vector<int> files = command.more_files;
@@ -37,7 +38,7 @@ int assign_files(const Command& command, posix_spawn_file_actions_t& actions,
     if (files[number] == kNullDevice) {
       error = posix_spawn_file_actions_addopen(&actions, number, "/dev/null", O_RDWR, 0);
     } else if (files[number] != number || fcntl(number, F_GETFD) == FD_CLOEXEC) {
-      // The copy is above the child's numbers, so that assigning one can't overwrite another.
+      // Duplicate it above all target numbers first, so that no dup2 overwrites another's source.
       const Descriptor& copy = copies.emplace_back(fcntl(files[number], F_DUPFD_CLOEXEC, end));
       error = copy ? posix_spawn_file_actions_adddup2(&actions, copy.get(), number) : errno;
     }
@@ -46,7 +47,7 @@ int assign_files(const Command& command, posix_spawn_file_actions_t& actions,
   return posix_spawn_file_actions_addclosefrom_np(&actions, end);
 }
 
-// Returns 0 when the child has ended within the bounds, or else ETIMEDOUT or EFBIG.
+// Waits for the child. Returns 0 when it ends, ETIMEDOUT on timeout, or EFBIG on too much output.
 int wait_within_bounds(Child& child, int output, const RunOptions& options) {
   const auto begun = std::chrono::steady_clock::now();
   while (true) {
@@ -118,7 +119,7 @@ Result<Child> fork_child(const std::function<int()>& body) {
   return own_child(pid, "a process");
 }
 
-// Input and output are files in memory, so neither side can block the other.
+// Input and output are in-memory files, not pipes, so parent and child can't block each other.
 Result<Exit> run(Command command, const RunOptions& options) {
   const Result<Descriptor> input = memory_file(options.input);
   const Result<Descriptor> output = memory_file();

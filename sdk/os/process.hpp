@@ -17,7 +17,7 @@
 
 namespace skep::os {
 
-// A Command takes these in place of a descriptor.
+// Special values for a Command's input, output and errors, in place of a file descriptor.
 inline constexpr int kNullDevice = -2;
 inline constexpr int kCaptured = -3;  // only for run(), which returns what is written there
 
@@ -28,7 +28,7 @@ struct Command {
   int output = STDOUT_FILENO;
   int errors = STDERR_FILENO;
   std::vector<int> more_files = {};  // become 3, 4 and so on
-  // The program also gets all descriptors without close-on-exec, as a user's command expects.
+  // If set, the program also inherits all descriptors without close-on-exec, as from a shell.
   bool inherits_files = false;
   std::optional<std::vector<std::string>> environment = {};  // NAME=VALUE; ours if absent
   // Starts the program out of reach of the terminal's Ctrl-C, and with the default action for
@@ -79,11 +79,11 @@ struct Exit {
   int status = 0;      // see Child
   std::string output;  // of the streams that are kCaptured
 };
-// Runs a program to its end. If it exceeds a bound it is killed, and the error is ETIMEDOUT or
-// EFBIG.
+// Runs a program to its end. If it exceeds the timeout or the output limit it is killed, and the
+// error is ETIMEDOUT or EFBIG.
 Result<Exit> run(Command command, const RunOptions& options = {});
 
-// A list for exec, which points into `texts`. Make it before a fork, because it allocates.
+// Builds an argv or envp array that points into `texts`. Call it before a fork: it allocates.
 std::vector<char*> pointers_to(const std::vector<std::string>& texts);
 
 // Raises a soft limit of this process, such as RLIMIT_NOFILE, to the hard limit.

@@ -1,4 +1,4 @@
-// Unix sockets: the addresses, and the order of the system calls.
+// Creates Unix sockets: listening ones, connected ones, and pairs.
 // SPDX-License-Identifier: Apache-2.0
 #include "sdk/os/sockets.hpp"
 
@@ -21,7 +21,7 @@ bool call_with_path(int (*call)(int, const sockaddr*, socklen_t), int socket,
 
 Result<Descriptor> listen_unix(const std::string& path, int type) {
   Descriptor made(socket(AF_UNIX, type | SOCK_CLOEXEC, 0));
-  // The file inherits the descriptor's mode, so it is never accessible to others.
+  // Set the mode before bind(): the socket file inherits it, so others never have access.
   const bool bound =
       made && fchmod(made.get(), 0600) == 0 && call_with_path(bind, made.get(), path);
   if (!bound || listen(made.get(), SOMAXCONN) != 0) return cant("listen on", path);

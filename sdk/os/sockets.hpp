@@ -14,7 +14,7 @@
 
 namespace skep::os {
 
-// Creates the socket's file, which must not exist. Only its owner can connect.
+// Listens on a new socket file at `path`, which must not exist. Only the same user can connect.
 Result<Descriptor> listen_unix(const std::string& path, int type);
 // `timeout` bounds connecting, and each later send and receive. Zero means no bound.
 Result<Descriptor> connect_unix(const std::string& path, int type,

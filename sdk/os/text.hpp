@@ -1,5 +1,5 @@
-// Parses numbers and joins lists, for the drivers and their hosts. They can't include the core,
-// whose base/text.hpp has the same two functions. Pure; any thread.
+// Parses numbers and joins lists, for drivers and the code that loads them. They can't include
+// core/, whose base/text.hpp has the same two functions. Pure; any thread.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -10,8 +10,8 @@
 
 namespace skep::os {
 
-// The integer that is all of `text`, without a space or a plus sign. Nullopt also if it doesn't
-// fit.
+// Parses all of `text` as an integer; spaces and a plus sign aren't allowed. Returns nullopt if it
+// is malformed or out of range.
 template <class Number>
 std::optional<Number> parse_number(std::string_view text, int base = 10) {
   Number number{};

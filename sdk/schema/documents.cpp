@@ -1,5 +1,5 @@
-// Validates the documents of operations. Each part of an operation is compiled as a separate
-// schema, together with the file's definitions so that references resolve.
+// Validates the JSON of driver operations. The schema of each request, reply, stream item and error
+// detail is compiled separately, with its interface's definitions so that "$ref" resolves.
 // SPDX-License-Identifier: Apache-2.0
 #include "sdk/schema/documents.hpp"
 

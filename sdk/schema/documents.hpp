@@ -1,7 +1,7 @@
-// Validates every operation's documents against the published schemas.
+// Validates the JSON requests and replies of driver operations against the SDK's JSON Schemas.
 //
 // The conformance kit and the tests of the daemon and the shipped drivers use this to check both
-// host and driver. All schemas are compiled once and are immutable afterwards; checking is
+// sides of a call. All schemas are compiled once and are immutable afterwards; checking is
 // [any-thread].
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
@@ -26,7 +26,7 @@ std::string_view name_of(Part part);
 
 class Documents {
  public:
-  // ErrorKind::internal when a published schema is broken.
+  // Compiles all embedded schemas. Returns ErrorKind::internal if one is broken.
   static Result<Documents> load();
   Documents(Documents&&) noexcept;
   Documents& operator=(Documents&&) noexcept;
@@ -38,8 +38,8 @@ class Documents {
   Status check(std::string_view interface, std::string_view operation, Part part,
                std::string_view text) const;
 
-  // Validates the reply of skep.base/1 capabilities against the schema in the kind's interface
-  // ("skep.volume/1"). Succeeds if the kind defines none.
+  // Validates a driver's reply to `capabilities` against the schema that `interface` (such as
+  // "skep.volume/1") defines for it. Succeeds if it defines none.
   Status check_capabilities(std::string_view interface, std::string_view text) const;
 
   bool has(std::string_view interface, std::string_view operation, Part part) const;

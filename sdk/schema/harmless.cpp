@@ -1,5 +1,5 @@
-// Three checks on a schema: its depth, the subschemas that apply to a single value, and its
-// patterns.
+// Rejects a JSON Schema that could crash or hang the validator. Checks its nesting depth, how many
+// subschemas apply to a single value, and its regular expressions.
 // SPDX-License-Identifier: Apache-2.0
 #include "sdk/schema/harmless.hpp"
 
@@ -26,7 +26,7 @@ bool walk(const json& value, const Look& look, size_t depth = 0) {
   return true;
 }
 
-// The schemas that apply to the same value as this one does.
+// Counts the subschemas that apply to one JSON value, through "$ref", "allOf", "not" and the like.
 class InPlace {
  public:
   explicit InPlace(const json& root) : root_(root) {}
@@ -101,7 +101,7 @@ class InPlace {
   std::map<const json*, size_t> steps_;
 };
 
-// A pattern's cost for a backtracking matcher.
+// How expensive a regular expression is for a backtracking matcher.
 enum class Cost { bounded, unbounded, explosive };
 
 bool repeats_without_bound(std::string_view rest) {

@@ -1,9 +1,9 @@
-// Checks that an untrusted schema is safe to apply.
+// Checks that an untrusted JSON Schema is safe to validate with.
 //
-// A driver's descriptor contains schemas, and a driver may be buggy or malicious. valijson follows
-// references and nesting recursively and matches patterns by backtracking. So a schema with a
-// reference cycle on one value, unbounded nesting or nested repetition would crash or hang the
-// host. No legitimate schema needs what is rejected here.
+// A driver supplies schemas for its settings, and may be buggy or malicious. The validator,
+// valijson, recurses into references and nesting, and matches regexes by backtracking. So a "$ref"
+// cycle on one value, unbounded nesting or nested repetition in a regex would crash or hang skepd.
+// No legitimate schema needs what is rejected here.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -16,7 +16,7 @@ namespace skep::schema {
 
 inline constexpr size_t kDepthMax = 64;          // nesting of objects and arrays
 inline constexpr size_t kSchemaStepsMax = 1000;  // per value, following references
-// The longest string, in bytes, in a document whose schema has a pattern with unbounded repetition.
+// The longest string allowed, in bytes, if the schema has a regex with unbounded repetition.
 inline constexpr size_t kMatchedTextMax = 4096;
 
 struct Patterns {

@@ -22,7 +22,7 @@ namespace {
 using nlohmann::json;
 using Adapter = valijson::adapters::NlohmannJsonAdapter;
 
-// "<root>", "[ports]", "[0]" -> "/ports/0".
+// Converts valijson's error location to a JSON pointer: "<root>", "[ports]", "[0]" -> "/ports/0".
 std::string pointer(const std::vector<std::string>& context) {
   std::string text;
   for (const std::string& step : context) {

@@ -1,4 +1,4 @@
-// Embeds the schemas that generate.py wrote.
+// Embeds in the program the JSON Schemas of the driver interfaces, which generate.py writes.
 // SPDX-License-Identifier: Apache-2.0
 #include "sdk/schema/schemas.hpp"
 

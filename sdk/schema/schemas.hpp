@@ -24,7 +24,7 @@ struct Schema {
 // All schemas. Valid for the life of the process. [any thread]
 std::span<const Schema> schemas();
 
-// The text for "skep.volume/1"; empty when there is none. [any thread]
+// The JSON schema file of an interface such as "skep.volume/1"; empty if unknown. [any thread]
 std::string_view schema_of(std::string_view interface);
 
 }  // namespace skep::schema

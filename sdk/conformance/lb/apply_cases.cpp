@@ -1,5 +1,5 @@
-// Conformance cases for a balancer's apply: how a scope moves from one generation to the next, and
-// which requests are refused.
+// Conformance cases for a balancer's `apply` operation, which updates the services of a scope (a
+// network, or ingress): how their generation advances, and which requests are refused.
 // SPDX-License-Identifier: Apache-2.0
 #include <fmt/format.h>
 
@@ -65,7 +65,8 @@ Status full_replaces(Run& run) {
   return balancer.check_in_force(5, json::array());
 }
 
-// The early pages repeat the current state, since a driver may apply their entries immediately.
+// Sends a full state in several pages. All but the last page hold only unchanged services, because
+// a driver may apply their entries immediately.
 Status full_in_pages(Run& run) {
   SKEP_TRY_ASSIGN(Balancer balancer, Balancer::start(run));
   const auto page = [&](int64_t generation, const json& upsert) {
@@ -120,7 +121,7 @@ Status other_base_is_refused(Run& run) {
   return balancer.check_in_force(8, services(7, 9));
 }
 
-// One service has an invalid port number. Either the other services take effect anyway, or the
+// Applies several services, of which one is invalid. Either the others take effect anyway, or the
 // whole request is rejected as invalid and none does.
 Status partial_failure(Run& run) {
   SKEP_TRY_ASSIGN(Balancer balancer, Balancer::start(run));
@@ -128,7 +129,7 @@ Status partial_failure(Run& run) {
   SKEP_TRY_ASSIGN(json bad, [&]() -> Result<json> {
     const Outcome told = balancer.driver().call(base("capabilities"), json::object());
     SKEP_TRY(run.ok(told));
-    // Exceed the driver's limit if it has one. Otherwise use an invalid address.
+    // Build an invalid service: too many backends if the driver has a limit, else a bad address.
     const int most = told.reply.value("max_backends", 0);
     json service = lb_service(8, 1);
     if (most <= 0 || most > 2'000) {
@@ -155,8 +156,8 @@ Status partial_failure(Run& run) {
       1, json::array({lb_service(0, 2), lb_service(7, 1), lb_service(9, 1)}));
 }
 
-// While one state replaces another on the same addresses, every address must always have a service.
-// A reader polls throughout.
+// Replaces all services by new ones with the same addresses, and polls the driver meanwhile. No
+// address may ever be without a service.
 Status no_hole(Run& run) {
   constexpr int kCount = 200;
   SKEP_TRY_ASSIGN(Balancer balancer, Balancer::start(run));

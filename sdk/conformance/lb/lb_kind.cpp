@@ -1,7 +1,7 @@
-// The lifecycle of a balancer's scope, for the generic cases: attach an endpoint, apply a full
-// state, read, and remove everything.
+// Defines the lifecycle through which the generic conformance cases take a balancer: attach an
+// endpoint, apply a full set of services, read them back, and remove everything.
 //
-// Kernel state may or may not outlive the driver. Either way the host sends the full state after a
+// Kernel state may or may not outlive the driver. Either way skepd sends the full state after a
 // restart, so these cases do too.
 // SPDX-License-Identifier: Apache-2.0
 #include "sdk/conformance/lb/lb_kind.hpp"
@@ -63,7 +63,7 @@ class LbKind : public Kind {
     return {{"scope", object.id}, {"endpoint", "e1"}, {"addresses", {"10.253.0.9/24"}}};
   }
 
-  // A scope exists when something was applied to it.
+  // Finds the test's scopes by calling `dump` on each possible id. One exists after an `apply`.
   Result<std::vector<std::string>> existing(Run& run, Driver& driver) const override {
     std::vector<std::string> ids;
     for (int i = 0; i < kScopesMax; ++i) {

@@ -1,4 +1,5 @@
-// Balancers as the generic cases see them: a scope is an object. Also what the lb.h cases share.
+// Helpers shared by the conformance cases for balancers. lb_kind() lets the generic lifecycle cases
+// test a balancer; their test object is a scope (the services of one network, or of ingress).
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -8,7 +9,7 @@ namespace skep::conformance {
 
 const Kind& lb_kind();
 
-// The cases of lb.h, by part of the contract.
+// The conformance cases for balancers, grouped by the part of skep/lb.h that they test.
 std::vector<Case> lb_apply_cases();
 std::vector<Case> lb_scope_cases();
 std::vector<Case> lb_traffic_cases();
@@ -16,14 +17,14 @@ std::vector<Case> lb_traffic_cases();
 // An operation of skep.lb/1 by name.
 const host::Operation& lb(std::string_view name);
 
-// Service `number`, with its own address and port and that many backends.
+// Builds a test service with `backends` backends. Its address and port derive from `number`.
 json lb_service(int number, int backends);
 
 // Describes how two service lists differ, ignoring order and with lb.h's defaults filled in. Empty
 // if they are equivalent.
 std::string lb_difference(const json& wanted, const json& found);
 
-// Drives one scope for a case.
+// Calls the balancer under test for one scope (the services of one network, or of ingress).
 class Balancer {
  public:
   static Result<Balancer> start(Run& run, const std::string& suffix = "0");
@@ -33,7 +34,7 @@ class Balancer {
   Outcome apply(int64_t base, int64_t generation, const json& upsert,
                 const json& remove = json::array());
   Outcome dump();
-  // Checks that the dump has these services and this generation.
+  // Checks that the driver's `dump` operation reports these services and this generation.
   Status check_in_force(int64_t generation, const json& services);
 
  private:

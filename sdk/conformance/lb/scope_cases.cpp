@@ -1,5 +1,5 @@
-// Conformance cases for a balancer's scopes: they are independent, and can be checked, released,
-// and adopted after a restart.
+// Conformance cases for a balancer's scopes (the services of one network, or of ingress). Scopes
+// are independent, and can be checked for drift, released, and adopted after a driver restart.
 // SPDX-License-Identifier: Apache-2.0
 #include "sdk/conformance/lb/lb_kind.hpp"
 
@@ -66,8 +66,8 @@ Status no_drift(Run& run) {
   return run.that(checked.field("drift") == json::array(), "no drift after an apply", checked);
 }
 
-// Whether or not the kernel kept the state, the driver accepts the full state and then a delta on
-// top of it.
+// Checks that a restarted driver accepts the full state and then a delta on top of it, whether or
+// not the kernel kept the old state.
 Status adopted(Run& run, bool kill) {
   SKEP_TRY_ASSIGN(Balancer balancer, Balancer::start(run));
   SKEP_TRY(run.ok(balancer.apply(0, 5, two())));

@@ -1,5 +1,5 @@
-// Builds the two networks on which balancers are tested. Both use the subnet 10.214.0.0/24. A MAC
-// is 02:42 and the address, as in a cluster.
+// Builds the two networks on which balancers are tested. Both use the subnet 10.214.0.0/24. As in a
+// cluster, a MAC address is 02:42 followed by the four bytes of the IP address.
 // SPDX-License-Identifier: Apache-2.0
 #include "sdk/conformance/lb/testbed.hpp"
 
@@ -10,7 +10,7 @@
 namespace skep::conformance {
 namespace {
 
-// Host numbers within the subnet.
+// The last byte of each address in the test subnet, 10.214.0.0/24.
 constexpr int kGatewayHost = 1;
 constexpr int kVipHost = 2;
 constexpr int kClientHost = 10;
@@ -46,7 +46,7 @@ Result<Station> plug_task(const Run& run, const std::string& bridge_netns, int h
   return Station{netns, testbed_address(host)};
 }
 
-// The bridge br0 in `netns`, with the backends on it.
+// Creates the bridge br0 in `netns`, and connects the backends to it.
 Result<Testbed> bridged_backends(const Run& run, const std::string& netns) {
   SKEP_TRY(run_ip(netns, fmt::format("link add br0 up address {} type bridge\n"
                                      "address add {}/24 dev br0",

@@ -1,9 +1,9 @@
 // Conformance cases for connections through a balancer: which backend they reach, and which changes
 // they survive.
 //
-// Each case is written once and runs on both testbeds (testbed.hpp), as lb.vip.* and lb.port.*,
-// with TCP and UDP if the driver supports them. Those about who reaches a port exist as lb.port.*
-// only. Nothing waits for a change to settle: it must be in force when apply returns.
+// Each case runs against a virtual IP (as lb.vip.*) and a published port (as lb.port.*), with TCP
+// and UDP if the driver supports them. Cases about which clients can reach a port exist only as
+// lb.port.*. No case waits for a change to settle: it must be in effect when `apply` returns.
 // SPDX-License-Identifier: Apache-2.0
 #include <fmt/format.h>
 #include <sys/socket.h>
@@ -20,16 +20,16 @@
 namespace skep::conformance {
 namespace {
 
-// The tolerance is six standard deviations for a driver that chooses at random.
+// For the test of even balancing. The tolerance is six standard deviations of a random choice.
 constexpr int kSpreadFlows = 300;
 constexpr int kSpreadTolerance = 50;
 // With this many flows, one of three backends is missed once in ten million runs.
 constexpr int kSampleFlows = 40;
-// These cases don't measure speed. The first apply may load kernel modules, on an emulated CPU.
+// Generous timeouts: speed isn't tested, and an `apply` may load kernel modules on an emulated CPU.
 constexpr int64_t kTrafficApplyMs = 30'000;
 constexpr int kTrafficLimitS = 180;
 
-// A driver with one service on a testbed.
+// The fixture of the traffic cases: a balancer with one service, on a test network.
 class TrafficRun {
  public:
   TrafficRun(Run& run, Driver& driver, Testbed bed)
@@ -87,7 +87,7 @@ class TrafficRun {
     return check_held_flows();
   }
 
-  // Tests the operation cut. Like a host, it first removes the backend from the service.
+  // Tests that `cut` ends a backend's flows. Like skepd, first removes it from the service.
   Status cut() {
     SKEP_TRY(hold_flows());
     run_.when("the first backend was removed and cut");

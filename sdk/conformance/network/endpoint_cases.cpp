@@ -35,7 +35,7 @@ Status other_endpoint_arguments(Run& run, Driver& driver, const Net& net) {
   return take_away(run, driver, net, {one});
 }
 
-// An empty namespace gets an interface that is up and has its address and route.
+// Checks that `join` gives an empty namespace an interface that is up, with its address and route.
 Status joins(Run& run, Driver& driver, const Net& net) {
   SKEP_TRY_ASSIGN(const Endpoint one, attach(run, driver, net, "one"));
   SKEP_TRY(untouched(run, one));

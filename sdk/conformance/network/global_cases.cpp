@@ -1,9 +1,9 @@
-// Conformance cases for a global network across two nodes, each with an instance of the driver and
-// one endpoint.
+// Conformance cases for an overlay (a "global" network) across two simulated nodes, each with an
+// instance of the driver and one endpoint.
 //
-// The near node is the case's own namespace. The far one is the neighbour on its uplink, and its
-// driver runs in a helper process in both modes. Every case begins with a network that works, and
-// changes something on the near node.
+// The `near` node is the case's own network namespace. The `far` node is a second namespace,
+// connected to it; its driver always runs in a helper process. Every case begins with a working
+// network, and changes something on the near node.
 // SPDX-License-Identifier: Apache-2.0
 #include <fmt/format.h>
 
@@ -102,7 +102,7 @@ Status only_nodes_may_send(Run& run, GlobalNode& near, GlobalNode& far) {
   return check_reached(run, far, near);
 }
 
-// A connection to a virtual IP must be refused. The refusal also shows that ARP was answered.
+// With no balancer, a virtual IP must refuse connections. That also shows that ARP was answered.
 Status virtual_ips_refuse(Run& run, GlobalNode& near, GlobalNode&) {
   const std::string vip = host_address(near.net.create, 100);
   const auto refuses = [&](std::chrono::milliseconds timeout) {

@@ -1,4 +1,4 @@
-// A network's lifecycle, and helpers for the network cases.
+// Defines a network's lifecycle for the generic conformance cases, and the network cases' helpers.
 // SPDX-License-Identifier: Apache-2.0
 #include "sdk/conformance/network/network_kind.hpp"
 
@@ -39,7 +39,7 @@ std::string host_cidr(const json& create, size_t host) {
   return host_address(create, host) + subnet.substr(subnet.find('/'));
 }
 
-// The steps that fill each numbered set of a global network with one entry.
+// The extra lifecycle steps of an overlay: each *_apply operation sends a full set of one entry.
 std::vector<Step> global_steps() {
   const auto full_set = [](const Object& object, json entry, size_t host) {
     entry["address"] = host_address(object.memory.at("create"), host);
@@ -111,7 +111,7 @@ class NetworkKind : public Kind {
     return steps;
   }
 
-  // The network first, then its endpoint, if the host has requested them.
+  // Restores the network first, then its endpoint if `endpoint_create` has run.
   std::vector<json> restore_requests(const Object& object,
                                      const std::vector<std::string>& done) const override {
     std::vector<json> all{{{"id", object.id}, {"handle", handle_of(object, "create")}}};

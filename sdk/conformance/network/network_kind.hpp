@@ -1,13 +1,12 @@
-// Networks as the generic cases see them: one network with one endpoint that joins a namespace.
-// Also the helpers shared by the network.h cases.
+// Helpers shared by the conformance cases for network drivers. network_kind() gives the generic
+// lifecycle cases their test object: one network with one endpoint that joins a namespace.
 //
-// A driver works in its process's network namespace, which the kit creates for each case
-// (sdk/conformance/namespaces.hpp). The profile's "network" field may have {"subnets": "10.213",
-// "create": {..}}: the first two bytes of the subnets that the cases request, and extra fields for
-// create.
+// A driver works in its process's network namespace, which is new for each case (namespaces.hpp).
+// In the profile (the user's JSON file about the driver), "network" may have {"subnets": "10.213",
+// "create": {..}}: the first two bytes of the test subnets, and extra fields for `create`.
 //
-// A global driver is also given a gateway, a tunnel that ends at 127.0.0.1, and its endpoints'
-// addresses. Only global_cases.cpp has a second node.
+// An overlay ("global") driver is also given a gateway, a tunnel that ends at 127.0.0.1, and its
+// endpoints' addresses. Only global_cases.cpp has a second node.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -21,7 +20,7 @@ namespace skep::conformance {
 
 const Kind& network_kind();
 
-// The cases of network.h, by part of the contract.
+// The conformance cases for network drivers, grouped by the part of skep/network.h that they test.
 std::vector<Case> network_endpoint_cases();
 std::vector<Case> network_restart_cases();
 std::vector<Case> network_global_cases();
@@ -29,20 +28,20 @@ std::vector<Case> network_global_cases();
 // An operation of skep.network/1 by name.
 const host::Operation& network(std::string_view name);
 
-// Skips the case unless it has a network of its own.
+// Skips the case unless it runs in a network namespace of its own.
 Status network_possible(Run& run);
 
-// Whether the driver has the operations that only global drivers have.
+// Whether the driver has the operations that only overlay ("global") drivers have.
 bool is_global(const Driver& driver);
 
-// A case's network, as the host would record it.
+// A test network, as skepd would record it.
 struct Net {
   std::string id;
   json create;  // the request
   json handle;
 };
 
-// An endpoint, as the host would record it.
+// A test endpoint, as skepd would record it.
 struct Endpoint {
   std::string id;
   json create;  // the request
@@ -53,19 +52,19 @@ struct Endpoint {
   std::string netns;  // its path
 };
 
-// The request for network number `number`, on a subnet of its own: 10.213.NUMBER.0/PREFIX.
+// The `create` request for test network `number`, on its own subnet: 10.213.NUMBER.0/PREFIX.
 json network_request(const Run& run, int number, int prefix = 24);
-// The same request for a global driver: with a gateway, and a tunnel that ends at 127.0.0.1.
+// Extends a `create` request for an overlay driver: adds a gateway and a tunnel to 127.0.0.1.
 json with_tunnel(json create, int number);
-// Address number `host` in the subnet of a create request.
+// The IP address with the host part `host` in the subnet of a `create` request.
 std::string host_address(const json& create, size_t host);
 Result<Net> make_network(Run& run, Driver& driver, int number, int prefix = 24);
-// A case that begins with a started driver and its network number 0.
+// Returns a test case that starts the driver, creates test network 0, and then calls `check`.
 std::function<Status(Run&)> on_network(Status (*check)(Run&, Driver&, const Net&));
-// The request for an endpoint; for a global driver, with the subnet's address number `host`.
+// An `endpoint_create` request. For an overlay driver it has an address with the host part `host`.
 json endpoint_request(const Driver& driver, const Net& net, const std::string& name, size_t host);
-// endpoint_create; `name` is unique within the case. A global driver's endpoints get the
-// addresses from number `first_host` on.
+// Calls `endpoint_create`. `name` must be unique within the case. An overlay driver's endpoints get
+// addresses whose host parts count up from `first_host`.
 Result<Endpoint> make_endpoint(Run& run, Driver& driver, const Net& net, const std::string& name,
                                size_t first_host = 2);
 // Creates an endpoint and a namespace, then calls join.

@@ -1,6 +1,6 @@
-// Inspects the kernel's network state for the cases. A socket stays in the namespace where it was
-// created, whichever thread uses it. So each socket is created by a thread inside the namespace and
-// used from outside.
+// Inspects the kernel's network state for the conformance cases. A socket stays in the namespace
+// where it was created, whichever thread uses it. So each socket is created by a thread inside the
+// namespace and used from outside.
 // SPDX-License-Identifier: Apache-2.0
 #include "sdk/conformance/network/probe.hpp"
 
@@ -40,7 +40,7 @@ std::string mac_text(const sockaddr_ll& link) {
   return text;
 }
 
-// Adds the table described by one message of the kernel's dump. Returns false for the last message.
+// Adds the nftables table in one netlink dump message to `found`. Returns false at the dump's end.
 bool add_table(const nlmsghdr& message, std::vector<std::string>& found) {
   if (message.nlmsg_type == NLMSG_DONE) return false;
   if (message.nlmsg_type == NLMSG_ERROR) {

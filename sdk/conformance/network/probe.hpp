@@ -28,7 +28,7 @@ std::vector<std::string> made_here();
 // The gateway of the default route through `interface`; empty when there is none.
 std::string default_gateway(const std::string& interface);
 
-// Datagrams from one namespace to another every few milliseconds, counted on arrival.
+// Measures packet loss: sends a datagram between two namespaces every few ms, and counts arrivals.
 class Flow {
  public:
   static Result<std::unique_ptr<Flow>> begin(const std::string& from_netns,

@@ -44,7 +44,7 @@ Status keeps_addresses(Run& run, Driver& driver, const Net& net) {
   return take_away(run, driver, net, {one, two});
 }
 
-// An endpoint that the host doesn't list is either intact or removed. The others are unaffected.
+// After a restart, an endpoint that wasn't restored is intact or removed. Others are unaffected.
 Status forgotten_endpoint(Run& run, Driver& driver, const Net& net) {
   SKEP_TRY_ASSIGN(const Endpoint one, attach(run, driver, net, "one"));
   SKEP_TRY_ASSIGN(const Endpoint two, attach(run, driver, net, "two"));
@@ -61,7 +61,7 @@ Status forgotten_endpoint(Run& run, Driver& driver, const Net& net) {
   return take_away(run, driver, net, {one, two});
 }
 
-// The driver either lists a network that the host forgot, or removes its links.
+// After a restart, a network that wasn't restored is still listed, or its interfaces are removed.
 Status forgotten_network(Run& run, Driver& driver, const Net& kept) {
   const size_t with_one = interfaces_here().size();
   SKEP_TRY_ASSIGN(const Net gone, make_network(run, driver, 1));
@@ -83,7 +83,7 @@ Status forgotten_network(Run& run, Driver& driver, const Net& kept) {
   return take_away(run, driver, kept, {one});
 }
 
-// The handles were lost with the replies: the host knows only that it made the requests.
+// Checks that removal works after a `restore` with null handles, as when the replies were lost.
 Status removes_unrestored(Run& run, Driver& driver, const Net& net) {
   SKEP_TRY_ASSIGN(const Endpoint one, attach(run, driver, net, "one"));
   driver.kill();

@@ -47,7 +47,7 @@ Status socket_call(ssize_t result, std::string_view what) {
   return {};
 }
 
-// The index of a socket that has something to read.
+// Waits until one of `sockets` is readable and returns its index. Fails if `client` gets an error.
 Result<size_t> first_readable(std::span<const Socket> sockets, const Socket& client,
                               std::string_view awaited, std::chrono::milliseconds timeout) {
   std::vector<pollfd> watched;

@@ -1,8 +1,8 @@
-// Clients and servers in network namespaces, driven by one thread.
+// TCP and UDP clients and servers in network namespaces, for conformance tests. Single-threaded.
 //
-// The kit holds both ends of every connection. So it sees which server a connection came to and
-// from which address, and it waits only when a packet is lost. A socket belongs to the namespace
-// in which it was created, whichever thread uses it later.
+// The test holds both ends of every connection. So it sees which server a connection came to and
+// from which address, and it waits only when a packet is lost. A socket belongs to the namespace in
+// which it was created, whichever thread uses it later.
 //
 // Errors: `unavailable` on a refusal or a reset, `deadline` if nothing arrived.
 // SPDX-License-Identifier: Apache-2.0
@@ -23,8 +23,8 @@ enum class Transport : uint8_t { tcp, udp };
 
 // How long to wait for an expected packet. ARP and TCP retry after a second.
 inline constexpr std::chrono::milliseconds kPacketTimeout{3'000};
-// How long to wait for a packet that must not arrive. A busy machine can't make a correct driver
-// fail this.
+// How long to wait for a packet that must not arrive. It can be short: delays on a busy machine
+// can't make a correct driver fail such a check.
 inline constexpr std::chrono::milliseconds kPacketSilence{200};
 
 // An IPv4 address and the path of the namespace that has it.
@@ -44,9 +44,9 @@ class Socket {
     return *this;
   }
 
-  // A non-blocking socket. Port 0: any.
+  // Creates a non-blocking socket in the station's namespace, bound to `port` (0: any free port).
   static Result<Socket> bound(const Station& station, Transport transport, uint16_t port = 0);
-  // Doesn't wait for the handshake.
+  // Starts connecting, and doesn't wait for the handshake.
   Status connect_to(const std::string& address, uint16_t port) const;
   uint16_t port() const;
   int get() const { return descriptor_; }
@@ -67,7 +67,7 @@ struct Conversation {
   Status exchange(std::chrono::milliseconds timeout = kPacketTimeout) const;
 };
 
-// Servers of one transport that listen on the same port at several stations.
+// A group of TCP or UDP servers that listen on the same port, one in each given namespace.
 class Servers {
  public:
   static constexpr uint16_t kPort = 8'000;

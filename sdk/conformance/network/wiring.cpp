@@ -1,5 +1,5 @@
-// Sets up the links around a driver by running `ip`. A program starts in the namespace of the
-// thread that starts it.
+// Sets up network interfaces for conformance cases by running `ip`. It is started from a thread
+// inside the target namespace, which it inherits.
 // SPDX-License-Identifier: Apache-2.0
 #include "sdk/conformance/network/wiring.hpp"
 

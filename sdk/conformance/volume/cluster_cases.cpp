@@ -1,8 +1,8 @@
-// Conformance cases for cluster volumes: the controller's calls, staging, epochs, fences, growth
-// and snapshots.
+// Conformance cases for cluster volumes: controller calls (such as create and attach), staging,
+// epochs (which expose stale requests), fencing, growth and snapshots.
 //
-// The kit has one machine. It is the controller and the user, and it fences itself. The other node
-// is only a name, the profile's "volume": {"other_node": ..}.
+// The tests have one machine, which manages the volume, mounts it, and fences itself. A second node
+// exists only as a name, given in the test profile as "volume": {"other_node": ..}.
 // SPDX-License-Identifier: Apache-2.0
 #include <fcntl.h>
 #include <fmt/format.h>
@@ -31,7 +31,7 @@ constexpr Rule kSnapshotRule{
 
 constexpr const char* kWritten = "written at first";
 
-// Publishes the volume to c1 and writes kWritten. Returns the path.
+// Publishes (mounts) the volume for the holder "c1" and writes kWritten to it. Returns its path.
 Result<std::string> put_to_use(VolumeUse& use) {
   const Outcome published = use.publish("c1", {});
   SKEP_TRY(use.check_folder(published));

@@ -1,4 +1,4 @@
-// Conformance cases for volumes as objects: removal, listing, rejected requests, and creation on a
+// Conformance cases for managing volumes: removal, listing, rejected requests, and creation on a
 // full disk.
 // SPDX-License-Identifier: Apache-2.0
 #include <fmt/format.h>
@@ -130,7 +130,8 @@ Status unknown_option_is_named(Run& run) {
   return run.none(run.kind().left_over(run, *driver), "nothing is left of a refused volume");
 }
 
-// The invalid option comes from the profile's "volume": {"bad_option": {"name": .., "value": ..}}.
+// Checks that the error for an invalid option value names the option. The option comes from the
+// test profile's "volume": {"bad_option": {"name": .., "value": ..}}.
 Status bad_value_is_named(Run& run) {
   const json bad = run.fact("volume", json::object()).value("bad_option", json());
   if (!bad.is_object()) return run.skip("the profile has no \"volume\".\"bad_option\"");

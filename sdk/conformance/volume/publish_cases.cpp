@@ -1,5 +1,5 @@
-// Conformance cases for publish and unpublish in every situation: the same holder, another holder,
-// an unknown volume, the last holder leaving, and holders that the sharing mode forbids.
+// Conformance cases for `publish` and `unpublish`, which mount and unmount a volume for a holder: a
+// repeated call, a second holder, an unknown volume, the last holder leaving, and sharing modes.
 // SPDX-License-Identifier: Apache-2.0
 #include <fmt/format.h>
 
@@ -32,7 +32,8 @@ Status same_again(Run& run) {
                   fmt::format("it is mounted {} times", count), again);
 }
 
-// The directory must be visible to the host and writable. The kit writes where the container would.
+// Checks that the driver's caller sees the published directory and can write there, as a container
+// would.
 Status a_folder_of_the_host(Run& run) {
   SKEP_TRY_ASSIGN(VolumeUse use, VolumeUse::create(run));
   const Outcome published = use.publish("c1", {});
@@ -66,7 +67,7 @@ Status second_holder(Run& run) {
   return use.check_data(first.text("path"), "of c2");
 }
 
-// As with a copy command: a second holder briefly joins the one that is using the volume.
+// Checks that the volume stays mounted when a second holder, such as a copy, comes and goes.
 Status short_second_holder(Run& run) {
   SKEP_TRY_ASSIGN(VolumeUse use, VolumeUse::create(run));
   const Outcome first = use.publish("c1", {});
@@ -83,7 +84,7 @@ Status short_second_holder(Run& run) {
   return use.check_unmounted();
 }
 
-// The host's list of holders is authoritative, whatever the driver has counted.
+// Checks that the driver trusts the list of holders in the request over its own count.
 Status holders_are_the_hosts(Run& run) {
   SKEP_TRY_ASSIGN(VolumeUse use, VolumeUse::create(run));
   SKEP_TRY(use.check_folder(use.publish("c1", {})));

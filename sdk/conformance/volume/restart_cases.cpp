@@ -13,7 +13,7 @@ constexpr Rule kOutlives{
     "a driver's mounts and data outlive it; after a restart it finds them again and never mounts "
     "twice"};
 
-// Data is read where it was written, and the path is mounted once however often it is published.
+// Checks that data stays at its path across restarts, and that publishing again adds no mount.
 Status data_outlives(Run& run, bool kill) {
   SKEP_TRY_ASSIGN(VolumeUse use, VolumeUse::create(run));
   const Outcome before = use.publish("c1", {});
@@ -69,7 +69,7 @@ Status restored_holders(Run& run) {
   return run.ok(use.remove());
 }
 
-// A volume restored without holders is free, whatever the driver remembers.
+// A volume restored without holders can be removed, even if the driver remembers a holder.
 Status restored_without_holders(Run& run) {
   SKEP_TRY_ASSIGN(VolumeUse use, VolumeUse::create(run));
   SKEP_TRY(use.check_folder(use.publish("c1", {})));

@@ -1,9 +1,9 @@
-// A volume's lifecycle: create, publish to one holder, read, unpublish, remove. With a driver for
-// one node at a time, the volume is also attached and staged.
+// Defines a volume's lifecycle for the generic conformance cases: create, publish to one holder,
+// read, unpublish, remove. A volume that serves one node at a time is also attached and staged.
 //
-// The profile's "volume" field supplies the arguments for create: {"create": {"options": {..},
-// ..}}. Cases that expect a rejection use {"other_create": {..}, "bad_option": {"name": ..,
-// "value": ..}}.
+// In the profile (the user's JSON file about the driver), "volume" supplies the arguments for
+// `create`: {"create": {"options": {..}, ..}}. Cases that expect a rejection use {"other_create":
+// {..}, "bad_option": {"name": .., "value": ..}}.
 // SPDX-License-Identifier: Apache-2.0
 #include "sdk/conformance/volume/volume_kind.hpp"
 
@@ -28,8 +28,8 @@ std::string record_of(const Run& run, const Object& object) {
   return run.scratch() + "/written-" + object.id;
 }
 
-// The files whose name contains `ours`. If a file vanishes during the scan, the result makes the
-// caller scan again.
+// Lists the files below `folder` whose name contains `ours`. A scan error, as when a file vanishes,
+// is listed too, so the caller, which waits for an empty list, scans again.
 std::vector<std::string> on_disk(const std::string& folder, const std::string& ours) {
   std::vector<std::string> found;
   std::error_code error;

@@ -1,4 +1,4 @@
-// Volumes as the generic cases see them, and what the volume.h cases share.
+// Helpers for the volume conformance cases, and volume_kind() for the generic lifecycle cases.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -8,7 +8,7 @@ namespace skep::conformance {
 
 const Kind& volume_kind();
 
-// The cases of volume.h, by part of the contract.
+// The conformance cases for volume drivers, grouped by the part of skep/volume.h that they test.
 std::vector<Case> volume_publish_cases();
 std::vector<Case> volume_object_cases();
 std::vector<Case> volume_restart_cases();
@@ -16,19 +16,19 @@ std::vector<Case> volume_cluster_cases();
 
 // An operation of skep.volume/1 by name.
 const host::Operation& volume(std::string_view name);
-// A create request with what the profile has under "volume": {"create": {..}}.
+// Builds a `create` request, including the test profile's fields in "volume": {"create": {..}}.
 json volume_create(const Run& run, const std::string& name);
 // The field "cluster" of the driver's capabilities; {} if it has none.
 json cluster_capabilities(Driver& driver);
-// Whether each volume is for one node at a time, and so a cluster volume.
+// Whether the driver's volumes attach to one node at a time, which makes them cluster volumes.
 bool is_single_node(Driver& driver);
-// The name of the driver's node in attach and fence.
+// The name that identifies this node in `attach` and `fence` requests to the driver.
 std::string node_name(Driver& driver);
 
-// Drives one volume for a case, with shorthands for what holders do.
+// One volume in a test case, with shorthands for driver calls and file accesses.
 //
-// As a host does, it attaches and stages a cluster volume before a publish, and undoes that before
-// it removes the volume or looks for mounts that are left.
+// Like skepd, it attaches and stages a cluster volume before `publish`, and undoes that before it
+// removes the volume or looks for leftover mounts.
 class VolumeUse {
  public:
   // Starts a driver and creates a volume.
@@ -36,7 +36,7 @@ class VolumeUse {
   // Like create(), for a cluster volume. Skips the case unless the driver supports cluster volumes
   // and `operation`.
   static Result<VolumeUse> create_in_cluster(Run& run, std::string_view operation);
-  // For a volume that `request` has created.
+  // Wraps an existing volume, which was created with `request`.
   VolumeUse(Run& run, Driver& driver, const json& request, json handle)
       : run_(&run),
         driver_(&driver),
@@ -50,7 +50,7 @@ class VolumeUse {
 
   // Calls an operation with the volume's name and handle, and the fields of `more`.
   Outcome call(std::string_view operation, const json& more = json::object());
-  // The fields that name this node, with a new epoch.
+  // Increments the epoch. Returns it and this node's name, as fields for `attach` or `fence`.
   json next_epoch();
   // Attaches a cluster volume if needed, and stages it. Returns the call that failed, if any.
   std::optional<Outcome> bring();
@@ -70,7 +70,7 @@ class VolumeUse {
   Status check_folder(const Outcome& published);
   Status write(const std::string& path, const std::string& text);
   Status check_data(const std::string& path, const std::string& text);
-  // Nothing is mounted below the driver's folders.
+  // Checks that nothing is mounted below the driver's folders.
   Status check_unmounted();
   // Checks whether the mounts operation lists the volume at this path.
   Status check_reported_mounted(const std::string& path, bool mounted);

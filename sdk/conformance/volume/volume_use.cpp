@@ -1,5 +1,5 @@
-// Implements VolumeUse: what a host and a container do with a volume, as driver calls and file
-// accesses.
+// Implements VolumeUse, a conformance test helper that makes the driver calls of skepd and the file
+// accesses of a container on one volume.
 // SPDX-License-Identifier: Apache-2.0
 #include "sdk/conformance/volume/volume_kind.hpp"
 
@@ -94,7 +94,7 @@ Outcome VolumeUse::remove() {
 }
 
 Status VolumeUse::restart(bool kill, const std::vector<std::string>& holders) {
-  // A node restores only the cluster volumes that it has staged.
+  // Attach and stage first: a node restores only the cluster volumes that it has staged.
   if (const std::optional<Outcome> failed = bring()) return run_->ok(*failed);
   held_ = !holders.empty();
   if (kill) driver_->kill();

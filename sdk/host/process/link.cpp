@@ -1,4 +1,4 @@
-// Tracks operation numbers and turns the driver's output into frames.
+// In a driver's helper process: tracks the calls in flight, and sends their output to the parent.
 // SPDX-License-Identifier: Apache-2.0
 #include "sdk/host/process/link.hpp"
 

@@ -1,7 +1,8 @@
-// Tracks the host's calls in the helper and forwards the driver's output to the host.
+// Inside the helper process that runs a driver: tracks the calls received from the parent process,
+// and forwards the driver's output to it.
 //
-// Every operation number is kept until the driver completes it. So a duplicate, late or unknown
-// completion is caught in the driver's own process, and reaches the host as a log line.
+// Each call's id is kept until the driver completes the call. So a duplicate, late or unknown
+// completion is caught here, and reaches the parent only as a log line.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -18,22 +19,22 @@
 
 namespace skep::host {
 
-// [any thread] Lives as long as the process.
+// Forwards the driver's callbacks to the parent process. Never destroyed. [any thread]
 class HostLink : public Listener {
  public:
   HostLink(Output& output, int32_t level) : output_(output), log_level_(level) {}
 
-  // Registers the host's call `number`.
+  // Registers a call received from the parent process. `number` is its id.
   void begin(uint64_t number, int64_t deadline_ms);
-  // Marks the call as passed to the driver. Returns false if the host has already cancelled it.
+  // Marks the call as passed to the driver. Returns false if it was already cancelled.
   bool start(uint64_t number);
-  // Cancels the call. Returns true if the driver has it and should be notified.
+  // Cancels the call. Returns true if it was passed to the driver, which should then be notified.
   bool cancel(uint64_t number);
-  // Cancels all calls. Returns those that the driver has.
+  // Cancels all calls. Returns the ids of those that were already passed to the driver.
   std::vector<uint64_t> cancel_all();
   // Completes a call that never reached the driver. Does nothing if it has already completed.
   void refuse(uint64_t number);
-  // The host has read `count` items of this stream.
+  // Flow control: records that the parent process has read `count` more items of this stream.
   void taken(uint64_t number, int64_t count);
   void set_log_level(int32_t level) { log_level_ = level; }
   // Blocks until nothing is in flight and every completion has been sent.
@@ -49,7 +50,7 @@ class HostLink : public Listener {
   void metric(std::string_view name, int64_t value, bool set) override;
 
  private:
-  // Returns false if the call isn't in flight.
+  // Sends the call's result to the parent process. Returns false if the call isn't in flight.
   bool end(uint64_t number, skep_status status, std::string_view reply, std::string_view error);
 
   struct InFlight {

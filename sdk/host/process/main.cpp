@@ -1,9 +1,9 @@
 // skep-plugin-host runs one driver in its own process, to isolate its failures.
 //
-// Only a host starts it, with a socket as descriptor 3 and the driver's file as descriptor 4.
-// Standard output and error are a pipe that the host reads line by line. It dies with its host, on
-// the death signal (tied to the spawning thread, see spawner.hpp) or on socket EOF. All limits are
-// applied before the library is mapped, because that runs constructors.
+// skepd or `skep plugin` starts it, with a socket as descriptor 3 and the driver's file as
+// descriptor 4. Standard output and error are a pipe that the parent reads line by line. It dies
+// with its parent, by PR_SET_PDEATHSIG (see spawner.hpp) or on socket EOF. All resource limits are
+// applied before the library is loaded, because loading runs constructors.
 // SPDX-License-Identifier: Apache-2.0
 #include <fcntl.h>
 #include <malloc.h>
@@ -111,12 +111,12 @@ void tell_ready(Output& output, const Instance& instance) {
   output.send(head, {}, to_body(ready));
 }
 
-// Sets up signals and output before the host's first frame.
+// Sets up signals and output at startup. Returns false if descriptor 3 or 4 wasn't passed in.
 bool settle() {
   prctl(PR_SET_PDEATHSIG, SIGKILL);
   static_cast<void>(std::signal(SIGPIPE, SIG_IGN));
   mallopt(M_ARENA_MAX, kArenasMax);
-  // On a pipe, stdout would buffer 4 KiB, which a crash would lose.
+  // Make stdout line-buffered. On a pipe it would buffer 4 KiB, which a crash would lose.
   static_cast<void>(std::setvbuf(stdout, nullptr, _IOLBF, 0));
   // Programs that the driver starts inherit neither descriptor.
   return fcntl(kHostSocket, F_SETFD, FD_CLOEXEC) == 0 &&

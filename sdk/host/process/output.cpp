@@ -1,5 +1,5 @@
-// Lets the helper's threads share the socket to the host. A thread that waits for the socket holds
-// `writing_`, never the lock.
+// Lets the threads of a driver's helper process share the socket to the parent. A thread that waits
+// for the socket reserves it with the flag `writing_`, and releases the mutex.
 // SPDX-License-Identifier: Apache-2.0
 #include "sdk/host/process/output.hpp"
 
@@ -34,7 +34,7 @@ void send_bytes(int socket, std::string_view bytes) {
 
 }  // namespace
 
-// Releases the lock while waiting. Requires that no other thread is writing.
+// Sends the rest of a frame, with the lock released. Requires that no other thread is writing.
 void Output::write_out(Lock& lock, FramePieces& pieces) {
   writing_ = true;
   lock.unlock();
@@ -139,7 +139,7 @@ void Output::write_out(Lock& lock, std::string bytes) {
   free_.notify_all();
 }
 
-// A partly sent frame must be finished before anything else is sent.
+// Whether a thread blocked in send() may write next. A partly sent frame must be finished first.
 bool Output::is_next_a_sender() const {
   return !torn_ && !senders_.empty() && *senders_.begin() <= flushed_;
 }

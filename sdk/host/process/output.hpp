@@ -1,10 +1,10 @@
-// The helper's output: one socket that all of the driver's threads write to.
+// Sends a driver's output from its helper process to the parent, on one socket for all threads.
 //
-// Replies and items block until the socket accepts them; this back-pressure bounds memory. Log
-// lines and metrics never block the driver. If the socket is full, they go to a bounded backlog,
-// which a lazily started thread drains. When the backlog is full, lines are dropped and counted,
-// and metrics are accumulated. Each thread's output stays in order. Blocked senders get a turn
-// between backlog writes, so that a flood of lines can't hold up replies.
+// Replies and stream items block until the socket accepts them; this back-pressure bounds memory.
+// Log lines and metrics never block the driver. If the socket is full, they go to a bounded
+// backlog, which a lazily started thread drains. When the backlog is full, lines are dropped and
+// counted, and metrics are accumulated. Each thread's output stays in order. Blocked senders get a
+// turn between backlog writes, so that a flood of lines can't hold up replies.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -22,7 +22,7 @@
 
 namespace skep::host {
 
-// [any thread] Lives as long as the process. Exits the process when the host is gone.
+// Writes frames to the parent process, and exits if that is gone. Never destroyed. [any thread]
 class Output {
  public:
   explicit Output(int socket) : socket_(socket) {}
@@ -31,10 +31,10 @@ class Output {
 
   // Sends the frame, and waits as long as it takes.
   void send(const FrameHead& head, std::string_view second, std::string_view rest);
-  // Sends one log line. Never waits for the host.
+  // Sends one log line. Never waits for the parent process to read it.
   void log(uint64_t number, int32_t level, std::string_view message);
-  // Sends one metric within a tenth of a second. Never waits for the host. `name` comes from a
-  // bounded set.
+  // Sends one metric within a tenth of a second. Never waits for the parent process. The caller
+  // must bound the number of distinct names.
   void metric(std::string_view name, int64_t value, bool set);
   // Waits until all output so far has been sent.
   void flush();
@@ -66,9 +66,9 @@ class Output {
   std::chrono::steady_clock::time_point metrics_next_{};
 };
 
-// Exits immediately, regardless of other threads. `error` is the socket's errno, or 0 at EOF. If
-// the socket was closed within this process, that is the driver's fault and is reported on standard
-// error.
+// Exits immediately, regardless of other threads, when the socket to the parent fails. `error` is
+// its errno, or 0 at EOF. If the socket was closed within this process, that is the driver's fault
+// and is reported on standard error.
 [[noreturn]] void leave(int error);
 
 }  // namespace skep::host

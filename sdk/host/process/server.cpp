@@ -1,4 +1,4 @@
-// The one loop that every thread of a helper runs.
+// The loop of each thread in a driver's helper process: read a call from the parent, or run one.
 // SPDX-License-Identifier: Apache-2.0
 #include "sdk/host/process/server.hpp"
 
@@ -50,7 +50,8 @@ Server::Server(int socket, FrameReader reader, std::unique_ptr<Instance> instanc
 
 void Server::run() {
   {
-    // Start a second thread now, so that there is a reader even if the driver uses up the memory.
+    // Start a second thread now, so that one can read the socket even if the driver exhausts
+    // memory.
     const std::lock_guard lock(mutex_);
     if (start_thread([this] { serve(); })) ++threads_;
   }
@@ -60,7 +61,7 @@ void Server::run() {
 void Server::serve() {
   Lock lock(mutex_);
   for (;;) {
-    // Before taking a job, make sure that another thread reads.
+    // Before running a queued call, make sure that another thread reads the socket.
     const bool job_ready = !ready_.empty() && running_ < kRunningMax;
     Follower follower = Follower::none;
     if (job_ready && (reading_ || (follower = find_follower()) != Follower::none)) {
@@ -77,7 +78,7 @@ void Server::serve() {
   }
 }
 
-// Finds a thread to take over reading.
+// Finds an idle thread, or starts a new one, to take over reading the socket.
 Server::Follower Server::find_follower() {
   if (idle_ > 0) return Follower::sleeps;
   if (threads_ >= kThreadsMax || !start_thread([this] { serve(); })) return Follower::none;
@@ -85,7 +86,7 @@ Server::Follower Server::find_follower() {
   return Follower::comes;
 }
 
-// Unlocks before waking the follower, which would otherwise block on the lock.
+// Hands reading the socket to another thread. Unlocks first, or that thread would block on waking.
 void Server::step_down(Lock& lock, Follower follower) {
   lock.unlock();
   if (follower == Follower::sleeps) wake_.notify_one();
@@ -151,7 +152,7 @@ void Server::run_job(Lock& lock, Job job, Follower follower) {
   } else {
     link_.refuse(job.number);
   }
-  // Both the callee and the caller must wipe a request's secrets.
+  // Wipe our copy of the request, which may hold secrets. The driver must wipe its own.
   explicit_bzero(job.request.data(), job.request.size());
   lock.lock();
   --running_;
@@ -168,18 +169,18 @@ void Server::run_job(Lock& lock, Job job, Follower follower) {
 }
 
 void Server::cancel(Lock& lock, uint64_t number) {
-  // During shutdown all calls are already cancelled, and no new hook may start.
+  // During shutdown all calls are already cancelled, and the driver's cancel() must not be called.
   if (ending_) return;
   const bool begun = link_.cancel(number);
   ++cancelling_;
-  // The driver's hook must not block. In case it does, another thread takes over reading, if one is
-  // available.
+  // The driver's cancel() must not block. In case it does, another thread takes over reading the
+  // socket, if one is available.
   step_down(lock, find_follower());
   if (begun) {
     instance_->cancel(number);
   } else {
-    // Reply now, not when the call's turn comes. Otherwise the host would mistake a busy driver for
-    // a hung one.
+    // The call is still queued. Reply now, not when its turn comes, or the parent process would
+    // mistake a busy driver for a hung one.
     link_.refuse(number);
   }
   lock.lock();

@@ -1,12 +1,12 @@
-// The helper's threading model.
+// The threads that receive and run a driver's calls in its helper process.
 //
-// Leader/followers: at most one thread reads from the host at a time. After reading a call it steps
-// down, wakes a follower to continue reading, and runs the call itself. So a call costs the host
-// and the helper one wake-up each, with no hand-off. There is always a reader, however many calls
-// hang in the driver: the last free thread queues calls instead of running them. So `cancel`, `end`
-// and the host's exit are always noticed.
+// They use the leader/followers pattern: at most one thread reads from the parent process at a
+// time. After reading a call it wakes another thread to continue reading, and runs the call itself.
+// So a call costs each process one wake-up, with no hand-off. There is always a reader, however
+// many calls hang in the driver: the last free thread queues calls instead of running them. So the
+// messages `cancel` and `end`, and the parent's exit, are always noticed.
 //
-// Calls with the same key are serialized. Waiting calls are set aside and occupy no thread.
+// Calls with the same key (object id) are serialized. Waiting calls occupy no thread.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -27,13 +27,13 @@ namespace skep::host {
 
 class Server {
  public:
-  // `reader` may hold frames already.
+  // `reader` may already hold frames that were received from `socket`.
   Server(int socket, FrameReader reader, std::unique_ptr<Instance> instance, Output& output,
          HostLink& link);
   Server(const Server&) = delete;
   Server& operator=(const Server&) = delete;
 
-  // Serves until the host is gone or sends `end`, then exits the process.
+  // Serves calls until the parent process is gone or sends `end`, then exits the process.
   [[noreturn]] void run();
 
  private:
@@ -75,7 +75,7 @@ class Server {
   size_t threads_ = 1;
 };
 
-// Receives one complete frame. Exits the process if the host is gone or violates the protocol.
+// Receives one complete frame. Exits if the parent process is gone or violates the protocol.
 void receive_frame(int socket, FrameReader& reader, Frame& frame);
 
 }  // namespace skep::host

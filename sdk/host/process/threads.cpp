@@ -1,4 +1,4 @@
-// Uses pthread_create, because std::thread can't set a stack size.
+// Starts threads with small stacks. Uses pthread_create, since std::thread can't set a stack size.
 // SPDX-License-Identifier: Apache-2.0
 #include "sdk/host/process/threads.hpp"
 

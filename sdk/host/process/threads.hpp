@@ -1,5 +1,5 @@
-// The helper's threads. They have small stacks, because 33 default-sized ones would use half of a
-// driver's address space. They live as long as the process and are never joined.
+// Starts the threads of a driver's helper process. They get small stacks, because 33 default-sized
+// ones would use half of its address space limit. They never exit and are never joined.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -7,7 +7,7 @@
 
 namespace skep::host {
 
-// Returns false if the thread can't be created.
+// Runs `body` on a new thread. Returns false if the thread can't be created.
 bool start_thread(std::function<void()> body);
 
 }  // namespace skep::host

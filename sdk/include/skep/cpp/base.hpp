@@ -1,15 +1,15 @@
-// The common base of typed drivers of every kind: the base operations with their defaults, and the
-// macro that turns a class into a plugin.
+// The base class of C++ volume, network and balancer drivers: defaults for the operations that all
+// drivers share (skep.base/1), and the macro that turns a class into a plugin.
 //
 //     class MyVolumes final : public skep::sdk::VolumeDriver { ... };
 //     SKEP_PLUGIN(MyVolumes, "my-volumes", "1.0.0", .config_schema = schema);
 //
 // A driver class overrides the operations it implements. An optional operation that it doesn't
-// override is detected at compile time and left out of its table, so the host knows it is missing.
-// Operations fail with SKEP_E_PRECONDITION before configure.
+// override is detected at compile time and left out of its function table, so skepd knows it is
+// missing. Operations fail with SKEP_E_PRECONDITION before configure.
 //
-// Methods run on the host's threads: concurrently for different objects, one at a time for the same
-// object (skep/abi.h has the exact rules). The driver must lock state that objects share.
+// Methods run on the plugin host's threads: concurrently for different objects (such as volumes),
+// one at a time for the same object (see skep/abi.h). The driver must lock any shared state.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -47,15 +47,15 @@ struct Health {
 class BaseDriver : public Driver {
  public:
   // Called once, before everything else. If `config` is wrong, throw Failure(SKEP_E_INVALID) and
-  // name the field. PluginOptions describes `config` and the schema that the host applies to it.
+  // name the field. `config` has already been validated against PluginOptions::config_schema.
   virtual void configure(const Fields& config, const Place& place) {
     (void)config;
     (void)place;
   }
-  // Must be cheap; called every 10 s.
+  // Reports whether the driver can work now. Must be cheap; called every 10 s.
   virtual Health probe() { return {}; }
-  // Called after the last restore. Only now may the driver delete objects that the host did not
-  // name.
+  // Called at startup, after skepd has restored each object (such as a volume) that it knows. Only
+  // now may the driver delete objects that aren't in `ids`.
   virtual void restore_done(const std::vector<std::string>& ids) { (void)ids; }
   virtual void shutdown() {}
   // Optional. If the change needs a restart, fail with SKEP_E_PRECONDITION and change nothing.
@@ -67,11 +67,11 @@ class BaseDriver : public Driver {
   const void* interface(std::string_view) noexcept final { return nullptr; }
 
  protected:
-  // A kind's operations call this first.
+  // Throws unless the driver is configured. Volume, network and balancer operations call it first.
   void check_in_service() const {
     if (!configured_) throw Failure(SKEP_E_PRECONDITION, "configure must precede any operation");
   }
-  // Removing something that doesn't exist succeeds.
+  // Runs the removal `take`, and ignores SKEP_E_NOTFOUND: removing what doesn't exist succeeds.
   template <class Take>
   static void absent_is_done(Take&& take) {
     try {
@@ -86,7 +86,7 @@ class BaseDriver : public Driver {
   virtual json capabilities_document() = 0;
   virtual void restore_object(const Fields& object) = 0;
 
-  // The wrapper if the driver class overrides the method of its kind's base class; otherwise NULL.
+  // An optional operation's table entry: calls Wrapper if Own overrides Inherited, else is nullptr.
   template <auto Own, auto Inherited, auto Wrapper>
   static constexpr skep_call if_overridden() {
     return std::is_same_v<decltype(Own), decltype(Inherited)> ? nullptr : skep_call(op<Wrapper>);
@@ -116,7 +116,7 @@ class BaseDriver : public Driver {
                          members.text("plugin_dir", ""), members.text("node", "")};
     const Fields config = members.object("config");
     const std::scoped_lock lock(configuring_);
-    // A retry after the first reply was lost.
+    // An identical request succeeds: it is a retry after the first reply was lost.
     if (configured_ && request == configured_with_) return json::object();
     if (configured_) {
       throw Failure(SKEP_E_PRECONDITION,
@@ -161,8 +161,8 @@ class BaseDriver : public Driver {
 // The named options that SKEP_PLUGIN accepts after the version. All strings are literals.
 struct PluginOptions {
   const char* vendor = "";
-  // JSON Schemas for configure's "config" and for an object's "options". The host rejects a
-  // mismatch before the driver sees it. The default for "config" accepts no fields.
+  // JSON Schemas for the driver's "config" and for a volume's or network's "options". skepd rejects
+  // a mismatch before the driver sees it. The default for "config" accepts no fields.
   const char* config_schema = R"({"type": "object", "additionalProperties": false})";
   const char* options_schema = nullptr;  // any
   uint32_t flags = 0;                    // SKEP_PLUGIN_*
@@ -176,7 +176,7 @@ constexpr size_t append(char (&text)[Size], size_t at, std::string_view part) {
   return at;
 }
 
-// The same bytes as SKEP_DECLARE_NOTE, with the interfaces that the class has.
+// Builds the ELF note that identifies the plugin, with the same bytes as SKEP_DECLARE_NOTE.
 consteval skep_note note_of(std::string_view id, std::string_view version,
                             std::string_view interfaces) {
   skep_note note = {5, SKEP_NOTE_DESC_SIZE, SKEP_NOTE_TYPE, "skep", {}};
@@ -211,9 +211,9 @@ constexpr skep_plugin plugin_of(const char* id, const char* version, const Plugi
 
 }  // namespace skep::sdk
 
-// Makes the library a plugin: defines the note, the descriptor and the one exported function. Use
-// it once per library, outside any namespace. Members of PluginOptions may follow the version, as
-// in `.vendor = "me"`.
+// Makes the library a plugin: defines its ELF note, its skep_plugin and the one exported function.
+// Use it once per library, outside any namespace. Members of PluginOptions may follow the version,
+// as in `.vendor = "me"`.
 #define SKEP_PLUGIN(Class, ID, VERSION, ...)                                                       \
   __attribute__((used, aligned(4), section(".note.skep"))) static constexpr skep_note skep_note_ = \
       ::skep::sdk::detail::note_of(ID, VERSION, Class::plugin_interfaces);                         \

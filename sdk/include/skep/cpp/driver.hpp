@@ -53,7 +53,7 @@ inline skep_str view(std::string_view text) noexcept {
   return {text.data(), text.size()};
 }
 
-// An error with a code, thrown by a plain method or passed to Call::fail. The message is
+// An error with a status code, thrown by a driver method or passed to Call::fail. The message is
 // human-readable and must not contain secrets. The optional `detail` is a machine-readable object.
 class Failure : public std::runtime_error {
  public:
@@ -68,9 +68,9 @@ class Failure : public std::runtime_error {
 };
 
 namespace detail {
-// If a Call is destroyed because its method throws, the destructor leaves the operation here, so
-// that op<> can fail it with the exception's message. Each running op<> has one on its stack. A
-// Call that was handed to another thread doesn't see it.
+// Lets op<>, the C wrapper of a driver method, fail an operation with the message of an exception.
+// If the exception destroys the Call, ~Call sets `left_open` here instead of failing the operation.
+// Each running op<> has one on its stack. A Call that was handed to another thread doesn't see it.
 struct Unwound {
   skep_op* operation;
   int exceptions;  // in flight when the method was entered
@@ -82,7 +82,7 @@ inline thread_local Unwound* unwound = nullptr;
 // The error message for an operation whose Call was destroyed unfinished.
 inline constexpr std::string_view dropped = "the driver dropped the operation";
 
-// The operation whose plain method runs on this thread, and its host; nullptr when none does.
+// The operation and plugin host of the synchronous driver method on this thread, or else nullptr.
 inline thread_local skep_op* running = nullptr;
 inline thread_local const skep_host* running_host = nullptr;
 
@@ -173,11 +173,11 @@ void tell_exception(Ended&& ended) noexcept {
 }
 }  // namespace detail
 
-// Long-running plain methods should call this repeatedly; it costs less than a system call. Throws
-// Failure once the result is no longer wanted: SKEP_E_DEADLINE if no more than `spare_ms` remain
-// until the deadline, otherwise SKEP_E_CANCELLED. `spare_ms` reserves time for work that must
+// Long-running synchronous driver methods should call this repeatedly; it costs less than a system
+// call. Throws Failure with SKEP_E_DEADLINE if no more than `spare_ms` remain until the deadline,
+// or with SKEP_E_CANCELLED if the call was cancelled. `spare_ms` reserves time for work that must
 // follow. If the driver keeps running, its process is killed half a second after the deadline,
-// which fails all its other calls too. Does nothing on a thread that isn't running a plain method.
+// which fails all its other calls too. Does nothing on a thread that isn't running such a method.
 // [any-thread]
 inline void end_if_unwanted(int64_t spare_ms = 0) {
   skep_op* const operation = detail::running;
@@ -233,7 +233,7 @@ class Call {
       fail_operation(host_, op, code, message, detail);
     }
   }
-  // Fails an operation that has no Call.
+  // Like fail(), for an operation whose Call object doesn't exist yet or was already destroyed.
   static void fail_operation(const skep_host* host, skep_op* op, skep_status code,
                              std::string_view message, const json& detail = nullptr) noexcept {
     std::string document;
@@ -245,13 +245,13 @@ class Call {
     }
     host->complete(host, op, code, view(document), view(detail::cut(message, SKEP_ERROR_MAX)));
   }
-  // One item of a stream; true when the host asks for a pause.
+  // Sends one item of a stream. Returns true if the plugin host asks the driver to pause.
   bool emit(const json& item) {
     const std::string text = item.dump(-1, ' ', false, json::error_handler_t::replace);
     return op_ != nullptr && host_->emit(host_, op_, view(text)) != 0;
   }
   bool cancelled() const noexcept { return op_ == nullptr || host_->cancelled(host_, op_) != 0; }
-  // CLOCK_MONOTONIC milliseconds, -1 for none.
+  // The call's deadline in CLOCK_MONOTONIC milliseconds, or -1 if it has none.
   int64_t deadline_ms() const noexcept { return op_ ? host_->deadline_ms(host_, op_) : -1; }
   bool finished() const noexcept { return op_ == nullptr; }
   const skep_host* host() const noexcept { return host_; }
@@ -279,7 +279,7 @@ class Call {
   skep_op* op_;
 };
 
-// The base of every driver class. Provides the host and the log.
+// The base of every driver class. Gives access to the plugin host's callbacks and to the log.
 class Driver {
  public:
   Driver() = default;  // the host is set once the instance is created, not in the constructor
@@ -288,17 +288,17 @@ class Driver {
   Driver& operator=(const Driver&) = delete;
   virtual ~Driver() = default;
 
-  // The table for an interface id, or nullptr.
+  // The driver's function table for an interface id such as "skep.volume/1", or nullptr.
   virtual const void* interface(std::string_view id) noexcept = 0;
 
   const skep_host* host() const noexcept { return host_; }
-  // A line for the daemon's log. Inside a plain method it is tagged with its operation.
-  // [any-thread]
+  // Writes a line to the daemon's log. Inside a synchronous driver method, the line is tagged with
+  // the current operation. [any-thread]
   void log(int32_t level, std::string_view message) const noexcept {
     host_->log(host_, detail::running, level, view(message));
   }
-  // Inside a plain method: whether the host still wants its result, and the CLOCK_MONOTONIC
-  // milliseconds by which it expects it, -1 for none.
+  // Inside a synchronous driver method: whether the current call was cancelled, and its deadline in
+  // CLOCK_MONOTONIC milliseconds (-1 for none).
   bool cancelled() const noexcept {
     return detail::running != nullptr && host_->cancelled(host_, detail::running) != 0;
   }
@@ -328,7 +328,7 @@ struct MethodOf<void (D::*)(Call)> {
   static constexpr bool plain = false;
 };
 
-// Runs a plain method and fails `call` with any exception it throws.
+// Runs a synchronous driver method, and completes `call` with its result or its exception.
 template <class Method>
 void run_plain(Call& call, skep_op* operation, Method&& method) noexcept {
   skep_op* const outer = std::exchange(running, operation);
@@ -383,7 +383,7 @@ inline void take_out_nulls(json& value) {
   }
 }
 
-// Removes a request's null fields, except inside the fields that belong to the driver.
+// Removes a request's null fields, except inside the fields whose content the driver defines.
 inline void take_out_absent(json& request) {
   for (auto member = request.begin(); member != request.end();) {
     const std::string& name = member.key();
@@ -404,7 +404,7 @@ inline const char* parse_request(skep_str request, json& document) {
 }
 }  // namespace detail
 
-// The C function for a method. `self` is the Driver.
+// Wraps a driver's method as a C function for its function table. `self` is the Driver.
 template <auto Method>
 skep_status op(void* self, skep_op* operation, skep_str request) noexcept {
   using M = detail::MethodOf<decltype(Method)>;
@@ -433,8 +433,8 @@ skep_status op(void* self, skep_op* operation, skep_str request) noexcept {
   return SKEP_PENDING;
 }
 
-// The instance that wraps a driver class, as returned by skep_plugin::create. A typed driver's
-// tables are derived from its class; other drivers provide them through interface().
+// Creates a driver of class D; implements skep_plugin::create. The function tables come from
+// D::table_of() if it exists (as in VolumeDriver), and otherwise from interface().
 template <class D>
 const skep_instance* make_instance(const skep_host* host) noexcept {
   try {

@@ -26,8 +26,8 @@ namespace skep::sdk {
 // A volume's or network's driver options, and the like.
 using TextMap = std::map<std::string, std::string>;
 
-// Strings that neither side logs. They are read by name, overwritten on destruction, and can't be
-// copied by accident.
+// A request's secrets, which neither skepd nor the driver may log. They are read by name,
+// overwritten on destruction, and can't be copied by accident.
 class Secrets {
  public:
   Secrets() = default;
@@ -45,7 +45,7 @@ class Secrets {
     const auto found = values_.find(name);
     return found == values_.end() ? nullptr : &found->second;
   }
-  // Throws Failure(SKEP_E_INVALID) when there is none.
+  // The secret with that name. Throws Failure(SKEP_E_INVALID) if there is none.
   const std::string& at(const std::string& name) const {
     if (const std::string* value = find(name)) return *value;
     throw Failure(SKEP_E_INVALID, "\"secrets." + name + "\" is missing");
@@ -56,8 +56,8 @@ class Secrets {
   std::map<std::string, std::string> values_;
 };
 
-// One JSON value, borrowed, and the path that leads to it. skep/abi.h defines the types that it
-// reads.
+// A borrowed JSON value, with its field path for error messages. Each method reads it as one of the
+// types that skep/abi.h defines, or throws.
 class Value {
  public:
   static constexpr int64_t most = std::numeric_limits<int64_t>::max();
@@ -75,7 +75,7 @@ class Value {
     if (number >= lowest && number <= highest) return number;
     refuse((highest == most ? "must be " : "must be from ") + range(lowest, highest));
   }
-  // Borrowed from the document. The bounds count bytes.
+  // The value as a string, borrowed from the document. The length limits are in bytes.
   const std::string& text(int64_t shortest = 0, int64_t longest = most) const {
     need_type(value_.is_string(), "text");
     const std::string& found = value_.get_ref<const std::string&>();
@@ -175,18 +175,18 @@ class Value {
   std::string path_;
 };
 
-// One JSON object, borrowed. Null counts as {}.
+// Reads the fields of a borrowed JSON object. Null counts as {}.
 class Fields {
  public:
   explicit Fields(Value value) : object_(std::move(value)) {
     object_.need_type(document().is_object() || document().is_null(), "an object");
   }
-  // `value` is the JSON at `path`.
+  // `path` says where `value` is in the document, for error messages.
   explicit Fields(const json& value, std::string path = "")
       : Fields(Value(value, std::move(path))) {}
 
   const json& document() const noexcept { return object_.value_; }
-  // Any JSON; null when absent. Borrowed from this document.
+  // The field's value, of any type; null if it is absent. Borrowed from this document.
   const json& any(std::string_view name) const {
     static const json absent;
     const auto found = document().find(name);
@@ -206,7 +206,8 @@ class Fields {
     return *this;
   }
 
-  // Shorthands. A field with a fallback may be absent.
+  // Shorthands that read a field as one type. Those with a `fallback` return it for an absent
+  // field.
   std::string id(std::string_view name) const { return at(name).id(); }
   std::string text(std::string_view name) const { return at(name).text(); }
   std::string text(std::string_view name, std::string_view fallback) const {

@@ -1,13 +1,13 @@
-// A load balancer driver in C++: derive from BalancerDriver, override its operations, and end with
-// SKEP_PLUGIN.
+// A load balancer driver in C++: derive from BalancerDriver, override its operations, and export
+// the class with SKEP_PLUGIN.
 //
-// skep/lb.h specifies each operation. Its structs and methods are in lb_operations.hpp,
-// which is generated from it.
+// skep/lb.h specifies each operation. The C++ structs and methods are in lb_operations.hpp, which
+// is generated from it.
 //
 // This layer validates every entry of a request (a port from 1 to 65535, a protocol, a policy).
-// Apply::step() interprets the generations, so that all drivers treat them alike. The driver itself
-// must leave unchanged entries untouched, add before removing, and adopt its kernel state after a
-// restart.
+// Apply::step() tells from an update's generation whether it is stale, a delta or a full state, so
+// that all drivers agree. The driver itself must leave unchanged entries untouched, add before
+// removing, and adopt its kernel state after a restart.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -21,7 +21,7 @@ namespace skep::sdk {
 
 using LbApply = Apply<LbService>;
 
-// Where a backend listens for a port of its service; 0 if it gets no new flows of that port.
+// The port on which `backend` listens for its service's `port`; 0 if it takes no new flows for it.
 inline int64_t target_of(const LbBackend& backend, const LbPort& port) {
   for (const LbTarget& own : backend.targets) {
     if (own.published == port.published && own.protocol == port.protocol) return own.target;
@@ -29,7 +29,7 @@ inline int64_t target_of(const LbBackend& backend, const LbPort& port) {
   return backend.port.value_or(port.target);
 }
 
-// The error that apply throws when some services failed and the others are in force.
+// The error for apply() to throw when some services failed and the others took effect.
 inline Failure some_services_failed(const std::vector<LbFailedService>& services) {
   json failed = json::array();
   for (const LbFailedService& one : services) {
@@ -40,18 +40,18 @@ inline Failure some_services_failed(const std::vector<LbFailedService>& services
                  {{"failed", std::move(failed)}});
 }
 
-// A driver must override capabilities, endpoint_attach, endpoint_detach, apply, cut, check,
-// release, and the first two methods below. apply returns the generation now in force; see
-// LbApply::step and some_services_failed.
+// The base class of balancers. Override capabilities, endpoint_attach, endpoint_detach, apply, cut,
+// check, release, in_force and stats. apply returns the generation now in effect; see LbApply::step
+// and some_services_failed.
 class BalancerDriver : public BalancerOperations {
  public:
   // The reply to `dump`: the state in force, read from the data plane. SKEP_E_NOTFOUND if nothing
   // was ever applied.
   virtual LbState in_force(const std::string& scope) = 0;
   virtual std::vector<LbServiceStats> stats(const std::string& scope) = 0;
-  // Optional: the rest of the reply to `stats`.
+  // Optional: statistics of the driver's tables, which are added to the reply to `stats`.
   virtual std::vector<LbTableStats> table_stats(const std::string& /*scope*/) { return {}; }
-  // After a start, for each scope that the host knows; the full state follows as an apply.
+  // Called at startup for each known scope (a network, or ingress). A full-state apply follows.
   virtual void restore(const std::string& scope) { (void)scope; }
 
  private:

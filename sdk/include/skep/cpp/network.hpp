@@ -1,13 +1,13 @@
-// A network driver in C++: derive from NetworkDriver, override its operations, and end with
-// SKEP_PLUGIN.
+// A network driver in C++: derive from NetworkDriver, override its operations, and export the class
+// with SKEP_PLUGIN.
 //
-// skep/network.h specifies each operation. Its structs and methods are in network_operations.hpp,
-// which is generated from it.
+// skep/network.h specifies each operation. The C++ structs and methods are in
+// network_operations.hpp, which is generated from it.
 //
 // Ipv4Subnet provides the arithmetic that every IPv4 driver needs. The driver itself must ensure
 // that create and endpoint_create return the same reply for the same arguments and SKEP_E_EXISTS
-// for different ones, and that its links outlive it. It finds them by names derived from the host's
-// ids, so it can remove even links that it no longer remembers.
+// for different ones, and that its network interfaces outlive it. It derives their names from
+// network and endpoint ids, so it can remove even interfaces that it no longer remembers.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -72,14 +72,14 @@ struct Ipv4Subnet {
     return first <= other.last() && other.first <= last();
   }
   std::string text() const { return text_of(first) + "/" + std::to_string(prefix); }
-  // "10.1.2.3/24"
+  // Formats `address` with this subnet's prefix length, as in "10.1.2.3/24".
   std::string text_of_host(uint32_t address) const {
     return text_of(address) + "/" + std::to_string(prefix);
   }
 };
 
-// Derives an interface name from an object's id: at most 15 bytes, and stable across restarts. The
-// chance of a collision among 300 ids is 1e-10. `mark` has three letters.
+// Derives an interface name from a network or endpoint id: at most 15 bytes, and stable across
+// restarts. The chance of a collision among 300 ids is 1e-10. `mark` is a three-letter prefix.
 inline std::string interface_name(const char* mark, const std::string& id) {
   uint64_t hash = 0xcbf29ce484222325u;
   for (const char c : id) hash = (hash ^ static_cast<unsigned char>(c)) * 0x100000001b3u;
@@ -89,13 +89,14 @@ inline std::string interface_name(const char* mark, const std::string& id) {
   return name.data();
 }
 
-// A driver must override restore, and the operations from create to list. The rest are for global
-// drivers; see Apply::step. Without reach, this node counts as neither reachable nor unreachable.
+// The base class of network drivers. Override restore(), and skep/network.h's operations from
+// create to list. The rest are for overlay drivers; see Apply::step. Without reach(), which probes
+// other nodes, this node counts as neither reachable nor unreachable.
 class NetworkDriver : public NetworkOperations {
  public:
   NetworkCapabilities capabilities() override { return {}; }
-  // After a start, for each object that the host knows, networks before their endpoints.
-  // SKEP_E_NOTFOUND if it is gone.
+  // Called at startup for each network and endpoint that skepd knows, networks before their
+  // endpoints. Throw SKEP_E_NOTFOUND if it is gone.
   virtual void restore(const RestoreNetworkObject& request) = 0;
 
  private:

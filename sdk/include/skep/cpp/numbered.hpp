@@ -1,6 +1,7 @@
-// Numbered sets, as a balancer's apply and a network's *_apply operations change them (skep/lb.h).
+// Updates to a set that is versioned by a generation number, such as a balancer's services or a
+// network's peers. They arrive through the `apply` and `*_apply` operations (skep/lb.h).
 //
-// The wrappers gather the pages of a full set, so a driver always sees a whole change.
+// A full set may come in several requests (pages). The SDK joins them before it calls the driver.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -28,8 +29,8 @@ struct Apply {
     replace,  // remove everything that isn't in upsert
     change,   // upsert and remove, the rest stays
   };
-  // What this apply means when generation `present` is in force (0: none yet). Throws
-  // SKEP_E_PRECONDITION if it is based on another generation; the host then sends the full state.
+  // How to apply this update to a set at generation `present` (0: none yet). Throws
+  // SKEP_E_PRECONDITION for a delta based on another generation; skepd then sends the full state.
   Step step(int64_t present) const {
     if (generation <= present) return Step::nothing;
     if (base_generation == 0) return Step::replace;
@@ -42,7 +43,7 @@ struct Apply {
 
 namespace detail {
 
-// The pages received so far, by scope. Thread-safe.
+// Reassembles each full set that arrives split over several requests (pages). Thread-safe.
 template <class Entry>
 class Pages {
  public:

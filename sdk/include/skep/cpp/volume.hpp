@@ -1,12 +1,12 @@
-// A volume driver in C++: derive from VolumeDriver, override its operations, and end with
-// SKEP_PLUGIN.
+// A volume driver in C++: derive from VolumeDriver, override its operations, and export the class
+// with SKEP_PLUGIN.
 //
-// skep/volume.h specifies each operation. Its structs and methods are in volume_operations.hpp,
+// skep/volume.h specifies each operation. The C++ structs and methods are in volume_operations.hpp,
 // which is generated from it.
 //
-// This layer tracks the holders that the host last reported and refuses to remove a volume in use
+// This layer tracks the holders that skepd last reported and refuses to remove a volume in use
 // (SKEP_E_BUSY, naming a holder). It also rejects unsupported sharing modes (SKEP_E_UNIMPLEMENTED),
-// pages the list, and treats removing something that doesn't exist as success. The driver itself
+// paginates `list`, and treats removing something that doesn't exist as success. The driver itself
 // must ensure that create returns the same reply for the same arguments and SKEP_E_EXISTS for
 // different ones, and that an error leaves nothing behind.
 //
@@ -78,8 +78,8 @@ inline VolumeUsage folder_usage(const std::string& path) {
   return usage;
 }
 
-// A driver must override create, remove, list and publish. remove is called only for a volume
-// without holders, and detach never with force but without fenced.
+// The base class of volume drivers. Override create, remove, list and publish. remove() is called
+// only for a volume without holders, and a forced detach() only for a fenced node.
 class VolumeDriver : public VolumeOperations {
  public:
   VolumeCapabilities capabilities() override { return {}; }
@@ -94,7 +94,7 @@ class VolumeDriver : public VolumeOperations {
   }
   // Every volume of this driver, in any order.
   virtual std::vector<Volume> list() = 0;
-  // SKEP_E_NOTFOUND when there is none. The default looks for it in the list.
+  // Returns the volume, or throws SKEP_E_NOTFOUND. The default searches list().
   Volume get(const std::string& volume) override {
     for (Volume& entry : list()) {
       if (entry.volume == volume) return std::move(entry);
@@ -103,8 +103,8 @@ class VolumeDriver : public VolumeOperations {
   }
   // Removes a holder. If request.holders is empty, it was the last.
   void unpublish(const UnpublishVolume& request) override { (void)request; }
-  // The default adds up the files under the path that get() returns, and stops if the result is no
-  // longer wanted.
+  // The volume's used and free space. The default adds up the files under the path that get()
+  // returns, and stops if the call is cancelled or times out.
   VolumeUsage usage(const std::string& volume) override {
     const std::string path = get(volume).path;
     if (path.empty()) throw Failure(SKEP_E_UNIMPLEMENTED, "this driver does not count usage");
@@ -112,12 +112,12 @@ class VolumeDriver : public VolumeOperations {
   }
   // This driver's current mounts. The default returns none.
   std::vector<VolumeMount> mounts() override { return {}; }
-  // Called after a start, for each volume the host knows. The default checks with get() that it
+  // Called at startup for each volume that skepd knows. The default checks with get() that it
   // exists.
   virtual void restore(const RestoreVolume& request) { (void)get(request.volume); }
 
  protected:
-  // A volume's holders, as last reported by the host. [any-thread]
+  // A volume's holders, as last reported by skepd. [any-thread]
   std::vector<std::string> holders_of(const std::string& volume) const {
     const std::scoped_lock lock(holders_lock_);
     const auto found = holders_.find(volume);
@@ -156,8 +156,8 @@ class VolumeDriver : public VolumeOperations {
     }
     VolumeOperations::serve_remove(request);
   }
-  // Sorts by name and uses the last returned name as the token. So a volume that exists throughout
-  // is listed once, even if others are created or removed.
+  // Returns one page of volumes, sorted by name. The page token is the last name returned, so a
+  // volume that exists throughout is listed once, even if others are created or removed.
   VolumePage serve_list(int64_t max, const std::string& token) final {
     VolumePage page = {.volumes = list()};
     std::erase_if(page.volumes, [&token](const Volume& one) { return one.volume <= token; });
