@@ -1,4 +1,4 @@
-// The clock adapter of the command line.
+// Reads the system's wall clock for the `skep` CLI.
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/clock.hpp"
 

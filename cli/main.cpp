@@ -1,9 +1,8 @@
-// skep, the command line: declares every family of commands, then runs the one that was named.
+// The entry point of the `skep` CLI: registers all commands, then runs the one that the user named.
 //
-// Syntax and columns match docker's, so `skep` can be typed in its place. This file only lists the
-// families; each declares its own grammar, in a file of commands/ that is named after it. Add a
-// command only if it concerns the cluster or docker lacks it; the rest is left to the docker
-// client.
+// Syntax and output match docker's, so `skep` can be typed in its place. This file only lists the
+// command groups; each declares its options in its own file in commands/. Add a command only if it
+// concerns the cluster or docker lacks it; the rest is left to the docker client.
 // SPDX-License-Identifier: Apache-2.0
 #include <cstdio>
 #include <nlohmann/json.hpp>

@@ -1,6 +1,6 @@
-// Parses and formats durations, sizes, ages and times.
+// Parses and formats the durations, sizes, ages and times in the CLI's options and output.
 //
-// The grammars of durations and times are in core/model.
+// The underlying parsers for durations and times are in core/model.
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/values.hpp"
 

@@ -1,4 +1,4 @@
-// Translates the keys of a service that describe its process and its privileges.
+// Translates a Compose service's keys for its process and privileges into the API's ContainerSpec.
 // SPDX-License-Identifier: Apache-2.0
 #include <algorithm>
 #include <nlohmann/json.hpp>
@@ -10,8 +10,8 @@
 namespace skep::compose {
 namespace {
 
-// Escapes "{{" unless the text looks like a Swarm template. A cluster expands {{...}}, but in a
-// file for one machine the braces are meant for the container's program.
+// Escapes "{{" unless the text looks like a Swarm template. skep would expand {{...}}, but in a
+// file written for `docker compose` the braces are meant for the container's program.
 std::string without_foreign_template(const std::string& text) {
   for (const char* own : {".Node.", ".Task.", ".Service.", "{{\"", "{{ \"", "{{`"}) {
     if (text.find(own) != text.npos) return text;
@@ -91,7 +91,7 @@ Status translate_container(ServiceDraft& service) {
   const Node& node = service.node;
   Json& container = service.container;
   write_fields(kContainerFields, node, container);
-  // The API can't clear an image's entrypoint, but it can replace it.
+  // The API can't clear an image's entrypoint, so for an empty one, `command` takes its place.
   if (const Node& entrypoint = node["entrypoint"];
       entrypoint && (container["Command"].empty() || container["Command"] == Json::array({""}))) {
     if (node["command"].children.empty())

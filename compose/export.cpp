@@ -1,5 +1,5 @@
-// Exports a stack by applying the tables of fields.hpp from JSON to Compose keys. Most `skep.`
-// labels are exported as labels, which have the same effect in a Compose file.
+// Exports a stack as a Compose file, mapping API fields to Compose keys by the tables in
+// fields.hpp. Most `skep.*` labels stay labels, since they have the same effect in a Compose file.
 // SPDX-License-Identifier: Apache-2.0
 #include "compose/export.hpp"
 
@@ -48,8 +48,8 @@ class Exporter {
     return name.starts_with(name_ + "_") ? name.substr(name_.size() + 1) : name;
   }
 
-  // Adds an object to a top-level section, and returns its key. The object is external unless it
-  // has this stack's label.
+  // Adds `object` to a top-level section of the Compose file, such as "networks", and returns its
+  // key there. It is marked `external` unless it has this stack's label.
   std::string define(const char* section, const std::string& name, Json object) {
     const bool own = value_at(object, std::string("/labels/") + model::kStackLabel) == name_;
     const bool scoped = own && key_of(name) != name;

@@ -1,6 +1,6 @@
-// Writes a running stack as a Compose file, the reverse of translate.hpp. Pure; any thread.
+// Converts a running stack to a Compose file, the reverse of translate.hpp. No I/O; any thread.
 //
-// Secrets become external, because the API never shows their data. So do configs that aren't text.
+// Secrets are marked `external`, because the API never returns their data. So are binary configs.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -1,6 +1,6 @@
-// The keys of a Compose file that are simply a field of Docker's JSON.
+// Tables of the Compose keys that map directly to one field of the Docker API's JSON.
 //
-// A translation reads these tables from left to right, and an export from right to left.
+// Deploying a Compose file maps keys to fields; exporting a stack maps fields back to keys.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -25,7 +25,7 @@ void write_fields(std::span<const Field> fields, const Node& from, Json& to);
 // false.
 void read_fields(std::span<const Field> fields, const Json& from, Json& to);
 
-// The label with the image as the Compose file names it.
+// The service label that records the image's name as it is written in the Compose file.
 inline constexpr const char* kImageLabel = "com.docker.stack.image";
 
 inline constexpr Field kContainerFields[] = {
@@ -83,7 +83,7 @@ inline constexpr Field kGenericFields[] = {
     {"discrete_resource_spec.kind", "/DiscreteResourceSpec/Kind"},
     {"discrete_resource_spec.value", "/DiscreteResourceSpec/Value"},
 };
-// A key whose value is a list, and the fields of its entries.
+// The Compose keys whose value is a list, each with the table that maps the keys of its entries.
 inline constexpr std::pair<Field, std::span<const Field>> kTaskLists[] = {
     {{"deploy.placement.preferences", "/Placement/Preferences"}, kPreferenceFields},
     {{"deploy.resources.reservations.generic_resources",
@@ -130,7 +130,7 @@ inline constexpr Field kMountFields[] = {
     {"tmpfs.size", "/TmpfsOptions/SizeBytes"},
     {"tmpfs.mode", "/TmpfsOptions/Mode"},
 };
-// The values of bind.recursive, and the flags of BindOptions.
+// Maps each value of the Compose key bind.recursive to the flag it sets in the API's BindOptions.
 inline constexpr std::pair<const char*, const char*> kRecursions[] = {
     {"disabled", "NonRecursive"},
     {"writable", "ReadOnlyNonRecursive"},
@@ -140,7 +140,7 @@ inline constexpr Field kVolumeFields[] = {{"labels", "/Labels"},
                                           {"driver", "/DriverConfig/Name"},
                                           {"driver_opts", "/DriverConfig/Options"}};
 
-// The sections of a file, and the prefixes of Docker's names for them: "Configs", "ConfigName".
+// Maps the Compose sections to the prefix of their API fields, as in "Configs" and "ConfigName".
 inline constexpr std::pair<const char*, const char*> kFileSections[] = {{"configs", "Config"},
                                                                         {"secrets", "Secret"}};
 inline constexpr Field kFileFields[] = {

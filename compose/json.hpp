@@ -1,7 +1,6 @@
-// Docker's JSON, as translations and the command line read it.
+// The JSON type for Docker API objects, and lookup by path. Used by compose/ and by the CLI.
 //
-// Keys keep their order. Reading is lenient, because an absent key and null mean the same to
-// Docker.
+// Keys keep their order. A missing key reads as null, because the two mean the same to Docker.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -12,7 +11,7 @@ namespace skep::compose {
 
 using Json = nlohmann::ordered_json;
 
-// The value at "/Spec/Name", or null if any step is missing. The reference lives as long as `in`.
+// The value at a path like "/Spec/Name", or null if missing. The reference lives as long as `in`.
 const Json& value_at(const Json& in, std::string_view path);
 
 }  // namespace skep::compose

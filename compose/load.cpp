@@ -1,5 +1,5 @@
-// Finds a project's files, merges them with the files that they extend and include, and completes
-// the project with its defaults.
+// Loads a Compose project: finds its files, merges them with the files named by `extends` and
+// `include`, and fills in the defaults.
 // SPDX-License-Identifier: Apache-2.0
 #include "compose/load.hpp"
 
@@ -57,7 +57,7 @@ Status read_env_files(Node& service, const char* files, const char* into, const 
   return {};
 }
 
-// The services that this service depends on through links, volumes_from or a shared namespace.
+// The services that `service` depends on through `links`, `volumes_from` or a shared namespace.
 std::vector<std::string> implied_dependencies(const Node& service) {
   std::vector<std::string> names;
   for (const char* key : {"links", "volumes_from"}) {
@@ -111,7 +111,8 @@ Status add_defaults(Node& service, const Scope& scope) {
   return {};
 }
 
-// Removes the objects of a top-level section that no service uses, and gives the rest their names.
+// Removes the entries that no service uses from a top-level section, such as "volumes", and sets
+// the `name` of the rest. Fails if a service uses an undefined entry.
 Status keep_used(Project& project, const std::string& section) {
   std::set<std::string> used;
   for (const Node& service : project.tree["services"]) {
@@ -168,7 +169,7 @@ Status check_dependencies(const Project& project, const Node& service,
 }
 
 // Fills each entry of `environment` and `build.args` that has no value from the variable of the
-// same name. Errors: invalid, if the budget is used up.
+// same name. Errors: invalid, if the project exceeds its size limit.
 Status inherit_variables(Node& tree, const Scope& scope) {
   for (Node& service : tree.member("services").children) {
     Node* build = service.find("build");
@@ -185,8 +186,8 @@ Status inherit_variables(Node& tree, const Scope& scope) {
   return {};
 }
 
-// Leaves out inactive services and what no service uses, adds defaults and env files, and checks
-// all references. Errors: invalid. The defaults are those that `docker compose config` prints.
+// Drops the services of inactive profiles and unused top-level entries, adds env files and the
+// defaults that `docker compose config` prints, and checks all references. Errors: invalid.
 Status complete(Project& project, const std::vector<std::string>& profiles, const Scope& scope,
                 const Disk& disk) {
   Node& tree = project.tree;
@@ -390,7 +391,7 @@ class Loader {
     return project_name(name);
   }
 
-  // Reads each file once, since it may be a pipe.
+  // Returns a file's text. It is cached, because the file may be a pipe that can't be read twice.
   Result<std::string> text_of(const std::string& path) {
     if (path == "-") return options_.input;
     if (!texts_.contains(path)) {
@@ -450,7 +451,7 @@ class Loader {
     return {};
   }
 
-  // An included project has its own folder and variables.
+  // Loads the project that an entry of `include` names, with its own folder and variables.
   Result<Node> read_included(const Node& entry, Scope scope) {
     std::vector<std::string> files, env_files;
     for (const Node& path : entry["path"]) files.push_back(path.text);

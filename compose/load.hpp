@@ -1,10 +1,10 @@
-// Reads Compose files into one *project*, as `docker compose config` does.
+// Reads Compose files and merges them into one *project*, as `docker compose config` does.
 //
-// The steps for each document: parse, replace variables, decode, `extends`, `include`. Then the
-// documents are merged, and the project is completed: profiles, defaults, env files, references.
-// Nothing here knows of clusters; translate.hpp does.
+// Each YAML document is parsed, its variables are substituted, it is checked against the schema,
+// and its `extends` and `include` are resolved. After the merge, profiles, defaults and env files
+// are applied, and references are checked. translate.hpp then turns the project into specs.
 //
-// Pure: files come through Disk, and variables in the options. Any thread.
+// Does no I/O itself: files come through Disk, and variables through LoadOptions. Any thread.
 //
 // The rules: docs/compose.md#how-files-are-read
 // SPDX-License-Identifier: Apache-2.0
@@ -14,7 +14,7 @@
 
 namespace skep::compose {
 
-// The files that a project may refer to. Paths are absolute, and links are followed.
+// Read access to the files of a Compose project. Paths are absolute, and symlinks are followed.
 class Disk {
  public:
   static constexpr size_t kFileBytesMax = 1000 * 1024;  // as for a config
@@ -32,8 +32,8 @@ class Disk {
   virtual Result<std::string> read(const std::string& path) const = 0;
 };
 
-// The Disk for a Compose file that was sent to the API without its folder. Every call fails, so
-// that no path is mistaken for a missing path.
+// The Disk for a Compose file that was sent to the API without its folder. Every call fails instead
+// of reporting `missing`, because the file may well exist on the client.
 class NoDisk final : public Disk {
  public:
   Result<Entry> inspect(const std::string& path) const override;
@@ -54,15 +54,15 @@ struct LoadOptions {
 struct Project {
   std::string name;
   std::string folder;  // the folder of the project's first file
-  // The merged files, decoded (schema.hpp) and with defaults. Every object that a service refers to
-  // exists and has a `name`.
+  // The merged Compose files, validated and normalised (schema.hpp), with defaults filled in. Every
+  // network, volume, config and secret that a service refers to exists and has a `name`.
   Node tree;
   Variables variables;
   std::vector<std::string> inactive;  // the services that profiles leave out
   std::set<std::string> warnings;
 };
 
-// Errors: invalid, with the position if there is one; those of the disk.
+// Loads a Compose project. Errors: invalid, with file and line if known; any error of `disk`.
 Result<Project> load(const LoadOptions& options, const Disk& disk);
 
 }  // namespace skep::compose

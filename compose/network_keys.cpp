@@ -1,4 +1,4 @@
-// Translates networks, the names that a service has on them, and its ports.
+// Translates a Compose file's networks, and each service's network aliases and ports, to API JSON.
 // SPDX-License-Identifier: Apache-2.0
 #include <algorithm>
 #include <nlohmann/json.hpp>
@@ -128,8 +128,8 @@ Status translate_ports(ServiceDraft& service) {
   std::map<std::pair<int, std::string>, Json>
       ports;  // sorted as by Docker; the same port on "0.0.0.0" and "::" is one entry
   std::vector<std::string> addresses;
-  // An exported file has the address label already. Keep its entries, or its ports would open on
-  // all addresses when the user adds another port.
+  // Keep the entries of an existing label that limits ports to host addresses, as an exported file
+  // has. Otherwise those ports would open on all addresses when the user adds another port.
   if (const std::string own = service.labels.value(std::string(model::kAddressLabel), "");
       !own.empty())
     addresses = {own};

@@ -1,6 +1,6 @@
-// The table of the Compose Specification's types, and its decoder.
+// The Compose Specification's schema (kTypes), and the code that checks and normalises files by it.
 //
-// A type is a list of KEY or KEY:TYPE, and a key alone is text. A TYPE is one of:
+// Each entry of kTypes lists a map's keys, as KEY:TYPE or, for text, just KEY. A TYPE is one of:
 //
 //   a name in kTypes     a map with those keys, or its short form (short_forms.hpp)
 //   *TYPE                a list; a single value stands for a list of one
@@ -128,7 +128,7 @@ tl::unexpected<Error> expected(const Node& node, const std::string& what) {
 }
 
 Status decode_number(Node& node, std::string_view type) {
-  // A quoted mode is octal, too.
+  // A quoted file mode, such as "644", is octal even without a leading 0.
   const bool octal = type == "mode" && node.kind == Node::Kind::text && !node.text.starts_with('0');
   const std::string text = literal_value((octal ? "0" : "") + node.text).value_or("");
   const std::optional<double> real = model::parse_number<double>(text);
@@ -209,7 +209,7 @@ Status decode_map(Node& node, std::string_view type, const Scope& scope) {
   if (node.kind != Node::Kind::map)
     return expected(node, may_be_list ? "a map or a list" : "a map");
   for (Node& field : node.children) {
-    // Names are bounded, because later passes copy a name for each of its uses.
+    // Limit a name's length to bound memory: later stages copy the name wherever it is used.
     if (field.key.size() > kValueBytesMax) return field.at.refuse("this name is too long");
     SKEP_TRY(decode(field, type, scope));
   }

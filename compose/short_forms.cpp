@@ -1,4 +1,4 @@
-// Parses the short forms of mounts, devices, hosts, commands and ports.
+// Expands Compose's short syntax (e.g. "8080:80") for mounts, devices, hosts, commands and ports.
 // SPDX-License-Identifier: Apache-2.0
 #include "compose/short_forms.hpp"
 
@@ -11,7 +11,7 @@ namespace {
 
 constexpr size_t kHostBytesMax = 512;  // a name and an address
 
-// The types whose short form is the value of some of their keys.
+// For each schema type, the keys that a bare value sets: `build: .` means `build: {context: .}`.
 constexpr std::pair<std::string_view, std::string_view> kShortKeys[] = {
     {"build", "context"}, {"env_file", "path"}, {"extends", "service"},
     {"file", "source"},   {"include", "path"},  {"ulimit", "soft hard"}};

@@ -1,7 +1,6 @@
-// Turns the short forms of the specification, such as "8080:80" and "./data:/data:ro", into long
-// ones.
+// Expands Compose's short syntax, such as "8080:80" and "./data:/data:ro", to its long syntax.
 //
-// The result is what a user could have written, and is decoded like that. Pure; any thread.
+// The result is then validated as if the user had written it. Pure; any thread.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -9,7 +8,7 @@
 
 namespace skep::compose {
 
-// Expands `node` if it is a short form of that type of the schema. Errors: invalid.
+// Expands `node` to Compose's long syntax for the schema type `type`, if needed. Errors: invalid.
 Status expand_short_form(Node& node, std::string_view type);
 
 // Expands the short forms in a list of ports. A range becomes several entries.

@@ -1,8 +1,8 @@
-// Translates volumes, binds, configs and secrets.
+// Translates a Compose file's volumes, bind mounts, configs and secrets into the deploy request.
 //
-// A relative bind names a path on the client, which no node has. So its files are sent as configs,
-// and an empty folder becomes a volume. A bind that may hold the program's data is refused, because
-// writes to a copy would be lost.
+// A bind mount with a relative path refers to files on the client, which no node has. So its files
+// are sent as configs, and an empty folder becomes a volume. Such a mount is refused if the
+// container may store data in it, because writes to a copy would be lost.
 // SPDX-License-Identifier: Apache-2.0
 #include <algorithm>
 #include <filesystem>
@@ -101,8 +101,8 @@ class RelativeBind {
     if (entry.kind == EntryKind::folder) {
       if (writable_ && !is_only_read())
         return refuse("is a writable folder with files in it", "add :ro to send a copy, ");
-      // A read-only tmpfs hides the image's files, as the bind would. A write fails instead of
-      // getting lost.
+      // Mount a read-only tmpfs under the copied files. It hides the image's own files there, as
+      // the bind mount would, and makes a write fail instead of getting lost.
       add_mount(service_, "tmpfs", target_)["ReadOnly"] = true;
     }
     SKEP_TRY(send(source_, target_));
@@ -268,7 +268,7 @@ Result<std::string> data_of(const Translator& stack, const Node& file) {
   return fail(ErrorKind::invalid, "the variable " + file["environment"].text + " needs a value");
 }
 
-// The names of the spec's volumes that are a single folder on a single node.
+// The names of the spec's local volumes, except those with one copy per node or a templated name.
 std::set<std::string> local_volumes_in(const Json& spec) {
   std::set<std::string> names;
   if (spec["Mode"].begin().key().starts_with("Global")) return names;
@@ -283,10 +283,10 @@ std::set<std::string> local_volumes_in(const Json& spec) {
   return names;
 }
 
-// Labels the service so that, as in Compose, anonymous volumes pass to the next task. There are two
-// exceptions: a job has no next task, and with start-first two tasks would write to them together.
-// Swarm's users expect a service without named volumes to leave a dead node, so such a service
-// doesn't wait there for its anonymous volumes.
+// Labels the service so that, as in Compose, a task inherits its predecessor's anonymous volumes.
+// Not for jobs, which have no next task, nor with start-first, where two tasks would write at once.
+// A service written for Swarm that has no named volumes also gets the volume policy "move": its
+// users expect it to leave a dead node, and not to wait there for its anonymous volumes.
 void keep_anonymous_volumes(ServiceDraft& service) {
   const std::string mode = service.spec["Mode"].begin().key(), label(model::kAnonymousVolumesLabel);
   if (mode.ends_with("Job") || service.labels.contains(label)) return;
@@ -355,9 +355,10 @@ Status translate_files(Translator& stack) {
   return {};
 }
 
-// On one machine, all tasks that name a volume see the same files, so they are kept on one node. In
-// a swarm each node has its own volume of that name. So a service written for a swarm joins the
-// other users of its volume only if it has a single replica and their constraints agree.
+// Decides which services must share a node because they share a local volume. Under Compose, all
+// tasks that mount a volume see the same files, so they are kept on one node. Under Swarm, each
+// node has its own volume of that name. So a service written for Swarm is placed with the volume's
+// other services only if it has a single replica and their constraints agree.
 void place_with_volumes(Translator& stack) {
   std::map<std::string, std::set<Json>> constraints;  // by volume: its services' constraints
   for (const Json& spec : stack.deploy["Services"]) {

@@ -1,5 +1,5 @@
-// Runs the steps of a translation, refuses unsupported keys, and translates a service's mode,
-// restarts, dependencies and resources.
+// The top level of translating a Compose project into a deploy request. Also refuses unsupported
+// keys, and translates a service's mode, restart policy, dependencies and resources.
 // SPDX-License-Identifier: Apache-2.0
 #include "compose/translate.hpp"
 
@@ -37,7 +37,7 @@ constexpr std::pair<const char*, const char*> kRefusedKeys[] = {
     {"runtime", "nodes use runc, so remove it"},
 };
 
-// Hints for the note that says that a key is ignored.
+// Compose keys that skep ignores, each with the hint that is added to the message about them.
 constexpr std::pair<std::string_view, const char*> kHints[] = {
     {"ipv4_address", "a task's address changes, so use the service's name"},
     {"ipv6_address enable_ipv6", "networks have no IPv6 yet"},

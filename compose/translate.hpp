@@ -1,9 +1,8 @@
-// Translates a Compose project, which may be written for one machine, into a cluster's deploy
-// request.
+// Translates a Compose project, even one written for a single machine, into a stack deploy request.
 //
-// No key is dropped silently: each step marks the tree nodes that it has translated, and the user
-// gets a note about the rest. A file for Swarm yields the tasks that Docker's client would ask for,
-// so changing clients restarts nothing. Pure; any thread.
+// No key is dropped silently: each translated key is marked, and the user gets a note about the
+// rest. A file written for Swarm yields the same task specs as with `docker stack deploy`, so
+// switching between that and skep restarts nothing. Pure; any thread.
 //
 // The rules: docs/compose.md#what-the-keys-mean
 // SPDX-License-Identifier: Apache-2.0
@@ -13,7 +12,7 @@
 
 namespace skep::compose {
 
-// An image that a service builds.
+// An image to build before the deploy, from a service's `build` key.
 struct Build {
   std::string image;
   bool always = false;                 // build even if the image exists: `pull_policy: build`
@@ -27,7 +26,7 @@ struct Translation {
   std::vector<Build> builds;
 };
 
-// Errors: invalid, with the position and what to change.
+// Builds the deploy request for `project`. Errors: invalid, with file, line and what to change.
 Result<Translation> translate(const Project& project, const Disk& disk);
 
 }  // namespace skep::compose

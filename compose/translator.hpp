@@ -1,4 +1,4 @@
-// What the steps of a translation (translate.hpp) share. Only this module includes it.
+// Internal to compose/: the state and functions that translate a project into a deploy request.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -15,13 +15,13 @@ struct Translator {
   const Project& project;
   const Disk& disk;
   Json& deploy;  // the deploy request's body so far
-  // Maps a note for the user to the objects that it concerns.
+  // Maps each message for the user to the names of the services, networks etc. that it is about.
   std::map<std::string, std::set<std::string>> notes{};
   std::set<std::string> sent_paths{};  // files that are in the body already
   Budget budget{};
 
-  // Returns the name, shortened if it is too long for a service or a network. Shortening adds a
-  // note.
+  // Returns the name, shortened if it is too long for a service or a network. If it is shortened, a
+  // message for the user is added to `notes`.
   std::string fitted(const std::string& name);
   // Prefixes the stack's name: "web" becomes "app_web".
   std::string scoped(const std::string& name) const { return project.name + "_" + name; }
@@ -41,18 +41,18 @@ struct ServiceDraft {
 // Whether another service of the project mounts one of this service's named volumes, or one of the
 // project's folders to which this service writes.
 bool mounts_volume_of_another(const Translator& stack, const Node& service);
-// Sets the label model::kWrittenForLabel, unless the file does. Never fails.
+// Labels the service as written for one machine or for Swarm, unless the file does. Never fails.
 Status decide_written_for(ServiceDraft& service);
 
-// The steps of a translation. Each translates a group of keys, and marks them as taken. Errors:
-// invalid.
+// Each of these translates one group of Compose keys into the deploy request, and marks the keys as
+// translated (Node::taken). Errors: invalid.
 Status translate_container(ServiceDraft& service);
 Status translate_networks(Translator& stack);
 Status translate_network_attachments(ServiceDraft& service);
 Status translate_ports(ServiceDraft& service);
 Status translate_files(Translator& stack);
 Status translate_mounts(ServiceDraft& service);
-// Labels the services that have local volumes. Requires: all services are in the body.
+// Sets the volume placement label of services with local volumes. Requires: all are translated.
 void place_with_volumes(Translator& stack);
 
 }  // namespace skep::compose

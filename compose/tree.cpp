@@ -1,4 +1,4 @@
-// Access to a tree's fields, the limits on its size, and its conversion to JSON.
+// The tree of a parsed Compose file: field access, size limits, and conversion to JSON.
 // SPDX-License-Identifier: Apache-2.0
 #include "compose/tree.hpp"
 

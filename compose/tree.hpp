@@ -1,7 +1,7 @@
-// A Compose file as a tree, in which each node knows where it was written.
+// A parsed Compose file, as a tree of YAML nodes that each record their source position.
 //
-// All steps of loading work on this one tree, so any of them can name a file, a line and a column.
-// Reading is lenient: a missing field is a null node. Pure; a tree belongs to one thread.
+// Every stage of loading works on this tree, so any error can name a file, a line and a column.
+// Looking up a missing field yields a null node. Does no I/O. Use a tree from only one thread.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -58,7 +58,7 @@ struct Node {
   Node* find(std::string_view name);
   // The field at a path such as "deploy.replicas", or a null node.
   const Node& operator[](std::string_view path) const;
-  // Like operator[], but also marks the field as taken.
+  // Like operator[], but also marks the field as translated, so it isn't reported as ignored.
   const Node& take(std::string_view path) const;
 
   // The field of that name, which is added as a null if it is missing. Makes this node a map. Like
@@ -70,7 +70,7 @@ struct Node {
   Node erase(std::string_view name);
 };
 
-// Limits how far a project may grow through aliases, variables, `extends` and `include`.
+// Limits a Compose project's size as YAML aliases, variables, `extends` and `include` expand it.
 class Budget {
  public:
   // Both functions count the nodes and bytes that the caller is about to create. Errors: invalid,
@@ -85,8 +85,8 @@ class Budget {
 inline constexpr size_t kDepthMax = 40;       // of a tree, of variables, of `extends` and `include`
 inline constexpr size_t kChildrenMax = 2048;  // per node, since fields are searched linearly
 
-// Converts a tree to JSON. With Amounts::decoded, "1s" becomes 1000000000. Requires: the tree is
-// decoded.
+// Converts a tree to JSON. With Amounts::decoded, "1s" becomes 1000000000. Requires: decode() has
+// been called on the tree.
 enum class Amounts : uint8_t { as_written, decoded };
 Json to_json(const Node& node, Amounts amounts);
 

@@ -1,6 +1,6 @@
-// Expands variables, and parses env files.
+// Expands `${NAME}` variables in Compose files, and parses .env files.
 //
-// Both parsers consume a view from the left. A replaced value is never scanned again.
+// Both parsers consume a string_view from the left. A substituted value is never expanded again.
 // SPDX-License-Identifier: Apache-2.0
 #include "compose/variables.hpp"
 

@@ -1,6 +1,6 @@
-// Variables: `${NAME:-default}` in values, and the files that set them. Pure; any thread.
+// Substitutes variables like `${NAME:-default}` in Compose files, and parses .env files.
 //
-// The rules: docs/compose.md#how-files-are-read
+// Pure; any thread. The rules: docs/compose.md#how-files-are-read
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -13,7 +13,7 @@ namespace skep::compose {
 
 using Variables = std::map<std::string, std::string>;
 
-// What the steps that read one project share.
+// The context for loading one Compose project: its variables, base folder, size limit and warnings.
 struct Scope {
   Variables variables;
   std::string folder;  // relative paths start here
@@ -34,7 +34,7 @@ enum class EnvFormat : uint8_t { usual, raw };
 Status parse_env_file(const std::string& name, std::string_view text, EnvFormat format,
                       const Scope& scope, Variables& into);
 
-// Doubles each `$` in the values, so that loading them gives them back.
+// Escapes each `$` in the values as `$$`, so that loading the result substitutes no variables.
 Json escape_variables(Json json);
 
 }  // namespace skep::compose

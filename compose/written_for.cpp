@@ -1,9 +1,9 @@
-// Decides whether a service was written for one machine or for a swarm.
+// Guesses whether a Compose service was written for `docker compose` (one machine) or for Swarm.
 //
 // The same keys mean different things in the two: three replicas with a named volume share one
 // folder under Compose, and have a folder on each node under `docker stack`. No key says which was
-// meant, so we look for keys that only a swarm reads. The decision is printed, and stored in a
-// label that the file may set itself. Later steps read that label only.
+// meant, so we look for keys that only Swarm reads. The guess is printed, and stored in a service
+// label, which the file may set to override it. The rest of the translation reads only that label.
 //
 // The rules: docs/compose.md#one-machine-or-a-swarm
 // SPDX-License-Identifier: Apache-2.0

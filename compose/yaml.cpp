@@ -1,4 +1,4 @@
-// Reads libyaml's events by recursive descent. An alias is a copy, so the result is a plain tree.
+// Builds a tree from libyaml's parser events, copying each alias's target. Also writes YAML.
 // SPDX-License-Identifier: Apache-2.0
 #include "compose/yaml.hpp"
 
@@ -79,7 +79,7 @@ class YamlReader {
   Status read(Node& node, size_t depth) {
     node.at = at(event_.start_mark);
     if (event_.type == YAML_ALIAS_EVENT) return read_alias(node, depth);
-    // The events for a scalar, a list and a map all begin with the members `anchor` and `tag`.
+    // `data.scalar` is valid for list and map events too: all three begin with `anchor` and `tag`.
     const std::string anchor = from_yaml_text(event_.data.scalar.anchor);
     const std::string tag = from_yaml_text(event_.data.scalar.tag);
     if (event_.type == YAML_SCALAR_EVENT) {
@@ -147,7 +147,7 @@ class YamlReader {
   std::map<std::string, std::optional<Node>> anchors_;  // nullopt: still being read
 };
 
-// Returns libyaml's id of the new node, or 0.
+// Adds `json` to the YAML document. Returns libyaml's id of the new node, or 0 on failure.
 int add_yaml(yaml_document_t& document, const Json& json) {
   if (!json.is_structured()) {
     const std::string text = json.is_string() ? json.get<std::string>() : json.dump();
@@ -183,8 +183,8 @@ int add_yaml(yaml_document_t& document, const Json& json) {
 
 Result<std::vector<Node>> parse_yaml(const std::string& name, std::string_view text,
                                      Budget& budget) {
-  // Refuse %TAG directives: libyaml takes quadratic time for them, before our budget applies. YAML
-  // also has line breaks outside ASCII, so any such character counts as the end of a line.
+  // Refuse %TAG at the start of a line: libyaml takes quadratic time for these directives, before
+  // our size limits apply. YAML has non-ASCII line breaks, so any non-ASCII byte counts as one.
   for (size_t at = text.find("%TAG"); at != text.npos; at = text.find("%TAG", at + 1)) {
     const unsigned char before = at == 0 ? '\n' : text[at - 1];
     if (before == '\n' || before == '\r' || before >= 0x80)

@@ -1,6 +1,6 @@
-// YAML in both directions, with libyaml. Pure; any thread.
+// Parses and writes the YAML of Compose files, using libyaml. Pure; any thread.
 //
-// Unquoted scalars are typed as Compose types them: `yes` and `22:22` are text, but `0755` is 493.
+// As in Compose, the unquoted scalars `yes` and `22:22` are strings, but `0755` is an octal number.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -8,8 +8,8 @@
 
 namespace skep::compose {
 
-// The documents of a file, with aliases and `<<` resolved. `name` is for positions.
-// Errors: invalid.
+// Parses a file's YAML documents, and resolves aliases and `<<`. `name` is the file's name in error
+// messages. Errors: invalid.
 Result<std::vector<Node>> parse_yaml(const std::string& name, std::string_view text,
                                      Budget& budget);
 

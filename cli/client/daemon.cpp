@@ -1,4 +1,4 @@
-// JSON requests and responses, and filter encoding.
+// Implements Daemon, the CLI's JSON client for skepd's API, and encodes --filter values for URLs.
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/client/daemon.hpp"
 
@@ -17,11 +17,11 @@ namespace {
 
 constexpr const char* kDefaultHost = "unix:///run/skep/skep.sock";
 constexpr std::chrono::milliseconds kNoTimeout{0};
-// Responses are bounded, because with --node an untrusted worker writes them. The bounds allow 200
-// 000 tasks, and a full /16 network.
+// Limits on a JSON response, which with --node may come from an untrusted worker. They are large
+// enough to list 200,000 tasks, or a /16 network with every address in use.
 constexpr JsonBounds kAnswerBounds{.values = 20'000'000, .members = 65'536};
 
-// Fails if the connection failed or the daemon refused the request. A refusal gets docker's prefix.
+// Fails on a connection error or an HTTP error status. The latter gets docker's message prefix.
 Status accepted(const Result<Response>& response) {
   if (!response) return fail(response.error());
   const Status status = success_of(*response);

@@ -1,8 +1,8 @@
-// The commands' interface to the daemon: JSON in, JSON out, and errors worded like docker's.
+// Daemon, through which the CLI's commands send JSON requests to skepd and get JSON responses.
 //
 // The address comes from --host, then SKEP_HOST, then DOCKER_HOST, and defaults to the local
-// skepd's socket. Daemon errors read "Error response from daemon: ..."; connection errors keep
-// EngineClient's message.
+// skepd's socket. As in docker, the daemon's errors read "Error response from daemon: ...".
+// Connection errors keep the message of EngineClient, the underlying HTTP client.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -18,12 +18,12 @@
 
 namespace skep::cli {
 
-// Only an address. The global options write into the Daemon that all commands refer to.
+// A daemon's address; holds no connection. All commands share one, which --host and --node fill in.
 struct Daemon {
   std::optional<std::string> host{};  // --host
   std::optional<std::string> node{};  // --node: the host forwards all requests to this node
 
-  // Checks `address` now, instead of at the first request. Does not connect.
+  // Returns a Daemon for `address`, or fails at once if the address is malformed. Doesn't connect.
   static Result<Daemon> open(const std::optional<std::string>& address);
   // The daemon of another node (an id or a name), reached through this daemon.
   Daemon on_node(const std::string& other) const { return {host, other}; }
@@ -64,8 +64,8 @@ struct Daemon {
   Result<EngineClient> client() const;
 };
 
-// Sends a POST that asks for an upgrade, and returns its connection once the daemon has accepted
-// it.
+// Sends a POST that asks for an HTTP upgrade to a raw two-way stream. Returns the connection once
+// the daemon has accepted the upgrade.
 Result<HijackedConnection> hijack(const Daemon& daemon, const std::string& path,
                                   const std::string& body);
 

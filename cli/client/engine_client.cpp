@@ -30,17 +30,17 @@ constexpr size_t kSocketPathBytesMax = 107;  // sockaddr_un::sun_path less its f
 constexpr size_t kKeptBodyBytesMax = 256 * 1024 * 1024;  // some 200 000 tasks
 constexpr long kStreamBufferBytes = 256 * 1024;          // fewer system calls for a backup
 constexpr size_t kHeadersMax = 256;
-// Limits the response's head, and the body of a refusal.
+// Size limit for the headers of the response to an HTTP upgrade, and for its body if it's an error.
 constexpr size_t kUpgradeAnswerBytesMax = 64 * 1024;
 constexpr long kConnectTimeoutMs = 5'000;  // one LAN round trip with a few lost packets
-// An upload is aborted if its input is silent for this long. The daemon has given up by then, and a
-// restore must let the tasks that it has stopped start again.
+// An upload is aborted if its input yields no data for this long. The daemon has timed out by then,
+// and `volume restore` must end so that the tasks that it has stopped can start again.
 constexpr int kUploadSilenceMs = 120'000;
 
 using EasyHandle = std::unique_ptr<CURL, decltype(&curl_easy_cleanup)>;
 using HeaderList = std::unique_ptr<curl_slist, decltype(&curl_slist_free_all)>;
 
-// State shared by the two callbacks during one request.
+// State shared by libcurl's header and body callbacks during one request.
 struct Exchange {
   CURL* handle = nullptr;
   Response response;
@@ -124,7 +124,7 @@ HeaderList header_list(std::string_view body, const RequestOptions& options) {
   return HeaderList(list, &curl_slist_free_all);
 }
 
-// A handle that knows how to reach the daemon. `socket_path` is empty for TCP.
+// Creates a libcurl handle for a request to the daemon. `socket_path` is empty for TCP.
 Result<EasyHandle> handle_for(const std::string& url, const std::string& socket_path) {
   CURL* const curl = curl_easy_init();
   if (!curl) return fail(ErrorKind::internal, "libcurl could not be started");
@@ -276,7 +276,7 @@ Result<HijackedConnection> EngineClient::connect() const {
     return fail(error_of(code, {.handle = handle.get()}, Method::get, address_));
   curl_socket_t connected = CURL_SOCKET_BAD;
   curl_easy_getinfo(handle.get(), CURLINFO_ACTIVESOCKET, &connected);
-  // libcurl's own descriptor is non-blocking, and is closed with the handle.
+  // Duplicate the socket and make it blocking: libcurl's is non-blocking, and closes with `handle`.
   Descriptor socket(::fcntl(connected, F_DUPFD_CLOEXEC, 0));
   if (!socket || ::fcntl(socket.get(), F_SETFL, 0) != 0)
     return fail_errno("connecting to " + address_);
@@ -294,7 +294,7 @@ Result<Response> EngineClient::upgrade(const HijackedConnection& connection, std
   while (!head.ends_with("\r\n\r\n")) {
     if (head.size() > kUpgradeAnswerBytesMax)
       return fail(ErrorKind::internal, "the header of the daemon's answer is too long");
-    // Read byte by byte, to leave the program's output in the socket.
+    // Read byte by byte, so that the stream data after the headers stays in the socket.
     SKEP_TRY_ASSIGN(const std::string byte, connection.receive(1));
     if (byte.empty()) return fail(ErrorKind::unavailable, "the daemon closed the connection");
     head += byte;

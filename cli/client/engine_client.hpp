@@ -73,12 +73,12 @@ class EngineClient {
 
   // Only connects, and leaves all of HTTP to the caller. Errors: unavailable, denied.
   Result<HijackedConnection> connect() const;
-  // Sends a POST that asks for an upgrade, and reads the head of the response, without a timeout.
-  // After the status 101 or 200 the rest is left in `connection`; any other response has its body.
+  // Sends a POST that asks for an HTTP upgrade, and reads the response headers, without a timeout.
+  // After status 101 or 200, later bytes stay unread in `connection`. Otherwise the body is read.
   Result<Response> upgrade(const HijackedConnection& connection, std::string_view path,
                            std::string_view json_body) const;
 
-  // A client whose requests the daemon forwards to this node.
+  // Returns a copy of this client whose requests the daemon forwards to `node`.
   EngineClient on_node(std::string_view node) const;
   // The daemon's address, for messages.
   const std::string& address() const { return address_; }
@@ -93,7 +93,7 @@ class EngineClient {
 };
 
 // Succeeds for a 1xx to 3xx response. Otherwise returns the daemon's message ({"message": ...}),
-// with a kind derived from the status.
+// with an ErrorKind derived from the HTTP status.
 Status success_of(const Response& response);
 
 // Percent-encodes all but unreserved characters, for names in paths and query values.

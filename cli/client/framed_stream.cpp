@@ -1,4 +1,4 @@
-// The frame parser: collects a header, then forwards its payload.
+// Parses Docker's multiplexed stdout/stderr stream: reads each frame's header, then its payload.
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/client/framed_stream.hpp"
 

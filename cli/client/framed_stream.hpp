@@ -1,7 +1,7 @@
-// Demultiplexes the logs and exec stream: 8-byte headers (stream, length), each followed by a
-// payload.
+// Splits Docker's multiplexed stream, as used by logs and exec, into stdout and stderr. Each frame
+// is an 8-byte header (stream id, length) followed by a payload.
 //
-// Input may be split anywhere. Payloads are delivered whole or in pieces, but never mixed.
+// Input may be split anywhere. A payload may be delivered in pieces; a piece never spans frames.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -21,7 +21,8 @@ class FramedStream {
  public:
   using Sink = std::function<void(OutputStream stream, std::string_view payload)>;
 
-  // Fails if the stream is malformed or carries a daemon error (stream 3).
+  // Parses `bytes` and passes the payloads to `sink`. Fails if the input is malformed, or carries
+  // an error message from the daemon (stream id 3).
   Status feed(std::string_view bytes, const Sink& sink);
 
   // Whether the last byte fed ended a frame.

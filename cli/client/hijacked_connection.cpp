@@ -1,4 +1,4 @@
-// The socket side of a hijacked connection, using plain poll.
+// Copies a process's input and output over an upgraded HTTP connection to the daemon, using poll().
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/client/hijacked_connection.hpp"
 
@@ -52,8 +52,8 @@ void HijackedConnection::send_input() {
   const ssize_t sent =
       ::send(socket_.get(), unsent_.data(), unsent_.size(), MSG_NOSIGNAL | MSG_DONTWAIT);
   if (sent < 0 && (errno == EINTR || errno == EAGAIN)) return;
-  // A program may exit and close its side while the user is typing. That is not an error; its
-  // output decides the result.
+  // A failed send only ends the input. It is not an error, because the remote process may exit
+  // while the user is typing. Reading the output decides whether run() succeeds.
   input_ended_ = input_ended_ || sent < 0;
   unsent_.erase(0, sent < 0 ? unsent_.size() : static_cast<size_t>(sent));
 }

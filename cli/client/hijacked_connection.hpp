@@ -1,9 +1,9 @@
-// A connection to the daemon that carries a program's input and output, after an HTTP upgrade
-// (exec).
+// A connection to the daemon that has switched from HTTP to a raw two-way stream ("hijacked", in
+// Docker's terms). It carries the input and output of a container's process, as in `skep exec`.
 //
 // EngineClient::connect() creates it. run() copies bytes both ways until the daemon closes. End of
-// input is signalled by closing only the write half. Input waits for the daemon to accept it, but
-// output never waits for input; otherwise a program that doesn't read could never write.
+// input is signalled by closing only the write half. Output is still read while sending is blocked;
+// otherwise a process that doesn't read its input could never write.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -29,7 +29,7 @@ class HijackedConnection {
     std::function<Status(std::string_view)> on_output;
     int output_file = -1;  // run() ends when the reader of this pipe has gone; -1: none
   };
-  // Copies until the daemon closes the connection. Blocks.
+  // Sends `pump`'s input and delivers the output, until the daemon closes the connection. Blocks.
   Status run(const Pump& pump);
   // Sends all of `bytes`, for callers that don't use run(). Blocks. Errors: unavailable if the
   // connection has broken.

@@ -1,4 +1,4 @@
-// Asks the registry's credential helper, or finds its entry in "auths", and builds the header.
+// Builds the X-Registry-Auth header from docker's config.json or from a docker credential helper.
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/client/registry_login.hpp"
 

@@ -14,8 +14,8 @@
 
 namespace skep::cli {
 
-// The header's value for `image`, from docker's configuration. Blocks while a helper runs. Errors:
-// precondition if the helper is missing or fails.
+// Returns the X-Registry-Auth value for `image`. `config` is docker's config.json. Blocks while a
+// credential helper runs. Errors: precondition if the helper is missing or fails.
 Result<std::string> registry_login(const Json& config, const std::string& image);
 
 // Calls registry_login() with the user's config.json, which may be missing or empty.

@@ -1,6 +1,6 @@
-// Searches the nodes for a volume, renews volume leases, and reads a volume's archive.
+// Searches the nodes for a volume, renews volume leases, and downloads a volume as an archive.
 //
-// A worker may lie, so its responses are bounded and made printable.
+// Workers aren't trusted, so their responses are limited in size and sanitised before printing.
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/client/volume_data.hpp"
 
@@ -33,13 +33,13 @@ constexpr size_t kNoteBytesMax = 1 << 20;
 constexpr char kLeasesPath[] = "/skep/v1/volume-leases";
 constexpr std::chrono::milliseconds kLeasePoll{50};
 constexpr std::chrono::minutes kLeaseWaitMax{15};  // allows for a slow shutdown
-// A sixth of a volume lease's duration, so that several renewals may fail, as in an election.
+// The renewal interval: 1/6 of a volume lease's duration, so a few may fail in a leader election.
 constexpr std::chrono::seconds kLeaseRenewal{5};
-// Two minutes, because the node gives up a stalled copy after that time.
+// Keeps the lease for two minutes of a blocked write. By then the node has aborted the transfer.
 constexpr int kRenewalsDuringWrite = std::chrono::minutes(2) / kLeaseRenewal;
 
-// Renews a volume lease until it is told to stop. If the renewals fail or run out, the lease
-// expires, and VolumeLease::end() reports that.
+// Renews a volume lease until `stop` is requested. If a renewal fails or `renewals_left` runs out,
+// the lease expires, and VolumeLease::end() reports that.
 void renew_lease(std::stop_token stop, HijackedConnection keeper, std::atomic<int>* renewals_left) {
   std::mutex mutex;
   std::unique_lock lock(mutex);
@@ -120,7 +120,7 @@ Result<VolumeSite> search_volume_nodes(const VolumeSite& own,
     Result<VolumeSite> site = volume_nodes.contains(own.node)
                                   ? own
                                   : volume_on(own.daemon, volume_nodes.begin()->first, own.name);
-    // The recorded node's copy is still marked as spare if a move was interrupted after its commit.
+    // The managers' record wins: an interrupted move may leave the live copy marked as spare.
     if (site && site->kind == VolumeSite::Kind::spare) site->kind = VolumeSite::Kind::local;
     if (site) return site;
     warn_of(site.error().message);
@@ -175,8 +175,8 @@ Result<VolumeSite> find_volume(const Daemon& daemon, const std::optional<std::st
                             model::kNodesAskedMax, advice));
   SKEP_TRY_ASSIGN(const Json nodes, daemon.get("/nodes"));
   SKEP_TRY_ASSIGN(const VolumeSite found, search_nodes(own, nodes, advice));
-  // Any worker can claim to have the volume. So no data is written to a node because of its claim
-  // alone, and the managers' record overrides a claim.
+  // Any worker can falsely report that it has the volume. So a report alone is never enough to
+  // write data to that node, and it is rejected if the managers have recorded another node.
   const bool only_claimed = found.node != own.node && !former.contains(found.node);
   if (only_claimed && (access == VolumeAccess::write || !former.empty()))
     return fail(ErrorKind::conflict,

@@ -18,7 +18,7 @@
 
 namespace skep::cli {
 
-// A volume name on one node, and the kind of volume that the node has under this name.
+// A place where a volume is or could be: a node and a volume name. `kind` says what exists there.
 struct VolumeSite {
   enum class Kind : uint8_t {
     missing,
@@ -47,9 +47,9 @@ Result<VolumeSite> volume_on(const Daemon& manager, const std::string& node,
                              const std::string& name);
 enum class VolumeAccess : uint8_t { read, write };
 
-// Looks for the volume on `node`, else where a service uses it, else on all nodes, ignoring spare
-// copies. If no node has it, the site is where a service last had it, or the daemon's own node.
-// Errors: conflict, ending in `advice`, if the user must choose the node.
+// Looks for the volume on `node` if given, else where a service uses it, else on all nodes,
+// ignoring copies left by a move. If no node has it, returns the node where a service last had it,
+// or the daemon's own node. Errors: conflict, ending in `advice`, if the user must choose the node.
 Result<VolumeSite> find_volume(const Daemon& daemon, const std::optional<std::string>& node,
                                const std::string& name, VolumeAccess access = VolumeAccess::read,
                                const std::string& advice = "choose a node with --node");
@@ -93,8 +93,8 @@ struct VolumeRead {
   std::string tail;
 };
 
-// Asks for `action`, which is "backup?..." or "measure?...". `write` gets the archive without its
-// tail, and `progress` the bytes of the files so far.
+// Sends the volume request `action`, "backup?..." or "measure?...". `write` gets the archive except
+// for its last bytes (VolumeRead::tail). `progress` gets the size of the files read so far.
 Result<VolumeRead> read_volume(const VolumeSite& site, const std::string& action,
                                const std::function<Status(std::string_view)>& write,
                                const std::function<void(uint64_t)>& progress);

@@ -1,5 +1,5 @@
-// The command families. Each function adds its family to the grammar. `daemon` must outlive the
-// grammar.
+// The functions that register skep's commands with the command-line parser (Grammar), one for each
+// group of commands, such as `skep node ...`. Their `daemon` argument must outlive the Grammar.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -55,7 +55,7 @@ void add_stats_command(Command root, const Daemon& daemon);
 void add_status_command(Command root, const Daemon& daemon);
 void add_exec_command(Command parent, const Daemon& daemon);
 void add_run_command(Command parent, const Daemon& daemon);
-// Pulls the image, and says so on standard error.
+// Pulls the image named `text`, which the node lacks, and reports that on standard error.
 Status pull_missing_image(const Daemon& daemon, const std::string& text);
 void add_image_commands(Command root, const Daemon& daemon);  // images, pull, rmi, image ...
 

@@ -1,4 +1,4 @@
-// Containers: ps, stop, kill, rm, wait.
+// The container commands `skep ps`, `stop`, `kill`, `rm` and `wait`.
 // SPDX-License-Identifier: Apache-2.0
 #include <fmt/core.h>
 

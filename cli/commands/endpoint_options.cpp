@@ -1,4 +1,4 @@
-// The short and long syntax of ports and networks, and the edits of their lists.
+// Parses the values of --publish and --network, and edits the ports and networks in a service spec.
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/commands/endpoint_options.hpp"
 
@@ -110,7 +110,7 @@ std::string port_target(const Json& port) {
          word("/PublishMode", "ingress");
 }
 
-// Consecutive published ports that lead to one target, or to consecutive ones.
+// Consecutive published ports that map to one target port, or to consecutive target ports.
 struct PortRun {
   std::string protocol;
   PortRange published;

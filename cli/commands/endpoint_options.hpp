@@ -1,8 +1,8 @@
-// A service's ports and networks on the command line: --publish, --network, their -add and -rm
-// forms, and the PORTS column.
+// Parses the options --publish and --network of a service, and their -add and -rm forms. Also
+// formats the PORTS column of `service ls`.
 //
 // The API has only single ports, so ranges are expanded when parsed and collapsed for display.
-// Unsupported settings (host mode, sctp) are sent anyway, and the daemon rejects them.
+// Unsupported settings, such as sctp, are sent anyway, and the daemon rejects them.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -1,4 +1,4 @@
-// `skep config` and `skep secret`, with docker's syntax, and a service's references to both.
+// The commands `skep config` and `skep secret`, and the service options --config and --secret.
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/commands/files.hpp"
 
@@ -21,13 +21,13 @@
 namespace skep::cli {
 namespace {
 
-// The API path for a kind of file, such as "/secrets".
+// Returns the API path for `kind`: "/configs" or "/secrets".
 std::string files_path(const model::FileKind& kind) {
   return "/" + std::string(kind.noun) + "s";
 }
 
-// Reads `path`, or the standard input for "-". It stops just beyond the kind's limit, which is
-// enough for the daemon to refuse the data.
+// Reads a config's or secret's data from `path`, or from standard input for "-". Stops one byte
+// past the size limit, which is enough for the daemon to refuse the data.
 Result<std::string> read_file_data(const model::FileKind& kind, const std::string& path) {
   const std::unique_ptr<FILE, int (*)(FILE*)> file(
       path == "-" ? stdin : std::fopen(path.c_str(), "rb"), &std::fclose);

@@ -16,12 +16,12 @@ namespace skep::cli {
 // Errors: invalid.
 Result<model::FileReference> parse_file_reference(const std::string& text);
 
-// The changes to each kind of file, in the order of model::kFileKinds.
+// The requested changes to a service's configs and secrets, in the order of model::kFileKinds.
 using FileChanges = std::array<ListChange, std::size(model::kFileKinds)>;
 
-// Changes the references in a service's spec. References are removed by the name of their source.
-// An added reference replaces an existing reference with the same target. Errors: the daemon's,
-// such as not_found.
+// Changes the config and secret references in a service's spec. References are removed by the name
+// of their source. An added reference replaces an existing reference with the same target. Errors:
+// the daemon's, such as not_found.
 Status edit_files(const FileChanges& changes, const Daemon& daemon, Json& spec);
 
 }  // namespace skep::cli

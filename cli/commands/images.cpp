@@ -1,4 +1,4 @@
-// The images of one node: images, pull with its progress, rmi.
+// `skep images`, `skep pull` and `skep rmi`: list, download and remove the images of one node.
 // SPDX-License-Identifier: Apache-2.0
 #include <unistd.h>
 
@@ -116,7 +116,8 @@ class PullDisplay {
   TerminalRows rows_;
 };
 
-// Unreadable credentials don't stop the pull: the image may not need any.
+// The header with `image`'s registry credentials. Only warns if they are unreadable, because the
+// image may not need any.
 std::vector<Header> login_header(const std::string& image) {
   const Result<std::string> login = stored_login(image);
   if (login) return std::vector<Header>{{"X-Registry-Auth", *login}};

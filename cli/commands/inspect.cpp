@@ -1,4 +1,5 @@
-// `skep inspect NAME...`: finds an object by name, trying each kind in docker's order.
+// `skep inspect NAME...`: finds a container, image, service etc. by name and prints it as JSON. The
+// object types are tried in the same order as in docker.
 // SPDX-License-Identifier: Apache-2.0
 #include <array>
 #include <nlohmann/json.hpp>

@@ -1,7 +1,7 @@
-// `skep logs` and `skep service logs`: the output of containers, stdout and stderr kept apart.
+// `skep logs` and `skep service logs`: print containers' output, keeping stdout and stderr apart.
 //
-// A container sends raw bytes if it has a terminal, and frames otherwise. We inspect it to find
-// out. A service's lines come with their task's ids, which we turn into names.
+// A log is raw bytes if the container has a terminal, and multiplexed frames otherwise, so we
+// inspect the container first. A service's log lines carry ids, which we resolve to names.
 // SPDX-License-Identifier: Apache-2.0
 #include <algorithm>
 #include <atomic>
@@ -38,7 +38,7 @@ struct ServiceLogLine {
   std::string text;
 };
 
-// Returns nullopt for a line that names no task, such as the daemon's error in a terminal's stream.
+// Returns nullopt for a line without a task id, such as an error from the daemon in a raw TTY log.
 std::optional<ServiceLogLine> parse_service_log_line(std::string_view line) {
   const auto take = [](std::string_view& from, char separator) {
     const std::string_view word = from.substr(0, from.find(separator));
@@ -145,7 +145,8 @@ Result<int> container_logs(const LogOptions& options, const std::string& name,
   return 0;
 }
 
-// Prints "web.1.TASK@NODE    | text". The daemon ends every line, and sends one line at a time.
+// Prints a service's log lines as "web.1.TASK@NODE    | text". Relies on the daemon to end every
+// line with a newline, and never to interleave lines.
 class ServiceLogPrinter {
  public:
   ServiceLogPrinter(const Daemon& daemon, const LogOptions& options)
@@ -171,7 +172,7 @@ class ServiceLogPrinter {
     if (origin.empty()) {
       const Result<Json> task = daemon_.get("/tasks/" + url_escape(line->task));
       origin = names_.service(line->service);
-      // As in Docker, a global service's slot is 0: the node's name follows anyway.
+      // As in Docker, a global service's task shows slot 0; the node name after it identifies it.
       if (task) origin += "." + std::to_string(integer_at(*task, "/Slot"));
       if (!options_.no_task_ids)
         origin += "." + (options_.no_trunc ? line->task : short_id(line->task));

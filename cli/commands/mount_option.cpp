@@ -1,4 +1,4 @@
-// The table of the keys of --mount, and the checks for keys that conflict.
+// Parses the value of --mount with a table of its keys, and rejects keys that conflict.
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/commands/mount_option.hpp"
 
@@ -93,7 +93,7 @@ Status set_recursion(const std::string& value, Json& mount) {
   return {};
 }
 
-// `field` is "key=value", or the key of a flag alone.
+// Applies one field of --mount to `mount`. `field` is "key=value", or a bare key for a boolean.
 Status set_mount_field(const std::string& field, Json& mount) {
   const size_t equals = field.find('=');
   const std::string key = model::lower_case(field.substr(0, equals));
@@ -110,7 +110,8 @@ Status set_mount_field(const std::string& field, Json& mount) {
   return {};
 }
 
-// Like Docker, check the prerequisites of these two options only after all fields are read.
+// Checks that bind-recursive=writable and =readonly come with the options that they require. As in
+// Docker, this runs only after all fields are read.
 Status check_recursion(const Json& mount) {
   const Json& bind = value_at(mount, "/BindOptions");
   const auto needs = [&](const char* option, const char* other) {

@@ -1,8 +1,8 @@
-// The grammar of `--mount`: comma-separated key=value pairs, as Docker's command takes them.
+// Parses the value of `--mount`: comma-separated key=value pairs, as in the docker CLI.
 //
 // The value is one CSV record: a field in double quotes may contain commas
-// ("volume-opt=o=addr=10.0.0.1,rw"), and a doubled quote inside it is a literal quote. Keys and
-// Docker's keyword values are case-insensitive. Pure.
+// ("volume-opt=o=addr=10.0.0.1,rw"), and a doubled quote inside it is a literal quote. Keys, and
+// keyword values such as the mount type, are case-insensitive. Has no side effects.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -15,7 +15,7 @@ namespace {
 
 constexpr int kExitCannotTell = 2;
 
-// Prints the findings in one state as a table, if there are any. Returns their count.
+// Prints a table of the `net check` findings whose state is `state`, if any. Returns their count.
 size_t print_findings(const Json& nodes, std::string_view state, TableRow heading) {
   std::vector<TableRow> rows = {std::move(heading)};
   for (const Json& node : nodes) {

@@ -16,7 +16,7 @@
 namespace skep::cli {
 namespace {
 
-// "self" is the node whose daemon we are talking to; /info has a manager's own id.
+// Resolves "self" to the id of the node that we are talking to. Returns any other name unchanged.
 Result<std::string> node_id(const Daemon& daemon, const std::string& name) {
   if (name != "self") return name;
   SKEP_TRY_ASSIGN(const Json info, daemon.get("/info"));
@@ -32,7 +32,8 @@ std::string manager_status(const Json& node) {
   return capitalized(text_at(node, "/ManagerStatus/Reachability"));
 }
 
-// Ready: the node trusts the cluster's root and has a certificate from the target root.
+// The node's TLS status for `node ls`. "Ready" means that it trusts the cluster's root CA, and has
+// a certificate from that CA (from the new CA, during a rotation).
 std::string tls_status(const Json& node, const Json& info) {
   const Json theirs = value_at(node, "/Description/TLSInfo");
   if (text_at(theirs, "/CertIssuerSubject").empty() ||

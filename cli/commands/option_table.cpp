@@ -1,4 +1,4 @@
-// Declares the options of a table, and writes their values into JSON.
+// OptionTable: declares command-line options from a table, and writes their values into a request.
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/commands/option_table.hpp"
 

@@ -1,8 +1,8 @@
-// Options as rows: each row names an option, and the place in a request's JSON that gets its value.
+// Table-driven command-line options. Each entry maps an option to a field of a JSON request:
 //
 //   {"--hostname", Takes::text, "/Hostname", "Container hostname"},
 //
-// An option that is not given leaves its place unchanged. So a command first fills the JSON with
+// An option that is not given leaves its field unchanged. So a command first fills the JSON with
 // its defaults, or with the object that it updates.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
@@ -45,13 +45,14 @@ struct OptionRow {
   ParseValue parse = &text_value;     // converts a text, or each item of a list
 };
 
-// The values of one command's rows. It must live as long as the Grammar: see Command::own().
+// Holds the parsed values of a command's OptionRows. The parser (Grammar) points into it, so it
+// must live as long as the parser: see Command::own().
 class OptionTable {
  public:
   // Adds the options to `command`. Their paths are relative to `prefix`.
   void declare(const Command& command, std::span<const OptionRow> rows,
                const std::string& prefix = "");
-  // Whether an option was given whose path begins with `prefix`.
+  // Whether the user gave any option whose JSON path begins with `prefix`.
   bool sets(std::string_view prefix) const;
   // Writes the given options into `body`, in the order of their rows. An error from a row's `parse`
   // is prefixed with the option's name.

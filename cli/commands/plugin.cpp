@@ -34,9 +34,9 @@ namespace {
 //
 // `skep plugin inspect`: inspects a local file, or one of the daemon's plugins by name.
 //
-// An argument that contains '/' or ends in .so is a file. Its note and tables are read without
-// running any of its code, so an untrusted plugin is safe to inspect. Any other name is looked up
-// in the daemon.
+// An argument that contains '/' or ends in .so is a file. Its ELF note and ELF tables are read
+// without running any of its code, so an untrusted plugin is safe to inspect. Any other name is
+// looked up in the daemon.
 
 struct PluginInspectOptions {
   std::optional<std::string> format;
@@ -147,7 +147,7 @@ Result<int> run(const PluginRunOptions& given, const Strings& arguments) {
   }
   if (given.deadline_ns) options.deadline_ms = *given.deadline_ns / 1'000'000;
   if (given.stream_for_ns) options.stream_for_ms = *given.stream_for_ns / 1'000'000;
-  // Unlike stdout, this lets colour codes pass.
+  // skep's `stdout` escapes control characters, so open a second stream that passes colour codes.
   FILE* const unescaped = ::fdopen(STDOUT_FILENO, "w");
   if (unescaped == nullptr)
     return fail(ErrorKind::unavailable, "can't write to the standard output");
@@ -181,11 +181,11 @@ void add_plugin_run(const Command& group) {
 
 // --- test
 //
-// `skep plugin test`: starts the conformance kit, the program skep-plugin-test, in place of skep.
+// `skep plugin test`: executes skep-plugin-test, the conformance test kit for drivers.
 //
-// The kit takes long to compile, and only authors of drivers need it. Its options are
-// declared here again, for --help and the manual. It runs in the same process, so a debugger
-// follows it, and its exit code is ours.
+// The kit is a separate program because it is slow to compile and only driver authors need it. Its
+// options are declared here again, for --help and the manual. It replaces this process, so a
+// debugger follows it, and its exit code is ours.
 
 constexpr const char* kKitProgram = "skep-plugin-test";
 
@@ -195,7 +195,7 @@ struct PluginTestOptions {
   bool list = false;
 };
 
-// Returns only if the kit can't be started.
+// Replaces this process with skep-plugin-test. Returns only if that fails.
 int start_kit(const PluginTestOptions& given, Strings arguments) {
   arguments.insert(arguments.begin(), kKitProgram);
   for (const auto& [name, value] : given.texts) {
@@ -252,7 +252,7 @@ struct PluginListOptions {
 Result<int> list(const PluginListOptions& options, const Daemon& daemon) {
   SKEP_TRY_ASSIGN(const Json answer, daemon.get("/skep/v1/plugins"));
   std::vector<Json> rows = plugin_rows(answer);
-  // Templates and programs need the full message.
+  // Shorten the state message only in a table. Other formats are for programs, which need it whole.
   const bool as_table = options.format.value_or("table").starts_with("table");
   for (Json& row : rows) {
     if (as_table && !options.no_trunc)

@@ -1,4 +1,4 @@
-// `skep run` and `skep exec`: start a process in a container, with our input and output.
+// `skep run` and `skep exec`: start a process in a container, and connect it to the CLI's stdio.
 // SPDX-License-Identifier: Apache-2.0
 #include <fmt/core.h>
 #include <signal.h>
@@ -27,9 +27,9 @@ namespace {
 
 // --- shared
 //
-// What `skep exec` and `skep run` share: the options of a process, and the copying between it and
-// our own input and output. Signals arrive through a descriptor, so that one poll waits for them
-// and for the streams.
+// Code shared by `skep exec` and `skep run`: the options for the container's process, and copying
+// between its stdio and ours. Signals are read from a signalfd, so that one poll() waits for both
+// signals and data.
 
 struct ProcessOptions {
   void declare(const Command& command);
@@ -103,9 +103,9 @@ Status ProcessOptions::check_terminal() const {
   return fail(ErrorKind::invalid, "the input device is not a TTY");
 }
 
-// Copies until the daemon closes the connection, and returns whether the user has pressed the
-// detach keys. `object` is "/exec/ID" or "/containers/ID": it gets our terminal's size, and a
-// container without a terminal gets our signals. Our terminal is restored on return.
+// Copies stdio until the daemon closes the connection. Returns whether the user pressed the detach
+// keys. `object` is the API path "/exec/ID" or "/containers/ID". Our terminal's size is sent to it,
+// and so are our signals for a container without a terminal. Our terminal is restored on return.
 Result<bool> copy_streams(const Daemon& daemon, const ProcessOptions& options,
                           const std::string& object, HijackedConnection& connection) {
   std::optional<RawMode> raw;
@@ -188,7 +188,7 @@ void add_run_port(std::string text, Json& body) {
   body["HostConfig"]["PortBindings"][port].push_back({{"HostIp", text}, {"HostPort", published}});
 }
 
-// Parses "NAME[:COUNT]". The daemon checks the name.
+// Parses the value of --restart, "POLICY[:COUNT]". The daemon checks the policy's name.
 Result<Json> restart_policy(const std::string& text) {
   const size_t colon = text.find(':');
   const auto count =
@@ -238,13 +238,13 @@ Result<Json> run_body(const RunOptions& options, const Strings& arguments) {
   return body;
 }
 
-// Returns the container's id. A volume may take long to fill, so there is no timeout.
+// Creates the container and returns its id. No timeout, because populating a volume can be slow.
 Result<std::string> create_to_run(const Daemon& daemon, const RunOptions& options,
                                   const Strings& arguments) {
   SKEP_TRY_ASSIGN(const Json body, run_body(options, arguments));
   const std::string path = "/containers/create?name=" + url_escape(options.name.value_or(""));
   Result<Json> created = daemon.post_without_timeout(path, compact(body));
-  // A missing network is a 404 too. Docker's API tells the two apart only by its fixed message.
+  // Pull the image if it is missing. Only the message shows that: a missing network is a 404 too.
   if (!created && created.error().message.find("No such image") != std::string::npos) {
     SKEP_TRY(pull_missing_image(daemon, arguments[0]));
     created = daemon.post_without_timeout(path, compact(body));
@@ -315,7 +315,7 @@ void add_run_command(Command parent, const Daemon& daemon) {
     const Result<int> code = run_container(options, arguments, daemon);
     if (code) return code;
     std::fprintf(stderr, "%s\n", code.error().message.c_str());
-    // The docker client chooses the exit code 127 by the same fixed message, which is runc's.
+    // Exit with 127 if the command wasn't found. Like docker, detect that by runc's error message.
     return code.error().message.find("executable file not found") == std::string::npos ? kRunFailed
                                                                                        : 127;
   });

@@ -1,8 +1,8 @@
-// The tables of a service's options, and the few options that need code.
+// Defines the command-line options of `service create` and `service update`, mostly as tables.
 //
-// A new option with one value is a row of kContainerOptions, kTaskOptions or kServiceOptions. An
-// option that can be repeated is a row of kListOptions. `service create` and `update` then both
-// have the option, with its line in --help.
+// To add an option with one value, add an entry to kContainerOptions, kTaskOptions or
+// kServiceOptions. For a repeatable option, add it to kListOptions. Both commands then accept the
+// option and show it in --help.
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/commands/service_options.hpp"
 
@@ -150,8 +150,8 @@ Result<Json> parse_search_domain(const std::string& text) {
   return Json(domain);
 }
 
-// Removes "name" or "name:address" from the lines "address name [alias...]". Drops lines with no
-// name left.
+// Removes each "name" or "name:address" in `removed` from the /etc/hosts lines "address name
+// [alias...]". Drops lines with no name left.
 Strings without_hosts(const Strings& lines, const Strings& removed) {
   Strings kept;
   for (const std::string& line : lines) {
@@ -168,8 +168,8 @@ Strings without_hosts(const Strings& lines, const Strings& removed) {
   return kept;
 }
 
-// Changes a container's CapabilityAdd and CapabilityDrop. Adding a dropped capability only cancels
-// the drop; it must be named again to be added, and vice versa. "RESET" clears the existing
+// Applies --cap-add and --cap-drop to a container spec. Adding a dropped capability only cancels
+// the drop; a second update is needed to add it, and vice versa. "RESET" clears the existing
 // entries, "ALL" supersedes the others, and adding wins over dropping. An unchanged list is left as
 // it is.
 void change_capabilities(Json& container, const Strings& add, const Strings& drop) {
@@ -193,7 +193,7 @@ constexpr int64_t kNsPerSecond = 1'000'000'000;
 
 // --- options with one value
 
-// Makes the tag explicit, so listings show which image is meant. The daemon validates the rest.
+// Appends ":latest" to an untagged image name, so listings show it. The daemon validates the name.
 Result<Json> parse_image(const std::string& image) {
   const Result<model::ImageReference> name = model::parse_image_reference(image);
   const bool is_bare = name && name->tag.empty() && name->digest.empty();
@@ -350,7 +350,7 @@ Result<Json> parse_generic_resource(const std::string& text) {
   return Json{{"DiscreteResourceSpec", {{"Kind", text.substr(0, equals)}, {"Value", *count}}}};
 }
 
-// The names by which the items of lists are replaced and removed.
+// Key functions: each returns the name by which an -add or -rm option matches a list item.
 constexpr auto kByText = [](const Json& item) { return text_at(item, ""); };
 constexpr auto kByVariable = [](const Json& item) {
   return kByText(item).substr(0, kByText(item).find('='));
@@ -364,7 +364,7 @@ constexpr auto kBySpread = [](const Json& item) {
   return "spread=" + text_at(item, "/Spread/SpreadDescriptor");
 };
 
-// Changes a list or a map of the spec, which is null if the spec lacks it.
+// Removes and adds items in `list`: a list or map of the spec, or null if the spec has none yet.
 using EditList = Status (*)(const Strings& removed, const std::vector<Json>& added, Json& list);
 
 Status append_items(const Strings&, const std::vector<Json>& added, Json& list) {
@@ -515,8 +515,8 @@ void ServiceOptions::declare(const Command& command, For use) {
   command.unbuilt("--credential-spec", "credential-spec", "credential specs");
 }
 
-// A new policy starts from the docker CLI's defaults. An absent number would read as 0, which means
-// "all at once" for Parallelism and "don't watch" for Monitor.
+// Fills in docker's defaults when an option creates a restart, update or rollback policy. An absent
+// field would read as 0, which means "all at once" for Parallelism and "don't watch" for Monitor.
 void ServiceOptions::apply_defaults(Json& spec) const {
   const auto start = [&](const char* path, const Json& defaults) {
     if (!values_.sets(path) || value_at(spec, path).is_object()) return;

@@ -1,5 +1,5 @@
-// The options of `service create` and `service update`, and the specs that they make, without
-// contacting the daemon. An update edits the spec as it was read, so unknown fields are preserved.
+// Turns the options of `service create` and `service update` into a service spec, without
+// contacting the daemon. An update edits the existing spec's JSON, so unknown fields are preserved.
 //
 // Fields that the daemon doesn't support yet are sent anyway. The daemon knows what it supports,
 // and its error names the field.
@@ -16,8 +16,8 @@
 
 namespace skep::cli {
 
-// Most options are table rows in the .cpp file. An option has a member here only if it needs its
-// own code.
+// The options of `service create` and `service update`. Most are defined by tables in the .cpp
+// file. An option has a member here only if it needs its own code.
 class ServiceOptions {
  public:
   enum class For : uint8_t { create, update };
@@ -30,8 +30,8 @@ class ServiceOptions {
   Status edit_spec(Json& spec) const;
   bool sets_image() const { return values_.sets("/TaskTemplate/ContainerSpec/Image"); }
 
-  // These two changes need ids from the daemon, so the caller applies them: with edit_files() in
-  // both commands, and with edit_networks() in `update`.
+  // Changes to configs, secrets and networks need ids from the daemon, so the caller applies them:
+  // with edit_files() in `create` and `update`, and with edit_networks() in `update`.
   FileChanges files;
   ListChange networks;
 
@@ -62,14 +62,14 @@ class ServiceOptions {
 // Sets a ServiceSpec's replicas, or a job's total completions. False if its mode has neither.
 bool set_replicas(Json& spec, uint64_t count);
 
-// "K=V" is unchanged; "K" takes its value from our environment. If it is unset there, it stays "K",
-// which unsets the image's variable.
+// Resolves an --env value. "K=V" is unchanged; "K" takes its value from our environment. If it is
+// unset there, it stays "K", which unsets the image's variable.
 std::string resolved_variable(const std::string& variable);
 
 // Reads an --env-file: one variable per line, with '#' comments.
 Result<Strings> variables_of_file(const std::string& path);
 
-// The LogDriver for --log-driver. It has no options: naming a driver discards the earlier ones.
+// Returns the API's LogDriver without options, so --log-driver discards earlier --log-opt values.
 Result<Json> parse_log_driver(const std::string& name);
 
 }  // namespace skep::cli

@@ -32,7 +32,7 @@ std::string number_text(Number value) {
   return std::string(text.data(), end);
 }
 
-// `name` is everything on the line before the value.
+// Formats one output line. `name` is the label, including its indentation and separator.
 std::string line(const char* name, const std::string& value) {
   return name + value + "\n";
 }

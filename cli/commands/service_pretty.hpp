@@ -1,4 +1,4 @@
-// Formats a service for `service inspect --pretty`. Pure.
+// Formats a service as the text of `service inspect --pretty`. Does no I/O.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -49,8 +49,8 @@ Result<std::vector<Header>> login_headers(const ServiceOptions& options, const J
   return std::vector<Header>{{"X-Registry-Auth", login}};
 }
 
-// Pins the spec's image to its digest and platforms, exactly as the docker client does, so that
-// neither finds a difference in the other's spec. If that fails, the spec keeps the tag.
+// Pins the spec's image to its digest and platforms. Matches the docker CLI exactly, so updating a
+// service with the other client doesn't look like a change. On failure, the spec keeps the tag.
 Status pin_image(const Daemon& daemon, const std::vector<Header>& login, Json& spec) {
   const std::string image = text_at(spec, "/TaskTemplate/ContainerSpec/Image");
   if (model::is_image_id(image)) return {};
@@ -65,7 +65,8 @@ Status pin_image(const Daemon& daemon, const std::vector<Header>& login, Json& s
   }
   Json platforms;
   for (const Json& platform : array_at(found, "/Platforms")) {
-    // Nodes report 32-bit ARM as "armv7l" or the like, so the docker client leaves "arm" out.
+    // Like docker, omit the architecture "arm": it wouldn't match nodes, which report e.g.
+    // "armv7l".
     const std::string machine = text_at(platform, "/architecture");
     platforms.push_back(
         {{"Architecture", machine == "arm" ? "" : machine}, {"OS", text_at(platform, "/os")}});
@@ -193,7 +194,7 @@ Result<int> inspect(const ServiceInspectOptions& options, const Strings& names,
   return 0;
 }
 
-// Sends the changed spec with the version that was read.
+// Updates `service` to `spec`. Sends the version that was read, so a concurrent change is detected.
 Status send_update(const Daemon& daemon, const Json& service, const Json& spec,
                    const std::string& extra_query, const std::vector<Header>& headers = {},
                    const Status& pinned = {}) {
@@ -258,8 +259,8 @@ Result<int> scale(bool detach, const Strings& arguments, const Daemon& daemon) {
   return 0;
 }
 
-// Sends the request of rollback, promote, abort or rebalance. Returns whether there is anything to
-// wait for.
+// A function that sends the request for `service rollback`, `promote`, `abort` or `rebalance`.
+// Returns whether there is a rollout to wait for.
 using Steering = Result<bool> (*)(const Daemon&, const Json& service);
 
 Result<bool> roll_back(const Daemon& daemon, const Json& service) {
@@ -300,7 +301,7 @@ Result<int> steer(const Daemon& daemon, Steering request, const std::string& nam
   return report_service(daemon, name, options.detach || !begun, {.quiet = options.quiet});
 }
 
-// `given`: the long names of the options on the command line.
+// Runs `service update`. `given` has the long names of the options on the command line.
 Result<int> update(const ServiceOptions& options, const Strings& given, const std::string& name,
                    const Daemon& daemon) {
   if (options.rollback) {

@@ -1,8 +1,8 @@
-// `skep snapshot`: saves the whole cluster to a file, and restores a cluster from one.
+// `skep snapshot`: saves the cluster's state to a file, and restores a cluster from such a file.
 //
-// The file contains the cluster's root key, so it is encrypted with a passphrase unless --plain is
-// given. A partial file never appears. The passphrase comes from a prompt or a file, never from an
-// argument, which other users could see.
+// The file contains the cluster's root CA key, so it is encrypted with a passphrase unless --plain
+// is given. A failed save leaves no partial file. The passphrase comes from a prompt or a file,
+// never from an argument, which other users could see.
 // SPDX-License-Identifier: Apache-2.0
 #include <unistd.h>
 
@@ -20,7 +20,7 @@
 namespace skep::cli {
 namespace {
 
-// These marks in a snapshot file must match daemon/storage/archive.hpp.
+// Magic strings of the snapshot file format. They must match daemon/storage/archive.hpp.
 constexpr std::string_view kMagic = "skep snapshot ";
 constexpr std::string_view kSealedMark = "key scrypt\n";
 constexpr size_t kMarkWithin = 64;
@@ -33,7 +33,7 @@ struct SecretOptions {
 
 // --- the passphrase ------------------------------------------------------------------------
 
-// Bytes that JSON can't carry would be altered in transit, so different passphrases could collide.
+// Rejects a passphrase that isn't UTF-8: JSON would alter it, so two passphrases could collide.
 Result<std::string> as_text(std::string line) {
   try {
     static_cast<void>(Json(line).dump());

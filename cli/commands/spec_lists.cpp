@@ -1,4 +1,4 @@
-// Edits the lists and maps of a spec, and splits an option's value into fields.
+// Applies -add and -rm options to a spec's lists and maps, and splits values such as "k=v,k=v".
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/commands/spec_lists.hpp"
 

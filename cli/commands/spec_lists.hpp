@@ -1,11 +1,11 @@
-// Applies --KEY-add and --KEY-rm to the lists and maps in the spec JSON that the daemon returned.
+// Applies options such as --env-add and --env-rm to the lists and maps in a spec's JSON.
 //
 // An added item replaces the one with the same name, and the others keep their positions. So adding
 // an existing item changes nothing and replaces no tasks.
 //
 // An item that is both added and removed ends up present, with the added value. The docker CLI does
-// the same for labels, variables and ulimits. For mounts, constraints, groups and DNS it drops the
-// item, which makes naming it twice useless.
+// the same for labels, variables and ulimits. For mounts, constraints, groups and DNS, docker drops
+// the item instead; we don't, because the -add option would then be useless.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -32,7 +32,7 @@ Status check_label(const std::string& label);
 // Adds "k=v" pairs to an object, creating it if needed. A bare "k" gets an empty value.
 void add_pairs(Json& object, const Strings& pairs);
 
-// Returns an item's identity: its text, or the name within it.
+// Returns the name that identifies a list item: its whole text, or a part such as K in "K=V".
 using NameOf = std::function<std::string(const Json& item)>;
 
 // Changes `list`, which may be null. `remove` has the names of items, as `name_of` returns them.
@@ -46,7 +46,7 @@ void change_list(Json& list, const Strings& remove, const std::vector<Json>& add
 // The value is one CSV record: a field in double quotes may contain commas, and a doubled quote
 // inside it is a literal quote. Keys are case-insensitive. Pure.
 
-// The fields of the record, without their quotes. Errors: invalid, for a misplaced quote.
+// Splits a CSV record into its fields, without quotes. Errors: invalid, for a misplaced quote.
 Result<std::vector<std::string>> fields_of(const std::string& text);
 
 struct OptionPair {
@@ -54,7 +54,7 @@ struct OptionPair {
   std::string value;
 };
 
-// Splits a record whose fields are all "key=value". Errors: invalid, also for any other field.
+// Splits a CSV record of "key=value" fields. Errors: invalid, for a bad quote or any other field.
 Result<std::vector<OptionPair>> pairs_of(const std::string& text);
 
 }  // namespace skep::cli

@@ -1,6 +1,5 @@
-// `skep stats`: what each service uses, added up over the nodes. `docker stats` shows containers.
-//
-// Each request takes a new measurement, so the live view repeats it every second.
+// `skep stats`: each service's CPU, memory and I/O usage, summed over all nodes. (`docker stats`
+// shows single containers.) The live view requests a new measurement every second.
 // SPDX-License-Identifier: Apache-2.0
 #include <unistd.h>
 

@@ -20,7 +20,7 @@ struct StatusOptions {
   std::optional<std::string> format;
 };
 
-// The texts of a check's problems, the worst first. A check without problems gives its summary.
+// Returns a message for each problem that `check` found, worst first, or else the check's summary.
 std::vector<std::string> texts_of_check(const Json& status, const Json& check) {
   std::vector<std::string> texts;
   for (const Json& problem : array_at(status, "/Problems")) {

@@ -1,5 +1,5 @@
-// Pushes and lists the images that the managers store. An archive is streamed from its source to
-// the manager, and never stored here.
+// Pushes and lists the images that the managers store. A push streams the image's archive from a
+// file or a Docker daemon to the manager; the CLI keeps no copy.
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/commands/stored_images.hpp"
 
@@ -55,7 +55,7 @@ Result<Json> push_to_managers(const Daemon& daemon, const ImagePushOptions& opti
   if (options.input == "-") return daemon.upload_file(with_archive, STDIN_FILENO);
   if (options.input) {
     const Descriptor file(::open(options.input->c_str(), O_RDONLY | O_CLOEXEC));
-    // A read of zero bytes detects a folder, for which it fails.
+    // Reading zero bytes fails if the path is a directory, which open() alone doesn't detect.
     char none = 0;
     if (file && ::read(file.get(), &none, 0) == 0) {
       return daemon.upload_file(with_archive, file.get());

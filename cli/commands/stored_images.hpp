@@ -1,5 +1,5 @@
-// The images that the managers store: `skep image push`, and `--cluster` of `image ls` and `image
-// rm`.
+// The commands for images that are stored on the managers: `skep image push`, `image ls --cluster`
+// and `image rm --cluster`.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -234,7 +234,7 @@ Status require_skepd(const Daemon& daemon) {
                                            name + "; name skepd's socket with -H");
 }
 
-// Prints the command to paste on the next machine.
+// Prints the `skep swarm join` command that adds another machine to the cluster in `role`.
 Status print_join_line(const Daemon& daemon, const std::string& role, const std::string& node) {
   SKEP_TRY_ASSIGN(const Json self, daemon.get("/nodes/" + url_escape(node)));
   SKEP_TRY_ASSIGN(const Json swarm, daemon.get("/swarm"));
@@ -263,7 +263,7 @@ Result<int> init(const OptionTable& options, const Daemon& daemon) {
   Result<Json> made = daemon.post("/swarm/init", body);
   if (!made) {
     const std::string& why = made.error().message;
-    // This is Docker's fixed message, to which its client adds the same hint.
+    // Recognise Docker's error for an ambiguous address, and add the same hint as the docker CLI.
     const bool ambiguous = why.find("could not choose an IP address to advertise") != why.npos;
     return fail(made.error().kind, why + (ambiguous ? " - specify one with --advertise-addr" : ""));
   }
@@ -319,7 +319,7 @@ Result<int> join_token(const TokenOptions& options, const std::string& role, con
   }
   SKEP_TRY_ASSIGN(const Json info, daemon.get("/info"));
   const std::string node = text_at(info, "/Swarm/NodeID");
-  // Outside a cluster, the daemon's own error message is clearer.
+  // Without an id, the node is in no cluster. This request gets the daemon's error that says so.
   if (node.empty()) SKEP_TRY(daemon.get("/swarm"));
   SKEP_TRY(print_join_line(daemon, role, node));
   return 0;
@@ -339,8 +339,8 @@ Result<int> update(const OptionTable& settings, bool rotates_keys, const Daemon&
   }
   SKEP_TRY(update_swarm(daemon, swarm, spec));
   std::printf("Swarm updated.\n");
-  // The managers can't tell whether unencrypted tunnel packets pass a worker's NAT. Only the probes
-  // of `net check` show that.
+  // Warn when encryption is turned off: the managers can't tell whether unencrypted overlay traffic
+  // passes a worker's NAT. Only the probes of `net check` show that.
   if (was_encrypted && !flag_at(spec, "/EncryptionConfig/EncryptNetworks")) {
     std::fputs(
         "WARNING: workers behind NAT may now be cut off: if `skep net check` names any, run `skep "

@@ -1,4 +1,4 @@
-// `skep swarm unlock` and `skep swarm unlock-key`.
+// `skep swarm unlock` unlocks an autolocked manager; `swarm unlock-key` shows or rotates the key.
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/commands/swarm_lock.hpp"
 
@@ -47,7 +47,7 @@ Result<int> unlock_key(const KeyOptions& options, const Daemon& daemon) {
   return 0;
 }
 
-// Doesn't prompt for a key unless it is needed.
+// Runs `swarm unlock`. Prompts for the key only if the node is locked.
 Result<int> unlock(const Daemon& daemon) {
   SKEP_TRY_ASSIGN(const Json info, daemon.get("/info"));
   const std::string state = text_at(info, "/Swarm/LocalNodeState");

@@ -1,4 +1,5 @@
-// The cluster's unlock key, and the update of its spec, which the `swarm` commands share.
+// Shared by the `skep swarm` commands: updates the cluster's spec, and handles the unlock key,
+// which a restarted manager needs if --autolock is on.
 //
 // The unlock key is printed to standard output on request and read from standard input. It is never
 // an argument, which other users of the machine could see.
@@ -14,15 +15,16 @@ namespace skep::cli {
 
 void add_swarm_lock(const Command& group, const Daemon& daemon);  // unlock, unlock-key
 
-// Replaces the spec of the inspected `swarm`, and has the managers rotate at most one credential.
+// update_swarm() replaces the cluster's spec, and has the managers rotate the credential that
+// `rotated` names. `swarm` is the response to GET /swarm.
 enum class Rotate : uint8_t { nothing, worker_token, manager_token, unlock_key };
 Status update_swarm(const Daemon& daemon, const Json& swarm, const Json& spec,
                     Rotate rotated = Rotate::nothing);
 
-// The instructions printed with the key.
+// Returns the text that shows the unlock key `key` and tells the user how to use it.
 std::string unlock_instructions(const std::string& key);
 
-// Asks the daemon for the key and prints the instructions; nothing if there is no lock.
+// Fetches the unlock key and prints it with instructions. Prints nothing if autolock is off.
 Status print_unlock_instructions(const Daemon& daemon);
 
 // Reads and trims the first line of `file`. On a terminal, it prompts and disables echo.

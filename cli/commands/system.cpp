@@ -1,4 +1,4 @@
-// `skep version` and `skep info`: this program, the daemon, and the machine it runs on. Also
+// `skep version` and `skep info`, which describe the CLI, the daemon and the daemon's machine. Also
 // `skep system dial-stdio`, which a docker client runs over ssh to reach the daemon.
 // SPDX-License-Identifier: Apache-2.0
 #include <unistd.h>

@@ -1,4 +1,4 @@
-// The columns and ordering of task rows.
+// Formats and sorts the table of tasks that `service ps` and `node ps` print.
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/commands/task_rows.hpp"
 
@@ -107,7 +107,7 @@ Status print_tasks(const Daemon& daemon, const Json& tasks, const TaskListOption
     lines.push_back(
         {.name = names.task(tasks[i]), .created_at = text_at(tasks[i], "/CreatedAt"), .index = i});
   }
-  // History marks would be noise in a custom format.
+  // Only a table prefixes a slot's earlier tasks with " \_ "; in other formats it would be noise.
   arrange(lines, options.format.value_or("table").starts_with("table") ? HistoryMark::branch
                                                                        : HistoryMark::none);
   std::vector<Json> rows;

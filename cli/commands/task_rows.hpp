@@ -45,19 +45,19 @@ struct TaskListOptions {
 // Prints the tasks of `tasks` (an API list).
 Status print_tasks(const Daemon& daemon, const Json& tasks, const TaskListOptions& options);
 
-// For each service among `tasks`, prints the last lines of the task that failed last, or why they
-// can't be read. They go to stderr, so that stdout has the same table as docker's.
+// For each service among `tasks`, prints the last log lines of its most recently failed task, or
+// why they can't be read. They go to stderr, so that stdout has the same table as docker's.
 void print_last_failures(const Daemon& daemon, const Json& tasks, const TaskListOptions& options);
 
-// Builds the API's task filters: the user's, plus one that matches any of `owners` under `key`
-// ("service" or "node").
+// Builds the API's task filters: the user's `filters`, plus a filter for the services or nodes
+// listed in `owners`. `key` says which they are: "service" or "node".
 Result<std::string> task_filters(const Strings& filters, const std::string& key,
                                  const Strings& owners);
 
 // --- history
 //
 // Orders tasks for `service ps` and `node ps`: by name, newest first. A slot's earlier tasks appear
-// under its current one, marked with a branch.
+// under its current one, prefixed with the branch mark " \_ ".
 
 struct TaskLine {
   std::string name;        // "web.1"; the branch is added by arrange()
@@ -67,7 +67,7 @@ struct TaskLine {
 
 enum class HistoryMark { branch, none };
 
-// Sorts, and with `branch` prefixes the earlier tasks of a slot with " \_ ".
+// Sorts by name, then newest first. With `branch`, prefixes a slot's earlier tasks with " \_ ".
 void arrange(std::vector<TaskLine>& lines, HistoryMark mark);
 
 }  // namespace skep::cli

@@ -1,6 +1,6 @@
-// `skep ui`: a link that logs a browser in to the web page.
+// `skep ui`: prints a URL that logs a browser in to skep's web UI.
 //
-// Standard output has only the link, so `xdg-open "$(skep ui)"` works. Advice on its use is printed
+// Standard output has only the URL, so `xdg-open "$(skep ui)"` works. Advice on its use is printed
 // only on a terminal.
 // SPDX-License-Identifier: Apache-2.0
 #include <unistd.h>
@@ -30,7 +30,7 @@ void advise_on_link(const std::string& link) {
 }
 
 Result<int> print_link(const Daemon& daemon, const UiOptions& options) {
-  // A script's unset variable must not give an administrator's link.
+  // Reject empty values, or `--role "$UNSET"` in a script would give an administrator's login URL.
   if (options.role == "" || options.user == "")
     return fail(ErrorKind::invalid, "--role and --user can't be empty");
   std::string path = "/skep/v1/ui/links?role=" + url_escape(options.role.value_or("")) +

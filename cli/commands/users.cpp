@@ -1,8 +1,8 @@
-// `skep user`: the people and programs that may use the API over TCP.
+// `skep user`: manages the accounts of the people and programs that may use the API over TCP.
 //
-// `add` writes the archive that `docker context import` reads. The archive has the only copy of the
-// user's key. So its file is created before the user, only its owner can read it, and it never
-// replaces another file.
+// `user add` writes an archive for `docker context import`, with the only copy of the user's
+// private key. So the file is created before the account, is readable only by the file's owner, and
+// never overwrites another file.
 // SPDX-License-Identifier: Apache-2.0
 #include <archive.h>
 #include <archive_entry.h>

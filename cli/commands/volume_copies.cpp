@@ -1,9 +1,9 @@
 // `skep volume backup`, `restore` and `move`. See docs/backups.md.
 //
 // A move pipes a backup into a restore, under a volume lease. The target node marks its new copy as
-// spare. Ending the lease commits the move: the tasks then start on the target. Afterwards the old
-// copy is marked as spare instead. So an interrupted move deletes no data, and the next move may
-// overwrite the spare copy.
+// "spare", meaning that a later move may overwrite it. Ending the lease commits the move: the tasks
+// then start on the target. Afterwards the old copy is marked as spare instead. So an interrupted
+// move deletes no data.
 // SPDX-License-Identifier: Apache-2.0
 #include <fcntl.h>
 #include <fmt/core.h>
@@ -163,7 +163,7 @@ Result<int> restore_volume(const Daemon& daemon, const CopyOptions& options,
 
 // --- move
 
-// One of a move's volumes.
+// A volume that `volume move` copies: its source, its destination and its size.
 struct MovingVolume {
   VolumeSite from;
   VolumeSite to;
@@ -193,7 +193,7 @@ Result<VolumeLease::Wish> wish_to_move(const Daemon& daemon, const std::string& 
   return wish;
 }
 
-// Finds every reason to refuse that is known before the tasks are stopped.
+// Checks that each volume can be moved and fits on the target node, before any task is stopped.
 Result<std::vector<MovingVolume>> check_move(const Daemon& daemon, const VolumeLease::Wish& wish,
                                              VolumeSite to) {
   std::vector<MovingVolume> volumes;
@@ -255,7 +255,8 @@ Status copy_all(const Daemon& daemon, const std::vector<MovingVolume>& volumes) 
   return {};
 }
 
-// Moves only the tasks. Their node is lost, and the user has restored the volumes on the target.
+// `volume move --no-copy`: moves only the tasks from the lost node `lost`. The user must have
+// restored their volumes on the target node.
 Result<int> move_without_copy(const Daemon& daemon, const std::string& lost, const VolumeSite& to) {
   SKEP_TRY_ASSIGN(const VolumeLease::Wish wish,
                   wish_to_move(daemon, "lost=" + url_escape(lost), to));
@@ -302,7 +303,7 @@ Result<int> move_volume(const Daemon& daemon, const CopyOptions& options,
     std::printf("Moved volume %s to %s (%s). A spare copy stays on %s.\n", volume.to.name.c_str(),
                 to.hostname.c_str(), format_decimal_bytes(volume.bytes).c_str(),
                 from.hostname.c_str());
-    // The new copy loses its mark first, so that the two copies are never both marked as spare.
+    // Unmark the new copy before marking the old one, so they are never both spare (overwritable).
     Result<Json> marked = to.daemon.del(volume.to.path("spare"));
     if (marked) marked = from.daemon.post(volume.from.path("spare"));
     if (!marked)

@@ -31,7 +31,7 @@ struct ClusterVolumeOptions {
   std::optional<std::string> type;
 };
 
-// The options of `create`, below ClusterVolumeSpec. `update` takes the first two.
+// Options of `volume create`; paths are relative to ClusterVolumeSpec. `update` has the first two.
 constexpr OptionRow kVolumeSpecOptions[] = {
     {"--availability", Takes::text, "/Availability",
      "Cluster volume: active (default), pause or drain"},
@@ -223,7 +223,7 @@ Result<std::vector<Json>> volume_rows(const Daemon& daemon, const std::string& f
   return rows;
 }
 
-// The running containers of each volume. A task is named by its service and slot: "db.1".
+// Maps each volume to the running containers that mount it. A task is named SERVICE.SLOT: "db.1".
 Result<std::map<std::string, std::set<std::string>>> volume_users(const Daemon& daemon) {
   SKEP_TRY_ASSIGN(const Json containers, daemon.get("/containers/json"));
   std::map<std::string, std::set<std::string>> users;
@@ -239,7 +239,7 @@ Result<std::map<std::string, std::set<std::string>>> volume_users(const Daemon& 
   return users;
 }
 
-// One node's rows, with sizes and users. A size that can't be measured stays "N/A". Any thread.
+// Lists one node's volumes, with their sizes ("N/A" if unknown) and their containers. Any thread.
 Result<std::vector<Json>> node_volume_rows(const Daemon& manager, const Json& node,
                                            const Json& volume_nodes, const std::string& filters) {
   const Daemon daemon = manager.on_node(text_at(node, "/ID"));
@@ -285,7 +285,7 @@ Result<std::vector<Json>> cluster_volume_rows(const Daemon& daemon, const std::s
   return rows;
 }
 
-// Adds a line to `failures` for each node that doesn't answer.
+// Lists the volumes of all nodes. Adds a line to `failures` for each node that doesn't answer.
 Result<std::vector<Json>> all_volume_rows(const Daemon& daemon, const std::string& filters,
                                           std::string& failures) {
   SKEP_TRY_ASSIGN(const Json known, daemon.get("/nodes"));

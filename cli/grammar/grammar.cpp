@@ -1,10 +1,10 @@
-// The CLI11 side of Grammar: declares options, parses arguments and prints help and errors.
+// Implements the command-line parser (Grammar) with the CLI11 library, and prints help and errors.
 //
-// Our commands don't use CLI11's callbacks or messages. CLI11 parses, then this file runs the
-// deepest named command outside the library, so no exception has to carry an exit code. Positional
-// arguments are counted here too, because docker's message depends on the command. Beware of
-// prefix_command: a command whose options end at the first positional gets everything from there on
-// unparsed, but unknown options before it land in the same list.
+// Our commands don't use CLI11's callbacks or messages. CLI11 only parses; this file then runs the
+// selected subcommand, so no exception has to carry an exit code. Positional arguments are counted
+// here too, because docker's error message depends on the command. Commands such as `run IMAGE
+// [ARG...]` use CLI11's prefix_command, which returns everything from the first positional on
+// unparsed. Beware: unknown options before that positional land in the same list.
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/grammar/grammar.hpp"
 
@@ -253,7 +253,7 @@ std::unique_ptr<CommandRecord> child_record(CommandRecord& parent, std::string_v
   return child;
 }
 
-// The innermost of our commands that the arguments named.
+// Returns the innermost subcommand on the parsed command line, such as `ls` in `skep node ls`.
 CommandRecord& deepest_named(CommandRecord& command) {
   for (const auto& child : command.children) {
     if (child->app->parsed()) return deepest_named(*child);
@@ -306,8 +306,8 @@ int report_unknown_command(const CommandRecord& group, const std::string& argume
   return report(group, sentence, kExitFailure);
 }
 
-// Reports an unknown argument in the place of a command. Otherwise CLI11 would go on to the
-// arguments after it, and take `stack ps` for `ps`, or the -v of `run -v` for --version.
+// Reports an unknown command name, and returns the exit code if there is one. CLI11 would skip the
+// name and go on: it would take `skep typo ps` for `skep ps`, and `skep typo -v` for --version.
 std::optional<int> refuse_unknown_command(const CommandRecord& root, const Strings& arguments) {
   const CommandRecord* group = &root;
   for (size_t i = 0; i < arguments.size() && group->is_group; ++i) {
@@ -623,7 +623,7 @@ int Grammar::parse_and_run(int argc, char** argv) {
     return report_parse_error(named, error);
   }
   CommandRecord& named = deepest_named(*root_);
-  // A family registered directly with CLI11 has already run as a callback.
+  // Commands registered directly with CLI11 (`skep playground`) have already run, during parsing.
   if (&named == root_.get() && !root_->app->get_subcommands().empty()) return 0;
   return run_command(named);
 }

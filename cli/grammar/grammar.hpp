@@ -1,8 +1,8 @@
-// The command-line grammar: the commands, their arguments and their actions.
+// skep's command-line parser: declares commands, their options and arguments, and their actions.
 //
 // A Command is declared in the file that implements it. Options write into variables that the
-// command owns, and `run` receives the positional arguments. CLI11 does the parsing but is confined
-// to grammar.cpp, so command files don't pay to compile it. Usage, help and argument errors follow
+// command owns, and `run` receives the positional arguments. The CLI11 library does the parsing. It
+// is hidden in grammar.cpp, because it is slow to compile. Usage, help and argument errors follow
 // the docker CLI, which users already know.
 //
 // An option that was not given leaves its variable alone: std::optional tells "not given" from "0".
@@ -38,9 +38,9 @@ using Check = std::function<Status(const std::string& value)>;
 class Grammar;
 struct CommandRecord;
 
-// A cheap, copyable handle to one command of a Grammar. `names` use docker's notation,
-// "-f,--filter" or "--force"; `kind` is the value's placeholder in the help text. The variable that
-// `into` refers to must live as long as the Grammar: see own().
+// A cheap, copyable handle to one command of a Grammar. In the methods that declare options,
+// `names` is like "-f,--filter" or "--force", `kind` is the value's placeholder in --help, and
+// `into` receives the value. `into` must live as long as the Grammar: see own().
 class Command {
  public:
   Command group(std::string_view name, std::string_view about) const;
@@ -73,12 +73,12 @@ class Command {
   // Parses a value such as "0.5" into billionths of a CPU.
   void cpus(std::string_view names, std::optional<int64_t>& into, std::string_view about) const;
 
-  // A docker option that skep doesn't support yet. It is hidden but parsed, so the error names
-  // `feature` instead of an unknown flag. Without `kind` it is a flag.
+  // Declares a docker option that skep doesn't support yet. It is hidden but parsed, so the error
+  // names `feature` instead of an unknown flag. If `kind` is empty, the option takes no value.
   void unbuilt(std::string_view names, std::string_view kind, std::string_view feature) const;
 
-  // Leaves options out of --help, because the daemon answers them with 501. They are still sent, so
-  // they work with a daemon that has the feature. Requires: long names of declared options.
+  // Hides options from --help, for features that skepd rejects as not implemented (501). They still
+  // work with a daemon that has the feature. Requires: `names` are long names of declared options.
   void hide_options(const Strings& names) const;
   // Leaves this command out of its group's --help.
   void hide() const;
@@ -117,7 +117,7 @@ class Grammar {
 
   Command root();
 
-  // CLI11's root command, for the playground, whose commands run as CLI11's callbacks.
+  // The CLI11 library's root command. `skep playground` registers its commands directly on it.
   CLI::App& library_app();
 
   // Reads the arguments and runs the command they name. Prints help, usage errors (exit 125 for

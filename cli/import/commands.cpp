@@ -1,5 +1,5 @@
-// `skep import`: reads a Docker swarm, prints a plan, and creates the objects that skep lacks.
-// Existing objects are left alone, so a second run continues where the first run ended.
+// `skep import`: reads a Docker swarm, prints a plan, and creates its services, networks, configs
+// and secrets in skep. Existing ones are left alone, so a second run resumes the first.
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/commands/commands.hpp"
 
@@ -20,8 +20,8 @@
 namespace skep::cli {
 namespace {
 
-// A request that identifies a manager of skep: no other daemon answers it, and it involves no
-// worker.
+// An API path for testing whether a daemon is a skep manager. No other daemon serves it, and the
+// manager answers without contacting any worker.
 constexpr const char* kManagerProbe = "/skep/v1/volume-nodes?volume=none";
 
 struct ImportOptions {
@@ -175,7 +175,7 @@ class Import {
     for (const char* key :
          {"Name", "Driver", "Internal", "Attachable", "EnableIPv6", "IPAM", "Labels", "Options"})
       spec[key] = network.value(key, Json());
-    // A misspelled option had no effect in Swarm, and can't be corrected there.
+    // Drop the VXLAN id, and misspelled options, which Swarm ignored and users can't fix there.
     for (const auto& option : value_at(network, "/Options").items()) {
       if (option.key() == model::kVxlanIdOption || model::intended_option(option.key()))
         spec["Options"].erase(option.key());
@@ -245,8 +245,8 @@ class Import {
     return spec;
   }
 
-  // Records the swarm's machines in a config. A repeated import keeps the machines that have left
-  // the swarm meanwhile, and each machine's availability from before the user paused it.
+  // Records the swarm's machines as the labels of a skep config. A repeated import keeps machines
+  // that have since left, and the availability first recorded: the user may have paused a node.
   Status store_machines() {
     SKEP_TRY_ASSIGN(const Json record, machine_record(skep_));
     Json spec = value_at(record, "/Spec");

@@ -1,7 +1,7 @@
-// Makes the stopped copy of a swarm's service, and decides when the copy starts.
+// For `skep import`: makes a stopped copy of a Docker Swarm service, and decides when it starts.
 //
-// Until the last machine has moved, a constraint keeps a started service on the machines that have
-// moved. Lifting that constraint replaces no task.
+// Until the last machine has moved from the swarm to skep, a constraint keeps a started service on
+// the machines that have moved. Removing that constraint replaces no task.
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/import/plan.hpp"
 
@@ -43,7 +43,7 @@ void confine(Json& spec, const std::string& value) {
   spec["TaskTemplate"]["Placement"]["Constraints"] = constraints;
 }
 
-// For each slot, the newest task that got as far as a container.
+// For each slot of `service`, returns the newest task for which a container was created.
 std::map<std::pair<int64_t, std::string>, const Json*> last_tasks(const Json& service,
                                                                   const Json& tasks) {
   const auto rank = [](const Json& task) {
@@ -75,8 +75,8 @@ Strings constraints_by_hostname(const Json& spec,
   return constraints;
 }
 
-// Restricts the placement to the machines that have the service's bind folders, because the
-// managers record a node only for volumes. Returns a note for the user.
+// Restricts `placement` to the machines that have the service's bind-mounted folders. The managers
+// pin tasks to the node of a volume, but not of a bind mount. Returns a note for the user.
 std::string keep_at_binds(Json& placement, const Strings& machines,
                           const std::map<std::string, std::string>& hostnames) {
   if (std::ranges::count(machines, machines[0]) == std::ssize(machines)) {
@@ -116,8 +116,8 @@ Result<Json> stopped_copy(const Json& service, const Json& tasks,
     by_slot |= source.find(".Task.Slot") != source.npos;
   }
   Strings machines;
-  // Before Swarm had jobs, users ran one-off work as a service that isn't restarted. Such a service
-  // must not run again.
+  // Detect finished one-off work, which must not run again. Before Swarm had jobs, users ran such
+  // work as a service that isn't restarted.
   bool has_ended =
       model::is_among(text_at(spec, "/TaskTemplate/RestartPolicy/Condition"), "none on-failure");
   for (const auto& [slot, task] : last_tasks(service, tasks)) {
@@ -154,8 +154,8 @@ Result<Json> stopped_copy(const Json& service, const Json& tasks,
   state["Mode"] = spec["Mode"];
   state["Ports"] = array_at(service, "/Endpoint/Ports");  // with the numbers that the swarm chose
   spec["Labels"][kImportName] = compact(state);
-  // Host-mode ports open only with a task. Adding them later would be an update, which an early
-  // failure could roll back.
+  // The stopped copy keeps its host-mode ports, which open only when a task runs. Adding them later
+  // would be a service update, which an early task failure could roll back.
   Json& ports = spec["EndpointSpec"]["Ports"] = Json::array();
   for (const Json& port : state["Ports"]) {
     if (text_at(port, "/PublishMode") == "host") ports += port;

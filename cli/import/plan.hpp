@@ -1,10 +1,11 @@
-// How a swarm's service moves to skep: what its stopped copy looks like, and when it may start.
+// The rules by which `skep import` moves a service from Docker Swarm to skep. It first creates a
+// stopped copy of the service, and starts the copy once the machines that it needs have moved.
 //
-// The copy has no replicas, no ingress ports, and a constraint that no node meets. A label records
-// the original replicas and ports, and the machine that ran each task. So the later steps needn't
-// ask the swarm, whose API disappears with its last manager.
+// The copy has no replicas, no ingress ports, and a constraint that no node meets. Its import label
+// records the original replicas and ports, and the machine that ran each task. So `--take-over`
+// needn't ask the swarm, whose API disappears with its last manager.
 //
-// Pure; any thread. The rules: docs/from-swarm.md
+// Pure functions; any thread. See docs/from-swarm.md.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -21,8 +22,8 @@ using model::kImportName;
 // Node label: the machine has left the swarm, and its volumes were copied.
 inline constexpr const char* kTakenOverLabel = "left-swarm";
 
-// The storage that a service writes to. It decides which machines must move before the service
-// starts.
+// The kind of storage that an imported service writes to. It decides which machines must have moved
+// from the swarm to skep before the service may start; each value lists them.
 enum class Data : uint8_t {
   none,    // no storage: any machine that ran the service
   local,   // local volumes: all machines that ran the service
@@ -35,19 +36,19 @@ enum class Data : uint8_t {
 Result<Json> stopped_copy(const Json& service, const Json& tasks,
                           const std::map<std::string, std::string>& hostnames, Strings& notes);
 
-// Parses the spec's import label; null if there is none. Its fields are "Data", "Machines" (a host
-// name for each slot), the swarm's "Version", "Mode" and "Ports", and later "Copied" (an object
-// with host names as keys) and "Started".
+// Parses the JSON label in which `skep import` tracks a service; null if there is none. Its fields:
+// "Data" (storage kind), "Machines" (each slot's host name), "Version", "Mode" and "Ports" as in
+// the swarm, and later "Copied" (keyed by the machines whose volumes were copied) and "Started".
 Json import_state(const Json& spec);
 
-// Records that the service's volumes on `machine` were copied to skep. `found` is their actual kind
-// of storage: a spec doesn't show that an external volume is NFS. Requires: the spec has the import
-// label.
+// Returns `spec` with its import label noting that the volumes on `machine` were copied to skep.
+// `found` is their actual kind of storage, since a spec doesn't show that an external volume is
+// NFS. Requires: the spec has the import label.
 Json with_volumes_of(Json spec, const std::string& machine, Data found);
 
-// Returns the spec for the time when the machines `taken` have moved, and `remaining` machines are
-// still in the swarm. It may be unchanged. `Swarm::stopped`: the user says that the swarm no longer
-// runs the service.
+// advanced() updates an imported service's spec, and starts the service if it now may run. `taken`
+// are the machines that have moved to skep; `remaining` counts those still in the swarm.
+// `Swarm::stopped` means that the user says that the swarm no longer runs the service.
 enum class Swarm : uint8_t { may_run_it, stopped };
 Json advanced(Json spec, const std::set<std::string>& taken, size_t remaining, Swarm swarm);
 

@@ -1,7 +1,8 @@
 // Reads the secrets of a Docker swarm, for `skep import`.
 //
-// Docker's API never shows a secret. So a task on the manager mounts them all, and we exec `cat` in
-// it. The data passes through no log and no disk. The task ends by itself if we are killed.
+// Docker's API never returns a secret's data. So we start a task on the manager that mounts all
+// secrets, and exec `cat` in it. The data is never written to a log or a disk. The task exits by
+// itself if the CLI is killed.
 // SPDX-License-Identifier: Apache-2.0
 #include <csignal>
 #include <nlohmann/json.hpp>

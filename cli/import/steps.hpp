@@ -1,5 +1,5 @@
-// The two steps of an import that reach beyond the clusters' objects: secrets, and a machine's
-// volumes.
+// The parts of `skep import` that copy data from Docker Swarm to skep: reading the swarm's secrets,
+// and taking over a machine with its volumes.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -8,11 +8,11 @@
 
 namespace skep::cli {
 
-// The service that read_secrets() runs for a moment.
+// The name of the temporary service that read_secrets() runs in the swarm.
 inline constexpr const char* kReaderName = "skep-import-secrets";
 
-// Sets "/Spec/Data" of the swarm's `secrets`. `swarm` is a manager, and `image` has sleep and cat.
-// Removes its service also after an error or Ctrl-C.
+// Fills in "/Spec/Data" of `secrets` by running a temporary service on the Docker manager `swarm`.
+// `image` must contain sleep and cat. The service is removed even after an error or Ctrl-C.
 Status read_secrets(const Daemon& swarm, const std::string& image, Json& secrets);
 
 // Facts about the swarm that skep can't check, and that the user states with options.
@@ -26,9 +26,9 @@ struct Assurances {
 // if the machine is still in the swarm or isn't a node of skep.
 Status take_over(const Daemon& docker, const Daemon& skep, const Assurances& assured);
 
-// The config that lists the swarm's nodes: one label for each host name. Null before an import.
+// Fetches the config whose labels list the swarm's nodes by host name. Null before any import.
 Result<Json> machine_record(const Daemon& skep);
-// Replaces the spec of an inspected object of that `kind`, such as "nodes".
+// Replaces the spec of `object`, which was read from the API collection `kind`, such as "nodes".
 Status update_spec(const Daemon& skep, const std::string& kind, const Json& object,
                    const Json& spec);
 

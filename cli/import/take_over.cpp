@@ -1,8 +1,8 @@
 // `skep import --take-over`: moves one machine's volumes and services from Docker to skep.
 //
-// Volumes are copied, so the user can return to Docker, and the two never share a folder. A copy
-// appears by one rename. The node gets its label after the last copy, and no imported task runs
-// there before.
+// Volumes are copied, so the user can return to Docker, and Docker and skep never share a folder.
+// Each copy is renamed into place when it is complete. After the last copy, the node gets the label
+// `left-swarm`, without which no imported task runs there.
 // SPDX-License-Identifier: Apache-2.0
 #include <unistd.h>
 
@@ -33,7 +33,7 @@ bool may_mount(const Json& service, const std::string& volume) {
 Status copy_folder(const std::string& from, const std::string& to) {
   const std::string partial = to + ".import";
   std::fflush(stdout);
-  // The rename fails unless `to` is empty.
+  // Copy to a temporary folder, sync it, and rename it. The rename fails unless `to` is empty.
   for (const Strings& arguments :
        {Strings{"rm", "-rf", "--", partial},
         Strings{"cp", "-a", "--reflink=auto", "--", from + "/.", partial},
@@ -64,7 +64,7 @@ class TakeOver {
     SKEP_TRY(copy_volumes());
     if (taken_.insert(host_).second) {
       const Json before = parse_json<Json>(machines_.value(host_, ""));
-      // A copy can take hours, and the node's version changes meanwhile.
+      // Read the node again: copying the volumes can take hours, so our version of it is stale.
       SKEP_TRY_ASSIGN(node_, skep_.get("/nodes/" + text_at(node_, "/ID")));
       Json spec = node_["Spec"];
       for (const auto& label : value_at(before, "/Labels").items())
@@ -75,7 +75,7 @@ class TakeOver {
       if (text_at(before, "/Role") == "worker" && text_at(spec, "/Role") != "worker")
         say(host_ + " was a worker; `skep node demote " + host_ + "` makes it one again.");
     }
-    // Published ports open on every node, so nothing may start while a node is still in the swarm.
+    // Start nothing while a skep node is also in the swarm: their published ports would conflict.
     for (const std::string& other : joined_) {
       if (taken_.contains(other) || !machines_.contains(other)) continue;
       say("Nothing starts before " + other +

@@ -1,4 +1,4 @@
-// Polling and drawing for the rules in progress.hpp.
+// Polls a service and draws its progress until it has converged, as decided by progress.hpp.
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/output/converge.hpp"
 
@@ -136,7 +136,7 @@ Result<ProgressView> fetch_view(const Daemon& daemon, const std::string& name) {
       if (text_at(node, "/Status/State") != "down") view.live_nodes.insert(text_at(node, "/ID"));
     }
   }
-  // A global service's target is the number of live nodes that were assigned a task.
+  // A global service should have one task on each live node that was assigned any of its tasks.
   if (!view.replicas) {
     std::set<std::string> used;
     for (const ProgressTask& task : view.tasks) {

@@ -16,8 +16,8 @@ struct ConvergeOptions {
   bool quiet = false;
 };
 
-// Polls and draws until a step ends the wait. Returns `succeeded`, or `waiting` after Ctrl-C.
-// Errors: conflict for a step that failed, and those of `poll`.
+// Calls `poll` repeatedly and draws its lines, until it reports an end. Returns `succeeded`, or
+// `waiting` after Ctrl-C. Errors: conflict if `poll` reports `failed`, and `poll`'s own errors.
 Result<ProgressEnd> show_progress(const std::function<Result<ProgressStep>()>& poll,
                                   const ConvergeOptions& options);
 

@@ -1,4 +1,4 @@
-// Converts JSON for the template engine, and names the columns of a table.
+// Implements --format: applies a Go-style template to JSON, and derives a table's headings from it.
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/output/format.hpp"
 

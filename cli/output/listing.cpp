@@ -1,4 +1,4 @@
-// The four ways to print rows, and the three to print objects.
+// Prints the output of `ls` (as a table, ids, JSON or by template) and of `inspect` commands.
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/output/listing.hpp"
 

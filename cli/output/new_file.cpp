@@ -30,7 +30,7 @@ NewFile::NewFile(const std::string& path)
     : path_(path), folder_(path.substr(0, path.rfind('/') + 1) + "."), temporary_(path + ".new") {}
 
 Result<NewFile> NewFile::create(const std::string& path) {
-  // The rename would replace a device, or a link such as /dev/stdout.
+  // Refuse a device, or a symlink such as /dev/stdout: the final rename would replace it.
   if (struct stat old{}; ::lstat(path.c_str(), &old) == 0 && !S_ISREG(old.st_mode))
     return fail(ErrorKind::invalid, path + " exists, and is no regular file");
   NewFile made(path);

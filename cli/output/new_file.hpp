@@ -1,7 +1,7 @@
-// A file that appears only when it is complete and on the disk. Only its owner can read it.
+// An output file that appears at its path only once it is complete and synced. Its mode is 0600.
 //
-// Until then it has no name, so even a killed program leaves nothing. On a file system that can't
-// do that, such as NFS, its name is PATH.new. Calls block; errors name the file.
+// Until then it has no name (O_TMPFILE), so even a killed program leaves nothing behind. Where that
+// isn't supported, as on NFS, it is named PATH.new. Calls block; errors include the path.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -36,7 +36,7 @@ class NewFile {
   size_t unflushed_ = 0;  // bytes
 };
 
-// Writes all bytes to a descriptor, which an error calls `name`.
+// Writes all of `bytes` to the descriptor `file`. `name` identifies the file in error messages.
 Status write_fully(int file, std::string_view bytes, const std::string& name);
 
 }  // namespace skep::cli

@@ -1,4 +1,4 @@
-// The convergence rules, applied on each poll.
+// Decides from each poll of a service whether it has converged, and builds its progress lines.
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/output/progress.hpp"
 
@@ -13,8 +13,7 @@
 namespace skep::cli {
 namespace {
 
-// The states, in the order in which a task passes them. A state's position gives the length of its
-// bar.
+// Task states in life-cycle order. A state's position gives the length of the task's progress bar.
 constexpr std::array<std::string_view, 13> kStates = {
     "new",      "allocated", "pending",  "assigned", "accepted", "preparing", "ready",
     "starting", "running",   "complete", "shutdown", "failed",   "rejected"};
@@ -22,8 +21,8 @@ constexpr int kRunning = 9;
 constexpr size_t kLongestStateCharacters = 9;
 constexpr uint64_t kTaskLinesMax = 20;
 
-// From 1 ("new") to 13; 0 for states in which a task no longer represents its slot (remove,
-// orphaned).
+// The 1-based position of `state` in kStates; 0 for "remove" and "orphaned", in which a task no
+// longer represents its slot.
 int state_number(std::string_view state) {
   const auto* found = std::ranges::find(kStates, state);
   return found == kStates.end() ? 0 : static_cast<int>(found - kStates.begin()) + 1;
@@ -38,7 +37,7 @@ std::string task_key(const ProgressView& view, const ProgressTask& task) {
   return view.replicas ? std::to_string(task.slot) : task.node;
 }
 
-// The task that represents each slot (or node).
+// Chooses the task to display for each slot, or for each node in the case of a global service.
 std::map<std::string, const ProgressTask*> tasks_by_slot(const ProgressView& view) {
   std::map<std::string, const ProgressTask*> chosen;
   for (const ProgressTask& task : view.tasks) {
@@ -87,7 +86,7 @@ ProgressStep job_step(const ProgressView& view) {
     if (!is_terminal(task.state)) active += task.slots;
   }
   const uint64_t total = view.replicas.value_or(all);
-  // A global job that has found no node hasn't done its work.
+  // A global job with no tasks is still waiting for a node; don't report "0 out of 0" as complete.
   if (!view.replicas && total == 0 && view.update_state != "paused") {
     return {.lines = {{.name = "job progress", .text = "waiting for a suitable node"}}};
   }
@@ -137,9 +136,9 @@ bool Progress::finished_by_update(const ProgressView& view, ProgressStep& step) 
     step.lines.push_back({.name = "rollback", .text = view.update_message});
   }
   if (state == "rollback_started" || state == "rollback_completed") rolling_back_ = true;
-  // Once the tasks have converged, the monitor time decides regardless of the update's state. A
-  // completed rollback says nothing about tasks that it only has to add (moby 35312), so it doesn't
-  // end the wait.
+  // A completed update ends the wait, unless the tasks have converged and we are waiting out the
+  // monitor period. A completed rollback doesn't end it, because tasks that the rollback merely
+  // adds may not be running yet (moby issue 35312).
   if (state != "completed" || converged_at_) return false;
   step.end = ProgressEnd::succeeded;
   return true;
@@ -190,8 +189,8 @@ ProgressStep Progress::step(const ProgressView& view, model::WallTime now) {
   if (view.is_job) return job_step(view);
   ProgressStep step;
   if (finished_by_update(view, step)) return step;
-  // In these stages the tasks show no progress: no new task exists yet, or new and old tasks have
-  // the same spec.
+  // Show only the message while the rollout awaits another service (no new task exists yet) or
+  // rebalances (new and old tasks have the same spec). The tasks would show no progress.
   if (view.update_stage == model::kAwaitsService || view.update_stage == model::kRebalancing)
     return {.lines = {{.name = "overall progress", .text = view.update_message}}};
   draw_tasks(view, step.lines);

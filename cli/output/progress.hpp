@@ -1,12 +1,11 @@
 // A pure state machine that decides when a service has converged and what progress to display.
 //
-// `step` takes the time and each poll of the service (its spec, its tasks of the current spec, the
-// live nodes). It returns the changed lines and whether the wait is over. converge.cpp does the
-// polling, sleeping and drawing. The rules match docker clients: as many running tasks as replicas,
-// sustained for the update's monitor time; a paused update fails the wait. Each slot is represented
-// by the task with the lowest desired state and then the lowest actual state, so a replacement is
-// shown instead of the task it replaces. A job's wait ends when all its slots have completed, or
-// when the daemon says that it has failed.
+// converge.cpp polls the service's spec, its up-to-date tasks and the live nodes, and passes them
+// to step(), which returns the lines to redraw and whether the wait is over. As in the docker CLI,
+// a service has converged once all replicas have run for the update's monitor period; a paused
+// update is a failure. Each slot shows the task that is earliest in its life cycle (by desired,
+// then actual state), so a replacement hides the task it replaces. A job's wait ends when all its
+// slots have completed, or when the daemon says that it has failed.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -21,7 +20,7 @@
 
 namespace skep::cli {
 
-// The input for one poll.
+// One task of the service, as seen by one poll of the daemon.
 struct ProgressTask {
   uint64_t slot = 0;
   std::string node;  // empty until placed

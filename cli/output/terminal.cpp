@@ -1,4 +1,4 @@
-// Terminal modes, the escaping of output, and prompts.
+// Switches terminal modes, escapes control characters in the CLI's output, and prompts the user.
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/output/terminal.hpp"
 
@@ -21,8 +21,8 @@
 namespace skep::cli {
 namespace {
 
-// Process-wide because the terminal and the signal handlers are. Written before the handlers are
-// set and after they are reset, so a handler never sees them half-written.
+// The terminal settings to restore; global because signal handlers read them. They are written only
+// while no handler is installed, so a handler never sees them half-written.
 termios saved_settings;
 volatile sig_atomic_t saved_file = -1;
 

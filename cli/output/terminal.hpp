@@ -1,8 +1,8 @@
-// The user's terminal: raw and silent modes that are always undone, and its size.
+// Terminal handling for the CLI: raw and no-echo modes, window size, prompts and output escaping.
 //
 // RawMode restores the terminal on destruction, and also when SIGINT, SIGTERM, SIGHUP or SIGQUIT
 // kills the process: the handlers restore the saved settings, then let the signal take effect. Only
-// one RawMode may exist at a time, because a signal handler can reach only one.
+// one RawMode may exist at a time, because the saved settings are global.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -1,4 +1,4 @@
-// Runs ceph_store.sh in a PID namespace, so that one signal ends all that it started.
+// Starts and stops the playground's Ceph. It runs in a PID namespace, so one signal kills it all.
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/playground/ceph.hpp"
 

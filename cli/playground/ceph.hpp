@@ -1,9 +1,9 @@
-// Volumes that follow their task: `playground up --ceph`.
+// `skep playground up --ceph`: runs Ceph, to give the one-machine test cluster its cluster volumes.
 //
-// A real Ceph (ceph_store.sh) runs beside the registry, and each node gets the driver "rbd". Nodes
-// reach it over their links, so a cut stops their writes and a power cut loses their dirty pages.
-// They map images with rbd-fuse: a mapping of the shared kernel would outlive its node.
-// The data is in memory. It outlives every node, but not `down` or a reboot of the machine.
+// ceph_store.sh starts a real Ceph, and each node gets the volume driver "rbd". Nodes reach Ceph
+// over their virtual network, so disconnecting a node stops its writes, and crashing it loses its
+// dirty pages. Nodes use rbd-fuse, because a kernel RBD mapping would outlive a crashed node. The
+// data is in memory. It outlives every node, but not `playground down` or a reboot.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -15,10 +15,10 @@ namespace skep::cli::playground {
 // Fails if the machine lacks Ceph's programs, FUSE or loop devices, and says which.
 Status check_ceph();
 
-// Starts an empty store unless one is running, and waits until it is usable. Requires: the bridge.
+// Starts an empty Ceph unless one is running, and waits until it works. Requires: ensure_bridge().
 Status start_ceph(const Layout& layout);
 
-// Kills the store's processes and waits for their end. Succeeds if no process runs.
+// Kills Ceph's processes and waits for them to exit. Succeeds if none is running.
 Status stop_ceph(const Layout& layout);
 
 }  // namespace skep::cli::playground

@@ -1,6 +1,6 @@
-// The grammar of `skep playground`: its subcommands and the functions they call.
+// Declares the subcommands of `skep playground`, which runs a test cluster on one machine.
 //
-// Options live in one struct that the callbacks share; CLI11 fills it before it calls any of them.
+// All subcommands share one Options struct. The CLI11 parser fills it before it runs any callback.
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/playground/commands.hpp"
 
@@ -36,7 +36,7 @@ void finish(const Status& status) {
   throw CLI::RuntimeError(info(status.error().kind).exit_code);
 }
 
-// Ends the command with this exit code and prints nothing (exec passes on what its child returned).
+// Ends the command silently with `exit_code`, such as that of the child of `playground exec`.
 void finish_with_code(int exit_code) {
   std::fflush(stdout);
   if (exit_code != 0) throw CLI::RuntimeError(exit_code);
@@ -199,8 +199,8 @@ void add_forward(CLI::App& family, const Shared& options) {
   relay->add_option("NODE", options->node);
 }
 
-// Runs `skep ui` for the node, relays the port of its link, and prints the link with the relay's
-// port.
+// Runs `skep ui` for the node to get a login URL, forwards the URL's port to this machine, and
+// prints the URL with the forwarded port.
 Status print_page_link(const Layout& layout, const Node& node, std::vector<std::string> arguments) {
   constexpr std::string_view kBeforePort = "http://127.0.0.1:";
   arguments.insert(arguments.begin(), {layout.bin_dir() / "skep", "-H", node.api_socket(), "ui"});
@@ -240,7 +240,7 @@ void add_ui(CLI::App& family, const Shared& options) {
   });
 }
 
-// A node's init process is this same binary. Users never type this command.
+// Adds the hidden command `playground-node`, with which this binary runs as a node's init process.
 void add_hidden_init(CLI::App& app, const Shared& options) {
   CLI::App* init = app.add_subcommand("playground-node")->group("");
   init->add_option("--dir", options->settings.dir)->required();

@@ -8,7 +8,7 @@ class App;
 
 namespace skep::cli {
 
-// Registers the "playground" family and the hidden command that runs as a node's init process.
+// Registers the `playground` commands, and the hidden command that runs as a node's init process.
 void add_playground_commands(CLI::App& app);
 
 }  // namespace skep::cli

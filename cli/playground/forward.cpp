@@ -1,4 +1,4 @@
-// The relay process of `playground forward`.
+// The TCP proxy of `skep playground forward`, from 127.0.0.1 to a port of the playground's nodes.
 //
 // It uses blocking sockets: one process per connection, one thread per direction. That is enough
 // for a browser, but not for benchmarks. The number of connections is limited. At the limit, a new
@@ -34,7 +34,7 @@ namespace skep::cli::playground {
 namespace {
 
 constexpr size_t kRelayedConnectionsMax = 128;
-// A dead node never answers. A live node answers within a millisecond, or after one lost SYN.
+// Connect timeout. A live node answers within a millisecond, or after 1 s if a SYN is lost.
 constexpr timeval kNodeConnectLimit{.tv_sec = 1, .tv_usec = 500'000};
 constexpr milliseconds kRelayProcessLimit{10'000};  // to start or stop
 
@@ -160,7 +160,7 @@ Result<uint16_t> start_forward(const Layout& layout, Forward forward) {
 Status stop_forwards(const Layout& layout) {
   const std::vector<std::string> pattern = relay_arguments(layout, {});
   for (const Process& process : list_processes()) {
-    // The program's path, the two ports and the node are not compared.
+    // Match any relay of this playground: ignore the program's path, the two ports and the node.
     if (process.arguments.size() > pattern.size() &&
         std::equal(pattern.begin(), pattern.end() - 2, process.arguments.begin() + 1)) {
       SKEP_TRY(kill_and_wait(process, kRelayProcessLimit));

@@ -1,9 +1,9 @@
-// A relay from a TCP port on the machine's 127.0.0.1 to a port of the playground's nodes.
+// `skep playground forward`: relays a TCP port on 127.0.0.1 to a port of the playground's nodes.
 //
-// The machine has no route to the playground and must not get one. So the listening socket is
-// created in the machine's network namespace and passed as stdin to a process in the bridge's
-// namespace. Each connection goes to the first node that accepts it, so the relay survives the loss
-// of any one node. Services see the bridge's address as their client.
+// The host machine has no route to the nodes and must not get one. So the listening socket is
+// created in the host's network namespace, and passed as stdin to a relay process in the namespace
+// of the nodes' bridge. Each connection goes to the first node that accepts it, so the relay
+// survives the loss of any one node. Services see the bridge's address as their client.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -1,4 +1,4 @@
-// Paths, names and the settings file of a playground.
+// Derives the paths and names of `skep playground`, and checks, loads and saves its settings.
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/playground/layout.hpp"
 

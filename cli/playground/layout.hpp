@@ -1,9 +1,9 @@
-// A playground's folders, sockets, addresses and names, all derived from its settings.
+// The folders, sockets, addresses and names of a playground (a test cluster on one machine).
 //
-// No other playground code builds paths or names, so `down` finds everything that `up` created. The
-// settings are stored in DIR/playground.json, which also marks the folder as ours: `down` deletes
-// nothing in a folder without it. Network namespace names are machine-wide, so only one playground
-// can be up at a time; /run/skep-playground names its folder.
+// They are all derived here from its settings, so `playground down` finds everything that `up`
+// created. The settings are stored in DIR/playground.json; `down` deletes nothing in a folder
+// without that file. Network namespace names are machine-wide, so only one playground can be up at
+// a time; the file /run/skep-playground names its folder.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -25,7 +25,7 @@ struct Settings {
   bool ceph = false;            // see ceph.hpp
 };
 
-// Each node's containerd and skepd take about 100 MB.
+// Memory limits the node count: each node's containerd and skepd take about 100 MB.
 inline constexpr int kNodesMax = 50;
 inline constexpr const char* kOwnerFile = "/run/skep-playground";
 inline constexpr const char* kNetworkNamespace = "skep-net";
@@ -88,7 +88,7 @@ Status require_root_only(const std::filesystem::path& dir, IfMissing if_missing)
 Result<Layout> load_layout(const std::filesystem::path& dir);
 Status save_layout(const Layout& layout);
 
-// Writes the file atomically, with mode 0644, by renaming os::draft_of(path).
+// Writes the file atomically, with mode 0644, by renaming the temporary file os::draft_of(path).
 Status write_file(const std::filesystem::path& path, std::string_view text);
 // Creates the folder and its parents, unless they exist.
 Status make_folders(const std::filesystem::path& path);

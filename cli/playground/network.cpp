@@ -11,8 +11,8 @@
 namespace skep::cli::playground {
 namespace {
 
-// When many containers' network namespaces are torn down at once, we have seen the kernel block all
-// other device changes for over ten seconds.
+// Timeout of one `ip` command. When many containers' network namespaces are torn down at once, we
+// have seen the kernel block all other device changes for over ten seconds.
 constexpr milliseconds kIpLimit{60'000};
 
 Result<std::string> ip(std::vector<std::string> arguments) {
@@ -26,8 +26,8 @@ bool has_link(const std::string& netns, const std::string& name) {
 
 Status ensure_netns(const std::string& name) {
   if (netns_exists(name)) {
-    // `ip netns add` creates the file and then mounts on it. If it is killed in between, it leaves
-    // a plain file that makes every later command fail.
+    // Recreate the namespace if it is unusable. `ip netns add` creates a file and then mounts on
+    // it; if killed in between, it leaves a plain file that makes every later command fail.
     if (ip({"-n", name, "link", "set", "lo", "up"})) return {};
     SKEP_TRY(ip({"netns", "delete", name}));
   }
@@ -36,8 +36,8 @@ Status ensure_netns(const std::string& name) {
   return {};
 }
 
-// A real machine keeps its network card across a power cut, so an address always maps to the same
-// MAC. Otherwise neighbours would send to the old MAC until their entry expires. Requires: an IPv4
+// Derives a node's MAC from its IP address, so that it survives a crash, as on a real machine.
+// Otherwise other nodes would send to the old MAC until their ARP entry expires. Requires: an IPv4
 // address.
 std::string mac_of(const std::string& address) {
   return model::mac_of(model::Ipv4::parse(address).value_or(model::Ipv4()));
@@ -64,7 +64,7 @@ Status ensure_bridge(const Layout& layout) {
 
 Status ensure_node_network(const Node& node) {
   SKEP_TRY(ensure_netns(node.netns));
-  // A port whose peer is gone belongs to a namespace that is still being torn down.
+  // Delete a stale veth, whose other end is in the node's old namespace (still being torn down).
   if (has_link(kNetworkNamespace, node.name) && !has_link(node.netns, "eth0")) {
     SKEP_TRY(ip({"-n", kNetworkNamespace, "link", "delete", node.name}));
   }

@@ -1,9 +1,9 @@
-// The playground's network: one namespace per node, each linked to a shared bridge.
+// The playground's network: a network namespace per node, joined to a shared bridge by a veth pair.
 //
-// The bridge and the registry have their own namespace, so the host's network never changes. "Cut"
-// takes down the bridge's end of a link, like pulling the cable: the node keeps its address,
-// receives nothing, and can't send a FIN or RST. All operations use the `ip` program and are
-// idempotent.
+// The bridge and the image registry have their own namespace, so the host's network never changes.
+// Cutting a node off takes down the bridge's end of its veth, like pulling the cable: the node
+// keeps its address, receives nothing, and can't send a FIN or RST. All operations use the `ip`
+// program and are idempotent.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -18,17 +18,17 @@ enum class Link { up, down, missing };
 
 bool netns_exists(const std::string& name);
 
-// Creates the bridge's namespace, the bridge, and its address NET.1.
+// Creates the nodes' bridge in its own namespace, with the gateway address (.1), unless it exists.
 Status ensure_bridge(const Layout& layout);
 
-// Creates the node's namespace, link (eth0 inside, the node's name outside) and address, and brings
-// the link up.
+// Creates the node's network namespace, its veth pair (eth0 inside, named after the node on the
+// bridge) and its address, and brings the interfaces up.
 Status ensure_node_network(const Node& node);
 
 Status set_link(const Node& node, Link state);  // up or down
 Link link_state(const Node& node);
 
-// Removes the node's link and namespace. Missing ones are not an error.
+// Removes the node's veth pair and network namespace. Succeeds if they are already gone.
 Status remove_node_network(const Node& node);
 Status remove_bridge();
 

@@ -1,4 +1,4 @@
-// Observes a node through /proc, and controls it with signals and its control socket.
+// Inspects a playground node through /proc, and controls it by signals and its init's socket.
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/playground/node.hpp"
 
@@ -32,7 +32,7 @@ namespace {
 
 namespace fs = std::filesystem;
 
-// A process that was killed holds its cgroup until the kernel has torn it down.
+// How long to wait for a cgroup to empty: a killed process stays in it until it is torn down.
 constexpr milliseconds kEmptyLimit{5'000};
 
 std::vector<fs::path> hierarchies() {
@@ -75,7 +75,7 @@ std::string value_after(const Process& process, std::string_view flag) {
   return *(at + 1);
 }
 
-// The last component of the first nested cgroup path: /skep/NODE/CONTAINER.
+// Reads the id of the process's container from its cgroup path, /skep/NODE/CONTAINER.
 std::string container_id(const Process& process) {
   std::ifstream lines("/proc/" + std::to_string(process.pid) + "/cgroup");
   for (std::string line; std::getline(lines, line);) {
@@ -107,8 +107,8 @@ bool answers(const fs::path& socket_path) {
   return os::connect_unix(socket_path, SOCK_STREAM).has_value();
 }
 
-// Waits until `ready` or until the program dies. Asks its parent rather than /proc, where a process
-// has no arguments during exec and can't be recognised.
+// Waits until `ready` returns true or the program dies. Asks the node's init whether it is alive,
+// because in /proc a process has no arguments during exec and can't be recognised.
 Status await_program(const Node& node, const std::string& program,
                      const std::function<bool()>& ready) {
   bool died = false;
@@ -123,9 +123,9 @@ Status await_program(const Node& node, const std::string& program,
               node.name + ": " + program + (died ? " ended at once" : " does not answer in time"));
 }
 
-// Parents are stopped before their children. A parent in vfork can't stop until its child has
-// called exec, which a stopped child never does. A process that waits for a Ceph volume (state D)
-// takes the signal only when rbd-fuse answers, so it is not waited for.
+// Stops or continues all of the node's processes, and waits for that. Parents are stopped first: a
+// parent in vfork can't stop until its child calls exec, which a stopped child never does. A
+// process blocked on a Ceph volume (state D) isn't waited for: it stops only when rbd-fuse answers.
 Status signal_all(const Layout& layout, const Node& node, int signal, bool wanted_stopped) {
   const bool done = wait_until(kSignalLimit, [&] {
     thaw_node_cgroups(node.name);
@@ -139,7 +139,7 @@ Status signal_all(const Layout& layout, const Node& node, int signal, bool wante
     }
     for (const auto& [pid, process] : remaining) {
       if (wanted_stopped && remaining.contains(process.parent)) continue;
-      // A process that can't be signalled stays unchanged, which shows up as a timeout.
+      // If the signal can't be sent, try again; a lasting failure is reported as a timeout.
       if (!send_signal(process, signal)) return false;
     }
     return remaining.empty();
@@ -235,8 +235,8 @@ Status start_skepd(const Node& node) {
 Status kill_node(const Layout& layout, const Node& node) {
   // A node has several init processes only if two commands raced. Kill them all.
   for (const Process& init : find_processes(node_init_arguments(layout, node))) {
-    // Keep the node's mount namespace open, because its last user unmounts its volumes. If that
-    // were rbd-fuse, it would wait forever for its own answer.
+    // Hold the node's mount namespace open. The last process to release it unmounts the volumes,
+    // and if that were rbd-fuse, it would deadlock on a FUSE request to itself.
     const Descriptor mounts(
         open(("/proc/" + std::to_string(init.pid) + "/ns/mnt").c_str(), O_RDONLY | O_CLOEXEC));
     Status ended;

@@ -1,4 +1,4 @@
-// Controls a node from outside: boot, crash, pause, list its processes, run a program in it.
+// Controls a simulated playground node: boot, crash, pause, list its processes, run a program.
 //
 // A node's state is not recorded anywhere. It is up if its init process is in /proc, and its
 // containerd and skepd are running if init has those children. So nothing is lost if the playground
@@ -35,7 +35,7 @@ std::optional<Process> find_init(const Layout& layout, const Node& node);
 // Every process of the node, init first; empty when it is down.
 std::vector<LabelledProcess> node_processes(const Layout& layout, const Node& node);
 
-// Brings a node to "link up, init running". If init is not running, removes stale cgroups first.
+// Connects the node's network. Unless its init is running, removes stale cgroups and starts init.
 Status boot_node(const Layout& layout, const Node& node);
 
 // Starts the program if needed and waits until it responds. On failure, prints the tail of its log
@@ -47,7 +47,7 @@ Status start_skepd(const Node& node);
 // Kills all of the node's processes, frozen ones too, and waits until they have ended.
 Status kill_node(const Layout& layout, const Node& node);
 
-// Simulates a power cut: cuts the link, kills all processes, then removes the namespace.
+// Simulates a power cut: disconnects the node, kills its processes, removes its network namespace.
 Status crash_node(const Layout& layout, const Node& node);
 
 Status kill_skepd(const Layout& layout, const Node& node);

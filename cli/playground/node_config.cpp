@@ -1,4 +1,4 @@
-// Writes a node's containerd.toml, hosts.toml and skepd.toml, and configures its rclone.
+// Writes a playground node's configuration for containerd, skepd and the rclone volume plugin.
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/playground/node_config.hpp"
 
@@ -128,8 +128,8 @@ std::vector<std::string> rclone_command(const Node& node) {
           "--cache-dir=" + (node.rclone_dir() / "cache").string()};
 }
 
-// With rclone's defaults a file can't be appended to, only root can read it, and other nodes see a
-// change after five minutes.
+// Overrides rclone's defaults, with which a file can't be appended to, only root can read it, and
+// other nodes see a change only after five minutes.
 std::string shared_volumes_toml(const Layout& layout) {
   return "# In the playground, rclone serves this driver.\n"
          "[volume_drivers.rexray.options]\n"

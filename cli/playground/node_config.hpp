@@ -1,8 +1,8 @@
-// The configuration files of a node's containerd and skepd.
+// Generates the configuration files for a playground node's containerd and skepd.
 //
-// containerd keeps images and snapshots in the node's folder (its disk) but its state in the node's
-// own /run, which a power cut empties. Pulls from docker.io go to the playground's registry, and
-// nowhere else.
+// containerd keeps images and snapshots in the node's folder, which simulates its disk. Its runtime
+// state is in the node's private /run, which a simulated crash empties. Pulls from docker.io go to
+// the playground's registry, and nowhere else.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -26,7 +26,7 @@ Status write_node_config(const Layout& layout, const Node& node);
 // is called rexray.sock so that commands written for REX-Ray work unchanged; REX-Ray itself does
 // not run here. Unlike a real server, the store stays reachable when a node's link is cut.
 
-// In the node's own /run, where skepd looks for Docker volume plugins.
+// rclone's plugin socket. It is in the node's own /run, where skepd finds Docker volume plugins.
 inline constexpr const char* kRcloneSocket = "/run/docker/plugins/rexray.sock";
 
 // Fails if the machine lacks rclone, FUSE's mount program or FUSE's device, and says which.
@@ -35,7 +35,7 @@ Status check_shared_volumes();
 // The command line of a node's rclone.
 std::vector<std::string> rclone_command(const Node& node);
 
-// The section of skepd.toml that points every volume of the driver at the store.
+// Returns the section of skepd.toml that makes rclone keep each volume in DIR/store/NAME.
 std::string shared_volumes_toml(const Layout& layout);
 
 }  // namespace skep::cli::playground

@@ -1,4 +1,4 @@
-// PID 1 of a node: mounts first, then one poll loop over the control socket and SIGCHLD.
+// PID 1 of a playground node: sets up its mounts, then starts programs on request and reaps them.
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/playground/node_init.hpp"
 
@@ -33,8 +33,8 @@ namespace fs = std::filesystem;
 constexpr std::chrono::seconds kControlTimeout{10};  // to send or read a line
 constexpr size_t kLineBytesMax = 200;
 
-// The copy of the host's mounts references all other nodes' network namespaces. Unmount them, or a
-// deleted node's namespace would stay alive in its neighbours' mounts.
+// Unmounts /run/netns/*, which this node's mount namespace inherited from the host. Otherwise these
+// mounts would keep the network namespace of a deleted node alive.
 Status unmount_namespaces() {
   std::vector<std::string> points;
   std::ifstream mounts("/proc/self/mountinfo");
@@ -46,7 +46,7 @@ Status unmount_namespaces() {
   }
   if (!mounts.eof()) return fail_errno("reading the list of mounts");
   for (auto point = points.rbegin(); point != points.rend(); ++point) {
-    // Another program's namespace may have been deleted meanwhile, or be hidden by a later mount.
+    // Ignore a mount that another program has removed meanwhile, or that a later mount hides.
     if (umount2(point->c_str(), MNT_DETACH) != 0 && errno != ENOENT && errno != EINVAL)
       return fail_errno("unmounting " + *point);
   }
@@ -63,7 +63,7 @@ Status mount_over(const char* type, const fs::path& target, const char* options)
 Status bind_file(const fs::path& source, const fs::path& target) {
   std::error_code error;
   if (!fs::exists(target, error)) return {};
-  // A symlink (as resolv.conf often is) may point into the host's /run, which this node can't see.
+  // Resolve `target`: it may be a symlink into the host's /run, as resolv.conf often is.
   if (mount(source.c_str(), fs::weakly_canonical(target, error).c_str(), nullptr, MS_BIND,
             nullptr) != 0) {
     return fail_errno("binding " + target.string());
@@ -112,7 +112,7 @@ bool write_line(int fd, const std::string& line) {
   return send(fd, text.data(), text.size(), MSG_NOSIGNAL) == static_cast<ssize_t>(text.size());
 }
 
-// The node's programs and their command lines; `children` holds the running ones.
+// Starts a node's programs on request, and reaps them. `children_` holds the running ones.
 class Init {
  public:
   Init(const Layout& layout, const Node& node) : node_(node) {

@@ -1,4 +1,4 @@
-// A node's init process: PID 1 of its PID namespace, on which the whole node depends.
+// The init process of a simulated playground node: PID 1 of the node's PID namespace.
 //
 // It makes the node look like a freshly booted machine (its own /proc, hostname and hosts file, and
 // an empty /run). It then starts containerd and skepd on request from the control socket, and reaps
@@ -18,7 +18,7 @@
 
 namespace skep::cli::playground {
 
-// The hidden command's arguments, without the program. Also used to find the process in /proc.
+// The arguments, after argv[0], that run skep as the node's init. Also used to find it in /proc.
 std::vector<std::string> node_init_arguments(const Layout& layout, const Node& node);
 
 // Runs as the node's init process. Returns only on failure, which takes the node down.

@@ -1,4 +1,4 @@
-// The steps of up and down.
+// Implements `skep playground up` and `down`, which create and remove a cluster on one machine.
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/playground/playground.hpp"
 
@@ -127,7 +127,7 @@ std::string cluster_state(const Node& node) {
 
 namespace fs = std::filesystem;
 
-// The children of a killed command hold its lock until they exit or start their program.
+// How long to wait for the lock file. A killed command's children hold it until they exit or exec.
 constexpr milliseconds kLockLimit{5'000};
 constexpr const char* kLockFile = "/run/skep-playground.lock";
 
@@ -221,8 +221,8 @@ Status install_programs(const Layout& layout, bool with_skepd) {
       "there are no plugins in " + (beside / "../lib/skep/plugins").lexically_normal().string());
 }
 
-// Removes the temporary files of a command that was killed inside write_file(). Returns whether a
-// draft of the state file was among them. Requires: the lock.
+// Removes the temporary files of a command that was killed inside write_file(). Returns whether an
+// unfinished playground.json was among them. Requires: the caller holds the playground's Lock.
 bool remove_unfinished_files(const Layout& layout) {
   unlink(os::draft_of(kOwnerFile).c_str());
   return require_root_only(layout.settings.dir, IfMissing::refuse) &&
@@ -369,7 +369,7 @@ Status down(const Settings& settings) {
   const Result<Layout> found = load_layout(settings.dir);
   if (!found && found.error().kind != ErrorKind::not_found) return fail(found.error());
   if (!found) {
-    // Without the marker file only the folder was created, because `up` writes it first.
+    // `up` writes playground.json first, so without that file there is at most an empty folder.
     if (was_begun) rmdir(dir.c_str());
     if (owner() == dir) unlink(kOwnerFile);
     say("no playground in " + dir);

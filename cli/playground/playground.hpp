@@ -1,4 +1,4 @@
-// The playground as a whole: up, down and status.
+// `skep playground up`, `down` and `status`: create, remove and show a test cluster on one machine.
 //
 // Each step of `up` checks what exists and adds what is missing, so it can be rerun, even after
 // being killed halfway. `down` finds everything by name without querying any process, so it also
@@ -28,7 +28,7 @@ Status up(const Settings& settings, const UpOptions& options);
 // no playground.
 Status down(const Settings& settings);
 
-// One line per node, as a table on stdout.
+// Prints a table to stdout with the state of each node.
 Status show_status(const Layout& layout);
 
 // Boots the node if it is down, and starts containerd, rclone and skepd as needed.

@@ -88,7 +88,8 @@ int become_detached(const DetachedOptions& options, char* const* arguments,
   if (options.own_namespaces && unshare(CLONE_NEWNS | CLONE_NEWUTS | CLONE_NEWPID) != 0) {
     die("making namespaces");
   }
-  // Our lock stays open until the exec: only then can the next command find this process.
+  // Close descriptors only at exec, so the playground's lock file stays locked until then. Before
+  // the exec, the next playground command couldn't recognise this process by its arguments.
   if (close_range(3, ~0U, CLOSE_RANGE_CLOEXEC) != 0) die("closing descriptors");
   if (chdir("/") != 0) die("chdir");
   umask(022);

@@ -39,8 +39,8 @@ std::vector<Process> list_processes();
 std::vector<Process> find_processes(const std::vector<std::string>& arguments_after_program);
 
 // Like find_processes(), but returns only a process that spawn_detached() started in `netns`, a
-// name in /run/netns. Only root can enter that namespace. The user id would prove less: any user
-// can run a setuid program.
+// name in /run/netns. It can be trusted, because only root can enter that namespace. Checking the
+// process's user id wouldn't be enough: any user can run a setuid program.
 std::optional<Process> find_own_process(const std::string& netns,
                                         const std::vector<std::string>& arguments_after_program);
 
@@ -57,7 +57,7 @@ bool wait_until(milliseconds limit, const std::function<bool()>& state);
 // error that includes the output. Kills the program at the deadline.
 Result<std::string> run(const std::vector<std::string>& arguments, milliseconds limit);
 
-// What an option of `up` needs on this machine.
+// The programs and devices that an option of `playground up`, such as --ceph, requires.
 struct Tools {
   std::string option;
   std::string packages;  // the packages that have the programs, for a message

@@ -72,7 +72,7 @@ constexpr const char* kForeground =
     "trap 'finish >/dev/null 2>&1' TERM INT WINCH\n"
     "httpd -f -p 80 -h /usr/local/apache2/htdocs &\n"
     "wait $!\n";
-// The server's socket is IPv6, where an IPv4 client is "[::ffff:10.0.0.1]".
+// A CGI script that prints the client's IPv4 address, which httpd gives as "[::ffff:10.0.0.1]".
 constexpr const char* kClientScript =
     "#!/bin/sh\n"
     "address=${REMOTE_ADDR#[[]::ffff:}\n"
@@ -143,7 +143,7 @@ Result<std::string> tar(std::vector<Entry> entries) {
   return out;
 }
 
-// The "raw" format writes one entry's bytes as they are, through the gzip filter.
+// Compresses `bytes` with gzip. libarchive's "raw" format adds no archive structure around them.
 Result<std::string> gzip(const std::string& bytes) {
   std::string out;
   const Writer writer(archive_write_new(), &archive_write_free);

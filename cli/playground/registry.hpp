@@ -1,8 +1,8 @@
-// The playground's image registry: Debian's docker-registry, on the bridge, filled by a real push.
+// The playground's image registry: Debian's docker-registry, listening on the nodes' bridge.
 //
 // Images are pushed through the registry's HTTP API from a thread that has entered the bridge's
 // network namespace (namespaces are per thread, so the rest of the process is unaffected). Nodes
-// pull them as from any registry; no step of a pull is replaced by a copy.
+// pull them as from any other registry, so the real pull code is exercised.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

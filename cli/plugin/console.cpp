@@ -1,7 +1,7 @@
-// The console loop, which watches both the input lines and the driver.
+// The main loop of `skep plugin run`: reads commands, calls the driver, and prints its output.
 //
-// The driver's output is read only while we wait on it, so every wait is split into ticks, and each
-// tick polls both sides.
+// The driver's output is read only when we poll for it, so every wait is split into short ticks,
+// and each tick polls both the user's input and the driver.
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/plugin/console.hpp"
 
@@ -54,8 +54,8 @@ class InputLines {
   // The caller keeps ownership of `descriptor`. Requires: no other thread is running yet.
   static Result<InputLines> on(int descriptor);
 
-  // Waits for up to `timeout_ms`. After `line`, `text()` is the line without its terminator. An
-  // unterminated last line counts; every later call returns `end`. Errors: a line over 2 MiB.
+  // Waits up to `timeout_ms` for input. After Heard::line, text() is the line without its newline,
+  // which the last line may lack. Returns Heard::end at EOF. Errors: a line over 2 MiB.
   Result<Heard> next(int timeout_ms);
   const std::string& text() const { return text_; }
   // Whether Ctrl-C was pressed. Doesn't consume any lines.
@@ -146,7 +146,7 @@ constexpr const char* kHelp =
     "quit               or the end of the input\n"
     "Enter or Ctrl-C ends a call that is under way.\n";
 
-// A temporary or persistent folder.
+// The folder for the driver's data. It is temporary, unless the user has named one with --keep.
 class Folder {
  public:
   static Result<Folder> make(const std::string& keep) {
@@ -167,10 +167,10 @@ class Folder {
     return folder;
   }
   const std::string& path() const { return path_; }
-  // The path of a persistent folder's ObjectBook; empty for a temporary folder.
+  // The file that records the driver's objects between runs; empty for a temporary folder.
   std::string book_file() const { return goes_ ? "" : path_ + "/objects"; }
-  // A mount in the folder holds user data, so in that case nothing is removed and the error says
-  // why.
+  // Removes the folder if it is temporary. Fails and removes nothing if anything is mounted in it,
+  // because the mount holds user data.
   Status leave() const {
     if (!goes_) return {};
     SKEP_TRY_ASSIGN(const std::vector<std::string> mounts, conformance::mounts_below(path_));
@@ -372,8 +372,8 @@ class Console {
       }
     }
   }
-  // A build takes a while to write the file, so a change counts only once the file is stable for a
-  // tick.
+  // Restarts the driver if its file has changed (--watch). A build takes a while to write the file,
+  // so it must look the same in two consecutive calls.
   void check_file_changed() {
     const FileState now = state_of(plugin_.path);
     const bool settled = now == file_seen_;
@@ -465,8 +465,8 @@ class Console {
     say("error " + code_word(outcome.status) + ": " + outcome.error);
     if (!outcome.reply_text.empty()) say(pretty(outcome.reply_text));
   }
-  // Prints items until the call finishes, it ignores cancellation, or its process is lost. Returns
-  // whether it was cancelled.
+  // Prints the items that the driver call `number` streams, until the call ends, ignores its
+  // cancellation, or the driver's process dies. Returns whether the call was cancelled.
   bool follow(uint64_t number, const host::Operation& operation) {
     std::optional<Clock::time_point> cancelled;
     const Clock::time_point begun = Clock::now();

@@ -1,9 +1,10 @@
-// `skep plugin run`: lets a user or a script call one driver, in a helper process or in this one.
+// `skep plugin run`: a console from which a user or a script calls one driver's operations.
 //
-// Performs the daemon's lifecycle calls: load, configure with its own folders, restore_done,
-// probe. On `restart` after a loss, it also calls restore for every object whose handle it saw.
-// Contract violations are reported next to the response; use the conformance kit for a verdict.
-// Scripts are echoed, so their output reads like a session.
+// The driver runs in a helper process or in this one. The console starts it as skepd would: it
+// loads it and calls `configure`, `restore_done` and `probe`. After the `restart` command, it also
+// calls `restore` for each object (such as a volume) that the driver has created. Violations of the
+// driver contract are printed with the response; `skep plugin test` is the full check. A script's
+// lines are echoed, so its output reads like an interactive session.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -33,9 +34,9 @@ struct ConsoleOptions {
   bool interactive = false;      // `input` is a terminal: prompts, no echo, failures not fatal
 };
 
-// Runs until the input ends. Returns the exit code: 1 if a script line had an unexpected result, or
-// the driver was lost without being killed. Errors: the plugin can't be loaded at all. Requires: no
-// other thread is running yet.
+// Runs the console until the input ends. Returns the exit code: 1 if a script line had an
+// unexpected result, or the driver's process died other than by the `kill` command. Errors: the
+// plugin can't be loaded at all. Requires: no other thread is running yet.
 Result<int> run_console(const ConsoleOptions& options, int input, std::FILE* out);
 
 }  // namespace skep::cli

@@ -1,4 +1,4 @@
-// Splits a line at the first space, and looks up the word among operations and console commands.
+// Parses an input line of `skep plugin run`. Its first word is a driver operation or a command.
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/plugin/console_line.hpp"
 

@@ -1,11 +1,11 @@
-// Parses a line of `skep plugin run`: an operation with its request, or a console command.
+// Parses an input line of `skep plugin run`: a driver operation with its request, or a command.
 //
 //     publish {"volume": "a", "holder": "c1", "holders": []}
-//     volume.publish {...}          the same, when another table has a publish too
+//     volume.publish {...}          qualified, for when another interface has a publish too
 //     runtime.exec.create {...}     an optional interface is named in full
-//     ! remove {"volume": "a"}      has to fail: for scripts that show an error
+//     ! remove {"volume": "a"}      "!" expects a failure, for scripts that show an error
 //
-// A bare name is looked up in the tables for the driver's kind first, and in skep.base/1 last.
+// An unqualified name is looked up in the driver's own interfaces, then in the common skep.base/1.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -42,7 +42,7 @@ Result<ConsoleLine> parse_console_line(std::string_view line,
 // The operation's name with its interface: "volume.publish", "base.probe", "runtime.exec.create".
 std::string full_name(const host::Operation& operation);
 
-// The operations of these interfaces, the kind's own first, skep.base/1 last.
+// Lists the operations of `interfaces`. Those of skep.base/1, which all drivers share, come last.
 std::vector<const host::Operation*> operations_of(const std::vector<std::string>& interfaces);
 
 }  // namespace skep::cli

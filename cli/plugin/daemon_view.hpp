@@ -16,7 +16,7 @@ namespace skep::cli {
 // The plugin's state for users, such as "ready" or "not ready: the pool is offline".
 std::string plugin_state(const Json& plugin);
 
-// The kind of the first non-base interface, such as "volume"; "-" if there is none.
+// The plugin's kind, such as "volume", from its first interface other than skep.base; "-" if none.
 std::string plugin_kind(const Json& plugin);
 
 // Rows for `skep plugin ls` (Name, ID, Version, Kind, Isolation, State, Restarts), sorted by name.

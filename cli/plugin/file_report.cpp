@@ -1,4 +1,4 @@
-// Runs the loader's checks (sdk/host/note.hpp) on a file and formats the results.
+// `skep plugin inspect FILE`: runs the plugin loader's checks (sdk/host/note.hpp) and reports them.
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/plugin/file_report.hpp"
 
@@ -40,7 +40,7 @@ void judge_places(PluginFileReport& report, const Status& as_loaded) {
   for (const host::Place& place : report.places) {
     if (!place.verdict) report.problems.push_back(place.verdict.error().message);
   }
-  // Any other loader error, e.g. the file's size.
+  // If the permissions are fine, report any other error of the loader, such as a file too large.
   if (!as_loaded && report.problems.empty()) report.problems.push_back(as_loaded.error().message);
   const uint32_t self = ::geteuid();
   for (const host::Place& place : report.places) {

@@ -1,5 +1,5 @@
-// Tracks a driver's objects and their holders: a reply with a handle adds an object, and a remove
-// drops it.
+// Tracks the objects (such as volumes) that a driver creates under `skep plugin run`. A reply that
+// contains a handle adds an object, and a remove operation drops it.
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/plugin/object_book.hpp"
 
@@ -52,7 +52,7 @@ std::vector<std::string> ObjectBook::restore_requests() const {
   return requests;
 }
 
-// One restore request per line.
+// Serialises the recorded objects as their `restore` requests, one JSON document per line.
 std::string ObjectBook::to_text() const {
   std::string text;
   for (const std::string& request : restore_requests()) text += request + "\n";

@@ -1,8 +1,9 @@
-// A host's record of a driver's objects: enough to restore them after its process is lost.
+// The record that `skep plugin run` keeps of the objects (such as volumes) that a driver created.
 //
-// The daemon keeps handles and holders in its own store. `skep plugin run` collects them here from
-// the responses it sees, so kill and restart behave like a real crash. With --keep the record is
-// persisted too, since a driver might delete objects that are not restored.
+// A restarted driver must be given each object's handle and holders through `restore`. skepd stores
+// them itself; `plugin run` collects them from the driver's replies, so that its `kill` and
+// `restart` behave like a real crash. With --keep the record is saved to disk, since a driver might
+// delete objects that are not restored.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -26,9 +27,9 @@ class ObjectBook {
   std::string to_text() const;
   static Result<ObjectBook> from_text(std::string_view text);
 
-  // The skep.base/1 restore requests, one per object, in id order.
+  // The requests for the driver's `restore` operation, one for each recorded object, in id order.
   std::vector<std::string> restore_requests() const;
-  // The restore_done request.
+  // The request for the driver's `restore_done` operation, which follows the last `restore`.
   std::string restore_done_request() const;
 
  private:

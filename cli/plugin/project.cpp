@@ -1,4 +1,4 @@
-// Validates the arguments, substitutes the name, writes the files, and finally renames the folder.
+// `skep plugin new`: writes a project from a template into a temporary folder, then renames it.
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/plugin/project.hpp"
 
@@ -23,7 +23,7 @@ namespace {
 
 namespace fs = std::filesystem;
 
-// Leaves room in the identity note (256 bytes) for versions and interfaces.
+// The plugin's name must fit into its ELF note (256 bytes), beside its versions and interfaces.
 constexpr size_t kNameBytesMax = 64;
 
 Status check_name(const std::string& name) {

@@ -110,8 +110,8 @@ class StackClient {
   StackClient(const Daemon& daemon, std::string name, const WaitOptions& options)
       : daemon_(daemon), name_(std::move(name)), options_(options) {}
 
-  // Sends the request, and prints its changes. `request` is "deploy?" or "rollback?" with its
-  // query. Values are shown only in a dry run, because a deploy's output often goes to a CI log.
+  // Sends `request` ("deploy?..." or "rollback?...") and prints what it changes in the stack. Field
+  // values are shown only in a dry run, because a deploy's output often goes to a CI log.
   Status send(const std::string& request, const Json& body) {
     if (name_.empty()) return fail(ErrorKind::invalid, "a stack's name can't be empty");
     SKEP_TRY_ASSIGN(tasks_before_, folded_tasks());
@@ -133,7 +133,7 @@ class StackClient {
     return {};
   }
 
-  // Watches what send() began. Returns the exit code. Errors: conflict if a service has failed.
+  // Waits for the rollout that send() began. Returns the exit code. Errors: conflict if it fails.
   Result<int> watch(Rollout::Kind kind) {
     if (options_.detach || options_.dry_run) return 0;
     const model::WallTime deadline = options_.deadline();
@@ -144,7 +144,7 @@ class StackClient {
       if (services) return rollout.step(*services, *tasks, now());
       if (services.error().kind == ErrorKind::denied || now() > deadline)
         return fail(services.error());
-      // An election, perhaps.
+      // Retry: the error may be temporary, as during a leader election.
       return ProgressStep{{{"trying again", services.error().message, {}}}};
     };
     const Result<ProgressEnd> end = show_progress(poll, {options_.quiet});
@@ -167,7 +167,7 @@ class StackClient {
     return 0;
   }
 
-  // Undoes what send() did. Returns a sentence that describes the outcome.
+  // Rolls the deploy back, or removes the stack if it was new. Returns a message with the outcome.
   Result<std::string> undo() {
     const std::string before = compact(answer_["Before"]), revision = compact(answer_["Revision"]);
     if (before == revision) return "there is nothing to roll back";
@@ -205,8 +205,8 @@ class StackClient {
   }
 
  private:
-  // Lists the stack's tasks. One slot represents all slots that are alike
-  // (docs/api.md#waiting-for-tasks).
+  // Lists the stack's tasks in folded form: of slots whose tasks are alike, the daemon returns only
+  // one, with their count (docs/api.md#waiting-for-tasks).
   Result<Json> folded_tasks(Strings filters = {}) const {
     filters.push_back(stack_filter(name_));
     SKEP_TRY_ASSIGN(const std::string value, filters_value(filters));
@@ -263,7 +263,7 @@ Status build_image(const Daemon& daemon, const DeployOptions& options,
   Strings arguments = {"docker", "--host", builder, "build"};
   arguments.insert(arguments.end(), build.arguments.begin(), build.arguments.end());
   std::fflush(stdout);
-  // There is no deadline: Ctrl-C ends both programs.
+  // The build has no timeout. Ctrl-C ends both skep and `docker build`.
   const auto exit =
       os::run({.arguments = arguments, .output = STDERR_FILENO, .inherits_files = true},
               {.input = build.input});

@@ -1,7 +1,7 @@
 // Reads a Compose project from this machine's disk.
 //
-// A path counts as missing only if it surely doesn't exist, because a missing bind source may
-// become an empty volume.
+// A path counts as missing only if it surely doesn't exist, and not if it is merely unreadable: a
+// bind mount whose source is missing may be deployed as an empty volume.
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/stack/project_files.hpp"
 

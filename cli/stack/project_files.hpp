@@ -1,4 +1,4 @@
-// The Compose project in the user's folder: the options that choose it, and this machine's files.
+// Loads a Compose project from the local disk, as selected by the options of `skep stack`.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -1,13 +1,13 @@
-// Decides from polls of a stack whether its deploy has worked. Pure: commands.cpp polls and draws.
+// Decides whether a stack's deploy has succeeded. Does no I/O: commands.cpp polls and draws.
 //
 // A service is *up* when each slot has a task of its current spec that runs or has completed. A
 // changed service must stay up for its monitor period. A service has failed when its update or its
-// job has failed, or when a slot gives up or fails three times: many programs crash once or twice
-// until their database is there.
+// job has failed, or when a slot is no longer restarted or has failed three times. (Many programs
+// crash once or twice before their database is ready.)
 //
 // An unchanged service is watched only if it was up or updating at the start, or if the deploy
-// changed nothing. So an old fault doesn't undo a good deploy, but a deploy that breaks another
-// service is undone.
+// changed nothing. So a service that was already broken doesn't roll back a good deploy, but a
+// deploy that breaks another service is rolled back.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -30,7 +30,7 @@ class Rollout {
 
   // The name of the service that has failed; empty if none has.
   const std::string& culprit() const { return culprit_; }
-  // The unchanged services that weren't up at the start.
+  // The services that aren't watched, because they are unchanged and weren't up before the deploy.
   const std::vector<std::string>& passed_over() const { return passed_over_; }
 
  private:
@@ -50,7 +50,8 @@ class Rollout {
   model::WallTime deadline_;
   std::map<std::string, Watched> watched_;  // by name
   std::set<std::string> old_failures_;      // ids of the tasks that had failed before the deploy
-  // The newest task version before the deploy, since a folded list omits some ids.
+  // The highest task version before the deploy. It identifies old failures that old_failures_
+  // lacks, because the daemon lists only one of several similar slots.
   int64_t old_version_ = 0;
   bool drops_unchanged_ = false;  // the next poll stops watching unchanged services that aren't up
   std::string culprit_;
