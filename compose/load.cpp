@@ -489,7 +489,7 @@ class Loader {
   const LoadOptions& options_;
   const Disk& disk_;
   Budget budget_;
-  Variables texts_;                 // by path
+  Variables texts_;                 // the files' contents, by path
   std::vector<std::string> trail_;  // the files and services that led here
 };
 

@@ -31,7 +31,7 @@ struct Translator {
 struct ServiceDraft {
   Translator& stack;
   const Node& node;
-  Json &spec, &labels, &task, &container;  // put together after the last step
+  Json &spec, &labels, &task, &container;  // parts of the spec, joined after translation
 
   void note(const std::string& text) const { stack.notes[text].insert(node.key); }
   // Sets a label of the service, unless the Compose file sets that label.

@@ -21,7 +21,7 @@ namespace skep::cli {
 // A daemon's address; holds no connection. All commands share one, which --host and --node fill in.
 struct Daemon {
   std::optional<std::string> host{};  // --host
-  std::optional<std::string> node{};  // --node: the host forwards all requests to this node
+  std::optional<std::string> node{};  // --node: the daemon forwards all requests to this node
 
   // Returns a Daemon for `address`, or fails at once if the address is malformed. Doesn't connect.
   static Result<Daemon> open(const std::optional<std::string>& address);

@@ -27,7 +27,7 @@
 namespace skep::cli {
 namespace {
 
-constexpr size_t kNodesSearchedAtOnce = 16;  // each takes a thread and a tunnel
+constexpr size_t kNodesSearchedAtOnce = 16;  // each takes a thread and an API tunnel
 constexpr size_t kArchiveTailBytes = 32;     // more than the digest that follows the last block
 constexpr size_t kNoteBytesMax = 1 << 20;
 constexpr char kLeasesPath[] = "/skep/v1/volume-leases";

@@ -25,7 +25,7 @@ struct VolumeSite {
     spare,  // a copy that a move has left behind
     local,
     shared,   // belongs to a plugin, or mounts a device or a remote folder
-    cluster,  // the site is the manager, until a volume lease has chosen a node
+    cluster,  // requests go to the manager until a volume lease has chosen a node
   };
   Daemon daemon;
   std::string node;  // the node's id; empty if the client doesn't talk to a manager

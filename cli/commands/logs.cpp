@@ -31,7 +31,7 @@ namespace {
 
 struct ServiceLogLine {
   std::string time;     // includes the following space; empty without --timestamps
-  std::string details;  // the pairs other than the three ids, as sent
+  std::string details;  // KEY=VALUE pairs as sent, without the node, service and task ids
   std::string node;
   std::string service;
   std::string task;

@@ -60,7 +60,7 @@ Result<std::string> task_filters(const Strings& filters, const std::string& key,
 // under its current one, prefixed with the branch mark " \_ ".
 
 struct TaskLine {
-  std::string name;        // "web.1"; the branch is added by arrange()
+  std::string name;        // "web.1"; arrange() adds the prefix for older tasks
   std::string created_at;  // RFC 3339, as the daemon gave it
   size_t index = 0;        // index into the caller's task data
 };

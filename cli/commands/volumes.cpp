@@ -167,7 +167,7 @@ void add_cluster_volume_commands(const Command& group, const Daemon& daemon) {
 
 // --- all volumes
 
-constexpr size_t kNodesListedAtOnce = 16;  // each takes a thread and a tunnel
+constexpr size_t kNodesListedAtOnce = 16;  // each takes a thread and an API tunnel
 
 struct VolumeCreateOptions {
   std::optional<std::string> driver;

@@ -324,14 +324,14 @@ class Console {
   void kill() {
     if (options_.in_process) return complain("error: the driver is in this process");
     if (!is_up()) return complain("error: there is no process to kill");
-    loss_reported_ = true;  // this loss is intentional
+    loss_reported_ = true;  // the user asked for it, so report no crash
     driver_->kill();
     say("killed");
   }
   void end_instance() {
     driver_->listen(0);
     show_new_output();
-    loss_reported_ = true;  // this loss is intentional
+    loss_reported_ = true;  // the user asked for it, so report no crash
     // The driver can't shut down cleanly with a call in progress.
     if (holds_a_call_ && is_up() && !options_.in_process) driver_->kill();
     holds_a_call_ = false;

@@ -119,7 +119,7 @@ Result<PluginFileReport> examine_plugin_file(const std::string& path) {
   if (elf) {
     report.elf = std::move(*elf);
     judge_symbols(report);
-  } else if (report.identity) {  // else the note's error covers it
+  } else if (report.identity) {  // a bad ELF note was reported already
     report.problems.push_back(elf.error().message);
   }
   return report;

@@ -19,7 +19,7 @@ namespace skep::cli {
 
 struct PluginFileReport {
   std::string path;                              // absolute
-  std::optional<host::PluginIdentity> identity;  // absent when the note is missing or refused
+  std::optional<host::PluginIdentity> identity;  // absent if the ELF note is missing or refused
   std::optional<host::ElfFacts> elf;             // absent if not a shared object
   std::string sha256;
   std::vector<host::Place> places;    // the file, then each folder up to the root

@@ -63,7 +63,7 @@ inline constexpr size_t kExpiriesMax = 128;
 struct Expiry {
   std::vector<model::NodeId> expired;      // their leases are removed
   std::vector<model::NodeId> extended;     // most nodes are silent, so these got more time
-  std::set<model::NodeId> in_wide_outage;  // some of the expired
+  std::set<model::NodeId> in_wide_outage;  // the nodes of `expired` that were in a wide outage
 };
 
 class Leases {

@@ -78,7 +78,7 @@ class Index {
 
   const store::View& view_;
   Topic ingress_;
-  bool stands_in_ = false;  // ingress_ has no row
+  bool stands_in_ = false;  // ingress_ is a placeholder for a network that has no row
   bool loaded_ = false;
   // The topics in which each row has an entry. Tasks aren't listed: their rows say which topics
   // they may be in.

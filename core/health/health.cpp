@@ -23,7 +23,7 @@ constexpr Nanoseconds kStartIntervalDefault = std::chrono::seconds(5);
 constexpr int64_t kRetriesDefault = 3;
 // Longer durations in an image's health check are clamped to this, so that sums can't overflow.
 constexpr Nanoseconds kTimeMax = std::chrono::hours(10 * 365 * 24);
-constexpr size_t kShownBytesMax = 200;  // of the output: it goes into a task's status
+constexpr size_t kShownBytesMax = 200;  // how much probe output goes into a task's status
 
 bool in_start_period(const HealthCheck& check, const State& state, Nanoseconds age) {
   return state.condition == Condition::starting && age < check.start_period;

@@ -31,7 +31,7 @@ struct DiskLimits {
 enum class Pressure : uint8_t {
   none,
   filling,  // unused images are removed
-  full,     // the same; if that doesn't help, the node takes no new tasks
+  full,     // unused images are removed; if that doesn't help, the node takes no new tasks
 };
 
 struct DiskSpace {

@@ -66,8 +66,8 @@ struct VolumeFailure {
 enum class VolumeUse : uint32_t {
   reads,
   writes,
-  observes,  // a volume lease that reads beside any task
-  owns,      // a volume lease that tolerates no task
+  observes,  // a volume lease that only reads, so tasks may keep running
+  owns,      // a volume lease that excludes all tasks
 };
 
 enum class UserState : uint32_t {
@@ -86,16 +86,16 @@ struct VolumeUser {
 };
 
 enum class AttachmentState : uint32_t {
-  waiting,    // the node has nothing of the volume
+  waiting,    // attaching hasn't begun
   attaching,  // the storage is told to admit the node
   staging,    // the node maps and mounts it
   attached,
   releasing,  // the node flushes and unmounts it
-  detaching,  // the storage is told so
+  detaching,  // the storage is told that the node has released the volume
   fencing,    // the storage is told to refuse the node
-  breaking,   // the volume is detached without the node
+  breaking,   // the volume is detached without the node's cooperation
   fenced,     // other nodes may use the volume; this node must drop its mapping
-  dropped,    // the node has other mappings to drop
+  dropped,    // the node has dropped this mapping, but has others to drop
   unfencing,  // the node lifts its fence
 };
 inline constexpr std::array<std::string_view, 11> kAttachmentStates = {
@@ -108,7 +108,7 @@ struct VolumeAttachment {
   ClusterDriver driver{};  // the node's driver, as it was when `attaching` began
   AttachmentState state = AttachmentState::waiting;
   uint64_t epoch = 0;          // the volume's epoch when this state began
-  std::string context{};       // JSON from the driver's attach, for its stage
+  std::string context{};       // JSON that the driver's `attach` returned, passed to its `stage`
   int64_t capacity_bytes = 0;  // the volume's size when the node last staged it
   std::vector<VolumeUser> users{};
   std::string wait_reason{};  // why its users wait; empty: only for the attachment's own steps
@@ -168,7 +168,7 @@ auto* attachment_of(auto& volume, NodeId node) {
 struct VolumeChange {
   enum class Kind : uint32_t { create, update, remove, release, snapshot, remove_snapshot };
   Kind kind = Kind::create;
-  VolumeId volume{};         // all but create
+  VolumeId volume{};         // unset for `create`
   uint64_t version = 0;      // for update: the version that the client read
   ClusterVolumeSpec spec{};  // create and update
   std::string snapshot{};    // the snapshot's name
@@ -222,7 +222,7 @@ struct VolumeStep {
   NodeId node{};               // the attachment's node, if the step is about an attachment
   uint64_t epoch = 0;          // of that attachment, or the time of the snapshot
   int64_t capacity_bytes = 0;  // create, expand and stage
-  TaskId user{};               // confirm_unmount
+  TaskId user{};               // only for `confirm_unmount`
   std::string snapshot{};
   bool operator==(const VolumeStep&) const = default;
 };
@@ -231,7 +231,7 @@ enum class StepOutcome : uint32_t {
   done,
   failed,   // a retry may succeed
   invalid,  // no retry can succeed
-  refused,  // stage: the node is fenced
+  refused,  // `stage` failed because the node is fenced
 };
 
 struct VolumeReport {

@@ -130,7 +130,7 @@ struct RootRotation {
   std::string key_pem;           // as secret as the current root's
   std::string cross_signed_pem;  // its name and key, signed by the current root
   Issuer issuer;                 // the issuer named in certificates it signs
-  std::string worker_token;      // the join tokens once it is done: they carry its digest
+  std::string worker_token;      // the join tokens after the rotation, with the new root's digest
   std::string manager_token;
   bool operator==(const RootRotation&) const = default;
 };
@@ -256,7 +256,7 @@ struct NodeDescription {
   std::vector<Cidr> routes;  // the machine's, sorted, without the default: new subnets avoid them
   // The published ports that a process or standalone container occupies on this node; sorted.
   std::vector<Port> ports_in_use;
-  Ipv4 data_path{};          // the address that it asks for its tunnels; none: the default
+  Ipv4 data_path{};          // the data path address that the node requests; none: the default
   std::string public_key{};  // for encrypted networks; empty: it can't encrypt at the moment
   TunnelState clear_tunnel{}, encrypted_tunnel{};
   std::vector<ClusterDriver> cluster_drivers{};  // healthy or not
@@ -686,7 +686,7 @@ struct Task {
   StopsFor stops_for;
   // One per overlay, in spec order. Set before placement and kept until they are freed.
   std::vector<NetworkAddress> addresses;
-  std::vector<GenericResource> generic_resources{};  // its share of its node's; set at placement
+  std::vector<GenericResource> generic_resources{};  // its node's units, assigned at placement
   std::vector<TaskVolume> volumes{};                 // its cluster volumes; set at placement
   bool gave_up = false;                              // its restart policy allowed no successor
   // The task's local volumes whose current data the managers expect on its node; set at placement.

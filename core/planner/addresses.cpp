@@ -153,7 +153,7 @@ class Addresses final : public Module {
     explicit Claim(const model::Task& task) : slot(task.slot), id(task.id.bits) {}
     explicit Claim(model::ServiceId service) : id(service.bits) {}
 
-    std::optional<model::Slot> slot;  // none: `id` is a service
+    std::optional<model::Slot> slot;  // none: the address is for a service, not a task
     model::IdBits id;
     auto operator<=>(const Claim&) const = default;
   };

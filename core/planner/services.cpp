@@ -83,7 +83,7 @@ class Services final : public Module {
 
  private:
   model::IdSource& ids_;
-  std::set<model::ServiceId> global_;  // services and jobs
+  std::set<model::ServiceId> global_;  // the global services and global jobs
   // A reconciler for each service that is due, and for each job.
   std::map<model::ServiceId, orchestrator::Reconciler> reconcilers_;
   DueSet<model::ServiceId> due_;

@@ -152,7 +152,7 @@ class Updates final : public Module {
   DueSet<model::ServiceId> due_;
   std::map<model::ServiceId, update::Updater> updaters_;  // of the services that are due or watched
   std::set<std::pair<model::WallTime, model::ServiceId>> by_time_;
-  std::set<model::ServiceId> roomless_;  // services whose update lacks room
+  std::set<model::ServiceId> roomless_;  // services whose next task fits on no node
   DueSet<model::NodeId> freed_;          // nodes where a task has ended meanwhile
   std::set<std::string> left_stacks_;    // stacks that a service has left with its new spec
 };

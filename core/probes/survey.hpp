@@ -45,7 +45,7 @@ inline constexpr uint32_t kTimeoutRounds = 20;
 
 struct Answer {
   model::NodeId node;
-  uint32_t mtu = 0;  // the largest packet that passed, in bytes; 0: one of full size did
+  uint32_t mtu = 0;  // the largest packet that passed, in bytes; 0: full size passed
   std::optional<std::string> note = {};  // none while its skepd is down
 };
 
@@ -106,8 +106,8 @@ class Survey {
  private:
   // The probe results for another node. Kept only while it has a problem or a recent change.
   struct Peer {
-    uint32_t bad_rounds = 0;  // in a row, and of one kind
-    uint32_t mtu = 0;         // as in Fault
+    uint32_t bad_rounds = 0;  // consecutive probe rounds with the same fault
+    uint32_t mtu = 0;         // the largest packet that passes, in bytes; 0: none does
     bool lasting = false;
     bool rumoured = false;
     std::set<model::TaskId> lost{};
@@ -133,9 +133,9 @@ class Survey {
   std::set<model::TaskId> own_losses_;
   uint64_t round_ = 0;
   uint64_t switched_in_ = 0;        // the round in which `managed_` last changed
-  uint64_t own_changes_until_ = 0;  // as in Peer
+  uint64_t own_changes_until_ = 0;  // like Peer::changes_until, for this node's own state
   uint64_t answered_in_ = 0;        // the last round with any answer; 0: there was none
-  uint64_t unanswered_rounds_ = 0;  // since then, with a manager
+  uint64_t unanswered_rounds_ = 0;  // rounds since answered_in_ in which a manager was reachable
   bool managed_ = true;
   bool withdraws_ = false;
 };

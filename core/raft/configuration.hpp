@@ -44,8 +44,8 @@ struct MemberDisk {
 // then needs majorities of both `voters` and `outgoing` (Ongaro's dissertation, 4.3).
 struct Configuration {
   std::vector<RaftId> voters;    // sorted, unique
-  std::vector<RaftId> learners;  // as above, and disjoint from the voters
-  std::vector<RaftId> outgoing;  // as above: the old voters; may overlap the other two
+  std::vector<RaftId> learners;  // sorted, unique, and disjoint from the voters
+  std::vector<RaftId> outgoing;  // the old voters, sorted and unique; may overlap the other lists
   // Each voter's disk, sorted by member, at most one each. A member is listed from the entry that
   // makes it a voter until it leaves. Its votes and acknowledgements count only if they come from
   // that disk, across leader changes and restarts (docs/decisions/0009).

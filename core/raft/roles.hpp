@@ -51,7 +51,7 @@ struct Leader {
   struct Read {
     RaftId from;  // zero: local read
     ReadId read;
-    Index index;         // the answer
+    Index index;         // the read may proceed once this entry is applied
     uint64_t after = 0;  // confirmed by a majority's replies to later rounds
   };
   struct Handover {

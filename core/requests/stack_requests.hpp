@@ -35,7 +35,7 @@ inline constexpr size_t kStackNewBytesMax = 3 * 1024 * 1024;
 struct Stack {
   std::map<std::string, store::Row<model::Service>> services;  // by name
   std::vector<store::Row<model::StackRevision>> revisions;     // oldest first
-  uint64_t fingerprint = 0;  // changes with any spec, and with each revision
+  uint64_t fingerprint = 0;  // changes whenever a spec changes or a revision is added
 
   uint64_t newest() const { return revisions.empty() ? 0 : revisions.back()->number; }
 };

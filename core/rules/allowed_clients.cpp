@@ -13,7 +13,7 @@
 namespace skep::model {
 namespace {
 
-constexpr size_t kAllowedRangesMax = 256;  // each node gets all lists of the cluster
+constexpr size_t kAllowedRangesMax = 256;  // every service's list is sent to every node
 constexpr size_t kIpv6RangeCharsMax = 49;  // only a prefix length with leading zeros is longer
 constexpr const char* kNoClient = "0.0.0.0/32";  // no packet may have this source
 

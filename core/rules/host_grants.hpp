@@ -27,7 +27,7 @@ namespace skep::model {
 inline constexpr std::string_view kDeviceLabel = "skep.device";
 inline constexpr std::string_view kPrivilegedLabel = "skep.privileged";
 inline constexpr std::string_view kPidLabel = "skep.pid";
-inline constexpr std::string_view kRouterLabel = "skep.router";  // also of a standalone container
+inline constexpr std::string_view kRouterLabel = "skep.router";  // for standalone containers too
 
 inline constexpr std::array<std::string_view, 3> kHostGrants = {"devices", "privileged",
                                                                 "host-pid"};

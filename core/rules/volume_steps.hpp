@@ -14,7 +14,7 @@ namespace skep::model {
 
 struct DueStep {
   VolumeStep step;
-  NodeId worker;          // the node that does it; none: the volume needs a controller
+  NodeId worker;          // the node that runs the step; none: no controller node is chosen yet
   uint32_t failures = 0;  // so far
   bool operator==(const DueStep&) const = default;
 

@@ -45,8 +45,8 @@ struct NodePool {
   };
   std::map<std::vector<std::string>, ByLoad> branches;  // by label values
   std::unordered_map<model::NodeId, Member> members;
-  std::set<model::NodeId> excluded;  // the members without a place
-  size_t changes_seen = 0;           // of NodeLoads::changes()
+  std::set<model::NodeId> excluded;  // the members whose `place` is nullopt
+  size_t changes_seen = 0;           // how many of NodeLoads::changes() are applied
 };
 
 // Caches the eligible nodes for each set of constraints. Placement is the same without the cache.

@@ -35,7 +35,7 @@ struct Demand {
   uint64_t copies_max = 0;  // replicas on one node; 0: no limit
   std::vector<model::Platform> platforms;
   std::vector<std::string> volume_drivers;  // the drivers that a node may lack
-  std::vector<std::string> grants;          // of model::kHostGrants
+  std::vector<std::string> grants;          // the model::kHostGrants that the node must allow
   bool publishes = false;  // the task needs a balancer, or its service has ports now
   bool joins_overlay = false;
   bool encrypted = false;  // one of its overlays is encrypted, or `ingress` if it publishes
@@ -68,7 +68,7 @@ class Refusals {
   model::ErrorCauses causes() const;
 
  private:
-  std::map<size_t, size_t> nodes_;  // by row of the table
+  std::map<size_t, size_t> nodes_;  // the count of refusing nodes, by filter index
 };
 
 }  // namespace skep::scheduler

@@ -24,7 +24,7 @@ void NodeLoad::count(const store::View& view, const Task& task, int64_t by) {
     }
   };
   if (spec) count_ports(spec->task.host_ports);
-  count_ports(task.status.host_ports);  // for the numbers that the node chose
+  count_ports(task.status.host_ports);  // includes the ports that the node chose
   if (!is_active(task)) return;
   active_tasks += static_cast<size_t>(by);
   extra_weight += static_cast<size_t>(by) * (view.weight_of(task) - 1);

@@ -21,10 +21,10 @@ struct VolumeFit {
   std::vector<model::TaskVolume> volumes;
   std::set<std::string> drivers;   // the drivers that the node needs
   std::set<model::NodeId> barred;  // nodes that are fenced or have a volume lease
-  model::NodeId only;              // none: any node
+  model::NodeId only;              // the only node that may take the task; none: any node
   std::string why_only;            // a sentence, if a volume is the reason
   model::NodeId preferred;         // a node that has one of the volumes already
-  size_t users = 0;                // of the volumes; a placement reads and copies them all
+  size_t users = 0;                // the count of volume users; a placement copies them all
 
   bool is_empty() const { return volumes.empty() && barred.empty(); }
 };

@@ -238,7 +238,7 @@ struct Tally {
   store::Row<model::ServiceSpec> spec;
   uint64_t running = 0;
   std::set<model::Slot> completed{};
-  std::set<model::Slot> expected{};  // of a global mode
+  std::set<model::Slot> expected{};  // the slots that a global service or job should have
 };
 
 }  // namespace
@@ -295,9 +295,9 @@ std::map<model::ServiceId, TaskCounts> count_tasks(const store::View& view) {
 std::vector<Problem> problems_of(const store::View& view, const model::Service& service,
                                  const TaskCounts& counts, model::WallTime now) {
   const store::Row<model::ServiceSpec> spec = view.spec_of(service);
-  std::optional<Reason> missing;  // of a slot that runs nothing
-  std::optional<Reason> stuck;    // of a slot whose next task doesn't start
-  std::optional<Reason> failure;  // of a slot that keeps failing
+  std::optional<Reason> missing;  // why a slot runs nothing
+  std::optional<Reason> stuck;    // why a slot's next task doesn't start
+  std::optional<Reason> failure;  // why a slot keeps failing
   for (const auto& [slot, rows] : orchestrator::slots_of(view, service, now)) {
     if (rows.state == orchestrator::SlotState::vacant ||
         rows.state == orchestrator::SlotState::completed)

@@ -53,7 +53,7 @@ struct Problem {
 // What a node says of itself when it is asked. None of it is in the store.
 struct NodeHealth {
   std::string error{};          // why it gave no answer; the rest is then unset
-  int64_t disk_percent = 0;     // in use, of its fullest disk
+  int64_t disk_percent = 0;     // how full the node's fullest disk is
   std::string disk_error{};     // an error of the disk with a manager's log
   int64_t drift = 0;            // differences in its networks that aren't repaired yet
   std::string network_error{};  // a fault that its probes have found

@@ -168,7 +168,7 @@ class Table {
 
   std::vector<Link> pages_;
   size_t size_ = 0;
-  mutable uint64_t epoch_ = 0;  // grows with each copy taken, on both sides
+  mutable uint64_t epoch_ = 0;  // a copy raises it in both the original and the copy
 };
 
 }  // namespace skep::store

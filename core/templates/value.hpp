@@ -61,9 +61,9 @@ class Value {
 struct Object {
   // Decides what a template gets when it looks up a member that doesn't exist.
   enum class Kind : uint8_t {
-    record,      // Go's struct: an error
-    strict_map,  // an error in `.Name`, and "" for `index`
-    loose_map,   // no value
+    record,      // like Go's struct: a missing member is an error
+    strict_map,  // a missing key is an error in `.Name`, and "" for `index`
+    loose_map,   // a missing key gives "<no value>"
   };
   Kind kind = Kind::record;
   std::vector<std::pair<std::string, Value>> members;  // in the order in which they print

@@ -34,23 +34,23 @@ struct PassContext {
   Match match;
   std::optional<model::Rollout> rollout;  // as the pass will store it
   model::UpdateConfig config;
-  model::Nanoseconds deadline;  // for a new task to run
+  model::Nanoseconds deadline;  // how long a new task may take to reach RUNNING
 };
 
 enum class Mark : uint8_t {
   canary,  // the slot has or had a canary
   canary_serves,
-  stopping,          // a task is being stopped, and will free its room
+  stopping,          // a task is being stopped, and will free its resources
   due,               // the slot needs a new task
   idle,              // the slot is due, and no old task serves
   has_old,           // a wanted task has yet to be replaced
   swapping,          // the old task has a successor
-  unfinished,        // an earlier update began the slot
+  unfinished,        // an earlier update began to replace the slot's task
   down,              // its old task was stopped, and the next one is about to run
-  down_if_stopping,  // the same, once a task that is being stopped has made room for it
+  down_if_stopping,  // like `down`, once a stopping task has made room for the next one
   proven,            // the current spec has run for the monitoring period, or done its work
   // These describe the task that this update created:
-  busy,     // it has not yet run for the delay
+  busy,     // it has not yet run for the update's delay
   overdue,  // it doesn't run, and is past its deadline
 };
 inline constexpr size_t kMarks = static_cast<size_t>(Mark::overdue) + 1;
@@ -67,10 +67,10 @@ struct SlotFacts {
 
 // What becomes of an old task that has a successor.
 enum class Swap : uint8_t {
-  stop,     // it is stopped now
-  keep,     // it serves until its slot changes
-  queued,   // it serves until fewer other slots are down
-  no_room,  // its successor fits on no node beside it
+  stop,     // the old task is stopped now
+  keep,     // the old task serves until its slot changes
+  queued,   // the old task serves until fewer other slots are down
+  no_room,  // the new task fits on no node while the old one runs
 };
 
 // Updates one slot. It reads the tasks once, so construct a new one after a call that changes them.
@@ -119,8 +119,8 @@ class SlotUpdate {
   PassContext& pass_;
   store::Draft& draft_;
   std::vector<TaskRow> all_;
-  TaskRow next_;              // wanted, of the current spec; null: none yet
-  std::vector<TaskRow> old_;  // wanted, to be replaced
+  TaskRow next_;              // the wanted task with the current spec; null: none yet
+  std::vector<TaskRow> old_;  // the wanted tasks that must be replaced
   bool tried_ = false;        // this update created a task here
   SlotFacts facts_;
 };

@@ -239,7 +239,7 @@ Result<std::unique_ptr<AgentDb>> AgentDb::open(const std::string& path) {
   Result<storage::Connection> connection = storage::Connection::open(path, kVfs);
   const Status ready = connection ? set_up_database(*connection) : fail(connection.error());
   if (!ready) return fail(ready.error().within(path));
-  SKEP_TRY(connection->take_over_checkpoints());  // keeps the reserve while skepd is stopped
+  SKEP_TRY(connection->take_over_checkpoints());  // keeps disk space reserved after skepd stops
   if (const Status reserved = connection->reserve_log(kReservedLogBytes); !reserved)
     base::log_info("agent", reserved.error().message);
   return std::unique_ptr<AgentDb>(new AgentDb(std::move(*connection), path));

@@ -89,8 +89,8 @@ struct StoredNetwork {
   bool attachable = false;
   model::Labels labels{};
   model::Labels options{};
-  model::Cidr ip_range{};     // as in model::NetworkSpec
-  model::Labels auxiliary{};  // likewise
+  model::Cidr ip_range{};     // the part of the subnet to allocate from; none: all
+  model::Labels auxiliary{};  // addresses that are never allocated, by name
 };
 
 // A volume's lifecycle stage. The row is written before each driver call, so the next start can
@@ -190,7 +190,7 @@ class AgentDb {
   Status merge_network_copies();
   template <class... Values>
   Status write(std::string_view sql, const Values&... values);
-  Result<int64_t> reserve_generations();  // returns the last
+  Result<int64_t> reserve_generations();  // returns the highest reserved generation
 
   storage::Connection connection_;
   std::string path_;

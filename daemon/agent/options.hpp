@@ -36,7 +36,7 @@ struct AgentOptions {
   model::Platform platform;   // as in the node's description
   // The paths that replace Docker's socket and Docker's folder of volumes in a task's binds.
   std::string api_socket;
-  std::string read_api_socket;  // with the label skep.api=read
+  std::string read_api_socket;  // the API socket for containers with the label skep.api=read
   std::string local_volumes;
   std::string archive_program;      // the path of skep-archive; empty: no restores
   std::vector<std::string> grants;  // those of model::kHostGrants that tasks may use

@@ -44,7 +44,7 @@ struct Query {
   std::string name;  // in lower case and without the final dot; a dot inside a label is escaped
   size_t type = 0;
   size_t record_class = 0;
-  std::string_view edns;  // the start of that record; empty if there is none
+  std::string_view edns;  // the start of the EDNS record; empty if there is none
 
   bool asks_for(size_t wanted) const { return type == wanted || type == kTypeAny; }
   bool has_other_edns_version() const { return !edns.empty() && edns[6] != 0; }

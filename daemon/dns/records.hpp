@@ -48,7 +48,7 @@ struct Client {
   std::vector<std::string> zones;      // it sees these and no others, searched in this order
   std::string stack;                   // on a name clash, this stack's records win
   std::vector<std::string> upstreams;  // IPs for all other queries; empty: the machine's
-  bool confined = false;               // the machine's servers are never asked for it
+  bool confined = false;               // its queries never go to the machine's DNS servers
   std::map<std::string, std::string> links = {};  // its own aliases, each with the name it means
 };
 

@@ -20,10 +20,10 @@ class RootProcess {
  public:
   struct Request {
     enum class Verb : uint8_t {
-      resolv_conf,       // the machine's file
+      resolv_conf,       // the machine's resolv.conf
       control_identity,  // the file_identity() of the control socket's path
-      identity,          // that of the namespace
-      udp_socket,        // a new socket in it; `first` is the family
+      identity,          // the file_identity() of the network namespace
+      udp_socket,        // a new socket in the namespace; `first` is the address family
       tcp_socket,
       raise_loopback,
       redirect,  // redirect_to() the UDP port `first` and the TCP port `second`, then read_rules()

@@ -27,7 +27,7 @@ struct BalancerEndpoint {
 };
 
 struct BalancerStats {
-  std::vector<LbTableStats> tables;                 // scopes that share one report the same name
+  std::vector<LbTableStats> tables;  // a table that scopes share has the same name in each
   std::map<std::string, int64_t> connections = {};  // by service; absent: not counted
 };
 

@@ -12,7 +12,7 @@ namespace {
 using json = nlohmann::json;
 
 constexpr int kDepthMax = 32;        // for references and nesting; deeper values are hidden
-constexpr int kVisitsMax = 100'000;  // references can double them at each level
+constexpr int kVisitsMax = 100'000;  // schema references can double the visits at each level
 
 class Redactor {
  public:

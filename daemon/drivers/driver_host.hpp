@@ -37,7 +37,7 @@ struct RunReport {
   std::string reason;  // explains any state but serving
   pid_t pid = 0;       // 0: it currently has no process of its own
   uint64_t restarts = 0;
-  uint64_t recent_losses = 0;  // the losses that count towards the circuit breaker
+  uint64_t recent_losses = 0;  // recent process deaths, counted by the circuit breaker
 };
 
 // Opens and verifies the plugin file. Makes an immutable in-memory copy unless `debug` is set.
@@ -45,9 +45,9 @@ Result<host::CheckedFile> open_file(const PluginConfig& config);
 
 // Facts about a driver that aren't in its ELF note, and so are known only once it is loaded.
 struct DriverFacts {
-  bool known = false;          // mapped at least once; otherwise the rest is unset
+  bool known = false;          // the library was loaded at least once; else the rest is unset
   std::string config_schema;   // JSON text; empty: none
-  std::string options_schema;  // likewise
+  std::string options_schema;  // JSON text; empty: none
   uint32_t flags = 0;          // SKEP_PLUGIN_*
 };
 

@@ -43,9 +43,9 @@ enum class ProbeState : uint8_t { unknown, ready, not_ready, broken };
 struct DriverState {
   std::string name;                     // as configured
   std::string path;                     // as configured
-  std::string id;                       // from the note; empty if rejected before reading it
-  std::string version;                  // likewise
-  std::vector<std::string> interfaces;  // likewise
+  std::string id;                       // from the ELF note; empty if rejected before reading it
+  std::string version;                  // from the ELF note
+  std::vector<std::string> interfaces;  // from the ELF note
   std::optional<Error> refused;         // why it is not in use
   Isolation isolation = Isolation::process;
   RunReport run;  // current; unset if it was rejected

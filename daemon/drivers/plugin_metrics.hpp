@@ -37,7 +37,7 @@ struct OperationMetrics {
   uint64_t in_flight = 0;
   std::map<ErrorKind, uint64_t> errors;
   LatencyHistogram latency;
-  std::chrono::microseconds time{0};  // of all that have ended
+  std::chrono::microseconds time{0};  // the total duration of all finished calls
 };
 
 // Call counts, errors and latencies for each operation of one driver. On the loop only.

@@ -94,15 +94,15 @@ class Supervisor final : public DriverHost, public std::enable_shared_from_this<
   PluginEnvironment place_;
   std::shared_ptr<CallTable> table_;
   std::function<void()> changed_;
-  PluginConfig config_;                          // until begin()
-  ProgramPtr program_;                           // from then on
+  PluginConfig config_;                          // used until begin()
+  ProgramPtr program_;                           // used from begin() on
   DriverFacts facts_;                            // from the latest process
-  std::vector<const host::Operation*> present_;  // likewise; empty until loaded
+  std::vector<const host::Operation*> present_;  // its operations; empty until loaded
   RestoreSource source_;
   uint64_t source_number_ = 0;                           // version of source_
   ProcessPtr process_;                                   // serving process, or null
   std::vector<std::weak_ptr<DriverProcess>> processes_;  // for stop(): whatever may still run
-  bool gate_closed_ = true;                              // calls wait
+  bool gate_closed_ = true;                              // while true, calls to the driver wait
   std::deque<std::shared_ptr<PendingCall>> waiting_;
   RestartPolicy policy_;
   std::chrono::milliseconds next_wait_{0};
@@ -114,7 +114,7 @@ class Supervisor final : public DriverHost, public std::enable_shared_from_this<
   std::optional<Error> refusal_;     // if rejected
   bool trying_ = false;              // keep_trying() runs
   bool reloading_ = false;
-  bool exchanging_ = false;  // a reload moves the objects
+  bool exchanging_ = false;  // a reload is moving the driver's objects to a new process
   ProcessPtr restoring_;     // target of restore_from()
   std::string unrestored_;   // why the restore of process_ failed; empty if it didn't
   bool stopped_ = false;

@@ -126,7 +126,7 @@ struct TokenRotation {
   // A root to replace the current one, or empty. The key is secret.
   std::string signing_certificate_pem;
   std::string signing_key_pem;
-  bool unlock_key = false;  // if the managers are locked at all
+  bool unlock_key = false;  // rotate the unlock key, if the managers have one
 };
 
 // Makes a machine that isn't in a swarm the only manager of a saved cluster.

@@ -24,7 +24,7 @@ struct Finding {
     repaired,     // a recently resolved difference
     unchecked,    // `text` says why nothing is known
     unreachable,  // `peer` doesn't answer the node's probes
-    small_mtu,    // it answers only small ones
+    small_mtu,    // `peer` answers only small probes
   };
 
   std::string network;  // its name; empty: the resolver, or the node as a whole
@@ -32,7 +32,7 @@ struct Finding {
   State state = State::present;
   std::chrono::milliseconds age{0};  // since the repair
   model::NodeId peer{};
-  bool encrypted = false;  // the tunnel to `peer`
+  bool encrypted = false;  // whether the tunnel to `peer` is the encrypted one
   auto operator<=>(const Finding&) const = default;
 };
 
@@ -51,7 +51,7 @@ using TableUses = std::map<std::string, TableUse>;  // by name
 struct Traffic {
   struct Connections {
     std::string service;  // its name
-    std::string network;  // likewise
+    std::string network;  // the network's name
     int64_t count = 0;
   };
   std::vector<Connections> connections;

@@ -73,7 +73,7 @@ class Keeper {
 
   // The sockets that a running skep-ports has. Empty if none runs.
   std::vector<Descriptor> adopt() {
-    os::raise_limit(RLIMIT_NOFILE);  // each port takes two
+    os::raise_limit(RLIMIT_NOFILE);  // each port takes two descriptors
     link_ = os::connect_unix(options_.path, SOCK_SEQPACKET | SOCK_NONBLOCK).value_or(Descriptor());
     return ask("list");
   }
@@ -130,7 +130,7 @@ class Keeper {
 
   base::CompanionOptions options_;
   Descriptor link_;
-  Descriptor predecessor_;  // it keeps its sockets until its successor has them
+  Descriptor predecessor_;  // to the old skep-ports, which keeps its sockets until the handover
   std::string running_;     // the file_identity() of the linked process's program
 };
 
@@ -202,7 +202,7 @@ class SocketTable {
   struct Socket {
     Descriptor descriptor;
     uint64_t inode = 0;
-    std::string told = {};  // the last message about it to the present keeper
+    std::string told = {};  // the last message about this socket to the current skep-ports
   };
   using Sockets = std::map<Address, Socket>;
 

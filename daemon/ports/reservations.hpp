@@ -54,7 +54,7 @@ class Reservations {
 
 struct ReservationOptions {
   std::string program;  // path of skep-ports
-  std::string run_dir;  // where the link to it is
+  std::string run_dir;  // the folder of the control socket of skep-ports
 };
 
 // Destroying the result leaves the ports reserved.

@@ -99,7 +99,7 @@ class SqliteLogStore final : public LogStore {
   std::optional<SnapshotReader> reader_;      // of snapshot_
   std::unique_ptr<SnapshotWriter> making_;    // a snapshot that this manager takes
   std::unique_ptr<SnapshotWriter> incoming_;  // a snapshot that a leader sends
-  std::vector<SnapshotFile> received_;        // whole, not installed
+  std::vector<SnapshotFile> received_;        // fully received snapshots that aren't installed yet
   bool old_keys_ = false;                     // some keys may be ready to drop
   bool reserved_ = false;                     // the write-ahead log has kLogReserveBytes
   std::optional<Error> broken_;

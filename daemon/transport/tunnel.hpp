@@ -83,8 +83,8 @@ class Tunnel {
   bool closed_ = false;
   bool close_sent_ = false;
   std::optional<std::string> lost_;
-  async::Signal changed_;   // wakes the user
-  async::Signal sendable_;  // wakes the carrier
+  async::Signal changed_;   // wakes the tunnel's reader and writer
+  async::Signal sendable_;  // wakes the coroutine that sends the tunnel's messages
 };
 
 struct TunnelCloser {

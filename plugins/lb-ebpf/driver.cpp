@@ -127,7 +127,7 @@ class EbpfBalancer final : public sdk::BalancerDriver {
     }
     try {
       attach(scope, endpoint);
-    } catch (const Failure&) {  // The host won't detach an endpoint that failed to attach.
+    } catch (const Failure&) {  // skepd won't detach an endpoint that failed to attach.
       if (scope.overlay && known == scope.endpoints.end()) scope.overlay->forget(endpoint.endpoint);
       throw;
     }

@@ -40,7 +40,7 @@ void stop_redirects() {
     try {
       net::write_sysctls({{"ipv4/conf" / link.filename() / "send_redirects", 0}});
     } catch (const sdk::Failure&) {
-      if (fs::exists(link)) throw;  // A task's link can vanish any time.
+      if (fs::exists(link)) throw;  // A task's interface can vanish any time.
     }
   }
 }

@@ -36,7 +36,7 @@ std::string filled(std::string text, const std::map<std::string, std::string>& v
 class Rules {
  public:
   struct Listing {
-    std::string rules;  // without what packets change
+    std::string rules;  // without counter values and other state that traffic changes
     Elements elements;
     std::map<std::string, std::vector<std::string>> learned;  // the elements of each dynamic set
     std::map<std::string, int64_t> counters;                  // the packets of each named counter

@@ -210,16 +210,16 @@ class BridgeDriver : public sdk::Driver {
 
   Node& node();
   NetworkEntry network_entry(const Fields& in);
-  void raise(const NetworkEntry& network);  // under shape_
+  void raise(const NetworkEntry& network);  // requires the lock shape_
   static json network_reply(const NetworkEntry& entry);
-  void apply_firewall();                       // under shape_
-  void remove_bridge(const LinkInfo& bridge);  // under shape_
+  void apply_firewall();                       // requires the lock shape_
+  void remove_bridge(const LinkInfo& bridge);  // requires the lock shape_
   void change_host_firewalls(HostFirewalls::Goal goal);
   json endpoint_reply(const EndpointEntry& endpoint);
   void plug_in(const EndpointEntry& endpoint);
   // The node's permanent neighbour (ARP) entry for the endpoint.
   net::StaticEntry neighbour_of(const EndpointEntry& endpoint);
-  void remove_orphan_neighbours();  // under shape_
+  void remove_orphan_neighbours();  // requires the lock shape_
 
   std::unique_ptr<Node> node_;  // set once, by configure
   std::mutex shape_;

@@ -247,7 +247,7 @@ TunnelGuard::Contents TunnelGuard::contents() {
       found.rules += word + " ";
       continue;
     }
-    words >> word >> word;  // = {
+    words >> word >> word;  // skips "=" and "{"
     while (words >> word && word != "}")
       found.addresses[set].insert(word.substr(0, word.find(',')));
   }

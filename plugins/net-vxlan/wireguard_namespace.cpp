@@ -218,7 +218,7 @@ void WireguardNamespace::compare(const NetworkSettings& network, net::Drift& dri
     drift.push_back("network namespace " + path_ + " is missing");
     return;
   }
-  if (!built_ || !key_) return;  // the host has yet to repeat create
+  if (!built_ || !key_) return;  // skepd has yet to repeat its `create` call
   if (network.is_ingress()) veth_.compare(network, mtu_, drift);
   OpenWireguardNamespace wireguard_namespace(path_);
   const std::optional<net::LinkInfo> link = wireguard_link(wireguard_namespace.netlink);

@@ -66,7 +66,7 @@ class WireguardNamespace {
   uint32_t mtu_ = 0;                      // of the device
   std::optional<std::map<KeyBytes, sdk::ClusterNode>> nodes_;
   bool behind_nat_ = false;            // whether this node is behind NAT
-  std::map<KeyBytes, uint32_t> told_;  // each peer's endpoint, as the host last gave it
+  std::map<KeyBytes, uint32_t> told_;  // each peer's endpoint, as skepd last gave it
 };
 
 }  // namespace skep::net_vxlan

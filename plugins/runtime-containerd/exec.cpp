@@ -31,7 +31,7 @@ using sdk::json;
 namespace {
 
 constexpr const char* kProcessTypeUrl = "types.containerd.io/opencontainers/runtime-spec/1/Process";
-constexpr size_t kKnownMax = 4096;  // processes whose host never waited for them
+constexpr size_t kKnownMax = 4096;  // bounds the execs that skepd never waits for
 
 template <class Request>
 Request for_process(const json& request) {

@@ -18,7 +18,7 @@ std::string own_architecture() {
   if (machine == "aarch64") return "arm64";
   if (machine.starts_with("armv")) return "arm";
   if (machine == "i686" || machine == "i386") return "386";
-  return machine;  // riscv64, ppc64le and s390x have the same name on both sides
+  return machine;  // riscv64, ppc64le and s390x are named alike by uname and OCI
 }
 
 }  // namespace

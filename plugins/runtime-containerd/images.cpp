@@ -29,9 +29,9 @@ using sdk::json;
 
 namespace {
 
-constexpr int kPullTimeoutMs = 30 * 60 * 1000;  // when the host sets no deadline
+constexpr int kPullTimeoutMs = 30 * 60 * 1000;  // when the call has no deadline
 constexpr int kPollIntervalMs = 150;
-constexpr size_t kListBytesMax = 16 << 20;  // a quarter of the host's bound, as is the next
+constexpr size_t kListBytesMax = 16 << 20;  // a quarter of the plugin host's limit, like the next
 constexpr size_t kListValuesMax = 500'000;
 constexpr size_t kWordBytesMax = 64;
 

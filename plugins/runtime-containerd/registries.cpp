@@ -16,9 +16,9 @@ using sdk::json;
 
 namespace {
 
-constexpr int64_t kRequestMs = 15'000;       // when the host sets no deadline
+constexpr int64_t kRequestMs = 15'000;       // when the call has no deadline
 constexpr int64_t kPushMs = 24 * 3'600'000;  // a stalled push ends much earlier
-constexpr int64_t kReplySpareMs = 200;       // so that our reason arrives before the host gives up
+constexpr int64_t kReplySpareMs = 200;       // so that our error arrives before the call's deadline
 constexpr int kStatusTimeoutMs = 2'000;
 constexpr const char* kContainerd2Folders = "/etc/containerd/certs.d:/etc/docker/certs.d";
 

@@ -24,7 +24,7 @@ namespace {
 
 using sdk::Failure;
 
-constexpr std::chrono::seconds kServerTimeout{10};  // well below the host's deadline for a call
+constexpr std::chrono::seconds kServerTimeout{10};  // well below a driver call's deadline
 constexpr std::chrono::seconds kKillTimeout{1};
 
 // mountinfo escapes space, tab, newline and backslash as three octal digits.

@@ -12,7 +12,7 @@ namespace skep::volume_rbd {
 namespace {
 
 constexpr int kBlkidFoundNothing = 2;
-constexpr int kFsckLeftErrors = 4;  // and above
+constexpr int kFsckLeftErrors = 4;  // fsck exit codes from this one up mean that errors remain
 
 // Whether ext4 can grow while it is mounted. A node in a container may lack the capability for
 // that.

@@ -55,7 +55,7 @@ class Client {
   const std::chrono::milliseconds timeout_;
   std::atomic<bool> activated_ = false;
   std::atomic<bool> global_ = false;
-  std::timed_mutex mount_mutex_;                          // see send()
+  std::timed_mutex mount_mutex_;                          // serialises Mount and Unmount requests
   std::chrono::steady_clock::time_point next_mount_at_;   // guarded by mount_mutex_
   mutable std::mutex mutex_;                              // guards the map, not its requests
   std::map<std::string, std::unique_ptr<Request>> open_;  // by volume

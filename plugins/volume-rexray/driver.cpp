@@ -43,7 +43,7 @@ constexpr const char* kConfigSchema = R"({
 })";
 
 constexpr int64_t kTimeoutMsDefault = 30'000;
-constexpr int64_t kTimeoutMsMax = 120'000;  // no call of the host lasts longer
+constexpr int64_t kTimeoutMsMax = 120'000;  // no driver call lasts longer
 // Give up after this many refused Unmounts: another client of the plugin probably uses the volume.
 constexpr int kRefusedUnmountsMax = 8;
 

@@ -88,7 +88,7 @@ constexpr size_t kRefusalBytesMax = 500;     // ends up in a task's status
 constexpr size_t kGarbageBytesMax = 60;      // enough to recognise it
 constexpr long kLifetimeMs = 600'000;        // then an unanswered request is given up
 constexpr int kCancelCheckMs = 50;
-constexpr int64_t kDeadlineSpareMs = 200;  // to report a time-out before the host does
+constexpr int64_t kDeadlineSpareMs = 200;  // to report a time-out before the plugin host does
 
 // The plugin's text goes to terminals, so it is cut and has no control characters.
 std::string printable(std::string text, size_t size_max) {
@@ -110,7 +110,7 @@ void set_endpoint(CURL* easy, const Endpoint& endpoint) {
   if (!endpoint.ca_file.empty()) curl_easy_setopt(easy, CURLOPT_CAPATH, nullptr);
   curl_easy_setopt(easy, CURLOPT_SSL_VERIFYPEER, endpoint.verify ? 1L : 0L);
   curl_easy_setopt(easy, CURLOPT_SSL_VERIFYHOST, endpoint.verify ? 2L : 0L);
-  curl_easy_setopt(easy, CURLOPT_PROXY, "");  // whatever the environment says
+  curl_easy_setopt(easy, CURLOPT_PROXY, "");  // ignores the environment's proxy settings
 }
 
 }  // namespace

@@ -23,7 +23,7 @@ struct Endpoint {
   std::string ca_file;                // empty: the system's authorities
   std::string certificate_file;       // of the client; empty: none
   std::string key_file;
-  bool verify = true;  // the server's certificate
+  bool verify = true;  // whether to verify the server's certificate
 };
 
 // Finds a Docker plugin's address in its discovery file.

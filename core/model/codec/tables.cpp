@@ -74,7 +74,7 @@ void fields(auto& visit, Is<model::PortConfig> auto& value) {
   SKEP_FIELD(name);
   SKEP_FIELD(target);
   SKEP_FIELD(mode);
-  SKEP_FIELD(address);  // in a service, the label that sets it has the level
+  SKEP_FIELD(address);  // in a service, its label determines the feature level
   model::Port published{value.published, value.protocol};
   visit(published, SKEP_WIRE(published));
   if constexpr (kReads<decltype(visit)>) {

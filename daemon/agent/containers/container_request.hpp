@@ -22,7 +22,7 @@ struct ContainerConfig {
   std::string id;  // 64 hex
   std::string name;
   SandboxId sandbox;
-  model::TaskSpec spec;      // final: the steps take every value as it is
+  model::TaskSpec spec;      // final: every value is used as it is
   bool keeps_files = false;  // the container can be started again after it has ended
   // Named volumes that are removed with the container, unless they are in use.
   std::vector<std::string> own_volumes{};
@@ -30,8 +30,8 @@ struct ContainerConfig {
   std::string network_of{};
   // If set, anonymous volumes get names with this prefix, and outlive the container.
   std::string anonymous_volume_prefix{};
-  std::vector<std::string> expected_volumes{};  // as in model::Task
-  bool awaits_expected_volumes = false;         // as in model::Task
+  std::vector<std::string> expected_volumes{};  // local volumes that this node should have
+  bool awaits_expected_volumes = false;         // wait while one of them is missing
 };
 
 // A secret or a config, as the container sees it.

@@ -28,7 +28,7 @@ using namespace asio::experimental::awaitable_operators;
 
 namespace {
 
-constexpr size_t kChunk = size_t{60} << 10;  // with its header it fits one message of a tunnel
+constexpr size_t kChunk = size_t{60} << 10;  // with its header it fits one API tunnel message
 constexpr mode_t kFifoMode = 0600;
 
 Status open_fifo(const std::string& path, int flags, asio::posix::stream_descriptor* stream) {
@@ -114,7 +114,7 @@ asio::awaitable<void> discard(asio::posix::stream_descriptor& stream) {
 
 void reopen_fifo(const std::string& path, asio::posix::stream_descriptor* stream) {
   const int fd = open(path.c_str(), O_RDONLY | O_NONBLOCK | O_CLOEXEC);
-  if (fd < 0) return;  // not requested
+  if (fd < 0) return;  // the client didn't ask for this stream
   // A FIFO whose writer closed before we opened it never becomes readable. Only a read detects EOF.
   std::array<char, kChunk> bytes;
   if (::read(fd, bytes.data(), bytes.size()) == 0) {

@@ -581,7 +581,7 @@ void FolderWatch::pass_events(const std::shared_ptr<Shared>& shared) {
     for (ssize_t at = 0; at < count; at += static_cast<ssize_t>(sizeof event + event.len)) {
       std::memcpy(&event, bytes + at, sizeof event);
       auto [first, last] = shared->watches_.equal_range(event.wd);
-      if (event.mask & IN_Q_OVERFLOW) last = shared->watches_.end();  // its number is -1
+      if (event.mask & IN_Q_OVERFLOW) last = shared->watches_.end();  // wd is -1: wakes all
       for (; first != last; ++first) {
         if (!std::exchange(first->second->changed_, true)) first->second->signal_.notify();
       }

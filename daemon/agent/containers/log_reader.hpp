@@ -49,7 +49,7 @@ class FolderWatch {
    private:
     friend class FolderWatch;
     asio::posix::stream_descriptor stream_;
-    std::multimap<int, FolderWatch*> watches_;  // by the kernel's number for their folder
+    std::multimap<int, FolderWatch*> watches_;  // by inotify watch descriptor
     bool waiting_ = false;                      // for the stream to become readable
   };
 
@@ -68,7 +68,7 @@ class FolderWatch {
 
   std::shared_ptr<Shared> shared_;
   async::Signal signal_;
-  int number_ = -1;  // negative: not watched
+  int number_ = -1;  // the inotify watch descriptor; negative: not watched
   bool changed_ = false;
 };
 

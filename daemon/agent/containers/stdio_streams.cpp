@@ -62,7 +62,7 @@ struct StdioStreams::Link {
   asio::posix::stream_descriptor output;  // open once it is connected
   asio::posix::stream_descriptor input;
   bool input_ends = false;
-  bool exited = false;  // the process has exited, or the link will never get a process
+  bool exited = false;  // the process has exited, or will never start
   std::string error_text;
 };
 

@@ -24,8 +24,8 @@ struct CopyRecord {
   bool of_cluster = false;          // a cluster volume; `holder` is then a volume lease's id
   bool created = false;             // the volume is removed again, unless it has data
   bool staging = false;             // the volume may have a staging folder
-  std::set<std::string> paused{};   // container ids
-  std::set<std::string> stopped{};  // the same
+  std::set<std::string> paused{};   // ids of the containers paused for the copy
+  std::set<std::string> stopped{};  // ids of the containers stopped for the copy
   bool mount_failed = false;        // not stored; the error of a mount names the volume already
 };
 

@@ -117,8 +117,8 @@ class ContainerController {
   std::vector<std::unique_ptr<ContainerStep>> steps_;
   std::optional<ProcessExit> exit_;
   std::string failure_;
-  bool shown_ = false;          // the table has, or had, our row
-  bool oom_announced_ = false;  // in this run
+  bool shown_ = false;          // the container is, or was, in the ContainerTable
+  bool oom_announced_ = false;  // the OOM event was published since the last start
   bool watching_ = false;
   bool describing_ = false;
   async::Signal removed_;  // the container is gone: background work need not wait any longer

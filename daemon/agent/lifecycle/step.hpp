@@ -29,7 +29,7 @@ namespace skep::agent {
 class ContainerOwner {
  public:
   enum class Intent : uint8_t {
-    run,      // now or later
+    run,      // the container is to run, now or later
     stop,     // preparation is given up
     discard,  // as `stop`, and nothing waits for the container's sockets
   };
@@ -54,7 +54,7 @@ struct StepContext {
   ContainerOwner& owner;
   StoredContainer& stored;
   ContainerConfig config;  // never changes during a call of a step
-  async::Signal changed;   // the owner's intent, the process, its health, or background work
+  async::Signal changed;   // notified when intent, process, health or background work changes
   std::optional<TaskImage> image{};  // once it is known to be on the node
   // The mounts that the steps have collected for the runtime. Cleared before each attempt to
   // prepare.
@@ -68,10 +68,10 @@ struct StepContext {
 // How much of a container's setup to undo, after its process has ended. Each level includes the
 // ones before it.
 enum class Undo : uint8_t {
-  hand_over,   // the volumes that a successor may wait for; the owner then reports the stop
-  disconnect,  // its networks and secrets
-  release,     // all that only a running container needs; it can still be inspected
-  remove,      // everything
+  hand_over,   // releases the volumes that a successor may wait for, before the stop is reported
+  disconnect,  // removes the container's networks and secrets
+  release,     // frees all that only a running container needs; it can still be inspected
+  remove,      // removes everything
 };
 
 class ContainerStep {

@@ -31,8 +31,8 @@ class Networks {
     bool attachable = false;
     model::Labels labels{};
     model::Labels options{};
-    model::Cidr ip_range{};     // as in model::NetworkSpec
-    model::Labels auxiliary{};  // likewise
+    model::Cidr ip_range{};     // the part of the subnet to allocate from; none: all
+    model::Labels auxiliary{};  // addresses that are never allocated, by name
   };
   virtual std::vector<Local> local_networks() const = 0;
   // Creates a user-defined bridge and returns its id. Errors: those of UserBridges::create();

@@ -186,8 +186,8 @@ class AgentSession::State : public std::enable_shared_from_this<State> {
   std::map<std::string, LinkPtr> attempts;    // by address; null until it is connected
   std::map<std::string, int64_t> dial_order;  // the lowest is dialled next; an absent address has 0
   int64_t last_rank = 0;
-  milliseconds spread = options.spread;  // as a manager last said
-  std::string presumed_leader;           // its address
+  milliseconds spread = options.spread;  // paces the dials; set by the managers
+  std::string presumed_leader;           // the address of the manager believed to lead
   int spreads_per_pause = 1;             // grows while managers refuse this node as busy
   int leader_retries = 0;                // how often the leader is still dialled if it refuses
   base::MonoTime next_dial;

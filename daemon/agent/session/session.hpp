@@ -69,7 +69,7 @@ struct SessionOptions {
   // rejects managers of an older generation, which may have returned unaware that they were
   // replaced.
   raft::Generation generation;
-  std::chrono::milliseconds spread{};  // as a manager last said (core/dispatcher/timing.hpp)
+  std::chrono::milliseconds spread{};  // paces the node's dials (core/dispatcher/timing.hpp)
   model::NodeDescription description;
   uint64_t seed = 0;  // for the backoff jitter
   std::chrono::milliseconds pause_min{100};

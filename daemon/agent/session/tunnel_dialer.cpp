@@ -80,7 +80,7 @@ asio::awaitable<void> TunnelDialer::carry(Order order) {
   const Status end = co_await line->client->open_stream(transport::Method::tunnel,
                                                         std::move(payload), std::move(on_item));
   tunnel->lose(end ? "the manager has closed the tunnel" : end.error().message);
-  asio::steady_timer idle(loop_, kLineIdleMax);  // this frame keeps the line open meanwhile
+  asio::steady_timer idle(loop_, kLineIdleMax);  // keeps the connection open for reuse
   if (!line->failed()) co_await idle.async_wait(asio::use_awaitable);
 }
 

@@ -47,7 +47,7 @@ class StandaloneContainer final : private ContainerOwner {
   // Call create() or adopt() first, and then run(). After a failed create(), run() removes what is
   // left.
   asio::awaitable<Status> create();
-  void adopt();  // from an earlier run of skepd
+  void adopt();  // takes over a container from an earlier run of skepd
   // Cleans up after each exit of the process, and applies the restart policy. Returns once the
   // container is removed and no request is pending.
   asio::awaitable<void> run();
@@ -113,7 +113,7 @@ class StandaloneContainer final : private ContainerOwner {
 
   NodeContext& node_;
   std::function<void()> flush_db_;
-  async::NameLocks locks_{node_.loop};  // one name: the container's id
+  async::NameLocks locks_{node_.loop};  // a single lock, keyed by the container's id
   StoredStandalone stored_;
   ContainerController container_;
   bool released_ = true;    // release() has succeeded since the last start

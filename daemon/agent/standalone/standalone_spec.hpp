@@ -72,7 +72,7 @@ struct StandaloneRecord {
   std::vector<uint16_t> port_numbers{};          // of the spec's ports, from a start to the release
   StandaloneStage stage = StandaloneStage::creating;
   bool stopped_by_user = false;  // since its last start
-  int64_t restarts = 0;          // by its rule, since a user started it
+  int64_t restarts = 0;          // automatic restarts since a user last started it
   int64_t exit_code = 0;
   bool oom_killed = false;
   std::string error{};  // why its last start failed

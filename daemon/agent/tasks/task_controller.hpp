@@ -102,7 +102,7 @@ class TaskController final : private ContainerOwner {
   asio::awaitable<Status> erase_once();
 
   void advance(model::TaskState state, std::string_view message, std::string error);
-  void report_retry(const Error& error);  // reports it; the state is kept
+  void report_retry(const Error& error);  // reports the error without changing the task's state
   void warn(const Error& error) const;
   void publish_status();
   void reserve_endpoints();

@@ -25,17 +25,17 @@ struct VolumeSize {
 // `pause` and `stop`, no other container can mount it meanwhile.
 enum class VolumeUsers : uint8_t {
   warn,
-  refuse_standalone,  // tasks may run
+  refuse_standalone,  // fails if a standalone container uses the volume; tasks may run
   refuse,
   pause,
-  stop,  // standalone containers; a running task is refused
+  stop,  // stops standalone containers; fails if a task runs
 };
 
 struct VolumeCopy {
   enum class Action : uint8_t {
     measure,  // only reports progress
     backup,
-    check,  // fails where a restore would at its beginning, and changes nothing
+    check,  // runs only the initial checks of a restore, and changes nothing
     restore,
   };
   Action action = Action::backup;

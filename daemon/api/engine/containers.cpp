@@ -134,7 +134,7 @@ Answer inspect_container(Context& context, const Request& request, Exchange&) {
   if (request.principal.role == Role::read) shown.env.clear();
   if (request.principal.role == Role::read && shown.standalone) {
     agent::StandaloneRecord record = *shown.standalone;
-    record.spec.as_given.clear();  // it has the options of volumes
+    record.spec.as_given.clear();  // hides volume options, which may hold passwords
     shown.standalone = std::make_shared<const agent::StandaloneRecord>(std::move(record));
   }
   model::hide_from(request.principal.role, shown.spec);

@@ -26,7 +26,7 @@ Result<std::pair<uint16_t, uint16_t>> terminal_size_query(const Request& request
 // Detects the detach key sequence in a client's input, even if it is split across reads.
 class DetachKeys {
  public:
-  DetachKeys() = default;  // finds nothing
+  DetachKeys() = default;  // no key sequence detaches
   // Parses Docker's notation, such as "ctrl-a,d". Empty text is ctrl-p,ctrl-q. Errors: invalid.
   static Result<DetachKeys> parse(std::string_view text);
 

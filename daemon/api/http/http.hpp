@@ -38,7 +38,7 @@ struct Request {
   std::optional<unsigned> minor_version;  // 47 of "/v1.47/..."; absent: the path has none
   std::string body;
   bool streams_body = false;  // `body` is empty, and Exchange::read_body() gives it in pieces
-  bool forwarded = false;     // a manager has sent it through a tunnel
+  bool forwarded = false;     // a manager has sent it through an API tunnel
   std::string login;          // the id of the web page's login that sent it; usually empty
   // Request headers that only the web UI's listener uses. Empty if absent.
   std::string host, origin, bearer_token, websocket_key;

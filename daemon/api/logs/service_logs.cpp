@@ -43,7 +43,7 @@ struct LogSubject {
 // A summary of the requested tasks on one node, counting only those that may have written a log.
 struct LoggingTasks {
   model::TaskId any;
-  uint64_t checksum = 0;  // of their ids
+  uint64_t checksum = 0;  // of the tasks' ids
   bool some_run = false;
 };
 

@@ -106,8 +106,8 @@ class Page {
   TcpListener listener_;
   Logins logins_;
   std::list<Client> clients_;
-  transport::ConnectionSlots strangers_;  // by address
-  transport::ConnectionSlots known_;      // by the login's name
+  transport::ConnectionSlots strangers_;  // connections without a login, by address
+  transport::ConnectionSlots known_;      // logged-in connections, by the login's name
   base::MonoTime users_trusted_until_;
   bool timers_run_ = false;
   async::BlockingWork disk_;  // one thread, so the last save wins

@@ -56,7 +56,7 @@ Status take_version_prefix(std::string_view& path, Request& request) {
   if (!path.starts_with("/v")) return {};
   const std::string_view first = path.substr(2, path.find('/', 1) - 2);
   const std::optional<Version> asked = parse_version(first);
-  if (!asked) return {};  // "/volumes"
+  if (!asked) return {};  // not a version, but a path such as "/volumes"
   if (*asked > parse_version(kApiVersion)) {
     return fail(ErrorKind::invalid, "client version " + std::string(first) +
                                         " is too new. Maximum supported API version is " +

@@ -146,7 +146,7 @@ asio::awaitable<void> ApiServer::Impl::accept(Listener& listener) {
 }
 
 asio::awaitable<void> ApiServer::Impl::serve_local(Listener& listener, Protocol::socket socket) {
-  if (listener.connections >= kConnectionsMax) co_return;  // closes it
+  if (listener.connections >= kConnectionsMax) co_return;  // drops the connection
   model::Principal principal{peer_name(socket), listener.role};
   ++listener.connections;
   co_await serve(Stream::over(std::move(socket)), std::move(principal), dispatcher);
@@ -176,7 +176,7 @@ ApiServer::ApiServer(asio::io_context& loop, manager::Control& control, agent::N
   control.serve_tunnels([this](transport::OwnedTunnel tunnel, model::Principal principal) {
     // This limit counts all connections. The Unix sockets and TCP ports together can use only four
     // fifths of it, so there is always room for the managers' API tunnels.
-    if (impl_->connections.size() >= 5 * kConnectionsMax) return;  // closes it
+    if (impl_->connections.size() >= 5 * kConnectionsMax) return;  // drops the connection
     async::spawn(impl_->loop.get_executor(),
                  impl_->serve(std::make_unique<TunnelStream>(std::move(tunnel)),
                               std::move(principal), impl_->tunnel_router));

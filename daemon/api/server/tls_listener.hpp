@@ -63,8 +63,8 @@ class TlsListener {
   ApiServer& server_;
   const Options options_;
   TcpListener acceptor_;
-  transport::ConnectionSlots strangers_;  // by address
-  transport::ConnectionSlots users_;      // by name
+  transport::ConnectionSlots strangers_;  // unidentified connections, by address
+  transport::ConnectionSlots users_;      // users' connections, by user name
   transport::LimitedLog log_;
   std::map<Stream*, Client> clients_;
   base::MonoTime caught_up_at_;  // the store has every removal from before this time

@@ -24,7 +24,7 @@ struct TraceRequest {
 
 struct Trace {
   enum class Outcome : uint8_t {
-    arrives,    // at a task
+    arrives,    // the connection reaches a task
     leaves,     // the connection leaves the cluster's networks
     fails,      // the last step says why
     uncertain,  // it should arrive or leave, but a node on the way has drift or wasn't checked
@@ -32,8 +32,8 @@ struct Trace {
 
   std::vector<std::string> steps;
   Outcome outcome = Outcome::fails;
-  netcheck::NodeChoice nodes;      // on the way
-  std::set<std::string> networks;  // on the way, by name
+  netcheck::NodeChoice nodes;      // the nodes that the connection passes
+  std::set<std::string> networks;  // the names of the networks that it passes
   // The node at which the connection enters a network, and the nodes of the tasks that it may lead
   // to.
   model::NodeId entry{};

@@ -49,7 +49,7 @@ class ApiSocket {
 
   const Settings settings_;
   Descriptor listener_;
-  Descriptor link_;  // to the keeper; none if it couldn't be started
+  Descriptor link_;  // the connection to skep-socket; none if that couldn't be started
 };
 
 }  // namespace skep::api

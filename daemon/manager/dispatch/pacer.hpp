@@ -70,7 +70,7 @@ class Pacer {
     size_t unsent_bytes = 0;
     bool queued = false;     // in `tasks_`
     bool missed = false;     // it was due while its last item was still unsent
-    uint64_t served_at = 0;  // by `clock_`
+    uint64_t served_at = 0;  // the value of `clock_` when the stream was last served
   };
   using Streams = std::unordered_map<StreamId, Stream>;  // never iterated
   struct Round {

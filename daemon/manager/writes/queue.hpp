@@ -136,7 +136,7 @@ class Queue {
     model::RequestId id;  // or none
     Lane lane = Lane::nodes;
     size_t reads = 0;
-    Result<std::string> verdict{};  // once it has run
+    Result<std::string> verdict{};  // the request's result, once it has run
   };
   // A caller that receives `result` once it is committed.
   struct Settled {
@@ -197,7 +197,7 @@ class Queue {
   uint64_t bytes_since_snapshot_ = 0;  // of applied entries
   bool pump_scheduled_ = false;
   bool planner_due_ = false;
-  bool held_back_ = false;  // the pump awaits a leadership transfer
+  bool held_back_ = false;  // requests wait for a leadership transfer
   bool leading_ = false;
   bool stopped_ = false;
   bool broken_told_ = false;

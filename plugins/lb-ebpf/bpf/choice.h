@@ -19,7 +19,8 @@ SKEP_MAP(frontends, HASH, struct frontend_key, struct frontend);
 SKEP_MAP(pages, HASH, struct page_key, struct slot_page);
 SKEP_MAP(backends, HASH, struct backend_key, struct backend);
 
-/* With half of the backends on a dead node, one repeated SYN in 4096 goes there again. */
+/* The limit on tries to pick a backend. With half of the backends on a dead node, one retransmitted
+ * SYN in 4096 goes there again. */
 enum { draws_max = 12 };
 
 static __always_inline const struct settings* scope_settings(void) {
@@ -29,8 +30,8 @@ static __always_inline const struct settings* scope_settings(void) {
 
 static __always_inline struct flow_state* find_choice(const struct packet* packet) {
   const struct flow_key key = key_of(packet, packet->tuple, flow_choice);
-  /* A SYN can only be a retransmission for an open connection. Skipping the table of closed flows
-   * saves a cache miss. */
+  /* For a SYN, only a flow that isn't closed matters: the SYN may be a retransmission. Skipping the
+   * table of closed flows saves a cache miss. */
   return is_syn(packet) ? find_live_flow(&key) : find_flow(&key);
 }
 
@@ -114,7 +115,7 @@ static __always_inline __be16 port_of(const struct packet* packet, const struct 
   return frontend->target ? frontend->target : packet->tuple.destination_port;
 }
 
-/* Records a reply, in the form that the client will see, in its request's choice. `sender` is the
+/* Updates the request's flow, `state`, for a reply that is already translated back. `sender` is the
  * backend's node or address. Returns false for a late SYN-ACK or reset from a backend that a
  * retransmitted SYN has abandoned. `state` may be invalid afterwards. */
 static __always_inline bool accept_reply(const struct packet* packet, const struct flow_key* key,

@@ -1,4 +1,4 @@
-/* Flow state, and the address translation that is built on it.
+/* The eBPF balancer's connection tracking, and the address translation that is built on it.
  *
  * There are four tables, and each evicts its least recently used entry when full.
  * - A TCP flow begins in `half_open_flows`, whatever its first packet is, and expires there.
@@ -35,7 +35,7 @@ enum {
   ephemeral_port_min = 32768, /* Linux's default */
   syn_data_bytes_max = 65535, /* a SYN-ACK may also acknowledge data (TCP Fast Open) */
   reply_bytes_max = 65535,
-  sequence_step_max = 1 << 21, /* between two segments of a client, in either direction */
+  sequence_step_max = 1 << 21, /* the largest accepted jump of a sequence number, up or down */
 };
 
 static __always_inline __u32 now_s(void) {
@@ -87,7 +87,7 @@ static __always_inline bool delete_entry(enum flow_phase phase, const struct flo
   return true;
 }
 
-/* Returns whether the count is at most `limit` afterwards. If not, it is left as it was. */
+/* Adds `change` to this period's growth. Returns false instead if that would exceed `limit`. */
 static __always_inline bool add_growth(struct growth* growth, __s32 change, __s32 limit) {
   const __u32 period = now_s() >> growth_period_shift;
   if (growth->period != period) {
@@ -180,8 +180,8 @@ static __always_inline struct half_open* refresh_flow(const struct flow_key* key
   return half;
 }
 
-/* Stores `flow->state` for a flow that begins with this packet, in place of `known`. An open
- * flow stays open. */
+/* Stores `flow->state` for a flow that begins with this packet. It replaces `known`, the existing
+ * entry for the key, if any. An open flow stays open. */
 static __always_inline bool begin_flow(const struct packet* packet, const struct flow_key* key,
                                        struct half_open* flow, struct flow_state* known) {
   if (packet->protocol != IPPROTO_TCP) {
@@ -235,8 +235,8 @@ static __always_inline int follow_request(const struct packet* packet, const str
   return opened;
 }
 
-/* Updates a flow for a reply. A reset can't serve as the proof of a handshake, because it repeats a
- * number that the client chose. */
+/* Updates a flow for a reply, and records which ACK would prove that the client received it. A
+ * reset is no basis for that proof, because the client chose its sequence number. */
 static __always_inline void follow_reply(const struct packet* packet, const struct flow_key* key,
                                          struct flow_state* state) {
   struct half_open* half = refresh_flow(key, state);
@@ -306,12 +306,12 @@ SKEP_VERIFIED_ONCE bool translate_request(struct __sk_buff* skb, struct packet* 
   } else {
     if (packet->form != form_plain || packet->known_only || !key.tuple.destination_port)
       return false;
-    /* The backend may still have the client's closed connection, and the SYN may be forged. So that
-     * flow stays until a SYN-ACK comes. */
+    /* If the client has a closed flow with this key, keep it until a SYN-ACK comes: the backend may
+     * still have that connection, and this SYN may be forged. */
     struct half_open flow = {.reopens = known != NULL};
     flow.state.translation = (struct translation){packet->tuple, node};
     if (!begin_flow(packet, &key, &flow, known)) return false;
-    /* Another client's closed flow would get the replies if this one were evicted. */
+    /* Delete another client's closed flow: it would get the replies if the new one were evicted. */
     if (!known && node && packet->protocol == IPPROTO_TCP) delete_entry(phase_brief, &key);
   }
   to->source_port = key.tuple.destination_port;

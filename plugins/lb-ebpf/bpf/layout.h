@@ -12,7 +12,7 @@
 
 #include <linux/types.h>
 
-/* In the order of an IPv4 packet without options. */
+/* A flow's addresses and ports, in the order that they have in an IPv4 packet without options. */
 struct tuple {
   __be32 source;
   __be32 destination;
@@ -23,7 +23,7 @@ struct tuple {
 enum flow_kind {
   flow_choice = 1, /* a request as the client sent it -> its backend */
   flow_reply = 2,  /* a reply as the backend sends it -> the request before translation */
-  flow_local = 3,  /* the same for the source translation of clients on the node itself */
+  flow_local = 3,  /* like flow_reply, for the source translation of local clients */
 };
 
 struct flow_key {
@@ -38,8 +38,9 @@ struct backend_key {
   __u64 backend; /* 32 bits, or own_target_id(); 0 is no backend */
 };
 
-/* Identifies an extra entry whose `port` is a backend's own target for one frontend. The backend's
- * main entry is the same for all frontends, so its flows survive when the targets change. */
+/* The key of an extra entry in the `backends` map, whose `port` overrides the target port for one
+ * backend and one service port. The backend's main entry is the same for all ports, so its flows
+ * survive when target ports change. */
 static inline __u64 own_target_id(__u32 backend, __be16 port, __u16 protocol) {
   return (__u64)protocol << 48 | (__u64)port << 32 | backend;
 }
@@ -47,9 +48,9 @@ static inline __u64 own_target_id(__u32 backend, __be16 port, __u16 protocol) {
 struct choice {
   __u64 service;
   __u32 backend;
-  __u32 device;        /* by which the client's last packet came */
+  __u32 device;        /* the interface on which the client's last packet arrived */
   __be32 acknowledged; /* the client's last ACK: the sequence number at which it accepts a reset */
-  __u16 retries;       /* of the SYN */
+  __u16 retries;       /* how often the SYN was retransmitted without an answer */
   __u16 answered;      /* a SYN-ACK has passed since the last SYN */
 };
 
@@ -58,7 +59,8 @@ struct translation {
   __be32 node; /* the node that the client contacted */
 };
 
-/* Each phase has its own table (flows.h). `phase_excess` is only a table: its flows are open. */
+/* Selects one of the flow tables (flows.h). No flow's state has `phase_excess`: that value names
+ * the overflow table for open flows. */
 enum flow_phase { phase_brief, phase_open, phase_half_open, phase_excess, flow_phases };
 
 struct flow_state {
@@ -80,7 +82,7 @@ struct half_open {
   struct flow_state state;
   __u32 seen_s;
   __u32 proof;      /* the lowest acknowledgement that shows that the client got the last reply */
-  __u32 proof_span; /* how many numbers from there on show it; 0 before the first reply */
+  __u32 proof_span; /* how many ACK numbers from `proof` on are valid; 0 before the first reply */
   __u32 reopens;    /* the same client has a closed flow with this key */
 };
 
@@ -101,18 +103,19 @@ struct growth {
   /* The remaining fields are used only in the total for all clients. The driver sets their first
    * values. */
   __s32 entries_max;
-  __s32 room;    /* entries that may still come, in any period, before one might be evicted */
+  __s32 room;    /* how many more entries fit before one might be evicted */
   __u32 crowded; /* `room` has been negative at some time */
 };
 
-/* Whether a virtual IP has ever led to this backend port. Handed to the next driver with the
- * flow tables. */
+/* For each backend port, whether a request to a virtual IP was ever sent to it. Survives a restart
+ * of the driver, like the flow tables. */
 struct port_flags {
   __u8 used[65536];
 };
 
-/* The key of a published port has no address; a key with an address excludes that address from the
- * port. The key of a virtual IP for all ports has no port and no protocol. */
+/* Identifies a frontend: a published port or a virtual IP. A published port's key has address 0; an
+ * extra key with an address exempts that address from balancing. A virtual IP that balances all
+ * ports has port and protocol 0. */
 struct frontend_key {
   __u32 scope;
   __be32 address;
@@ -122,19 +125,19 @@ struct frontend_key {
 
 struct frontend {
   __u64 service;
-  __u64 table;      /* of its pages: `service`, unless a backend is draining for this port only */
+  __u64 table;      /* Maglev table id: `service`, unless a backend drains for this port only */
   __u32 slots;      /* size of the Maglev table; 0 without active backends */
   __be16 target;    /* 0: the port that the client asked for */
   __u8 by_port;     /* this entry only marks a virtual IP, whose ports have their own entries */
-  __u8 own_targets; /* some backend has its own target for this port */
+  __u8 own_targets; /* some backend overrides `target` */
   __be32 address;   /* the only address at which a published port answers; 0: all */
   __u32 limited;    /* only clients in the ranges of `service` may use it */
 };
 
-/* A port of a container on this node, to which a published port leads. The map's value is the
- * task's owner id in the trie, which has the ranges that the container reaches through its
- * overlays. A port that answers at one address has `node_only` added to its protocol: no other node
- * may use it. */
+/* The `targets` map lists the local container ports behind published ports. Its value is the task's
+ * range_key::owner, under which the trie has the subnets of the task's overlays. If a port is
+ * published at one address only, `node_only` is added to the key's protocol, so that other nodes
+ * can't use it. */
 enum { node_only = 0x100 };
 
 struct target_key {
@@ -143,8 +146,8 @@ struct target_key {
   __u16 protocol;
 };
 
-/* A range of addresses in a trie that many owners share. Its value is the length of its prefix, so
- * that a lookup tells the entry itself from a wider one. */
+/* One prefix trie holds many sets of address ranges, and `owner` selects the set. An entry's value
+ * is its prefix length, so that a lookup can tell an exact match from a wider range. */
 enum { owner_bits = 64, address_bits = 32, node_owner = 0, bridges_owner = 1 };
 
 struct range_key {
@@ -174,7 +177,7 @@ struct backend {
   __s64 connections; /* counted by the programs; too high when flows were evicted */
 };
 
-/* The MACs that an overlay has seen on other nodes. Each has one slot, by its last two bytes. */
+/* The size of an overlay's cache of MACs on other nodes, indexed by a MAC's last two bytes. */
 enum { remote_slots = 1024 };
 
 static inline __u32 remote_slot(const void* mac) {
@@ -190,15 +193,15 @@ enum link_kind { link_bare = 1, link_bridge };
 struct settings {
   __u32 scope;
   __be32 node;
-  __be32 local_source; /* how backends see clients on this node */
+  __be32 local_source; /* the source address that backends see for clients on this node */
   __be32 bridge_address;
   __be32 bridge_mask;
   __u32 bridge_index;
   __u32 tunnel_index;
-  __u32 tunnel_port; /* in host byte order; the overlays have the one before it */
+  __u32 tunnel_port; /* UDP, in host byte order; overlays use this port minus 1 */
   __u32 segment_bytes_max;
   __u32 bridge_mtu;
-  __u32 user_bridges; /* how many there are; 0 saves a lookup */
+  __u32 user_bridges; /* the count of user-defined bridges; 0 saves a lookup */
 };
 
 #endif

@@ -42,13 +42,13 @@ enum { reserved_mark = 0x736b6570 }; /* SKEP_LB_RESERVED_MARK of skep/lb.h */
 /* The size of a tunnel key on kernels before 5.19. */
 enum { short_key_bytes = offsetof(struct bpf_tunnel_key, local_ipv4) };
 
-/* Replaces the two MACs of a tunnelled frame. It repeats the published port, because a container
- * can have that changed in the packet after the sender's programs have run
- * (docs/decisions/0059). */
+/* The header that overwrites the two MACs of a tunnelled frame. It has a copy of the published port
+ * for the receiver to check, because a container can get the packet's port changed after the
+ * sending node's programs have run (docs/decisions/0059). */
 struct envelope {
   __be16 destination_prefix;
   __be32 backend;
-  __be16 published; /* XOR private_mac; so port 0 from a sender that doesn't repeat it */
+  __be16 published; /* the port XOR private_mac; decodes to 0 if the sender omits it */
   __be32 version;
 } __attribute__((packed));
 
@@ -151,9 +151,9 @@ static __always_inline int to_own_stack(struct __sk_buff* skb) {
   return bpf_redirect(loopback_index, BPF_F_INGRESS);
 }
 
-/* Sends the packet to a container on the bridge. The bridge drops what is larger than its MTU. Such
- * a datagram comes from loopback, for example, and its sender learns nothing from an error. So the
- * stack forwards it in fragments. */
+/* Sends the packet to a container on the bridge. The bridge would drop a datagram above its MTU
+ * (from loopback, for example), and an error wouldn't help the sender. So such a datagram goes to
+ * the node's IP stack, which fragments it. */
 static __noinline int to_container(struct __sk_buff* skb, const struct settings* node,
                                    __be32 address) {
   if (skb->gso_size || skb->len <= ETH_HLEN + node->bridge_mtu)
@@ -201,7 +201,8 @@ SKEP_VERIFIED_ONCE int to_node(struct __sk_buff* skb, const struct settings* nod
 }
 
 /* Delivers a request to a local container. Here `target->node` is the node that the client
- * contacted. A client that the container would take for its neighbour gets an alias. */
+ * contacted. A client address inside a bridge's subnet or the container's overlays is replaced by
+ * an alias in 242.0.0.0/8, or the container would take the client for a neighbour. */
 SKEP_VERIFIED_ONCE int to_backend(struct __sk_buff* skb, const struct settings* node,
                                   struct packet* packet, const struct target* target) {
   if (!node || !packet || !target || !is_container(node, target->backend)) return drop;
@@ -215,7 +216,7 @@ SKEP_VERIFIED_ONCE int to_backend(struct __sk_buff* skb, const struct settings* 
   if (!task) task = bpf_map_lookup_elem(&targets, &key);
   if (on_any_bridge(node, to.source) || (task && in_ranges(&ranges, *task, to.source))) {
     to.source = (to.source & bpf_htonl(0xffffff)) | bpf_htonl((__u32)client_alias_network << 24);
-    clamp_segments(skb, packet, node->segment_bytes_max); /* see to_outside() */
+    clamp_segments(skb, packet, node->segment_bytes_max); /* so that replies need no fragmenting */
   }
   if (!translate_request(skb, packet, &to, flow_reply, target->node)) return drop;
   return to_container(skb, node, target->backend);
@@ -244,14 +245,15 @@ static __noinline int to_outside(struct __sk_buff* skb, const struct settings* n
   if (result == BPF_FIB_LKUP_RET_SUCCESS || result == BPF_FIB_LKUP_RET_NO_NEIGH)
     return is_local_device(node, route.ifindex) ? drop
                                                 : to_neighbour(route.ifindex, route.ipv4_dst);
-  /* The stack fragments or encapsulates the reply, or sends an ICMP error through loopback. But it
-   * would give a container the reply for a client from a bridge's range. */
+  /* Let the node's IP stack fragment or encapsulate the reply, or send an ICMP error. But drop the
+   * reply if the client's address is in a bridge's subnet: the stack would route it to a
+   * container. */
   const bool needs_stack =
       result == BPF_FIB_LKUP_RET_FRAG_NEEDED || result == BPF_FIB_LKUP_RET_UNSUPP_LWT;
   return needs_stack && !on_any_bridge(node, packet->tuple.destination) ? to_own_stack(skb) : drop;
 }
 
-/* The last step of a reply, on the node that the client contacted. `sender` is the backend's
+/* Delivers a reply to the client, on the node that the client contacted. `sender` is the backend's
  * node. */
 SKEP_VERIFIED_ONCE int to_client(struct __sk_buff* skb, const struct settings* node,
                                  struct packet* packet, __be32 sender) {
@@ -270,8 +272,9 @@ SKEP_VERIFIED_ONCE int to_client(struct __sk_buff* skb, const struct settings* n
   return is_container(node, client) ? to_container(skb, node, client) : to_own_stack(skb);
 }
 
-/* Whether the source is impossible for an outside client. Aliases and the nodes' inner addresses
- * are in 240.0.0.0/6. A reply to a tunnel's port would pass the nodes' guards. */
+/* Whether the source is impossible for an outside client: this node's address, one in 240.0.0.0/6
+ * (used inside skep), or a VXLAN tunnel's UDP port. A reply to that port would come from a node,
+ * and so pass the firewall rules that protect the tunnels. */
 static __always_inline bool is_forged(const struct settings* node, const struct packet* packet) {
   const __be32 client = packet->tuple.source;
   const __u32 below_tunnel = node->tunnel_port - bpf_ntohs(packet->tuple.source_port);
@@ -279,7 +282,8 @@ static __always_inline bool is_forged(const struct settings* node, const struct 
   return bpf_ntohl(client) >> 26 == alias_network >> 2 || is_own(client);
 }
 
-/* Whether a request may use the port. A container counts as its node, as it does on other nodes. */
+/* Whether the client is among the port's allowed clients. A local container is checked by its
+ * node's address, which is also what other nodes see. */
 static __always_inline bool is_allowed(const struct settings* node, const struct packet* packet,
                                        const struct frontend* frontend) {
   if (!frontend->limited) return true;
@@ -287,8 +291,8 @@ static __always_inline bool is_allowed(const struct settings* node, const struct
   return in_ranges(&ranges, frontend->service, client);
 }
 
-/* Returns `found` for a request to a published port that has a backend for it. Any other result is
- * the verdict on the packet. */
+/* find_target() returns `found` if it has chosen a backend for a request to a published port. Any
+ * other result is the verdict on the packet: `pass` or `drop`. */
 enum { found = TC_ACT_REDIRECT };
 
 SKEP_VERIFIED_ONCE int find_target(struct __sk_buff* skb, const struct settings* node,
@@ -348,7 +352,7 @@ static __always_inline bool send_as_node(struct __sk_buff* skb, const struct set
   to.destination = packet->tuple.source;
   packet->published = true;
   if (packet->from_container && packet->protocol == IPPROTO_UDP)
-    to.source_port |= bpf_htons(ephemeral_port_min); /* see spare_port() */
+    to.source_port |= bpf_htons(ephemeral_port_min); /* avoids the ports of the node's servers */
   /* The node's own ICMP error about an outside client's flow has no such translation. */
   return translate_request(skb, packet, &to, flow_local, 0) || packet->form == form_error;
 }
@@ -361,7 +365,8 @@ static __always_inline int from_local_client(struct __sk_buff* skb, const struct
   return send_as_node(skb, node, packet) ? forward(skb, node, packet, &target) : drop;
 }
 
-/* Ingress of every other device that has an address. */
+/* Runs on packets that arrive at any device with an address, except those with their own program
+ * below. Forwards requests for published ports. */
 SEC("tc") int skep_uplink(struct __sk_buff* skb) {
   const struct settings* node = scope_settings();
   if (!node || skb->pkt_type != PACKET_HOST || skb->vlan_present) return pass;
@@ -401,14 +406,14 @@ SEC("tc") int skep_tunnel(struct __sk_buff* skb) {
   if (key.tunnel_id != reply_tunnel_id) return to_backend(skb, node, &packet, &target);
   if (bpf_ntohl(packet.tuple.source) >> 24 != alias_network)
     return to_client(skb, node, &packet, target.node);
-  /* During a swap the other balancer of this node gets the replies to its own requests. The node's
-   * stack ignores packets of this type. */
+  /* While the node switches balancers, this reply is for the other balancer, so pass it on.
+   * PACKET_OTHERHOST makes the node's IP stack ignore it. */
   bpf_skb_change_type(skb, PACKET_OTHERHOST);
   return pass;
 }
 
-/* Whether the sender may only reply (skep/network.h). The node's firewall decides on its
- * packets. */
+/* Whether the source MAC marks a container that may reply, but not open connections
+ * (skep/network.h). Its requests aren't balanced, but left to the node's firewall. */
 static __always_inline bool is_confined(struct __sk_buff* skb) {
   __be16 prefix = 0;
   return bpf_skb_load_bytes(skb, ETH_ALEN, &prefix, sizeof prefix) ||

@@ -1,4 +1,4 @@
-/* Virtual IPs: two programs on a task's own interface to an overlay.
+/* Balances virtual IPs, with two eBPF programs on each task's interface to an overlay.
  *
  * A request to a virtual IP gets a backend's address and MAC as it leaves the task, and the reply
  * gets the virtual IP back as it arrives. The overlay carries an ordinary packet between two tasks.
@@ -112,7 +112,7 @@ static __always_inline bool read_macs(struct __sk_buff* skb, __u64* destination,
   return true;
 }
 
-/* Ingress of the VXLAN. Frames for an unlisted task go through the bridge. */
+/* Passes a frame from the VXLAN straight to its task. Unknown MACs go through the bridge. */
 SEC("tc") int skep_arrival(struct __sk_buff* skb) {
   __u64 destination = 0, source = 0;
   if (!read_macs(skb, &destination, &source)) return pass;
@@ -125,7 +125,7 @@ SEC("tc") int skep_arrival(struct __sk_buff* skb) {
   return bpf_redirect_peer(*port, 0);
 }
 
-/* Ingress of a task's port. Frames for an unknown MAC go through the bridge. */
+/* Passes a task's frame for another node straight to the VXLAN. Unknown MACs use the bridge. */
 SEC("tc") int skep_departure(struct __sk_buff* skb) {
   const struct settings* overlay = scope_settings();
   __u64 destination = 0, source = 0;

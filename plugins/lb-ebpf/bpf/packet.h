@@ -64,7 +64,7 @@ enum form { form_plain, form_later_fragment, form_error };
 struct packet {
   struct tuple tuple;
   __u32 scope;
-  __u32 ip_at; /* 0 on devices without a link header */
+  __u32 ip_at; /* the IP header's offset; 0 on devices without a link header */
   __u32 sequence;
   __be32 acknowledged;
   __u8 protocol;
@@ -101,7 +101,7 @@ static __always_inline void* bytes_at(struct __sk_buff* skb, __u8 at, __u32 byte
   return start + bytes <= (void*)(long)*(volatile __u32*)&skb->data_end ? start : NULL;
 }
 
-/* The same for headers that a device may have left outside of the packet's linear part. */
+/* Like bytes_at(), but first pulls the bytes into the packet's linear part if necessary. */
 static __always_inline const void* header_at(struct __sk_buff* skb, __u8 at, __u32 bytes) {
   const void* header = bytes_at(skb, at, bytes);
   if (header) return header;

@@ -3,9 +3,9 @@
  * The protocol is that of skep.runtime.attach/1 (skep/runtime.h). Nothing is buffered here. While a
  * client's socket is full, the pipes aren't read, so the container waits and no output is lost.
  *
- * A client whose process has exited is "ending", and doesn't block the container: the rest of the
- * output is little, and fits into the unused part of its socket. It is closed at the end of the
- * pipes, or after a silence, because the shim may keep them open until the container is released.
+ * Once the container's process has exited, a client is "ending" and no longer delays reading: the
+ * little output that remains fits into its socket. It is closed at EOF on the pipes, or after a
+ * silence, because containerd's shim may keep the pipes open until the container is released.
  * SPDX-License-Identifier: Apache-2.0 */
 #include <errno.h>
 #include <fcntl.h>
@@ -21,7 +21,7 @@
 enum { send_buffer_bytes = 256 << 10 };
 
 void clients_listen(struct clients* clients, const char* directory) {
-  /* The directory's own path may be too long for an address. */
+  /* Bind through /proc/self/fd: the directory's path may be too long for a socket address. */
   const int folder = open(directory, O_PATH | O_DIRECTORY | O_CLOEXEC);
   struct sockaddr_un address = {.sun_family = AF_UNIX};
   snprintf(address.sun_path, sizeof address.sun_path, "/proc/self/fd/%d/output", folder);
@@ -35,7 +35,7 @@ void clients_listen(struct clients* clients, const char* directory) {
 }
 
 static void drop(struct clients* clients, int index) {
-  shutdown(clients->fd[index], SHUT_RDWR); /* a child may have a copy */
+  shutdown(clients->fd[index], SHUT_RDWR); /* a child may have inherited the socket */
   close(clients->fd[index]);
   const int last = --clients->count;
   clients->fd[index] = clients->fd[last];

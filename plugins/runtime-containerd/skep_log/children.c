@@ -1,8 +1,8 @@
-/* The processes that skep-log starts for some containers: the relay and the forwarder.
+/* The optional child processes of skep-log, the program that writes a container's log file.
  *
- * Both are kept apart from the process that writes the file. The relay never waits, so that a
- * stalled disk can't block the container. The forwarder (../log_forward) waits for a log server as
- * long as it likes, because it reads the file and nothing waits for it.
+ * The relay buffers the container's output and drops what doesn't fit, so that a stalled disk can't
+ * block the container. The forwarder (../log_forward) sends the log file to a log server. It may
+ * wait for that server indefinitely, because nothing waits for the forwarder.
  * SPDX-License-Identifier: Apache-2.0 */
 #include <errno.h>
 #include <fcntl.h>
@@ -17,7 +17,7 @@
 #include "log.h"
 
 enum { page_bytes = 4096, pipe_max_bytes = 1 << 30 };
-/* How long the forwarder gets to send the rest. The container's removal waits that long. */
+/* How long the forwarder gets to send its last lines. The container's removal waits that long. */
 enum { forwarder_timeout_ms = 2000 };
 /* The pause before a restart doubles from 1 s to this. A longer run than this resets it. */
 enum { forwarder_pause_max_s = 32 };

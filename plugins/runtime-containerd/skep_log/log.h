@@ -1,8 +1,8 @@
-/* Declarations shared by the parts of skep-log. main.c reads the two pipes. line.c splits each
- * stream into lines and encodes them as JSON objects. sink.c appends them to a file that is rotated
- * by size. children.c has the processes that some containers need besides, and attach.c serves
- * attached clients. Nothing here waits for a log server, and a full disk loses lines rather than
- * stopping the container.
+/* Declarations shared by the parts of skep-log, the program that writes a container's log. main.c
+ * reads the container's stdout and stderr. line.c encodes their lines as JSON. sink.c appends those
+ * to a file that is rotated by size. children.c starts the optional processes that buffer or
+ * forward output, and attach.c serves attached clients. Nothing here waits for a log server, and a
+ * full disk loses lines rather than stopping the container.
  * SPDX-License-Identifier: Apache-2.0 */
 #ifndef SKEP_LOG_H
 #define SKEP_LOG_H
@@ -19,7 +19,7 @@ enum { fd_stdout = 3, fd_stderr = 4, fd_ready = 5 };
 /* Longer lines are split; all but the last piece are "partial". */
 #define LINE_MAX_BYTES (16u << 10)
 
-/* The rotated file. */
+/* A container's log file, which is rotated by size. */
 struct sink {
   char directory[4000];
   int64_t max_bytes; /* 0: never rotated */
@@ -43,7 +43,7 @@ void sink_settle(struct sink* sink);
 /* Opens another file in the directory. Returns as open(2). */
 int sink_open_beside(const struct sink* sink, const char* name, int flags);
 
-/* One of the container's two outputs. */
+/* The unfinished line of the container's stdout or stderr. */
 struct line {
   const char* stream; /* "stdout" or "stderr" */
   size_t length;
@@ -75,11 +75,11 @@ void forwarder_start(struct forwarder* forwarder, const char* program, const str
 /* Tells the forwarder that the file has grown. If it is gone, writes that into the file "problem",
  * and starts it again after a pause. */
 void forwarder_wake(struct forwarder* forwarder, const struct sink* sink);
-/* Gives the forwarder a short time to send the rest. By default it is killed when this process
- * exits. */
+/* Gives the forwarder a short time to send its remaining lines. By default it is killed when this
+ * process exits. */
 void forwarder_end(struct forwarder* forwarder);
 
-enum { clients_max = 64 }; /* skepd attaches fewer */
+enum { clients_max = 64 }; /* above skepd's own limit on attached clients */
 
 struct clients {
   int listener; /* -1: none */
@@ -94,7 +94,7 @@ enum clients_state { clients_ready, clients_ending, clients_full };
 void clients_listen(struct clients* clients, const char* directory);
 /* Fills 1 + count entries for poll(2). No output may be read while the result is clients_full. */
 enum clients_state clients_watch(const struct clients* clients, struct pollfd* polled);
-/* Accepts and drops clients, by what poll(2) has put into those entries. */
+/* Accepts and drops clients, after poll(2) on the entries that clients_watch() has filled. */
 void clients_update(struct clients* clients, const struct pollfd* polled);
 void clients_send(struct clients* clients, const char* packet, size_t length);
 void clients_close_ending(struct clients* clients);

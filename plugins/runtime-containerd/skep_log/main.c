@@ -24,14 +24,14 @@
 /* A line without its newline is written after this much silence. EOF comes too late for that: the
  * shim keeps the pipes open until the container is released. */
 enum { silence_ms = 100 };
-/* After this much silence, an exited process's output has all passed the shim. */
+/* After a process's exit, this much silence means that the shim has delivered all its output. */
 enum { last_silence_ms = 500 };
 
 struct extras {
   int discard;
-  int64_t buffer_bytes;  /* 0: no relay */
+  int64_t buffer_bytes;  /* for non-blocking logging; 0: no buffer */
   const char* forwarder; /* NULL: none */
-  const char* streams;   /* NULL: nobody can attach */
+  const char* streams;   /* the folder of the attach socket; NULL: nobody can attach */
   int detach;
 };
 
@@ -63,7 +63,7 @@ static int read_arguments(int count, char** arguments, struct sink* sink, struct
   return sink->directory[0] == '/' ? 0 : -1;
 }
 
-/* Returns 0, or -1 with errno. */
+/* Reads the optional file "attrs" into sink->attrs. Returns 0, or -1 with errno. */
 static int read_attrs(struct sink* sink) {
   static char attrs[ATTRS_MAX_BYTES];
   sink->attrs = attrs;
@@ -74,7 +74,7 @@ static int read_attrs(struct sink* sink) {
   return got < 0 ? -1 : 0;
 }
 
-/* Copies until both streams have ended. Returns 0, or -1 with errno. */
+/* Copies stdout and stderr to the log and the clients until EOF. Returns 0, or -1 with errno. */
 static int copy_output(struct sink* sink, int discard, struct forwarder* forwarder,
                        struct clients* clients) {
   static struct line lines[2] = {{.stream = "stdout"}, {.stream = "stderr"}};
@@ -91,7 +91,7 @@ static int copy_output(struct sink* sink, int discard, struct forwarder* forward
     ready = poll(polled, 4 + (nfds_t)clients->count, timeout_ms);
     if (ready < 0 && errno == EINTR) continue;
     if (ready < 0) return -1;
-    /* First, so that a client that connected before the process started misses nothing. */
+    /* Accept before reading, so that a client that attached before the start misses no output. */
     clients_update(clients, polled + 3);
     if (ready == 0 && timeout_ms == last_silence_ms) clients_close_ending(clients);
     sink_check(sink);

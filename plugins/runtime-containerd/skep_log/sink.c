@@ -1,11 +1,11 @@
-/* Writes and rotates the log file. As in Docker it is named after its directory, which the host
- * names after the container: ID/ID-json.log is the current one, ID-json.log.1 the previous one, and
- * so on up to max_files - 1; older ones are dropped. A reader that follows the current file sees
- * its inode change. Each record is written immediately with one write(2). A record that can't be
- * written (disk full, directory gone) is dropped, and the file is reopened before the next.
+/* Writes and rotates a container's log file. As in Docker, it is named after the container's id:
+ * ID/ID-json.log is the current file, ID-json.log.1 the previous one, and so on up to max_files -
+ * 1; older ones are dropped. A reader that follows the current file sees its inode change. Each
+ * record is written immediately with one write(2). A record that can't be written (disk full,
+ * directory gone) is dropped, and the file is reopened before the next.
  *
- * A child compresses a rotated file to ID-json.log.1.gz. Readers know the copy by its time of
- * modification, which is the original's. If compression fails, the file stays as it is.
+ * A child process compresses a rotated file to ID-json.log.1.gz. The copy keeps the original's
+ * modification time, by which readers recognise it. If compression fails, the file stays as it is.
  * SPDX-License-Identifier: Apache-2.0 */
 #include <errno.h>
 #include <fcntl.h>

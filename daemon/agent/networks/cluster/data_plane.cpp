@@ -139,7 +139,7 @@ bool DataPlane::follow_address() {
   const auto* node = directory_.find<endpoints::NodeEntry>(self_.bits);
   const model::Ipv4 listed = node ? node->address : model::Ipv4();
   model::Ipv4 local = listed && find_local_ ? find_local_(listed) : listed;
-  if (!local) local = listed == listed_ ? local_ : listed;  // a link is down for the moment
+  if (!local) local = listed == listed_ ? local_ : listed;  // an interface is down for now
   // Also check the address that the leader sees: a node behind NAT may advertise its private one.
   const bool behind_nat = local != listed || (find_local_ && model::is_remote_unicast(seen_) &&
                                               find_local_(seen_) != seen_);

@@ -124,7 +124,7 @@ class NetworkReconciler {
   std::optional<endpoints::NetworkEntry> entry_;  // kept when the directory drops it
   Feed feed_ = Feed::awaited;
   endpoints::Table table_;
-  std::deque<endpoints::Change> backlog_;  // the parts that the table still lacks
+  std::deque<endpoints::Change> backlog_;  // changes not yet applied to table_
   endpoints::Subsets subsets_;
   std::set<model::IdBits> names_due_;         // records that the resolver still lacks
   std::set<model::ServiceId> former_owners_;  // services whose old tasks have other ports
@@ -137,14 +137,14 @@ class NetworkReconciler {
   std::set<model::Port> taken_;   // on this node, by its processes or as host-mode ports
   std::set<model::TaskId> gone_;  // backends whose flows are still to be cut
   Way way_ = Way::clear;          // of the last create, which may be behind `entry_`
-  bool names_anew_ = false;       // the next change of names is a full one
+  bool names_anew_ = false;       // the resolver next gets all names, not a delta
   bool ports_due_ = true;         // the ports to reserve may have changed
   bool has_host_ports_ = false;   // at the last reserve_ports(); the node's description lists some
   bool present_ = false;
   bool created_ = false;  // by this skepd, in the running drivers
   uint64_t wakes_ = 0;
   uint64_t wakes_served_ = 0;  // wakes before the start of the last finished round
-  Status outcome_;             // of that round
+  Status outcome_;             // the result of the last finished reconciliation
   async::Signal woken_;
   async::Signal served_;
 };

@@ -196,7 +196,7 @@ void TunnelProbes::conclude(Lane& lane, const Status& called) {
   const bool no_tunnel = !able && lane.wanted && lane.failure.kind == ErrorKind::unavailable;
   if (no_tunnel || lane.survey.cut_off()) lane.state = TunnelState::cut_off;
 
-  std::array<std::vector<probes::Fault>, 2> by_kind;  // the silent nodes, and those with an MTU
+  std::array<std::vector<probes::Fault>, 2> by_kind;  // silent nodes; nodes with too low an MTU
   for (const probes::Fault& fault : faults_of(lane)) {
     if (fault.lasting) by_kind[fault.mtu != 0].push_back(fault);
   }

@@ -68,7 +68,7 @@ class TunnelProbes {
     // settings of the probe namespace, and is unset if this tunnel needs none.
     std::optional<drivers::Reach> wanted{};  // without note and nodes
     std::set<model::NodeId> peers{};
-    uint32_t mtu_needed = 0;  // by the networks that use it, in bytes; 0: none does
+    uint32_t mtu_needed = 0;  // the MTU of the networks in this tunnel, in bytes; 0: no network
 
     bool present = true;  // the driver may have the probe namespace
     uint32_t failed_calls = 0;

@@ -61,7 +61,7 @@ class OverlayAddresses {
   std::vector<model::OverlayEndpoint> answered_;
   uint64_t wakes_ = 0;
   uint64_t wakes_served_ = 0;  // wakes before the start of the last finished round
-  Status outcome_;             // of that round
+  Status outcome_;             // the result of the last finished round
   async::Signal woken_;
   async::Signal served_;
 };

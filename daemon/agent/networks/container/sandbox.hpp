@@ -33,7 +33,7 @@ struct Sandbox {
   SandboxId id;
   std::shared_ptr<const model::TaskSpec> spec;  // its networks, ports and DNS settings; never null
   std::vector<model::NetworkAddress> addresses{};  // on overlays, if the managers have chosen them
-  std::string stack{};                             // whose names win a clash in DNS
+  std::string stack{};                             // this stack's names win a clash in DNS
   std::optional<Names> standalone{};               // set for a standalone container
 
   bool on_host() const { return model::joins(*spec, model::kHostNetwork); }

@@ -28,7 +28,7 @@ NetworkChanges lone_ingress() {
   endpoints::NetworkEntry ingress;
   ingress.id = kLoneIngress;
   ingress.spec.name = drivers::kIngressScope;
-  ingress.spec.driver.clear();  // it stands in
+  ingress.spec.driver.clear();  // marks the network as a placeholder
   ingress.ingress = true;
   ingress.subnet = endpoints::kUnusedSubnet;
   ingress.gateway = {ingress.subnet.address.bits + 1};

@@ -71,7 +71,7 @@ class UserBridges {
   AgentDb& db_;
   const AgentOptions& options_;
   std::map<std::string, StoredNetwork> networks_;
-  async::NameLocks locks_;  // one name: networks come and go one at a time
+  async::NameLocks locks_;  // a single lock: networks are created and removed one at a time
 };
 
 }  // namespace skep::agent
