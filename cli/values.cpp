@@ -149,7 +149,7 @@ std::string_view stripped(std::string_view text) {
 }
 
 std::string ellipsis(std::string_view text, size_t characters) {
-  // Counted in code points, cut only between them.
+  // Count UTF-8 code points, not bytes, so that the text is never cut inside a character.
   size_t count = 0;
   size_t cut = 0;
   for (size_t i = 0; i < text.size(); ++i) {

@@ -128,8 +128,9 @@ Status translate_ports(ServiceDraft& service) {
   std::map<std::pair<int, std::string>, Json>
       ports;  // sorted as by Docker; the same port on "0.0.0.0" and "::" is one entry
   std::vector<std::string> addresses;
-  // Keep the entries of an existing label that limits ports to host addresses, as an exported file
-  // has. Otherwise those ports would open on all addresses when the user adds another port.
+  // kAddressLabel lists the ports that are published on one host address only, and is rebuilt
+  // below. If the Compose file sets the label itself, as an exported file does, keep its entries.
+  // Otherwise those ports would open on all addresses when the user adds another port.
   if (const std::string own = service.labels.value(std::string(model::kAddressLabel), "");
       !own.empty())
     addresses = {own};

@@ -16,7 +16,8 @@ constexpr std::pair<std::string_view, std::string_view> kShortKeys[] = {
     {"build", "context"}, {"env_file", "path"}, {"extends", "service"},
     {"file", "source"},   {"include", "path"},  {"ulimit", "soft hard"}};
 
-// Makes a scalar an empty map, and returns its text.
+// Turns a scalar node into an empty map, and returns the scalar's text. The caller parses that
+// short form, and fills the map with the keys of the long form.
 std::string open_up(Node& node) {
   node.kind = Node::Kind::map;
   return std::exchange(node.text, {});

@@ -175,8 +175,9 @@ class RelativeBind {
       file["Name"] = name;
       set_data(file, *data);
     }
-    // A world-readable file gets a fixed owner and mode. Otherwise a deploy from another checkout,
-    // with another owner or umask, would replace the tasks.
+    // A world-readable file gets a fixed owner and mode. Otherwise deploying the same files from a
+    // checkout with another owner or umask would change the service's spec, and so restart its
+    // tasks.
     Json& file = add_reference(service_, object_type, name, target)["File"];
     file["Mode"] = is_private ? entry.mode & 0555 : (entry.mode & 0100) != 0 ? 0555 : 0444;
     file["UID"] = std::to_string(is_private ? entry.uid : 0);

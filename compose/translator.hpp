@@ -41,7 +41,8 @@ struct ServiceDraft {
 // Whether another service of the project mounts one of this service's named volumes, or one of the
 // project's folders to which this service writes.
 bool mounts_volume_of_another(const Translator& stack, const Node& service);
-// Labels the service as written for one machine or for Swarm, unless the file does. Never fails.
+// Guesses whether the service was written for Compose on one machine or for Swarm, and records that
+// in the label skep.written-for, unless the Compose file sets the label. Never fails.
 Status decide_written_for(ServiceDraft& service);
 
 // Each of these translates one group of Compose keys into the deploy request, and marks the keys as

@@ -28,8 +28,9 @@ struct Scope {
 // Errors: invalid.
 Status interpolate(Node& tree, const Scope& scope);
 
-// Adds the variables of a file such as .env to `into`. Its values may use the scope's variables,
-// and then those of `into`. In the raw format, quotes and `$` mean nothing. Errors: invalid.
+// parse_env_file() adds the variables of a file such as .env to `into`. A $NAME in a value is
+// looked up in `scope`, and then in `into`. In the raw format, quotes and `$` are ordinary
+// characters. Errors: invalid.
 enum class EnvFormat : uint8_t { usual, raw };
 Status parse_env_file(const std::string& name, std::string_view text, EnvFormat format,
                       const Scope& scope, Variables& into);

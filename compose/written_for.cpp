@@ -15,8 +15,8 @@
 namespace skep::compose {
 namespace {
 
-// The keys that only a swarm reads. Compose does read deploy's `replicas`, `resources` and
-// `restart_policy`.
+// Keys that `docker compose` ignores, so a file that has one was written for Docker Swarm.
+// `replicas`, `resources` and `restart_policy` aren't listed, because both tools read them.
 constexpr const char* kSwarmKeys[] = {"deploy.mode", "deploy.placement", "deploy.update_config",
                                       "deploy.rollback_config", "deploy.endpoint_mode"};
 
@@ -33,8 +33,9 @@ std::string sign_of_swarm(const ServiceDraft& service) {
     const Node* network = service.stack.project.tree["networks"].find(use.key);
     if (network && (*network)["driver"].text == "overlay") return "an overlay network";
   }
-  // Several replicas suggest a swarm, unless they mount another service's volume. Then they are
-  // probably an application's workers, which need the same files.
+  // Several replicas suggest a swarm. But replicas that share a volume with another service
+  // probably need that service's files, as an application's job runners do, which suggests one
+  // machine.
   const Node& replicas = node["deploy.replicas"];
   if (replicas.amount > 1 && !replicas.was_scale && !mounts_volume_of_another(service.stack, node))
     return "deploy.replicas";

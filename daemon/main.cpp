@@ -119,8 +119,8 @@ struct Listeners {
 constexpr std::chrono::seconds kTrimPeriod{15};
 constexpr std::clock_t kQuietClocksMax = CLOCKS_PER_SEC * kTrimPeriod.count() / 100;  // 1 %
 
-// Returns free memory to the kernel whenever the process has used little processor time. That takes
-// longer the more was freed, which is why it doesn't happen while the process is busy. Never ends.
+// Runs forever, and returns freed memory to the kernel after each period of low CPU use. Busy
+// periods are skipped because returning a lot of memory is slow.
 asio::awaitable<void> trim_memory_when_quiet() {
   for (;;) {
     const std::clock_t before = std::clock();

@@ -60,7 +60,7 @@ struct Daemon {
   // As EngineClient::call(): the body isn't parsed, and an error has only the daemon's own message.
   Result<Response> call(Method method, std::string_view path, std::string_view body = {},
                         const RequestOptions& options = {}) const;
-  // Errors: invalid, for a malformed address.
+  // An HTTP client for this daemon. Errors: invalid if the daemon's address is malformed.
   Result<EngineClient> client() const;
 };
 

@@ -35,7 +35,8 @@ constexpr std::chrono::milliseconds kLeasePoll{50};
 constexpr std::chrono::minutes kLeaseWaitMax{15};  // allows for a slow shutdown
 // The renewal interval: 1/6 of a volume lease's duration, so a few may fail in a leader election.
 constexpr std::chrono::seconds kLeaseRenewal{5};
-// Keeps the lease for two minutes of a blocked write. By then the node has aborted the transfer.
+// While the CLI is blocked in a write, it renews the volume lease only this many times (two
+// minutes). More would be useless: by then the node has aborted the stalled transfer.
 constexpr int kRenewalsDuringWrite = std::chrono::minutes(2) / kLeaseRenewal;
 
 // Renews a volume lease until `stop` is requested. If a renewal fails or `renewals_left` runs out,
@@ -53,7 +54,8 @@ void warn_of(const std::string& text) {
   std::fprintf(stderr, "WARNING: %s\n", model::printable(text).c_str());
 }
 
-// Asks the site's node for the volume, and fills in the site's kind and settings. Any thread.
+// Looks up the volume `site.name` through `site.daemon`, and returns `site` with the volume's kind
+// and settings filled in. Returns it unchanged if there is no such volume. Any thread.
 Result<VolumeSite> examined(VolumeSite site) {
   using enum VolumeSite::Kind;
   const Result<Json> volume = site.daemon.get("/volumes/" + url_escape(site.name));
@@ -120,7 +122,8 @@ Result<VolumeSite> search_volume_nodes(const VolumeSite& own,
     Result<VolumeSite> site = volume_nodes.contains(own.node)
                                   ? own
                                   : volume_on(own.daemon, volume_nodes.begin()->first, own.name);
-    // The managers' record wins: an interrupted move may leave the live copy marked as spare.
+    // The managers say that the volume is on this node, so treat it as the live copy even if it is
+    // labelled as a spare copy. An interrupted `volume move` can leave that label behind.
     if (site && site->kind == VolumeSite::Kind::spare) site->kind = VolumeSite::Kind::local;
     if (site) return site;
     warn_of(site.error().message);

@@ -68,12 +68,14 @@ class VolumeLease {
   static Result<VolumeLease> take(const Daemon& manager, const Wish& wish);
 
   const std::string& id() const { return id_; }
-  // Waits until the tasks have stopped and the volume is attached. Returns the id of its node.
+  // Waits until the leased volumes can be copied: they are attached, and the tasks that must stop
+  // for the lease have stopped. Returns the id of the node that has the volumes.
   Result<std::string> wait() const;
-  // Ends the lease. If `moved_to` is a node's id, the stopped tasks start on that node. Fails if
-  // the lease was lost earlier.
+  // Ends the volume lease. If `moved_to` is a node's id, the tasks that were stopped for the lease
+  // restart on that node. Fails if the lease was already lost.
   Status end(const std::string& moved_to = "") const;
-  // Calls `write`, which may block on a slow reader. If it blocks for two minutes, the lease ends.
+  // Calls `write`, which may block on a slow reader. If it blocks for two minutes, the volume lease
+  // is allowed to expire, so that a stuck reader doesn't keep the volumes reserved forever.
   Status during(const std::function<Status()>& write) const;
 
  private:
@@ -88,8 +90,8 @@ class VolumeLease {
 struct VolumeRead {
   uint64_t bytes = 0;  // the space that the files take on their disk
   uint64_t files = 0;
-  // The archive's last bytes. Without them every reader finds it truncated, so the caller writes
-  // them only when nothing can fail any more.
+  // The archive's last bytes, held back. The caller writes them only once everything has succeeded,
+  // so that a failed backup is recognizable as a truncated archive.
   std::string tail;
 };
 

@@ -116,7 +116,8 @@ struct PortRun {
   PortRange published;
   PortRange target;
 
-  // Appends the single port `next` if it continues the run.
+  // Extends these port ranges by the single mapping `next`, if it follows them directly:
+  // 80-81:90-91 and 82:92 become 80-82:90-92. Returns false if it doesn't.
   bool extend(const PortRun& next) {
     if (next.protocol != protocol || next.published.first != published.last + 1) return false;
     const bool same = target.size() == 1 && next.target.first == target.last;

@@ -49,7 +49,8 @@ struct OptionRow {
 // must live as long as the parser: see Command::own().
 class OptionTable {
  public:
-  // Adds the options to `command`. Their paths are relative to `prefix`.
+  // Adds the options in `rows` to `command`. Each row's `path`, the JSON pointer of the field that
+  // the option sets, is relative to `prefix`.
   void declare(const Command& command, std::span<const OptionRow> rows,
                const std::string& prefix = "");
   // Whether the user gave any option whose JSON path begins with `prefix`.

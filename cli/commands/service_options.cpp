@@ -168,10 +168,10 @@ Strings without_hosts(const Strings& lines, const Strings& removed) {
   return kept;
 }
 
-// Applies --cap-add and --cap-drop to a container spec. Adding a dropped capability only cancels
-// the drop; a second update is needed to add it, and vice versa. "RESET" clears the existing
-// entries, "ALL" supersedes the others, and adding wins over dropping. An unchanged list is left as
-// it is.
+// Applies --cap-add and --cap-drop to a container spec. Adding a capability that the spec drops
+// only cancels the drop, and dropping one that it adds only cancels the addition. "RESET" clears a
+// list, and "ALL" replaces its other entries. If both options name a capability, --cap-add wins. A
+// list whose entries don't change isn't rewritten.
 void change_capabilities(Json& container, const Strings& add, const Strings& drop) {
   Capabilities added = present(container, "CapabilityAdd");
   Capabilities dropped = present(container, "CapabilityDrop");
@@ -653,7 +653,7 @@ Result<Strings> variables_of_file(const std::string& path) {
     if (line.front() == '=') {
       return fail(ErrorKind::invalid, "no variable name on line '" + line + "' of " + path);
     }
-    // Drop a name without a value, as docker does for files.
+    // As in docker, skip a line that has only a name, unless our environment gives it a value.
     std::string variable = resolved_variable(line);
     if (variable.find('=') != std::string::npos) variables.push_back(std::move(variable));
   }

@@ -9,7 +9,8 @@
 
 namespace skep::cli {
 
-// The text begins and ends with an empty line, as docker's does.
+// Formats a service for `service inspect --pretty`. As in Docker, the text begins and ends with an
+// empty line.
 std::string pretty_service(const Json& service, model::WallTime now);
 
 }  // namespace skep::cli

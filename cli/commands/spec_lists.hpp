@@ -35,7 +35,8 @@ void add_pairs(Json& object, const Strings& pairs);
 // Returns the name that identifies a list item: its whole text, or a part such as K in "K=V".
 using NameOf = std::function<std::string(const Json& item)>;
 
-// Changes `list`, which may be null. `remove` has the names of items, as `name_of` returns them.
+// Removes the items named in `remove` from the JSON array `list`, which may be null, and adds the
+// items of `add`. `name_of` returns an item's name.
 void change_list(Json& list, const Strings& remove, const std::vector<Json>& add,
                  const NameOf& name_of);
 

@@ -46,7 +46,7 @@ Result<std::string> read_pem(const std::string& path) {
   return *text;
 }
 
-// Rejects options that need --rotate, and invalid combinations.
+// Rejects invalid combinations of `swarm ca` options, such as --ca-cert without --rotate.
 Status check(const CaOptions& options) {
   const std::pair<bool, const char*> need_rotate[] = {
       {options.certificate_file.has_value(), "--ca-cert"},
@@ -319,7 +319,8 @@ Result<int> join_token(const TokenOptions& options, const std::string& role, con
   }
   SKEP_TRY_ASSIGN(const Json info, daemon.get("/info"));
   const std::string node = text_at(info, "/Swarm/NodeID");
-  // Without an id, the node is in no cluster. This request gets the daemon's error that says so.
+  // Without an id, the node is in no cluster. Call GET /swarm only to fail with the daemon's own
+  // error message for that.
   if (node.empty()) SKEP_TRY(daemon.get("/swarm"));
   SKEP_TRY(print_join_line(daemon, role, node));
   return 0;

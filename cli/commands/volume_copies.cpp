@@ -303,7 +303,8 @@ Result<int> move_volume(const Daemon& daemon, const CopyOptions& options,
     std::printf("Moved volume %s to %s (%s). A spare copy stays on %s.\n", volume.to.name.c_str(),
                 to.hostname.c_str(), format_decimal_bytes(volume.bytes).c_str(),
                 from.hostname.c_str());
-    // Unmark the new copy before marking the old one, so they are never both spare (overwritable).
+    // A copy of a volume that is marked "spare" may be overwritten. Remove that mark from the new
+    // copy before setting it on the old one, so that one of them is always protected.
     Result<Json> marked = to.daemon.del(volume.to.path("spare"));
     if (marked) marked = from.daemon.post(volume.from.path("spare"));
     if (!marked)

@@ -31,7 +31,8 @@ struct ClusterVolumeOptions {
   std::optional<std::string> type;
 };
 
-// Options of `volume create`; paths are relative to ClusterVolumeSpec. `update` has the first two.
+// The options of `volume create`; the first two are also those of `volume update`. The JSON
+// pointers are relative to ClusterVolumeSpec.
 constexpr OptionRow kVolumeSpecOptions[] = {
     {"--availability", Takes::text, "/Availability",
      "Cluster volume: active (default), pause or drain"},

@@ -306,8 +306,9 @@ int report_unknown_command(const CommandRecord& group, const std::string& argume
   return report(group, sentence, kExitFailure);
 }
 
-// Reports an unknown command name, and returns the exit code if there is one. CLI11 would skip the
-// name and go on: it would take `skep typo ps` for `skep ps`, and `skep typo -v` for --version.
+// If `arguments` name an unknown command, prints an error and returns the exit code; otherwise
+// returns nullopt. CLI11 alone would skip the unknown word: it would take `skep typo ps` for `skep
+// ps`, and `skep typo -v` for --version.
 std::optional<int> refuse_unknown_command(const CommandRecord& root, const Strings& arguments) {
   const CommandRecord* group = &root;
   for (size_t i = 0; i < arguments.size() && group->is_group; ++i) {

@@ -175,7 +175,8 @@ class Import {
     for (const char* key :
          {"Name", "Driver", "Internal", "Attachable", "EnableIPv6", "IPAM", "Labels", "Options"})
       spec[key] = network.value(key, Json());
-    // Drop the VXLAN id, and misspelled options, which Swarm ignored and users can't fix there.
+    // Don't import the VXLAN id or misspelled options. Swarm ignored a misspelled option, and
+    // offers users no way to correct it before the import.
     for (const auto& option : value_at(network, "/Options").items()) {
       if (option.key() == model::kVxlanIdOption || model::intended_option(option.key()))
         spec["Options"].erase(option.key());

@@ -154,8 +154,9 @@ Result<Json> stopped_copy(const Json& service, const Json& tasks,
   state["Mode"] = spec["Mode"];
   state["Ports"] = array_at(service, "/Endpoint/Ports");  // with the numbers that the swarm chose
   spec["Labels"][kImportName] = compact(state);
-  // The stopped copy keeps its host-mode ports, which open only when a task runs. Adding them later
-  // would be a service update, which an early task failure could roll back.
+  // The imported service begins without tasks or ingress ports, but with its host-mode ports, which
+  // open only when a task runs. Adding those when the service is started would cause a rolling
+  // update, which an early task failure could roll back.
   Json& ports = spec["EndpointSpec"]["Ports"] = Json::array();
   for (const Json& port : state["Ports"]) {
     if (text_at(port, "/PublishMode") == "host") ports += port;

@@ -30,9 +30,10 @@ enum class Data : uint8_t {
   shared,  // a bind or remote storage, which the swarm may reach: all machines
 };
 
-// Returns the spec of the service's stopped copy. `tasks` are all tasks of the swarm, and
-// `hostnames` the names of its nodes, by id. Adds remarks for the user to `notes`. A job's spec
-// isn't stopped, because a job is stored without running. Errors: unimplemented, with the reason.
+// Returns the spec with which a Swarm service is first created in skep, changed so that it runs no
+// tasks yet. A job needs no such change, because it is stored without running. `tasks` are all
+// tasks of the swarm, and `hostnames` the names of its nodes, by id. Adds remarks for the user to
+// `notes`. Errors: unimplemented, with the reason.
 Result<Json> stopped_copy(const Json& service, const Json& tasks,
                           const std::map<std::string, std::string>& hostnames, Strings& notes);
 

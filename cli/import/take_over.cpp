@@ -195,7 +195,8 @@ class TakeOver {
     Json wanted;
     for (const char* key : {"Name", "Driver", "Labels"}) wanted[key] = volume.value(key, Json());
     wanted["DriverOpts"] = value_at(volume, "/Options");
-    // This label tells our copy from an outdated copy that an earlier attempt left.
+    // Creating a volume also succeeds if it exists. Label it with the node's id, so that the check
+    // below can detect an outdated copy that an earlier attempt to import left.
     wanted["Labels"][kImportName] = text_at(node_, "/ID");
     SKEP_TRY_ASSIGN(const Json made,
                     skep_.on_node(text_at(node_, "/ID")).post("/volumes/create", wanted));

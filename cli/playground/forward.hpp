@@ -30,7 +30,8 @@ Result<uint16_t> start_forward(const Layout& layout, Forward forward);
 // Stops all of this playground's relays and closes their connections.
 Status stop_forwards(const Layout& layout);
 
-// Runs as the relay process. Returns only on failure.
+// The main loop of the process that relays connections from a port on 127.0.0.1 to the playground's
+// nodes. Returns only on failure.
 Status run_relay(const Layout& layout, const Forward& forward);
 
 }  // namespace skep::cli::playground

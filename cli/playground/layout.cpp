@@ -97,7 +97,8 @@ Status check(const Settings& settings) {
   return {};
 }
 
-// Check from the top down: once a folder has passed the check, only root can replace it.
+// Fails unless only root can change `dir` and its ancestors. They are checked from "/" downwards,
+// so that no other user can swap a folder after it has passed.
 Status require_root_only(const fs::path& dir, IfMissing if_missing) {
   fs::path path;
   const auto refuse = [&](const std::string& reason) {

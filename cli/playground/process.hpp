@@ -47,7 +47,8 @@ std::optional<Process> find_own_process(const std::string& netns,
 // Sends a signal. It is not an error if the process has exited since it was listed.
 Status send_signal(const Process& process, int signal);
 
-// Sends SIGKILL and waits for the exit. A PID namespace's init exits after all its other processes.
+// Sends SIGKILL and waits up to `limit` for the exit. If the process is the init of a PID
+// namespace, success means that all other processes in the namespace are gone too.
 Status kill_and_wait(const Process& process, milliseconds limit);
 
 // Polls until `state` holds; `false` on timeout. For conditions that have no notification.

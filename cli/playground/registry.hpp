@@ -14,8 +14,8 @@
 
 namespace skep::cli::playground {
 
-// Starts the registry, and pushes the images that it lacks. Returns the names of all images, for a
-// message. Blocks; each request has a deadline. Requires: ensure_bridge().
+// Starts the playground's registry, and pushes the images that it lacks. Returns the names of all
+// images, to show to the user. Blocks; each request has a deadline. Requires: ensure_bridge().
 Result<std::string> fill_registry(const Layout& layout);
 
 Status stop_registry(const Layout& layout);

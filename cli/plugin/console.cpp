@@ -471,7 +471,8 @@ class Console {
     std::optional<Clock::time_point> cancelled;
     const Clock::time_point begun = Clock::now();
     for (;;) {
-      // Check this before reading items: a finished call produces no more.
+      // Ask whether the call has ended before reading an item. In the other order, we could miss a
+      // last item that arrives between the two.
       const bool ended = driver_->ended(number);
       const auto item = driver_->item(number, ended ? 0 : kTickMs);
       if (item) say(item->dump(-1, ' ', false, nlohmann::json::error_handler_t::replace));

@@ -94,7 +94,7 @@ void append_lines(std::string& out, const char* heading, const std::vector<std::
 Result<PluginFileReport> examine_plugin_file(const std::string& path) {
   std::error_code error;
   PluginFileReport report;
-  // lexically_normal would be wrong across symbolic links, and ".." in the path is harmless.
+  // Leave any ".." in the path: lexically_normal() would resolve it wrongly after a symbolic link.
   report.path = std::filesystem::absolute(path, error).string();
   if (error) return fail(ErrorKind::invalid, path + ": " + error.message());
 

@@ -20,7 +20,7 @@ namespace skep::cli {
 
 class ObjectBook {
  public:
-  // Records a successful operation.
+  // Notes how a successful driver call changed the objects that a restarted driver must restore.
   void saw(const host::Operation& operation, std::string_view request, std::string_view reply);
 
   // Converts to and from JSON lines. Errors: invalid, for malformed text.

@@ -17,7 +17,8 @@ struct ProjectOptions {
   Strings files, env_files, profiles;
 
   void declare(const Command& command);
-  // Loads the project. `name` has the stack's name, or is empty. Errors: those of compose::load().
+  // Loads the Compose project. The first element of `name`, if any, is used as the stack's name.
+  // Errors: those of compose::load().
   Result<compose::Project> load(const Strings& name) const;
 };
 

@@ -19,8 +19,9 @@ inline constexpr uint64_t kManagerBytesPerSlot = 8 << 10;
 // mount, the leader may have to read all of them in one batch.
 inline constexpr uint64_t kSharedMountsMax = 50'000;
 
-// Checks the change of one service; `before` is null for a new one. A change that adds no slots
-// always passes. Errors: invalid, with the limit.
+// Checks that the cluster stays within its limits (on slots, global services and shared mounts) if
+// a service's spec changes from `before` to `after`. `before` is null for a new service. A total
+// that is over its limit already passes if it doesn't grow. Errors: invalid.
 Status check_capacity(const store::View& view, const model::ServiceSpec* before,
                       const model::ServiceSpec& after);
 

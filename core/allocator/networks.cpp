@@ -14,7 +14,8 @@ namespace {
 
 using model::Cidr;
 
-// A route with a shorter prefix counts as a default route: VPNs install 0.0.0.0/1 and 128.0.0.0/1.
+// New subnets avoid the nodes' routes, except routes with a prefix shorter than this. Those are
+// default routes in effect: VPNs, for example, install 0.0.0.0/1 and 128.0.0.0/1.
 constexpr uint8_t kRoutePrefixMin = 8;
 
 // Addresses that a new subnet must avoid.

@@ -62,8 +62,9 @@ class PortOwners {
   }
 
  private:
-  // Whether the port is in the range from which nodes choose host-mode ports. A port that a node
-  // reports outside this range is ignored, or the node could block any port for the whole cluster.
+  // Whether the port is in the range from which a node picks a host-mode port if the spec names
+  // none. We believe a node's report of such a port only within this range. Otherwise a worker
+  // could lie, and keep any port from being published in the whole cluster.
   static bool is_chosen_by_nodes(const PortConfig& port) {
     return port.published >= model::kHostPortChosenMin &&
            port.published <= model::kHostPortChosenMax;
@@ -87,7 +88,7 @@ class PortOwners {
   bool has_read_tasks_ = false;
 };
 
-// The message for a conflict with another service matches Docker's.
+// The error for a published port that `owner` already has. For a service, the text is Docker's.
 tl::unexpected<Error> port_taken(const store::View& view, Port port, PortOwner owner) {
   if (const store::Row<model::Service> service = view.service(owner.service)) {
     const bool of_host = owner.mode == model::PublishMode::host;
@@ -102,8 +103,9 @@ tl::unexpected<Error> port_taken(const store::View& view, Port port, PortOwner o
                   (port.protocol == PortProtocol::tcp ? "managers" : "tunnels"));
 }
 
-// Gives ports without a number the number that was chosen for them before. `asked` holds the ports
-// of the service's current spec.
+// Keeps automatically chosen published ports stable across a service update: each entry of `ports`
+// that has no published number gets the one it had before. `asked` holds the ports of the spec
+// before the update.
 void keep_numbers(const model::Service& service, const PortList& asked, PortList& ports,
                   PortOwners& owners) {
   using Key = std::tuple<std::string, PortProtocol, uint16_t>;

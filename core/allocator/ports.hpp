@@ -21,10 +21,11 @@ namespace skep::allocator {
 inline constexpr uint16_t kChosenPortMin = 30000;
 inline constexpr uint16_t kChosenPortMax = 32767;
 
-// Returns the ingress ports of the valid `spec` in order, each with a number. Call it before the
-// service's row changes (a new service has none), and after all other checks: it advances the
-// cluster's cursor. Errors leave the draft unchanged: invalid (another service or skep uses the
-// port; there is no ingress network), exhausted.
+// Returns the ingress ports of the valid `spec` in order, choosing a published port where the spec
+// gives none. Call it before writing the service's row, from which it reads earlier choices. Call
+// it after all other checks, because it records the last chosen port in the cluster's row. Errors
+// leave the draft unchanged: invalid (another service or skep uses the port; there is no ingress
+// network), exhausted.
 Result<std::vector<model::PortConfig>> allocate_ports(store::Draft& draft, model::ServiceId id,
                                                       const model::ServiceSpec& spec);
 

@@ -42,7 +42,8 @@ std::optional<IdBits> parse_id_text(std::string_view text) {
     value = value * 36 + static_cast<uint128>(digit);
   }
   const IdBits bits{static_cast<uint64_t>(value >> 64), static_cast<uint64_t>(value)};
-  // 36^25 is slightly more than 2^128, so a larger value would wrap to another id.
+  // Detect overflow by converting back to text: 25 digits of base 36 can exceed 2^128, and `value`
+  // has then wrapped around to a different id.
   if (id_text(bits) != text) return std::nullopt;
   return bits;
 }

@@ -62,7 +62,9 @@ void Leases::forget(model::NodeId node) {
   extended_.erase(node);
 }
 
-// Nodes with a longer lease than normal count as silent too: they aren't sending heartbeats.
+// A node's last heartbeat is inferred from when its lease expires. That doesn't work for nodes
+// whose lease was extended, as for a restart. They aren't sending heartbeats, so they always count
+// as silent.
 bool Leases::most_are_silent(Instant time, std::chrono::nanoseconds silence) const {
   const Instant fresh = time + timing_.lease();
   size_t count = extended_.size();
@@ -73,8 +75,9 @@ bool Leases::most_are_silent(Instant time, std::chrono::nanoseconds silence) con
   return count >= 2 && 2 * count > expires_.size();
 }
 
-// If most nodes are silent, extends the leases that end within one heartbeat period, and returns
-// their nodes. The leases of nodes that were cut off together end at most one period apart.
+// If most nodes fall silent at once, the network is a likelier cause than the nodes. This then
+// extends, once, each lease that ends within a heartbeat period, and returns the extended nodes.
+// One period is enough to include all nodes that were cut off at the same moment.
 std::vector<model::NodeId> Leases::extend_if_most_are_silent(Instant time) {
   if (!most_are_silent(time, timing_.lease() - timing_.beat)) return {};
   std::vector<model::NodeId> silent;

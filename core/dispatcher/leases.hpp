@@ -34,8 +34,8 @@ using Instant = std::chrono::nanoseconds;
 
 // How often per heartbeat the leader checks whether it has stalled. Shorter stalls go unnoticed.
 inline constexpr int kChecksPerBeat = 10;
-// If most nodes are silent, their leases are extended by this many heartbeats. Together with the
-// normal lease, that makes Docker's usual 13 s.
+// If most nodes fall silent together, the leader's own network is the likelier cause, so their
+// leases are extended by this many heartbeats. With the normal lease, that is 13 s, as in Docker.
 inline constexpr int kBeatsOfSuspicion = 10;
 // A heartbeat counts as late once this percentage of the heartbeat period has passed.
 inline constexpr int kLateBeatPercent = 125;
@@ -46,12 +46,15 @@ inline constexpr size_t kWideOutageNodesMin = 10;
 inline constexpr size_t kWideOutagePercent = 75;
 // How long eviction is put off when nearly all nodes fail together. Machines can boot in that time.
 inline constexpr std::chrono::minutes kWideOutageGrace{5};
-// If sessions begin less than this apart on average, they are a *crowd*, which delays lease expiry.
+// If nodes open sessions less than this apart on average, many are reconnecting at once (a
+// *crowd*). Lease expiry is then delayed, because silent nodes may still be waiting to get through.
 inline constexpr std::chrono::milliseconds kCrowdGap{50};
-// The longest backoff of a node that a busy manager refuses, in multiples of Timing::spread.
+// The longest that a node waits to redial after a busy manager has refused it. The unit is
+// Timing::spread, the period over which the nodes of a large cluster stagger their connections.
 inline constexpr int kSpreadsPerPauseMax = 3;
-// A burst of new sessions delays lease expiry for at most this multiple of Timing::spread after its
-// last session. By then, every node that was refused has dialled again.
+// When many nodes connect at once, a busy manager refuses some, so lease expiry is put off. It
+// resumes at most this many times Timing::spread after the last session of such a burst began. By
+// then, every refused node has dialled again.
 inline constexpr int kSpreadsAfterCrowd = kSpreadsPerPauseMax + 1;
 // The longest that bursts of new sessions can delay a lease's expiry, in multiples of
 // Timing::spread. Without it, nodes that keep reconnecting could hide another node's failure.
@@ -72,9 +75,10 @@ class Leases {
   // that still uses a longer heartbeat period has time to learn the new one.
   void set_timing(Timing timing) { timing_ = timing; }
 
-  // Call these before and after handling a node's request for a session, since it sends no
-  // heartbeats meanwhile. Its lease lasts until all such requests are answered, and then at least
-  // the normal length. A longer lease from before is kept, because the answer may get lost.
+  // Call suspend() before handling a node's request for a session, and resume() after: the node
+  // sends no heartbeats meanwhile, so its lease must not expire. After the last resume() the lease
+  // has its normal length. If it expired later than that before suspend(), it keeps that expiry,
+  // because the node may never receive the answer.
   void suspend(model::NodeId node, Instant now);
   void resume(model::NodeId node, Instant now);
   // Records that a node has connected; a burst of connections delays lease expiry. resume() calls
@@ -102,7 +106,8 @@ class Leases {
   // When the earliest lease ends, including any delay for a burst of new sessions. Requires: there
   // is a lease.
   Instant end_after_crowd() const;
-  // Like end_after_crowd(), or later because the lease's node may be reconnecting.
+  // When the earliest lease expires. That is end_after_crowd(), unless its node is given extra time
+  // to reconnect after most nodes were silent together.
   Instant next_expiry() const;
   // Whether most nodes, and at least two, have sent no heartbeat for this long.
   bool most_are_silent(Instant time, std::chrono::nanoseconds silence) const;

@@ -22,18 +22,21 @@ namespace skep::dispatcher {
 
 // A cluster of this size refuses joins. The leader holds a connection to each node.
 inline constexpr uint64_t kNodesMax = 15'000;
-// This many nodes can all dial a new leader at once.
+// Up to this many nodes may all connect to a new leader at once. In a larger cluster they spread
+// their attempts over a period that grows by kSpreadPerNode for each further node.
 inline constexpr uint64_t kNodesWithoutSpread = 200;
 inline constexpr std::chrono::milliseconds kSpreadPerNode{1};
 
-// Lease length in heartbeats, so two may be lost.
+// A node's lease lasts this many heartbeat periods, so it survives two lost heartbeats in a row.
 inline constexpr int kBeatsPerLease = 3;
 // A node waits one heartbeat period for the leader to answer a heartbeat, but at least this long.
 inline constexpr std::chrono::milliseconds kBeatDeadlineMin{1'000};
-// After losing its leader, a node takes at most this long to reach a manager that knows the next.
+// After losing the leader, a node takes at most this long to reach a manager that knows the new
+// leader.
 inline constexpr std::chrono::milliseconds kSearchMax{1'500};
-// In a large cluster, finding the new leader takes longer: Timing::spread for each of this many
-// failed connection attempts.
+// How many failed connection attempts to allow for when a node searches for a new leader. In a
+// large cluster each one adds a delay of up to Timing::spread, so that the nodes don't all call at
+// once.
 inline constexpr int kSpreadsPerSearch = 4;
 // The time allowed for a reconnecting node's two handshakes: with any manager, then the leader.
 inline constexpr std::chrono::milliseconds kHandshakeAllowance{500};
@@ -41,12 +44,13 @@ inline constexpr std::chrono::milliseconds kHandshakeAllowance{500};
 // The lease of a node whose daemon restarts. It is long enough to upgrade skepd, and short enough
 // to notice a machine that was shut down.
 inline constexpr std::chrono::milliseconds kRestartLease{30'000};
-// The longest lease that a node may ask for.
+// The longest lease that a node may ask for when it announces that it will be away for a while.
 inline constexpr std::chrono::nanoseconds kAwayMax = std::chrono::minutes(10);
 // A daemon that stops tries this long to announce its restart.
 inline constexpr std::chrono::milliseconds kAnnounceMax{5'000};
-// If a manager knows no leader for longer than this, a stopping daemon may have failed to announce
-// its restart. The difference from kAnnounceMax covers the election timeout and the search.
+// If a manager has known no leader for longer than this, a skepd may have restarted without being
+// able to announce it. This is less than kAnnounceMax, because the manager needs an election
+// timeout to notice the loss of a leader, and the stopping skepd needs time to find the new one.
 inline constexpr std::chrono::milliseconds kLeaderlessMax{2'000};
 
 struct Timing {
@@ -62,7 +66,8 @@ struct Timing {
   }
 };
 
-// `nodes` includes those that are down, since they may all return at once.
+// The heartbeat timing for a cluster of this size. `nodes` must include the nodes that are down,
+// since they may all reconnect at once.
 inline Timing timing_of(const model::Cluster& cluster, uint64_t nodes) {
   std::chrono::seconds spread{};
   if (nodes > kNodesWithoutSpread) {

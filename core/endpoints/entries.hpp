@@ -19,8 +19,8 @@ namespace skep::endpoints {
 using Topic = model::NetworkId;
 inline constexpr Topic kDirectory{};
 
-// 192.0.2.0/24, for the placeholder of a removed ingress network. Drivers expect a subnet, but no
-// node configures that of `ingress`.
+// 192.0.2.0/24. While the cluster has no ingress network, nodes are sent a placeholder one with
+// this subnet, because drivers require a subnet. No node configures addresses from it.
 inline constexpr model::Cidr kUnusedSubnet{{0xc0000200}, 24};
 
 struct NodeEntry {
@@ -74,15 +74,15 @@ struct TaskEntry {
   // For a task that predates a service update: the service's DNS names on this network that are in
   // the task's spec but no longer in the current spec.
   std::vector<std::string> former_names = {};
-  // The ports in the spec of a task from before an update, if they differ from the service's. In
-  // `ingress` only. A port whose number the allocator chose has `published` 0.
+  // Set if an update has changed the service's ports, but this task still runs an older spec: the
+  // ports of that spec. `published` is 0 for an automatically chosen port. Ingress network only.
   std::optional<std::vector<model::PortConfig>> own_ports = {};
   bool operator==(const TaskEntry&) const = default;
 };
 
 using Entry = std::variant<NodeEntry, NetworkEntry, ServiceEntry, TaskEntry>;
 
-// Ids are random, so they are unique across entry kinds too.
+// An entry's key is just its id. Ids are random, so entries of different kinds don't collide.
 inline model::IdBits key_of(const Entry& entry) {
   return std::visit([](const auto& one) { return one.id.bits; }, entry);
 }

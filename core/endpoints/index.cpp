@@ -23,8 +23,8 @@ bool has_balancer(const store::Row<model::Node>& node) {
   return node && model::has_balancer(*node);
 }
 
-// Whether the node was set up without an overlay driver. A node whose driver has failed reports an
-// error instead.
+// Whether the node was deliberately configured without an overlay driver. False if the node reports
+// an error, because the driver may then be missing only because it has failed.
 bool lacks_overlay_driver(const model::NodeDescription& node) {
   bool has_network = false;
   for (const model::EnginePlugin& one : node.plugins) {
@@ -50,8 +50,9 @@ const std::vector<model::PortConfig>& ports_of(const model::ServiceSpec& spec) {
   return spec.endpoint ? spec.endpoint->ports : none;
 }
 
-// The ingress ports that a task with the spec `own` keeps; nullopt if it uses those of the current
-// spec. Running tasks adopt new ports at once, unless the same update also replaces the tasks.
+// The ingress ports of a task that still runs the older spec `own`; nullopt if they are those of
+// the current spec, `present`. After an update that changes ports, running tasks normally serve the
+// new ports at once. But if the update also replaces the tasks, the old tasks keep the old ports.
 std::optional<std::vector<model::PortConfig>> own_ports(const model::ServiceSpec& own,
                                                         const model::ServiceSpec& present) {
   if (ports_of(own) == ports_of(present) || !update::replaces_tasks(own.task, present.task))
@@ -82,8 +83,8 @@ std::vector<std::string> former_names(const model::ServiceSpec& own,
   return names;
 }
 
-// The task's host name, as the node gives it to the container. The node rejects a task for which
-// the template fails.
+// The host name of the task's container, with any template expanded as the node will expand it.
+// Empty if the template fails; the node rejects such a task anyway.
 std::string hostname_of(const model::Task& task, const model::ServiceSpec& spec,
                         const model::Node& node) {
   const std::string& wanted = spec.task.container.hostname;
@@ -130,8 +131,9 @@ bool affects_tasks(const store::Replaced<model::Node>& change) {
          has_balancer(before) != has_balancer(after) || !same_for_templates(before, after);
 }
 
-// Whether a service's change requires recomputing its tasks' entries. A new spec matters only if
-// the service's spec versions differ in their ports or networks.
+// Whether a change to a service requires recomputing the TaskEntry of each of its tasks. An update
+// of the spec does only if some stored version of the spec has other ports or networks than the
+// version that was current before the change.
 bool affects_tasks(const store::Replaced<model::Service>& change, const store::View& view) {
   const auto& [before, after] = change;
   if (!before) return false;
@@ -217,7 +219,7 @@ void Index::on(const store::Replaced<model::Task>& change) {
     tally.backends -= before && is_backend(*before);
   }
   if (before) withdraw(*before);
-  // A transaction may change a row twice, so `after` need not be the present row.
+  // Read the task from the store: `after` is stale if the same transaction changed the task again.
   if (store::Row<model::Task> row = view_.task(task.id)) return tasks_.push_back(std::move(row));
   tally.silent.erase(task.id);
   if (tally.with_own_ports.erase(task.id) != 0) due_services_.insert(task.service);
@@ -333,8 +335,8 @@ void Index::refresh_overlay_endpoints(const store::Row<model::Node>& before,
   for (auto& [key, entries] : all) replace(key, std::move(entries));
 }
 
-// Sets ingress_ to the ingress network. If there is none, it publishes a placeholder network,
-// because nodes need one for host-mode ports too.
+// Sets ingress_ to the ingress network. If the cluster has none, nodes are sent a placeholder,
+// because they need an ingress network even to serve host-mode ports.
 void Index::find_ingress() {
   const Topic before = std::exchange(ingress_, {});
   for (const auto& network : view_.tagged<model::Network>(store::kIngressTag))
@@ -374,8 +376,8 @@ Index::Entries Index::entries_of(const model::Network& network) const {
   entry.meta = {.created_at = network.meta.created_at};
   entry.last_address = {};
   entry.encrypted = model::is_encrypted(network.spec, view_.cluster()->spec);
-  // Ingress uses the next UDP port: its VXLAN device chooses the id per packet, and the kernel
-  // doesn't let such a device share a port.
+  // Ingress uses the overlays' UDP port plus one. Its VXLAN device chooses the VXLAN id per packet,
+  // and the kernel doesn't let such a device share a port with the overlays' devices.
   entry.tunnel_port =
       static_cast<uint16_t>(view_.cluster()->data_path_port + (network.ingress ? 1 : 0));
   return {{kDirectory, std::move(entry)}};
@@ -438,7 +440,8 @@ Index::Entries Index::entries_of(const model::Task& task) const {
   if (!service || !task.status.local_address) return entries;
   auto ports = own_ports(*own, *present);
   if (service->ports.empty() && !ports) return entries;
-  // The balancer on the backend's own node handles the last hop for a published port.
+  // List the task as a backend on ingress too. That needs a balancer on the task's own node, which
+  // forwards the traffic of a published port over the last hop to the task.
   TaskEntry& published = add(ingress_, task.status.local_address, has_balancer(host));
   published.own_ports = std::move(ports);
   return entries;

@@ -23,7 +23,8 @@ namespace skep::endpoints {
 
 class Index {
  public:
-  // The rows that one follow() reads: a few milliseconds. It always finishes a node or a slot.
+  // About how many rows one call of follow() reads, so that it takes only a few milliseconds. It
+  // may read more, because it never stops partway through the tasks of a node or a slot.
   static constexpr size_t kStepRows = 1'000;
 
   // `view` must outlive the index, and every change to it must be passed to follow().
@@ -35,7 +36,7 @@ class Index {
                              size_t step_rows = kStepRows);
   // Whether work is pending. If so, call follow() again soon, even with an empty list.
   bool busy() const;
-  // Whether the rows that existed at the start have all been read.
+  // Whether follow() has read all rows that were in the store when this index was created.
   bool loaded() const { return loaded_; }
   // The topic for published ports; none before the cluster is created.
   Topic ingress() const { return ingress_; }
@@ -68,9 +69,10 @@ class Index {
   void refresh(Id id);
   void refresh_overlay_endpoints(const store::Row<model::Node>& before,
                                  const store::Row<model::Node>& after);
-  // Does the most urgent piece of the remaining work, and returns the number of tasks it read.
+  // Does one piece of the pending refresh work: changed services first, then nodes, then tasks.
+  // Returns its cost, as the weight of the tasks that it read.
   size_t advance();
-  // Derives the entries of `tasks_`.
+  // Recomputes the entries of the tasks that the current follow() has collected in `tasks_`.
   void refresh_tasks();
   void settle(model::ServiceId service);
   void withdraw(const model::Task& task);
@@ -92,7 +94,8 @@ class Index {
   // Services whose tasks are being refreshed, each with the last slot read.
   std::map<model::ServiceId, std::optional<model::Slot>> walks_;
 
-  // Gathered during one follow().
+  // Working state of one call of follow(): the affected tasks and services, and the changed
+  // entries.
   std::vector<store::Row<model::Task>> tasks_;
   std::set<model::ServiceId> touched_;
   std::map<Topic, std::map<model::IdBits, std::unique_ptr<Entry>>> changes_;  // null: removed

@@ -8,7 +8,8 @@
 namespace skep::endpoints {
 namespace {
 
-// The limit on a subset including its draining backends. This many fit one message to a balancer.
+// The most backends of one service that a node gives to its balancer, including draining ones. This
+// many fit in one message to the balancer.
 constexpr size_t kSubsetWithDisplacedMax = 4'096;
 
 size_t subset_limit_for(const Table& table) {
@@ -77,8 +78,9 @@ bool Subsets::place(const Table& table, const TaskEntry& task) {
   return task.node.id == self_ || rank <= service.rank_max || service.subset.contains(task.id);
 }
 
-// Recomputes the service's subset. It includes tasks that take no new connections, because a
-// stopping task may still have connections from before the daemon restarted.
+// Recomputes which of the service's tasks this node's balancer knows as backends. That includes
+// tasks that take no new connections, because a stopping task may still have connections from
+// before the daemon restarted.
 void Subsets::choose(const Table& table, Service& service) const {
   Subset next;
   for (const auto& [rank, id] : service.ranked[own]) next.try_emplace(id);

@@ -38,8 +38,8 @@ class Subsets {
   // Records changed entries; call it with the result of each Table::apply(). Each changed task
   // costs a few lookups.
   void follow(const Table& table, const std::vector<Entry>& touched, model::NodeId self);
-  // Brings the subsets up to date, and returns the services whose backends may differ now. A task
-  // that is outside of its subset before and after causes no work.
+  // Updates which tasks of each service this node uses as backends (the service's *subset*), and
+  // returns the services whose backends may have changed. Changes to other tasks cause no work.
   std::set<model::ServiceId> settle(const Table& table);
   // The service's subset as of the last settle(). Empty for a service without tasks.
   const Subset& of(model::ServiceId service) const;

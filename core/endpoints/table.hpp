@@ -25,7 +25,7 @@ struct ServiceTasks {
   std::map<model::PortConfig, int> own_ports;
 };
 
-// Returned pointers are valid until the next apply().
+// A node's copy of the entries of one topic. Returned pointers are valid until the next apply().
 class Table {
  public:
   // Returns the new values of added or changed entries and the old values of removed ones.

@@ -24,7 +24,8 @@ namespace skep::health {
 inline constexpr size_t kProbesKept = 5;         // as in Docker
 inline constexpr size_t kOutputBytesMax = 4096;  // of one probe, as in Docker
 inline constexpr int64_t kNoExitCode = -1;       // the probe timed out, or couldn't start
-// The prefix of the text of last_failure(), and of the output of a probe with kNoExitCode.
+// The first words of the messages about a failed health check, as in "the health check exited with
+// 1" or "the health check took longer than 30s".
 inline constexpr const char* kFailureBegins = "the health check ";
 
 enum class Condition : uint8_t { starting, healthy, unhealthy };

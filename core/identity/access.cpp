@@ -15,7 +15,8 @@ constexpr uint32_t kCertificate = 64 * 1024;  // PEM texts, with room for a bund
 constexpr uint32_t kLarge = 4 * 1024 * 1024;  // all of a node's data
 // Room for a node's description (32 KiB) and its report on the certificates it trusts (64 KiB).
 constexpr uint32_t kSessionRequest = 128 * 1024;
-// A snapshot chunk plus its metadata, which includes the group's members.
+// The size limit for a message with one chunk of a raft snapshot (256 KiB) and its metadata, which
+// lists the raft group's members. It also applies to pieces of image blobs.
 constexpr uint32_t kChunk = 256 * 1024 + 64 * 1024;
 constexpr uint32_t kImageKeys = 1024 * 1024;    // of some 5000 images
 constexpr uint32_t kTunnelMessage = 65 * 1024;  // one piece, and its ticket

@@ -40,8 +40,8 @@ class Renewal {
  public:
   Renewal(const CertificateLife& life, uint64_t draw);
 
-  // Makes renewal due at `when`, unless it is already due earlier. Repeating the same `why` has no
-  // effect, so the caller may report a reason every time it sees it.
+  // Makes renewal due at `when`, unless it is already due earlier. Does nothing if `why` equals the
+  // previous call's, so reporting one reason repeatedly doesn't reset the backoff after failures.
   void want(const std::string& why, model::WallTime when);
   // Records a failed renewal attempt.
   void failed(model::WallTime now);

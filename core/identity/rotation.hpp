@@ -38,7 +38,7 @@ struct SigningRoot {
 
 // The roots a node should trust, as concatenated PEM with the current root first.
 std::string trusted_roots(const model::Cluster& cluster);
-// The root that should have issued every node's certificate.
+// The root CA that nodes' certificates should come from. During a rotation, that is the new root.
 const std::string& wanted_root(const model::Cluster& cluster);
 SigningRoot signing_root(const model::Cluster& cluster);
 

@@ -18,7 +18,7 @@ constexpr size_t kDigestLength = 50;
 constexpr size_t kSecretLength = 25;
 constexpr std::string_view kDigits = "0123456789abcdefghijklmnopqrstuvwxyz";
 
-// `bytes` is a big-endian number and is overwritten.
+// Formats the big-endian number `bytes` as `length` digits of base 36. Overwrites `bytes`.
 std::string to_base36(std::span<uint8_t> bytes, size_t length) {
   std::string text(length, '0');
   for (size_t i = length; i > 0; --i) {

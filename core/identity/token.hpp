@@ -32,7 +32,8 @@ struct JoinToken {
   std::string str() const;
 };
 
-// Errors: invalid. The message says what is wrong with the text but never includes the secret.
+// Parses a join token. Errors: invalid, with a message that says what is wrong but never includes
+// the token's secret.
 Result<JoinToken> parse_join_token(std::string_view text);
 
 // Compares digest and secret in constant time.

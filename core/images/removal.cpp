@@ -10,8 +10,8 @@
 namespace skep::images {
 namespace {
 
-// An image that was asked for this recently is kept. This covers the time from a pull to the
-// creation of its container.
+// An image is kept for at least this long after it was pulled or looked up, so that it isn't
+// removed between a pull and the creation of its container.
 constexpr std::chrono::minutes kIdleMin{1};
 constexpr size_t kShortIdDigits = 12;  // the shortest id that a spec may have
 

@@ -52,12 +52,13 @@ struct LocalImage {
   model::WallTime created_at;
 };
 
-// The images that may go unless a service wants them, in the order of removal: the longest idle
-// first, and then the oldest.
+// The images that may be removed to free disk space: pulled from a registry, not `kept`, without a
+// container and not used lately. The caller must still skip images that a service needs. Sorted for
+// removal: the longest idle first, then the oldest.
 std::vector<LocalImage> removable(std::vector<LocalImage> all);
 
-// Keys for matching images with specs: a spec uses an image if key_of() its reference is among
-// keys_of() the image. A reference with a digest matches by digest alone, whatever its name or tag.
+// Keys for matching images with specs. A spec uses `image` if keys_of(image) contains key_of(the
+// spec's image reference). A reference with a digest matches by digest alone, whatever its name.
 std::string key_of(std::string_view reference);
 std::vector<std::string> keys_of(const LocalImage& image);
 

@@ -12,7 +12,8 @@
 
 namespace skep::model {
 
-// 172.20.0.0 to 172.29.255.255, and 192.168.128.0/17. The node's own bridge has 172.30.0.0/16.
+// The default ranges from which user-defined bridge networks get their subnets: 172.20.0.0 to
+// 172.29.255.255, and 192.168.128.0/17. They leave out 172.30.0.0/16, the node's default bridge.
 inline std::vector<Cidr> default_bridge_pools() {
   return {{{0xac140000}, 14}, {{0xac180000}, 14}, {{0xac1c0000}, 15}, {{0xc0a88000}, 17}};
 }

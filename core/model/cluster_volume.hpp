@@ -34,7 +34,8 @@ inline constexpr std::array<std::string_view, 4> kVolumeSharings = {"none", "rea
 // A mount whose source is "group:NAME" gets any one volume of the volume group NAME.
 inline constexpr std::string_view kVolumeGroupPrefix = "group:";
 
-// Only `availability` and `required_bytes` can be changed.
+// The user's settings for a cluster volume. After its creation, only `availability` and
+// `required_bytes` can be changed.
 struct ClusterVolumeSpec {
   std::string name;
   std::string driver;

@@ -25,7 +25,8 @@ enum class FeatureLevel : uint32_t {
   base = 10,  // 1.0
 };
 
-// A value that was introduced later than the service spec field that holds it, such as a new label.
+// A service setting that needs a feature level, although it is stored in a field that older
+// versions have too. An example is a newly introduced `skep.*` label.
 struct NewSetting {
   enum class ReadBy : uint8_t { managers, all_nodes };
 
@@ -40,7 +41,7 @@ extern const FeatureLevel kNewestFeatureLevel;
 // Every NewSetting that needs more than the base level. New fields are marked in codec/tables.cpp.
 extern const std::span<const NewSetting> kNewSettings;
 
-// The first version of skep that reads the level. The text is static.
+// The oldest release of skep that supports the feature level. The string is never freed.
 std::string_view first_version(FeatureLevel level);
 
 }  // namespace skep::model

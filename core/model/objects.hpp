@@ -85,7 +85,7 @@ struct PortConfig {
 
 // "tcp" or "udp".
 std::string_view protocol_name(PortProtocol protocol);
-// "8080/tcp".
+// Formats a port, such as "8080/tcp".
 std::string port_text(Port port);
 
 // An address that the allocator gave to a task or a service.
@@ -330,8 +330,8 @@ struct Node {
   // node reports a key (core/planner/node_keys.cpp).
   std::string public_key{};
   Ipv4 inner_address{};
-  // The digest of the key in the node's last renewed certificate. `trust` has it too, once the node
-  // has stored that certificate.
+  // The digest of the key in the last certificate issued to the node in a renewal. When the node
+  // reports that it has stored that certificate, `trust.key_digest` gets the same value.
   std::string issued_key_digest{};
   bool operator==(const Node&) const = default;
 
@@ -388,7 +388,7 @@ struct ContainerSpec {
   // Swap beyond the memory limit. -1: unlimited; absent: as much as the limit.
   std::optional<int64_t> swap_bytes{};
   std::optional<int64_t> swappiness{};  // 0 to 100; -1 or absent: the node's
-  // A service sets these three by labels (host_grants.hpp).
+  // A service sets `devices`, `privileged` and `host_pid` through labels (host_grants.hpp).
   std::vector<Device> devices{};
   bool privileged = false;  // all capabilities and devices, and no confinement
   bool host_pid = false;    // it is in the node's PID namespace
@@ -594,8 +594,8 @@ struct TaskStatus {
   std::string message;
   std::string error;
   std::optional<ContainerStatus> container;
-  // The task's address on its node's local bridge, the target of published ports. None: they can't
-  // reach the task.
+  // The task's address on its node's local bridge, to which published ports are forwarded. If it is
+  // unset, published ports can't reach the task.
   Ipv4 local_address;
   // The task's network interfaces exist, or may exist, on its node. A terminated task keeps its
   // addresses, its row and its endpoints until the node clears this flag.
@@ -637,7 +637,7 @@ struct Slot {
   NodeId node;  // none: the slot is a number
   auto operator<=>(const Slot&) const = default;
 
-  // "3", or the node's id.
+  // The slot as text: its number, such as "3", or the node's id in the global modes.
   std::string str() const { return node ? node.str() : std::to_string(number); }
 };
 
@@ -660,8 +660,8 @@ struct StopsFor {
   // terminates, but doesn't count towards its node's load. Cleared if the service reverts to the
   // task's spec.
   bool successor = false;
-  // The task's node is down. If the node returns before a replacement has taken over, the task is
-  // wanted again.
+  // The task was told to stop because its node is down. If the node returns before a replacement
+  // has taken over, the stop is withdrawn.
   bool lost_node = false;
   bool operator==(const StopsFor&) const = default;
 };
@@ -676,7 +676,8 @@ struct Task {
   NodeId node;                // none until placed
   TaskState desired = TaskState::running;
   TaskStatus status;
-  // While desired is READY: becomes RUNNING at this time (restart delay). Zero: not waiting.
+  // The end of the restart delay: the time at which `desired` changes from READY to RUNNING. Zero
+  // if the task has no delay to wait for.
   WallTime start_at;
   // A READY task doesn't start until the task with this id has terminated, or has failed to stop
   // within its stop grace period (at least a minute). There is no time limit while the managers
@@ -691,8 +692,8 @@ struct Task {
   bool gave_up = false;                              // its restart policy allowed no successor
   // The task's local volumes whose current data the managers expect on its node; set at placement.
   std::vector<std::string> expected_volumes{};
-  // The task waits if one of `expected_volumes` is missing. Set if its node is not the node that
-  // had the volumes, but has the same host name.
+  // Whether the task waits if one of `expected_volumes` is missing. Set if the task was placed on a
+  // replacement machine: a new node with the host name of the node that had the volumes.
   bool awaits_expected_volumes = false;
   bool operator==(const Task&) const = default;
 
@@ -777,7 +778,7 @@ struct FileSpec {
   bool operator==(const FileSpec&) const = default;
 };
 
-// Configs and secrets differ in one thing: the API never shows a secret's data.
+// A config or a secret. The only difference is that the API never shows a secret's data.
 template <class FileId>
 struct File {
   FileId id;

@@ -19,7 +19,8 @@ bool is_rollback(const Service& service) {
   return service.rollout && service.rollout->kind == Rollout::Kind::rollback;
 }
 
-// Only an automatic rollback has no previous spec: a manual one keeps it, so that it can be undone.
+// An automatic rollback is recognized by having no previous spec. A manual rollback keeps the spec
+// that it left as the previous one, so that the user can undo the rollback.
 bool is_automatic_rollback(const Service& service) {
   return is_rollback(service) && service.previous_spec_version == 0;
 }

@@ -79,7 +79,8 @@ bool has_canary(const Service& service);
 // Whether new tasks may get an old spec, because of a canary or an unmet dependency
 // (core/orchestrator/versions.hpp).
 bool keeps_old_version(const Service& service);
-// Whether the current spec is a valid rollback target for the next update (docs/decisions/0017).
+// Whether the service has converged on its current spec. Only then may the next update use that
+// spec as its rollback target (docs/decisions/0017).
 bool has_reached_spec(const Service& service);
 
 // Docker's name for the state: "updating", "rollback_paused", ...

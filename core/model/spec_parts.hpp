@@ -13,7 +13,7 @@
 
 namespace skep::model {
 
-// `unset` acts like `builtin`; the API shows which of them was given.
+// `unset` behaves like `builtin`. They are distinct so that the API can return what the user wrote.
 enum class SeccompMode : uint8_t { unset, builtin, unconfined, custom };
 enum class AppArmorMode : uint8_t { unset, builtin, disabled };
 

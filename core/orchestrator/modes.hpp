@@ -46,7 +46,7 @@ Slots slots_of(const store::View& view, const model::Service& service, model::Wa
 // A summary of a service's slots, so that replicated services and jobs scale without reading tasks.
 class Census {
  public:
-  // Call for each slot, and again whenever it has changed.
+  // Records a slot's state in the census. Call it for each slot, and again when the slot changes.
   void record(const store::View& view, model::Slot slot, const SlotRows& rows);
 
   // The slot that should get a task next, or be removed next; nullopt if the mode asks for none.

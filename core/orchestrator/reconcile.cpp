@@ -63,7 +63,7 @@ SlotRows reconcile_slot(store::Draft& draft, const model::Service& service, mode
   return read_slot(draft, service, slot, now);
 }
 
-// Why the job has failed; empty while a slot is active, or if none has given up.
+// Why the job has failed. Empty unless all slots have ended and at least one has failed for good.
 std::string job_failure(const store::View& view, const model::Service& job, const Census& slots,
                         model::WallTime now) {
   const size_t failed = slots.given_up().size();

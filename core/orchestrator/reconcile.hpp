@@ -23,7 +23,8 @@ class Reconciler {
  public:
   // Call when a task of the slot is added or removed, has ended, or gets another desired state.
   void slot_changed(model::Slot slot) { scan_.slot_changed(slot); }
-  // Returns false if the budget ran out first.
+  // Creates and stops tasks in `draft` until the service has the slots that its spec asks for.
+  // Returns false if `budget` ran out before that; call it again to continue.
   bool advance(store::Draft& draft, model::ServiceId id, model::WallTime now, model::IdSource& ids,
                store::Budget& budget);
 

@@ -60,7 +60,8 @@ bool has_successor(const store::View& view, const Task& task) {
   });
 }
 
-// Whether the slot of `task` has any use for another task, whatever the restart policy says.
+// Whether the slot of `task` needs a new task to follow it. It doesn't if, for example, it has one
+// already or its job is complete. The restart policy isn't considered here.
 bool needs_successor(const store::View& view, const model::Service& service, const Task& task) {
   if (!is_open(view, service, task.slot) || !model::of_current_run(service, task)) return false;
   const auto done = [&](const store::Row<Task>& other) { return completes_slot(view, *other); };
@@ -77,7 +78,8 @@ model::Nanoseconds longest_stop(const store::View& view, const Task& task) {
       spec ? spec->task.container.stop_grace_period.value_or(model::Nanoseconds(0))
            : model::Nanoseconds(0);
   const model::Nanoseconds drain = spec ? spec->settings.drain_time : model::kDrainDefault;
-  // The default drain time is subtracted because the margin (kOldTaskWaitMax / 2) covers it.
+  // Allow the stop grace period, any drain time beyond the default, and a margin of half of
+  // kOldTaskWaitMax. The margin already covers the default drain time.
   return std::max(kOldTaskWaitMax, drain - model::kDrainDefault + grace + kOldTaskWaitMax / 2);
 }
 
@@ -105,8 +107,9 @@ Task make_next_task(const store::View& view, const model::Service& service, mode
   const std::optional<uint64_t> version = version_for(view, service, slot, before);
   if (!version) return next;
   next.spec_version = *version;
-  // The new task counts as a restart only if an earlier task of this spec got its image. Until
-  // then, the slot is still being created or updated.
+  // A task marked as a restart waits for no dependency, and uses the node's image without asking
+  // the registry. So mark a task of the current spec only if an earlier task of that spec got its
+  // image.
   const bool had_image = before && (before->made_for.restart || before->status.container);
   next.made_for.restart = model::keeps_old_version(service) ||
                           (had_image && view.spec_of(*before)->task == view.spec_of(service)->task);
@@ -161,7 +164,8 @@ bool may_restart(const store::View& view, const Task& newest, model::WallTime no
          restarts_so_far(view, newest, policy, now) < policy.max_attempts;
 }
 
-// Prefers tasks that terminated on their own to those that an update stopped.
+// Picks the task that decides whether the slot may restart. A task that an update stopped ranks
+// last even if it is newer, because the restart policy is about tasks that ended by themselves.
 const Task& newest(const std::vector<store::Row<Task>>& slot) {
   return **std::ranges::max_element(slot, {}, [](const store::Row<Task>& task) {
     return std::tuple(!task->stops_for.successor, task->gave_up, task->status.applied_at, task->id);
@@ -176,7 +180,8 @@ void stop(store::Draft& draft, const Task& task, model::WallTime now) {
   draft.put(std::move(stopped));
   for (const store::Row<Task>& other : draft.tasks_of_slot(task.service, task.slot)) {
     const bool waits = other->start_after == task.id && other->start_at < now;
-    // The gave_up flag of `other` is stale: an update has given the slot another task since.
+    // `other` ended with no restart allowed (gave_up), but an update has since put `task` into the
+    // slot. Clear the flag, because it no longer describes the slot.
     const bool is_superseded = other->gave_up && !task.stops_for.successor;
     if (!waits && !is_superseded) continue;
     Task changed = *other;
@@ -213,7 +218,7 @@ void restart(store::Draft& draft, const Task& task, RestartCause cause, model::W
   if (cause == RestartCause::ended) {
     delay = policy_of(draft, task).delay.value_or(kRestartDelayDefault);
   }
-  // If the task was still waiting out its own delay, the successor inherits the remainder.
+  // If the old task's own restart delay hasn't passed yet, its replacement waits for that too.
   const model::WallTime start_at = std::max(now + delay, task.start_at);
   // A task waiting in READY never ran, so its successor waits for the same task that it waited for.
   const model::TaskId maybe_running = task.desired == TaskState::ready ? task.start_after : old->id;

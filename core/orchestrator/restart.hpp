@@ -37,9 +37,10 @@ enum class RestartCause : uint8_t {
 model::Task make_task(const model::Service& service, model::Slot slot, model::TaskId id,
                       model::WallTime now);
 
-// Like make_task(), but with the spec version from version_for(); if that returns none, the task is
-// blocked. The task replaces `before`, or fills a vacant slot if `before` is null. Requires: `view`
-// has the specs of `service` and of `before`.
+// A new task that replaces `before`, or fills a vacant slot if `before` is null. Unlike with
+// make_task(), it may get an older spec version, as during a canary (see version_for()). If no
+// version may start yet, it is a blocked task of the current version. Requires: `view` has the
+// specs of `service` and of `before`.
 model::Task make_next_task(const store::View& view, const model::Service& service, model::Slot slot,
                            const model::Task* before, model::TaskId id, model::WallTime now);
 
@@ -50,7 +51,8 @@ void wait_for(model::Task* next, const model::Task& before, model::WallTime now)
 // Requires: `slot` isn't empty.
 const model::Task& newest(const std::vector<store::Row<model::Task>>& slot);
 
-// Tells a task to stop. If another task is waiting for it, that task's timeout starts now.
+// Tells a task to stop. If its replacement is waiting for it to end (Task::start_after), the time
+// limit for that wait counts from `now`.
 void stop(store::Draft& draft, const model::Task& task, model::WallTime now);
 
 // Like stop(), but marks the task as replaced, so that it doesn't count as having ended by itself.
@@ -70,18 +72,20 @@ bool must_leave_node(const store::View& view, const model::Task& task);
 // task doesn't count as a restart attempt.
 bool was_interrupted(const model::Task& task);
 
-// Stops `task`, and creates its successor if the restart policy and is_open() allow it and a
-// rolling update has not already created one. Requires: task.desired <= RUNNING.
+// Stops `task`, and creates its successor. There is no successor if the restart policy forbids it,
+// if a global task's node is no longer eligible, or if a rolling update has already created one.
+// Requires: task.desired <= RUNNING.
 void restart(store::Draft& draft, const model::Task& task, RestartCause cause, model::WallTime now,
              model::IdSource& ids);
 
-// The start conditions of a task waiting in READY.
+// When to check again whether a task in READY may start: at a time, or when another task stops.
 struct Wait {
   std::optional<model::WallTime> until;  // nullopt: wait only for the other task
   model::TaskId after;  // or until this task has ended or is unwanted; none: no such task
 };
 
-// Releases a task waiting in READY if it may start; otherwise returns what it is waiting for.
+// Lets a task that is held in the desired state READY start, if it has nothing left to wait for.
+// Otherwise returns what it is waiting for.
 std::optional<Wait> release_if_due(store::Draft& draft, const model::Task& task,
                                    model::WallTime now);
 

@@ -31,8 +31,9 @@ std::optional<uint64_t> version_for(const store::View& view, const model::Servic
   }
   const uint64_t previous = service.previous_spec_version;
   if (model::has_canary(service)) return previous;  // the current version would add a canary
-  // A new replica waits for the service's dependency. A replacement or a global service's task runs
-  // the previous version instead; the latter's node may just be back from a failure.
+  // The current version is waiting for a dependency. An added replica waits too, but a task that
+  // replaces another runs the previous version meanwhile. So does a global service's task, whose
+  // slot may be vacant only because its node was down.
   if ((before || slot.node) && can_start(view, {service.id, previous})) return previous;
   return std::nullopt;
 }
@@ -47,7 +48,8 @@ bool is_canary(const model::Service& service, const model::Task& task) {
 
 bool may_adopt_spec(const model::Service& service, const model::Task& task) {
   if (service.job) return false;  // a changed job runs again instead
-  // Restarts aren't blocked by dependencies, so this task would start the new spec too early.
+  // The new spec is waiting for a service that it depends on. A task created as a restart skips
+  // that wait, so it keeps its old spec, or it would start the new one too early.
   if (service.wait && task.made_for.restart) return false;
   return !model::has_canary(service) || is_canary(service, task);
 }

@@ -26,7 +26,7 @@ bool is_blocked(const model::Service& service, const model::Task& task);
 // newer than the one that aborting the update would restore.
 bool is_canary(const model::Service& service, const model::Task& task);
 
-// Whether a task without a node may change to the current version.
+// Whether a task that has no node yet may be switched to the service's current spec version.
 bool may_adopt_spec(const model::Service& service, const model::Task& task);
 
 }  // namespace skep::orchestrator

@@ -52,8 +52,9 @@ std::vector<NetworkAddress> addresses_of_overlay_endpoints(const store::Row<mode
   return all;
 }
 
-// Whether a worker may get no more addresses for its standalone containers. Beyond the first few,
-// it must leave as many addresses free as it has.
+// Whether `node` has used up its share of the network's addresses for standalone containers. This
+// keeps an untrusted worker from taking them all: beyond kAlwaysGranted, it gets another address
+// only while more are free than it holds. Managers have no limit.
 bool has_its_share(const model::Node& node, model::NetworkId network,
                    const allocator::NumberPool& free) {
   constexpr uint64_t kAlwaysGranted = 16;
@@ -208,9 +209,9 @@ class Addresses final : public Module {
     }
   }
 
-  // In a full network, frees the addresses of a worker's oldest ended tasks beyond Pool::ended_max,
-  // or a worker that never releases them would use up the subnet. Nothing is taken while the
-  // network has free addresses, because an honest worker may just be slow to stop many tasks.
+  // An ended task keeps its addresses until its node releases them, so a hostile worker could use
+  // up a subnet. If a network is full, this frees them anyway for each worker's oldest ended tasks,
+  // leaving it Pool::ended_max. It waits until then because an honest worker may just be slow.
   void take_back(store::Draft& draft, Batch& batch) {
     for (const auto& [network, node_id] : over_limit_) {
       const Pool& pool = *pool_of(network);

@@ -44,7 +44,8 @@ class DataPaths final : public Module {
     index(change.after, /*present=*/true);
   }
 
-  // Sets Node::data_path. Reads only the nodes that claim a changed address.
+  // Grants or denies the data path addresses that nodes ask for, by setting Node::data_path. Only
+  // looks at nodes whose requested address was affected by a change since the last call.
   void decide(store::Draft& draft, model::WallTime, Batch&) override {
     std::set<model::Ipv4> taken;
     std::vector<store::Row<model::Node>> nodes;

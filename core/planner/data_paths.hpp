@@ -12,8 +12,8 @@
 
 namespace skep::planner {
 
-// Checks that a joining worker can have the data path address `claimed`, although it connects from
-// another address. Reads all nodes. Errors: conflict, naming the node that has the address.
+// Checks that no node has the data path address `claimed`. Used when a joining worker asks for an
+// address other than the one it connects from. Reads all nodes. Errors: conflict, naming the node.
 Status data_path_is_free(const store::View& view, model::Ipv4 claimed);
 
 }  // namespace skep::planner

@@ -28,7 +28,8 @@ class Deadlines {
   // made due by over() are returned only once. `allowed` limits how many expired deadlines are
   // returned: each reduces it by the task's weight, which is 1 unless the spec is large.
   std::set<model::TaskId> due(const store::View& view, model::WallTime now, size_t& allowed);
-  // The earliest deadline. Ignores tasks made due by over().
+  // The earliest deadline of any task. A task that is due early, because the task that it waited
+  // for has ended (over()), doesn't make this time earlier.
   std::optional<model::WallTime> next() const;
 
  private:

@@ -70,15 +70,17 @@ std::vector<store::Row<Task>> others_wanted(const store::View& view, const Task&
   return others;
 }
 
-// Whether `next` has replaced `lost` for good, even if the lost node returns. For a task with data,
-// it is enough that `next` was told to run: it may write before its start is reported.
+// Whether `next` has replaced `lost`, a task on a node that went down, for good: even if that node
+// returns. If the task has data, that is so as soon as `next` is told to run, because it may write
+// before its start is reported.
 bool has_taken_over(const store::View& view, const Task& next, const Task& lost) {
   if (!next.node || next.desired != TaskState::running) return false;
   if (lost.status.state != TaskState::running || keeps_data(lost, *view.spec_of(lost))) return true;
   return next.status.state >= TaskState::starting && next.status.state != TaskState::rejected;
 }
 
-// Whether the task's secrets and configs still exist. They can be removed once it is told to stop.
+// Whether the task's secrets and configs still exist. A user may remove them as soon as the task
+// has been told to stop.
 bool has_files(const store::View& view, const Task& task) {
   const store::Row<model::ServiceSpec> spec = view.spec_of(task);
   return std::ranges::all_of(model::kFileKinds, [&](const model::FileKind* kind) {
@@ -88,16 +90,18 @@ bool has_files(const store::View& view, const Task& task) {
   });
 }
 
-// Whether a task that must leave its node stays until its replacement runs.
+// Whether an evicted task keeps running until its replacement runs (update order start-first).
 bool serves_until_replaced(const store::View& view, const Task& task, model::WallTime now) {
   const store::Row<model::Service> service = view.service(task.service);
   if (!service || task.slot.node || task.status.state != TaskState::running) return false;
   const store::Row<model::ServiceSpec> spec = view.spec_of(*service);
-  // A canary stops first: running its replacement beside it would exceed the canary count.
+  // Ignore the start-first order for a canary task: if it ran beside its replacement, more tasks
+  // would run the new spec than the user asked for.
   const bool starts_first = spec->update &&
                             spec->update->order == model::UpdateOrder::start_first &&
                             !orchestrator::is_canary(*service, task);
-  // A replacement that waits for a dependency can't start first.
+  // Keep the task only if a replacement can start now. version_for() returns nullopt if the
+  // replacement would have to wait for a service that it depends on.
   return starts_first && orchestrator::version_for(view, *service, task.slot, &task) &&
          orchestrator::may_restart(view, task, now);
 }
@@ -115,7 +119,8 @@ std::optional<model::VolumePolicy> policy_of_pending_move(const store::View& vie
   return volume_node->policy;
 }
 
-// Whether the task may be waiting for a local volume, because a new machine replaced its node.
+// Whether the task may be waiting for a missing local volume. That happens if its node has taken
+// over the host name of the node that had the volume, but not yet the data.
 bool may_await_volumes(const Task& task) {
   return task.awaits_expected_volumes && task.wanted() && task.status.state < TaskState::ready;
 }
@@ -144,8 +149,9 @@ class Evictions final : public Module {
     view.each_node([&](const store::Row<model::Node>& node) { inherited_.defer(node->id); });
   }
 
-  // The previous leader may have recorded a node's return without undoing its tasks' eviction. That
-  // must be done before the node gets its assignments.
+  // Queues a task that was evicted because its node was lost, if that node is back. The previous
+  // leader may have failed before it could undo the eviction. That must happen before the node gets
+  // its assignments, or the node would stop the task.
   void load_task(const store::View& view, const store::Row<Task>& task) override {
     if (task->stops_for.lost_node && !store::is_silent(view, task->node)) due_.insert(task->id);
   }
@@ -171,7 +177,8 @@ class Evictions final : public Module {
         before->status.down_since != after->status.down_since) {
       view.each_task_of_node(id, [&](const store::Row<Task>& task) { due_.insert(task->id); });
     }
-    // Also recheck a node that was down: constraints weren't enforced on its evicted tasks.
+    // Check the constraints of the node's tasks again if the node's properties have changed. Do so
+    // too if it was down: its evicted tasks may run again, and weren't checked in the meantime.
     const bool changed =
         after && (!before || before->description != after->description ||
                   before->spec.availability != after->spec.availability || before->is_down() ||
@@ -184,8 +191,10 @@ class Evictions final : public Module {
     const model::VolumeClaim& claim = *change.after;
     if (const auto user = view.service_by_name(claim.service))
       due_.merge(wake(user->id, claim.slot));
-    // If the claim has moved away from a replacement machine, recheck all tasks that wait for the
-    // volume there. They may be of another slot, if the volume is shared or the service renamed.
+    // When a new machine joins under the host name of a node that has left, node_of() maps the old
+    // node's claims to that machine, and tasks there may wait for the volume's data. If the claim
+    // now points elsewhere, recheck all those tasks. They need not be of the claim's slot: the
+    // volume may be shared, or the service renamed.
     const auto former = change.before ? scheduler::node_of(view, *change.before) : nullptr;
     if (!former || former->id == change.before->node || former == scheduler::node_of(view, claim))
       return;
@@ -226,7 +235,8 @@ class Evictions final : public Module {
   }
 
  private:
-  // Stops watching the tasks of one slot, or of all the service's slots, and returns them.
+  // Removes the service's tasks from watched_, and returns them so that their eviction can be
+  // checked again. If `only` is set, takes only the tasks of that slot.
   std::set<model::TaskId> wake(model::ServiceId service, std::optional<model::Slot> only) {
     std::set<model::TaskId> tasks;
     for (auto it = watched_.lower_bound({service, only.value_or(model::Slot()), {}});
@@ -272,8 +282,9 @@ class Evictions final : public Module {
         return watch(task);
       orchestrator::restart(draft, task, RestartCause::volume_taken, now, ids_);
     } else if (const auto policy = policy_of_pending_move(draft, task)) {
-      // The task is about to start away from its data. Replace it if the policy no longer allows
-      // that, as when the service is scaled back to one replica.
+      // The task is about to start on a node that lacks its slot's local volumes, which only the
+      // volume policy `move` allows. Replace the task if the policy has changed since its
+      // placement, as when the service was scaled down to one replica.
       if (*policy == model::VolumePolicy::move) return watch(task);
       orchestrator::restart(draft, task, RestartCause::volume_taken, now, ids_);
     }
@@ -281,7 +292,8 @@ class Evictions final : public Module {
 
   void check_on_down_node(store::Draft& draft, const Task& task, const model::Node& node,
                           model::WallTime now) {
-    // A node that left, or that the operator drained, isn't expected to go on with its tasks.
+    // Wait out the task's grace period only if its node may come back and go on running it. That
+    // isn't so if the node was drained, or has left the cluster (then `down_since` is unset).
     const bool may_return = node.status.down_since && !node.is_drained();
     const model::WallTime end = end_of_grace(draft, task, node.status);
     if (may_return && end > std::max(now, node.status.down_since)) return watch(task, end);
@@ -326,8 +338,8 @@ class Evictions final : public Module {
                                              model::TaskId{ids_.next()}, now));
       return watch(task);
     }
-    // The old task must leave its node eventually, so it also stops if its replacement fails, finds
-    // no node or misses the progress deadline.
+    // Keep the old task running until its replacement runs. But it must leave its node eventually,
+    // so also stop it if the replacement fails, finds no node or misses the progress deadline.
     const Task& next = *others.front();
     const model::WallTime deadline =
         (next.meta.created_at ? next.meta.created_at : now) + spec->settings.progress_deadline;

@@ -27,7 +27,7 @@ class Module {
  public:
   virtual ~Module() = default;
 
-  // Logged when the modules don't converge.
+  // The module's name. It is logged if the planner's modules keep changing the draft without end.
   virtual std::string_view name() const = 0;
   // Called first, to build the module's state from `view`; decide() then checks everything. It must
   // not read tasks and volume claims: the planner passes those to load_task() and load_claim() in

@@ -28,11 +28,14 @@ namespace {
 using model::Task;
 using model::TaskState;
 
-// A placement retry covers at least this many tasks, to keep their error messages current.
+// If a group of pending tasks found no room last time, a retry starts with only this many of them.
+// They are tried even if there is still no room, to keep their error messages up to date.
 constexpr size_t kTasksRetriedMin = 100;
-// If more nodes than this have gained capacity, retrying on all nodes is as cheap as testing each.
+// When tasks wait for room, only the nodes that have since gained capacity are checked. If more
+// than this many have, that saves nothing, and the tasks are retried on all nodes.
 constexpr size_t kFreedNodesMax = 64;
-// With more pending task groups than this, retries go to the backlog, so as not to delay new tasks.
+// Tasks that wait for a node are grouped by spec. With more groups than this, repeated attempts to
+// place them get a lower priority, so that they don't delay new tasks.
 constexpr size_t kUrgentRetriesMax = 16;
 
 // Whether the task is ready to be placed. It needs its IP addresses first; until it has them,
@@ -100,7 +103,8 @@ class Placement final : public Module {
     if (!before || !after) return;
     // Without ports the service's tasks no longer need a node with a balancer.
     retry_all_ |= !before->ports.empty() && after->ports.empty();
-    // Retry after any spec change: labels and replicas affect the wait for a volume node.
+    // Try to place the service's pending tasks again after any change of its spec. Even a label or
+    // the replica count can decide whether a task must keep waiting for its volume node.
     if (before->spec_version == after->spec_version && before->wait == after->wait) return;
     for (auto group = groups_.lower_bound({after->id, 0});
          group != groups_.end() && group->first.service == after->id; ++group) {
@@ -155,14 +159,16 @@ class Placement final : public Module {
     bool has_volumes = false;
     store::TasksBySlot tasks;    // low slots first, so that a partial placement fills 1..n
     store::TasksBySlot untried;  // the tasks that the scheduler hasn't tried yet
-    // From the last attempt: whether no node had room, and whether another task's end may help.
+    // The outcome of the scheduler's last attempt. `full`: no node has room for another task of
+    // this group. `wants_room`: a task is waiting, and may fit once some other task has ended.
     bool full = false;
     bool wants_room = false;
     std::set<model::NodeId> freed;  // nodes that have gained room since the group was full
     bool retry = false;             // all tasks are to be tried again
     std::optional<store::TasksBySlot::key_type> retry_from;  // a retry is under way
 
-    // Returns about `count` tasks that are to be tried now.
+    // The next tasks for the scheduler to place: up to `count` that it hasn't tried yet, and during
+    // a retry of the whole group, up to `count` more.
     store::TasksBySlot take_batch(size_t count) {
       if (!retry_from && std::exchange(retry, false)) retry_from.emplace();
       store::TasksBySlot batch;
@@ -260,7 +266,8 @@ class Placement final : public Module {
   std::set<model::NodeId> freed_;            // nodes where a task has ended or is about to
   bool retry_all_ = false;                   // any node may take more than before
   std::optional<model::WallTime> retry_at_;  // a task may stop waiting for its volume node then
-  // Tasks that the scheduler has already added to the node loads, in the order it changed them.
+  // Task rows that the scheduler has written and already added to the node loads, oldest first.
+  // When on_task() later sees these changes, it must not count them again.
   std::deque<store::Row<Task>> counted_;
 };
 

@@ -28,21 +28,24 @@ class Restarts final : public Module {
   std::string_view name() const override { return "restarts"; }
   std::optional<model::WallTime> next_deadline() const override { return waiting_.next(); }
 
-  // A new leader doesn't trim the task history, which may be millions of rows. A slot's history is
-  // trimmed when its next task ends.
+  // Called for each existing task when this manager becomes the leader. Tasks that are only kept as
+  // history aren't queued for trimming, because there may be millions. A slot's history is trimmed
+  // when its next task ends.
   void load_task(const store::View& view, const store::Row<Task>& task) override {
     on_task(view, {nullptr, task});
     const bool is_history = task->desired == TaskState::shutdown && task->node;
     if (stopped_.erase(task->id) != 0 && !is_history) inherited_.defer(task->id);
   }
 
-  // Tasks that wait for a task to stop may start once its node is down.
+  // When a node is down or removed, its tasks can't report that they have stopped. Wakes the tasks
+  // that are waiting for them to stop.
   void on_node(const store::View& view, const Change<model::Node>& change) override {
     if (change.after && !change.after->is_down()) return;
     const model::NodeId id = change.row().id;
     view.each_task_of_node(id, [&](const store::Row<Task>& task) {
       waiting_.over(task->id);
-      // Recheck whether the task can be erased: a down node won't report its interface removed.
+      // An ended task is kept until its node reports that its network interface is gone. A down
+      // node won't report that, so check again whether the task can be erased.
       if (task->ended() && task->status.reserves_addresses && task->addresses.empty())
         stopped_.insert(task->id);
     });
@@ -52,7 +55,8 @@ class Restarts final : public Module {
     const auto& [before, after] = change;
     const bool newly_unwanted =
         after && !after->wanted() && !(before && before->desired == after->desired);
-    // A task waiting for this one may start now, or once this one's stop is long overdue.
+    // Recheck the tasks that wait for this task to stop. If it has ended, they may start now. If it
+    // was only just told to stop, they get a deadline, after which they start anyway.
     if (newly_unwanted || (before && (!after || after->ended()))) {
       waiting_.over(change.row().id);
     }

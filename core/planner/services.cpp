@@ -31,8 +31,8 @@ class Services final : public Module {
     });
   }
 
-  // A service is erased before its tasks, so a task may belong to a service that start() didn't
-  // see.
+  // A removed service's row is erased before its tasks, so a new leader may find tasks without a
+  // service. Queue that service's id anyway, so that its remaining tasks get removed.
   void load_task(const store::View&, const store::Row<model::Task>& task) override {
     if (reconcilers_.try_emplace(task->service).second) due_.defer(task->service);
   }

@@ -47,9 +47,9 @@ class Updates final : public Module {
       wake(before->id);
   }
 
-  // Rechecks the slots on a node that is usable again. It may have an outdated task, because
-  // updates skip a node that is paused or doesn't meet the constraints. It may also have a task
-  // that had begun to move away because of a drain or a constraint.
+  // When a node becomes usable again, has the updaters recheck the slots of its tasks. A task there
+  // may be outdated, because updates skip nodes that are paused or don't meet the constraints. Or a
+  // drain or a constraint may have begun to move it to another node.
   void on_node(const store::View& view, const Change<model::Node>& change) override {
     const auto& [before, after] = change;
     if (!before || (after && !model::fit_may_differ(*before, *after))) return;
@@ -93,7 +93,9 @@ class Updates final : public Module {
       requests::forget_empty_stack(draft, stack);
     for (; !by_time_.empty() && by_time_.begin()->first <= now; by_time_.erase(by_time_.begin()))
       due_.insert(by_time_.begin()->second);
-    // Reserve half of the backlog budget for advancing updates, however many nodes are in freed_.
+    // Offer the capacity freed on these nodes to updates that lack room. Spend at most half of the
+    // batch's backlog budget on that, so that the updates below advance even if there are many
+    // nodes.
     const size_t kept = batch.backlog / 2;
     batch.backlog -= kept;
     freed_.work_off(draft, batch, [&](model::NodeId node, store::Budget& budget) {
@@ -119,8 +121,9 @@ class Updates final : public Module {
     return updaters_[service];
   }
 
-  // Called when `node` has gained capacity: retries its slots whose update lacked room. The room
-  // may be too little for a second task, but enough for a larger task in place of the old one.
+  // Called when resources become free on `node`. Retries the update of each slot there whose new
+  // task didn't fit. Even if the new task still can't run beside the old one, it may now fit in the
+  // old one's place.
   void offer_room(const store::View& view, model::NodeId node, store::Budget& budget) {
     view.each_task_of_node(node, [&](const store::Row<Task>& task) {
       budget.charge(1);

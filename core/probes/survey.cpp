@@ -15,16 +15,18 @@ namespace {
 // These two limits keep the text in the answer to a probe (Survey::note()) below 4096 bytes.
 constexpr size_t kLostTasksMax = 120;
 constexpr size_t kRumoursMax = 24;
-// For how many probe rounds a node's change is gossiped to other nodes. It reaches 10 000 nodes in
-// a third of that time.
+// For how many probe rounds this node gossips that a node's state has changed. The news reaches 10
+// 000 nodes in a third of that time.
 constexpr uint64_t kRoundsOfChanges = 15;
-// After this many probe rounds without a manager, a node stops routing to dead tasks by itself. A
-// leader election takes fewer, and so changes no routing.
+// Normally the leader decides which tasks get traffic. After this many probe rounds without a
+// manager, a node decides for itself to stop routing to tasks that its probes show to be dead. A
+// leader election takes fewer rounds, so it doesn't change any routing.
 constexpr uint64_t kRoundsBeforeWithdrawing = 3;
 // In each probe round, a node with a confirmed fault is probed again by about this many nodes.
 constexpr size_t kRechecksPerRound = 30;
 
-// The sort key for the probing order. It differs on each node, so that gossip spreads fast.
+// Returns the sort key for the order in which node `self` probes the other nodes. Each node uses a
+// different order, so that the gossip that the probes carry spreads fast.
 auto place_in_sweep(model::NodeId self) {
   return [self](model::NodeId other) { return endpoints::rank_for(self, other.bits); };
 }
@@ -88,8 +90,9 @@ bool Survey::in_doubt(const Peer& peer) const {
   return peer.bad_rounds > 0 && (!peer.faulty() || (managed_ && !peer.lasting));
 }
 
-// Nodes that failed this node's own probes go before nodes that others have reported, so a lying
-// node can't delay the detection of a fault.
+// Chooses the nodes to probe in this round: a limited number of suspects, and the next few of all
+// nodes in rotation. Suspects that failed this node's own probes take priority over those that
+// other nodes have reported, so that false reports can't delay the detection of a fault.
 std::set<model::NodeId> Survey::begin_round() {
   ++round_;
   std::vector<std::tuple<int, uint64_t, model::NodeId>> waiting;
@@ -210,7 +213,9 @@ bool Survey::cut_off() const {
 
 Losses Survey::losses() const {
   Losses all;
-  // Lasting faults apply even with a manager, which can't see a blocked tunnel between live nodes.
+  // A silent peer normally counts as lost only while no manager is reachable (withdraws_). A fault
+  // that was seen while a manager was reachable (`lasting`) always counts, because managers can't
+  // detect a blocked tunnel between two live nodes.
   for (const auto& [id, peer] : peers_) {
     if (peer.faulty() && peer.silent() && (withdraws_ || peer.lasting)) all.silent.insert(id);
     if (managed_ && peer.lasting && peer.silent() && peer.changes_until <= round_)

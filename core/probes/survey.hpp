@@ -28,19 +28,22 @@
 
 namespace skep::probes {
 
-// How many nodes each probe round checks in rotation, while a manager is reachable and while not.
+// A node routinely probes all other nodes in turn, this many per round: kSweptManaged while it has
+// a session with the leader, and kSweptUnmanaged while it has none.
 inline constexpr size_t kSweptManaged = 3;
 inline constexpr size_t kSweptUnmanaged = 16;
-// The most suspect nodes that one round probes, on top of those that it checks in rotation.
+// The limit on suspect nodes probed in one round, in addition to the round's routine probes.
 inline constexpr size_t kDoubtedPerRound = 128;
 // This many failed probe rounds in a row confirm a fault. That gives WireGuard time to repeat a
 // lost handshake, which it does after 5 s.
 inline constexpr uint32_t kRoundsToConfirm = 6;
-// Backends that the probes found dead stay withdrawn for this many probe rounds after a manager is
-// back, because the manager needs time to notice them too.
+// While a node has no manager, it stops routing to backends that its own probes find dead. It keeps
+// avoiding them for this many probe rounds after a manager is back, because the manager needs time
+// to notice the failures too.
 inline constexpr uint32_t kRoundsOfOverlap = 15;
-// A tunnel that has worked counts as cut off only after this many probe rounds without any answer:
-// all other nodes may have died together, and the leader then takes 13 s to mark them down.
+// A node reports a tunnel that used to work as cut off only after this many probe rounds without
+// any answer. The silence may instead mean that all other nodes have died, so the wait must outlast
+// the 13 s that the leader then needs to mark them down.
 inline constexpr uint32_t kTimeoutRounds = 20;
 
 struct Answer {
@@ -52,7 +55,8 @@ struct Answer {
 struct Fault {
   model::NodeId node;
   uint32_t mtu = 0;  // the largest packet that passes, in bytes; 0: none does
-  // Whether the fault was seen while a manager was reachable, which rules out this node's own link.
+  // Whether the fault was seen while this node could reach a manager. If so, the cause isn't that
+  // this node has lost its own network connection.
   bool lasting = false;
   bool operator==(const Fault&) const = default;
 };
@@ -77,10 +81,11 @@ class Survey {
   void remove_node(model::NodeId id);
   // Whether this node has a session with a leader. At first it is taken to have one.
   void set_managed(bool managed);
-  // This node's tasks that have ended or are unhealthy.
+  // Sets which of this node's tasks have ended or are unhealthy. Other nodes learn of them from the
+  // answers to their probes, and so can avoid these tasks even without a manager.
   void set_own_losses(std::set<model::TaskId> tasks);
-  // Probes these nodes again, at most kDoubtedPerRound of them. If `nodes` is empty, takes the
-  // faulty nodes and then the next ones in rotation.
+  // Schedules a fresh probe of up to kDoubtedPerRound of `nodes`. If `nodes` is empty, picks the
+  // nodes with known faults, and fills up with those whose routine probe is due next.
   void examine(const std::set<model::NodeId>& nodes);
 
   // Returns the nodes to probe.
@@ -91,7 +96,7 @@ class Survey {
 
   // The text that this node sends with its answers to probes: printable ASCII, at most 4096 bytes.
   std::string note() const;
-  // Whether the next round should begin soon.
+  // Whether the next round of probes should begin early, as when a node's reachability is in doubt.
   bool urgent() const;
   // Whether any node chosen by examine() still has no probe result.
   bool examining() const;
@@ -99,8 +104,9 @@ class Survey {
   std::vector<Fault> faults() const;
   // Whether no node answers this node's probes, and a fault was seen while a manager was reachable.
   bool cut_off() const;
-  // The nodes and tasks that should get no new connections. While a manager is reachable, these are
-  // only the silent nodes with Fault::lasting set.
+  // The nodes and tasks that should get no new connections. While a manager is reachable, it
+  // reports failed tasks itself. The result then has only the nodes that answer no probes although
+  // this node's own network works (Fault::lasting).
   Losses losses() const;
 
  private:

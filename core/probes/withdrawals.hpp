@@ -17,7 +17,8 @@
 
 namespace skep::probes {
 
-// Takes dead tasks out of service in one table. All changes to that table must go through apply().
+// Edits this node's copy of one network's state (an endpoints::Table), so that tasks that the
+// probes found dead get no new connections. All changes to that table must go through apply().
 class Withdrawals {
  public:
   // Like Table::apply(), but takes the tasks in `losses` out of service, and restores all others to

@@ -14,8 +14,8 @@
 
 namespace skep::raft {
 
-// Committed entries are the same everywhere, so a leader that contradicts them must not be
-// followed.
+// Whether the request gives another term for an entry that we have committed. Committed entries are
+// the same on all members, so such a leader must not be followed.
 bool Raft::contradicts_committed(const AppendRequest& request) const {
   const auto differs = [&](Index index, Term term) {
     return index <= commit_ && log_.term_at(index).value_or(term) != term;
@@ -45,7 +45,7 @@ void Raft::receive(const Sender& from, AppendRequest& request, Tick now, Output&
     return send(from.id, reply, out);
   }
   follower.matched = std::max(follower.matched, below ? commit_ : request.previous_index);
-  // Entries appended while a snapshot is replacing the log would be lost.
+  // Ignore the entries while a received snapshot is being installed: it replaces the whole log.
   if (!arrival_is_complete()) take_entries(request);
   if (request.commit_only) return;  // the sender knows what is durable here
   follower.reply_due =
@@ -64,7 +64,8 @@ void Raft::take_entries(AppendRequest& request) {
   }
   const Index end{request.previous_index.value + request.entries.size()};
   follower.matched = std::max(follower.matched, end);
-  // Commit only what this request covers: entries from an older term may follow it.
+  // Don't commit beyond this request's last entry. Later entries in this follower's log may be left
+  // over from an older term, and differ from the leader's.
   commit_ = std::max(commit_, std::min(request.commit, end));
 }
 

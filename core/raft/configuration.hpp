@@ -59,11 +59,11 @@ struct Configuration {
   bool contains(RaftId id) const { return is_voter(id) || is_learner(id); }
   // All members, sorted and unique.
   std::vector<RaftId> members() const;
-  // The disk recorded for this member, or zero if there is none.
+  // The id of this member's disk (its incarnation), or zero if none is recorded.
   Incarnation disk_of(RaftId id) const;
 };
 
-// An entry with more members than this is invalid.
+// The most members that a valid Configuration may have.
 inline constexpr size_t kMembersMax = 1000;
 
 // Checks that a configuration may be stored in an entry: sorted, unique, disjoint, bounded, at
@@ -89,15 +89,17 @@ class ConfigurationHistory {
   const Configuration& at(Index index) const;
   // Whether `id` is a voter at `index` or later. `index` must not be below the snapshot's.
   bool is_voter_since(Index index, RaftId id) const;
-  // The disk most recently recorded for this member anywhere in the history, even if it has since
-  // left; zero if there is none. Checking only the latest configuration would let a wiped voter be
-  // elected before its removal commits.
+  // The id of the member's disk, from the newest configuration that has one; zero if none has.
+  // Older configurations count too: a voter whose removal isn't committed yet is missing from the
+  // latest one, and could otherwise be elected with a wiped disk.
   Incarnation disk_of(RaftId id) const;
   // Requires: index is above all earlier ones.
   void append(Index index, Configuration configuration);
-  // Forgets the configurations of entries from `first` on. The snapshot's always stays.
+  // Forgets the configurations in log entries from index `first` on. The configuration that came
+  // from the snapshot is always kept.
   void truncate_from(Index first);
-  // Called when a snapshot ends at `index`. The configuration in effect there becomes the base.
+  // Call when a new snapshot covers the log up to `index`. Forgets all configurations that are
+  // older than the one in effect at `index`.
   void rebase(Index index);
 
  private:

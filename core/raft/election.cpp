@@ -45,7 +45,8 @@ bool Raft::may_campaign(Tick now) const {
 
 void Raft::election_timeout(Tick now, Output& out) {
   if (Candidate* candidate = std::get_if<Candidate>(&role_)) {
-    // A lone candidate is waiting for its own disk; a new term would only add writes.
+    // The group's only voter never retries an election: it just waits for its own vote to reach the
+    // disk, and a new term would only add writes.
     if (now < candidate->retry_at || alone()) return;
   } else if (now < std::get<Follower>(role_).election_at) {
     return;
@@ -130,7 +131,8 @@ void Raft::advance_election(Tick now, Output& out) {
 
 void Raft::become_leader(Tick now, Output& out) {
   Leader leader;
-  // Uncommitted entries from the last term count against the limit until this term's no-op commits.
+  // A leader limits its uncommitted entries to kUncommittedBytesMax. Include those inherited from
+  // earlier terms: they stay uncommitted until this term's first entry, a no-op, commits.
   for (Index i = commit_.next(); i <= log_.last_index(); i = i.next()) {
     leader.uncommitted_bytes += log_.at(i).bytes->size();
   }

@@ -50,7 +50,8 @@ Result<Persist> force_group_of_one(const Restored& held, MemberDisk self,
     index = index.next();
     persist.entries.push_back(entry_of(term, index, EntryKind::normal, std::move(bytes)));
   }
-  // As if the survivor had elected itself in that term and led it.
+  // Store the state that this member would have after winning an election alone: it has voted for
+  // itself in the new term, and all entries are committed.
   persist.hard_state = {term, self.member, index};
   return persist;
 }

@@ -21,13 +21,16 @@
 
 namespace skep::raft {
 
-// The number of times a new group was forced, plus one.
+// The generation's sequence number: 1 for the original raft group, and one more for each time that
+// a new group was forced after the majority was lost.
 inline uint64_t ordinal(Generation generation) {
   return (generation.value >> 32) + 1;
 }
-// Returns a generation whose ordinal() is one higher, with `random` as its lower 32 bits.
+// Returns the generation for a newly forced raft group. Its upper 32 bits count the forced groups,
+// and are one higher than in `present`. Its lower 32 bits are `random`.
 Generation next_generation(Generation present, uint32_t random);
-// For display: "3", or "2 (9f3a12bc)" for a forced group.
+// Formats a generation for display: its plain value ("3") if no new group was ever forced, and
+// otherwise its ordinal() and its random bits ("2 (9f3a12bc)").
 std::string text(Generation generation);
 
 // Returns the disk write that makes `self` the only voter. `held` is its state on disk. `after` has

@@ -39,23 +39,24 @@ class Log {
   // Entries from `first` on, up to the limits of one append message but at least one if any exist.
   // Requires: reaches_back_to(first).
   std::vector<Entry> slice(Index first) const;
-  // Finds where this log may match another that has `term` at `index`: the last index <= `index`
-  // whose term is <= `term`, or else the last one known to exist.
+  // Finds the last index at which this log could match another log that has `term` at `index`.
+  // Searches back from `index` for an entry whose term is <= `term`, and stops at a compacted
+  // entry.
   Index last_not_after(Index index, Term term) const;
-  // Requires: base < index <= last_index().
+  // Requires: the entry is in the log, so `index` is neither compacted nor above last_index().
   const Entry& at(Index index) const;
   Index snapshot_index() const { return snapshot_.index; }
   const SnapshotPointer& snapshot() const { return snapshot_; }
   const Configuration& configuration() const { return configurations_.effective(); }
   // The index of the entry or snapshot that holds the effective configuration.
   Index configuration_index() const { return configurations_.effective_since(); }
-  // Requires: index is at or above the snapshot.
+  // The configuration in effect at `index`. Requires: `index` is at least the snapshot's index.
   const Configuration& configuration_at(Index index) const { return configurations_.at(index); }
-  // Whether `id` is a voter at `index` or later in the log. Requires: as above.
+  // Whether `id` is a voter at `index` or later in the log. Requires: index >= snapshot_index().
   bool is_voter_since(Index index, RaftId id) const {
     return configurations_.is_voter_since(index, id);
   }
-  // The disk most recently recorded for this member, or zero if there is none.
+  // The latest recorded id of member `id`'s disk, or zero if none. Wiping a disk changes its id.
   Incarnation disk_of(RaftId id) const { return configurations_.disk_of(id); }
   Index durable() const { return durable_; }
 
@@ -74,16 +75,17 @@ class Log {
   // Marks the next batch (bounded by kPersistBytesMax, at least one entry) as in flight. Requires:
   // no batch is in flight.
   void take_batch(Epoch epoch, Persist* into);
-  // Marks a received snapshot as in flight. Requires: no batch is in flight; the snapshot ends
-  // above the current one.
+  // Records that the disk write now in flight installs a snapshot received from the leader.
+  // Requires: no batch is in flight, and `at` has a higher index than the log's current snapshot.
   void take_installation(Epoch epoch, const SnapshotPointer& at);
   bool installing() const { return in_flight_ && in_flight_->install; }
   // Marks the batch of `epoch` durable. Returns false and does nothing if another batch is in
   // flight. After an installation the log is empty and starts at its snapshot.
   bool complete_batch(Epoch epoch);
 
-  // A snapshot through `index` is durable; forgets entries up to index - keep. Keeps fewer if they
-  // exceed kKeptBytesMax. Returns the new base.
+  // Call when a snapshot through `index` is durable. Drops the entries that it covers, except for
+  // the last `keep` (fewer if they exceed kKeptBytesMax). Returns the index of the last entry
+  // dropped.
   // Requires: snapshot_index() <= index <= durable().
   Index compact(Index index, uint64_t keep);
 

@@ -49,7 +49,8 @@ void Raft::on(const ChangeConfiguration& change, Tick now, Output& out) {
   leader->member_change = change.id;
 }
 
-// Requires: this node leads.
+// Checks whether the group's membership can safely be changed to `wanted` now. Requires: this
+// member is the leader.
 Status Raft::may_change_to(const Configuration& wanted, Tick now) const {
   SKEP_TRY(check(wanted));
   if (wanted.is_joint())
@@ -73,7 +74,8 @@ Status Raft::may_change_to(const Configuration& wanted, Tick now) const {
     }
     const Progress& member = found->second;
     if (member.state() == ProgressState::refused) return not_yet(id, "has lost its data");
-    // With a short log every member looks caught up, so require an acknowledgement too.
+    // Require that the learner has acknowledged an entry. Otherwise, with a log shorter than
+    // kCaughtUpEntries, even a learner that has received nothing would pass the next check.
     if (!member.active(now) || !member.match()) return not_yet(id, "is not responding");
     if (member.match().value + kCaughtUpEntries < log_.last_index().value) {
       return not_yet(id,

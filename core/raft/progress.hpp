@@ -56,7 +56,8 @@ class Progress {
   void acknowledged(Index match, uint64_t rounds_sent);
 
   enum class Refusal : uint8_t { late, backed_off, lost };
-  // Handles a rejected append. `fallback` is where the logs may match, going by the reply's terms.
+  // Handles the member's rejection of an append. `fallback` is where to retry from: the last index
+  // at which its log may still match the leader's, judging by the conflict that the reply reports.
   Refusal refused_append(const AppendReply& reply, Index fallback);
 
   void probe_from_match();

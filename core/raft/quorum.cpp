@@ -12,7 +12,8 @@ bool half_says_yes(const std::vector<RaftId>& half, const std::function<bool(Raf
   return static_cast<size_t>(yes) > half.size() / 2;
 }
 
-// The highest index that a majority of the voters in `half` has. Requires: `half` is not empty.
+// The highest log index that a majority of `half` has stored. `half` is one set of voters (a joint
+// configuration has two), and must not be empty.
 Index half_index(const std::vector<RaftId>& half, const std::map<RaftId, Index>& match) {
   std::vector<Index> indices;
   indices.reserve(half.size());

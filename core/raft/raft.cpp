@@ -30,8 +30,8 @@ bool only_leaders_send(const MessageBody& body) {
 
 Result<Raft> Raft::start(Options options, Restored restored, Tick now) {
   if (!options.self) return fail(ErrorKind::invalid, "raft: a member needs an id");
-  // A joiner's configuration is empty until it gets the entry that added it, whatever it has
-  // applied.
+  // The snapshot's configuration may be empty: a joining member has none until it receives the log
+  // entry that adds it, even if it has applied earlier entries.
   if (restored.snapshot.configuration != Configuration{}) {
     SKEP_TRY(check(restored.snapshot.configuration));
   }
@@ -150,7 +150,8 @@ void Raft::on(Propose proposal, Tick now, Output& out) {
 }
 
 void Raft::on(const PersistDone& done, Tick, Output& out) {
-  // A late, duplicate or unexpected completion says nothing about the current log.
+  // Ignore the completion of a disk write if an earlier write has failed, or if the log isn't
+  // waiting for this one (it is stale or a duplicate): it doesn't prove the current log durable.
   if (broken_) return;
   const bool install = log_.installing();
   if (!log_.complete_batch(done.epoch)) return;
@@ -198,8 +199,9 @@ Status Raft::admit(const Message& message) {
   }
   SKEP_TRY(check_shape(message));
   SKEP_TRY(check_term(message));
-  // Rejects a sender whose disk id (incarnation) has changed. The log records the ids of voters,
-  // including outgoing ones. A learner's is kept in memory until its promotion logs it.
+  // Reject a sender whose disk id (incarnation) differs from the one known for it. The log records
+  // the disk ids of voters, including those being removed. A learner's disk id is only kept in
+  // incarnations_ until the learner becomes a voter.
   const Incarnation logged = log_.disk_of(message.from);
   const auto heard = incarnations_.find(message.from);
   if (!logged && heard == incarnations_.end()) {
@@ -213,17 +215,19 @@ Status Raft::admit(const Message& message) {
                                        " came back with another disk; it has to join again, under "
                                        "an id of its own");
   }
-  // A departing member keeps sending for a while, so remember its disk id beyond the log's record.
+  // Keep the logged disk id in memory too. A removed member keeps sending for a while, and its
+  // messages must still be checked after the log has dropped its disk id.
   if (heard == incarnations_.end() && incarnations_.size() < kIncarnationsMax) {
     incarnations_.emplace(message.from, logged);
   }
   return {};
 }
 
-// Rejects an implausible term, and a second leader in one term. hear_leader() relies on the latter.
+// Rejects a message whose term is implausibly far ahead of ours, or that comes from a second leader
+// in the same term. hear_leader() can therefore assume that a term has only one leader.
 Status Raft::check_term(const Message& message) const {
-  // The limit equals decades of elections. A jump to the highest term would make any further
-  // election impossible.
+  // Reject a term that is further ahead than decades of elections could explain. Otherwise one
+  // message could raise the term to its maximum, and no further election would be possible.
   constexpr uint64_t kTermLeapMax = uint64_t{1} << 32;
   if (message.term.value > hard_state_.term.value + kTermLeapMax) {
     return fail(ErrorKind::denied, "its term is implausibly far ahead");
@@ -240,9 +244,10 @@ bool Raft::settle_term(const Message& message, Tick now, Output& out) {
   const bool from_leader = only_leaders_send(message.body);
   if (message.term < hard_state_.term) {
     // Tell a stale leader or candidate the current term. Otherwise it could stay isolated forever,
-    // since we ignore its messages and it may ignore ours. The reply omits the request's sequence
-    // number (`round`): if that member leads this term by then, it would take the number for a new
-    // one, and wrongly conclude that a read was confirmed or entries were lost.
+    // since we ignore its messages and it may ignore ours.
+    // The reply omits the request's sequence number (`round`). The sender may be the leader of the
+    // current term by the time the reply arrives. It would then mistake the reply for the answer to
+    // a newer request, and wrongly conclude that a read was confirmed or entries were lost.
     if (from_leader) {
       AppendReply reply;
       reply.rejected = true;

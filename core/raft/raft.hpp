@@ -41,20 +41,23 @@ struct Options {
   Generation generation;
 };
 
-// One thread at a time; each call is short and never blocks.
+// The raft consensus logic of one member. Use it from one thread at a time; each call is short and
+// never blocks.
 class Raft {
  public:
-  // Starts from the persisted state. This node need not be in that configuration: it may be joining
-  // or removed, and then never campaigns. Errors: invalid (no id, or an invalid configuration),
-  // internal (data loss: a gap, or a commit index past the end of the log).
+  // Starts from the persisted state. If this node isn't in the persisted configuration (it is
+  // joining, or was removed), it starts no election. Errors: invalid (no id, or an invalid
+  // configuration), internal (data loss: a gap in the log, or a commit index past its end).
   static Result<Raft> start(Options options, Restored restored, Tick now);
 
-  // Requires: `now` never decreases.
+  // Processes one input, and returns the work for the caller to do. Requires: `now` never
+  // decreases.
   Output step(Input input, Tick now);
 
   RoleName role() const;
   bool is_leader() const { return std::holds_alternative<Leader>(role_); }
-  // Whether this leader has delivered an entry of its own term, so its applied state is up to date.
+  // Whether this member leads, and has handed a committed entry of its own term to the state
+  // machine. Only then is that state known to include all that earlier leaders committed.
   bool leader_is_ready() const;
   // The current leader as far as this node knows. Zero: unknown.
   RaftId leader() const;
@@ -79,8 +82,9 @@ class Raft {
   // Set permanently once a persist has failed.
   const std::optional<Error>& broken() const { return broken_; }
 
-  // The metadata to store with a snapshot taken after `applied`. Requires: that entry was delivered
-  // as Committed in this run or is the snapshot that the run started from.
+  // The metadata to store with a snapshot of the state up to the log index `applied`. Requires:
+  // this Raft object has delivered that entry as Committed, or was started from a snapshot that
+  // ends there.
   SnapshotPointer snapshot_pointer(Index applied) const;
 
  private:

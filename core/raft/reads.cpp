@@ -81,7 +81,8 @@ void Raft::serve_reads(Output& out) {
     leader->reads.pop_front();
   }
   if (leader->reads.empty()) return;
-  // Send heartbeats to confirm the reads, unless those in flight already cover the first one.
+  // A read waits until a majority answers a heartbeat sent after it arrived, which proves that we
+  // still lead. Send such heartbeats, unless that was already done for the oldest waiting read.
   if (leader->read_round_after && leader->reads.front().after <= *leader->read_round_after) return;
   leader->read_round_after = leader->round;
   for (auto& [id, member] : leader->others) {

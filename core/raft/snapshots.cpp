@@ -38,7 +38,8 @@ void Raft::on(const ChunkRead& chunk, Tick now, Output& out) {
       transfer.reading && transfer.at.index == chunk.snapshot && transfer.offset == chunk.offset;
   if (!asked) return;
   if (!chunk.bytes) {
-    // Delay the retry, or this would spin if the current snapshot is unreadable too.
+    // The chunk couldn't be read from disk, so start the transfer over with the latest snapshot.
+    // Wait one heartbeat first, to avoid a busy loop if that snapshot is unreadable too.
     member.begin_snapshot(log_.snapshot());
     member.transfer().retry_at = {now.value + kHeartbeatTicks};
     return;
@@ -95,7 +96,8 @@ void Raft::receive(const Sender& from, SnapshotChunk& chunk, Tick now, Output& o
   out.store_chunk = StoreChunk{chunk.at, chunk.offset, chunk.bytes, chunk.checksum, chunk.last};
 }
 
-// Skips a received snapshot whose entries the log already has. It proves that they are committed.
+// Abandons the snapshot that the leader is sending, because our log already has all entries up to
+// `at`. A snapshot covers only committed entries, so the commit index can advance to `at`.
 void Raft::overtake(const SnapshotPointer& at) {
   commit_ = std::max(commit_, at.index);
   arrival_.reset();
@@ -110,8 +112,8 @@ void Raft::on(const ChunkStored& chunk, Tick, Output& out) {
   arrival_->storing = false;
   if (holds(arrival_->at)) return overtake(arrival_->at);
   const Follower* follower = std::get_if<Follower>(&role_);
-  // A candidate installs no snapshot: its log must keep matching its vote requests. The chunks are
-  // kept to resume later.
+  // A candidate installs no snapshot, because that would change the log position that it has sent
+  // in its vote requests. The received chunks stay on disk, so the transfer can resume later.
   if (follower == nullptr) return arrival_.reset();
   if (chunk.complete) {
     arrival_->complete = true;

@@ -81,7 +81,7 @@ struct HardState {
   bool operator==(const HardState&) const = default;
 };
 
-// A snapshot's position in the log. Its bytes belong to the state machine and bypass the core.
+// A snapshot's position in the log. The snapshot's content is stored outside the Raft class.
 struct SnapshotPointer {
   Index index;  // the last entry it covers
   Term term;    // of that entry
@@ -174,18 +174,18 @@ Status check_shape(const Message& message);
 
 // --- inputs --------------------------------------------------------------------------------
 
-// Time has moved to the `now` given to step().
+// An input for Raft::step() that only advances the clock, so that due timeouts fire.
 struct TimePassed {};
 // Proposes one entry. The result is a Committed or a Dropped with the same id.
 struct Propose {
   ProposalId id;
   std::string bytes;
 };
-// Requests a membership change. The leader fills in the disks, which it knows from the members'
-// messages. A voter change goes through a joint configuration that is left automatically; the
-// result comes with the entry that leaves it. Dropped (precondition) if another change is in
-// progress, the leader has not committed an entry in its term, or a new voter is not a caught-up
-// learner.
+// Requests a membership change. The caller omits the members' disk ids; the leader adds them from
+// the members' messages. To change the voters, the leader appends a joint configuration and then
+// the final one, whose entry carries this proposal's result. Dropped (precondition) if another
+// change is in progress, the leader has not committed an entry in its term, or a new voter is not a
+// caught-up learner.
 struct ChangeConfiguration {
   ProposalId id;
   Configuration configuration;  // the final one; not joint
@@ -221,8 +221,8 @@ struct ChunkRead {
   uint32_t checksum = 0;
   bool last = false;
 };
-// The result of StoreChunk: how many bytes of that snapshot are now stored. The count is unchanged
-// if the chunk was corrupt or did not fit.
+// The result of StoreChunk: how many bytes of the incoming snapshot are now stored. The count is
+// unchanged if the chunk was corrupt, or didn't begin where the stored bytes end.
 struct ChunkStored {
   Index snapshot;
   uint64_t received = 0;

@@ -15,9 +15,9 @@ namespace skep::requests {
 // Whether the node is, or is about to be, a manager. Such nodes limit the cluster's feature level.
 bool is_or_becomes_manager(const model::Node& node);
 
-// Guards requests whose changes only managers at `level` can read. `what` names the change
-// in errors: precondition (lists the managers that are too old), unavailable (none is too old and
-// the level is about to rise).
+// Fails unless the cluster has reached the feature level `level`. Call it before storing a change
+// that older managers can't read; `what` names that change in the message. Errors: precondition
+// (lists the managers that are too old), unavailable (none is, and the level is about to rise).
 Status needs_level(const store::View& view, model::FeatureLevel level, std::string_view what);
 
 // Checks whether a binary at level `program` can be a manager in this cluster. Errors:

@@ -22,8 +22,9 @@ template <class File>
 Result<store::IdOf<File>> create_file(store::Draft& draft, model::FileSpec spec,
                                       model::IdSource& ids);
 
-// Only the labels may change. The data may be the same, as `stack deploy` sends it, or left out,
-// since clients can't read a secret's. Errors: not_found, conflict (a stale version), invalid.
+// Updates a config or secret; only its labels may change. `spec` may repeat the stored data, as
+// `stack deploy` does, or omit it, since clients can't read a secret's data. Errors: not_found,
+// conflict (a stale version), invalid.
 template <class File>
 Status update_file(store::Draft& draft, store::IdOf<File> id, uint64_t version,
                    model::FileSpec spec);

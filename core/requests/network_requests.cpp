@@ -52,7 +52,9 @@ bool uses_network(const store::View& view, const model::Service& service, model:
   for (const model::NetworkAttachment& attachment : spec->task.networks) {
     if (model::network_of(attachment) == id) return true;
   }
-  // Live tasks can be on a network that the current spec lacks only if there has been a rollout.
+  // The current spec doesn't use the network, but tasks of an older spec still may. Skip the scan
+  // of the tasks if the service has had no rollout, or if none of its stored specs names the
+  // network.
   const auto names_it = [id](const store::Row<model::ServiceSpec>& one) {
     return std::ranges::count(model::overlays_of(one->task), id) > 0;
   };

@@ -15,8 +15,9 @@ namespace skep::requests {
 
 enum class NetworkRole : uint8_t { overlay, ingress };
 
-// Fills in the encryption settings that a new cluster spec omits from the current spec. Requires:
-// the cluster exists. Errors: precondition (it turns encryption on, and a node can't encrypt).
+// If the new cluster spec `spec` omits encryption settings, copies them from the current spec.
+// Requires: the cluster exists. Errors: precondition if `spec` turns encryption on and some node
+// can't encrypt.
 Status settle_encryption(const store::View& view, model::ClusterSpec& spec);
 
 // Errors: invalid (the spec, or a subnet that overlaps a network or a node's route), denied (a
@@ -26,9 +27,9 @@ Result<model::NetworkId> create_network(store::Draft& draft, model::NetworkSpec 
                                         model::IdSource& ids,
                                         NetworkRole role = NetworkRole::overlay);
 
-// Doesn't wait for tasks that are being stopped, so their addresses may name a network that is
-// gone. Errors: not_found, conflict (a service or a wanted task uses it, or a standalone container;
-// a service publishes a port through it).
+// Removes a network. Tasks that are being stopped don't prevent that, so they may be left with an
+// address in a network that is gone. Errors: not_found; conflict if a service, a wanted task or a
+// standalone container uses the network, or a service publishes a port through it.
 Status remove_network(store::Draft& draft, model::NetworkId id);
 
 // Replaces the node's list of standalone containers on overlays. A container that is already listed

@@ -13,15 +13,16 @@ namespace skep::requests {
 namespace {
 
 constexpr const char* kHostnameLabel = "skep.hostname";
-// A host name of this length or more must not be a prefix of another node's id. Shorter names match
-// by chance too often.
+// Users can name a node by a prefix of its id, so a node may not take a host name that is a prefix
+// of another node's id. Names shorter than this are exempt, as they often match by chance.
 constexpr size_t kProtectedIdPrefixMin = 4;
 // Names are limited because they are copied into the rows of tasks and volumes. With
 // store::hostname_suffix(), a host name has at most 255 bytes.
 constexpr size_t kClaimedNameBytesMax = 248;
 
-// Drops the claimed names that are too long. Returns whether anything was left out. A node without
-// a name gets its id.
+// Removes overlong names from `claimed`, the description that a node has sent of itself. Returns
+// whether there were any. An overlong host name is replaced by the node's stored host name, or by
+// its id if none is stored.
 bool drop_long_names(const model::Node& node, model::NodeDescription& claimed) {
   const auto is_long = [](const std::string& name) { return name.size() > kClaimedNameBytesMax; };
   size_t dropped = std::erase_if(claimed.cluster_drivers, [&](const model::ClusterDriver& driver) {
@@ -69,7 +70,8 @@ std::string hostname_refusal(const store::View& view, const model::Node& node,
                              const std::string& name) {
   const std::string& present = node.description.hostname;
   if (const store::Row<model::Node> holder = hostname_owner(view, node, name)) {
-    // Only a node that is, or will be, named `name` plus its suffix can inherit `name` later.
+    // Suggest removing the other node only if that would give this node the name. It does if this
+    // node has no name yet, or has the fallback for a taken name: `name` plus a suffix from its id.
     const bool may_inherit = present.empty() || present == name + store::hostname_suffix(node.id);
     return "node " + holder->id.str() + " has it;" +
            (may_inherit ? " remove that node if this one replaces it, or" : "");
@@ -187,8 +189,9 @@ store::Row<model::Node> replaced_by_restore(const store::View& view, const model
   return has_joined ? nullptr : newest;
 }
 
-// A worker that joined from another address while the removed node was alive may be a different
-// machine. It gets the host name only if an ordinary rename would be allowed.
+// Gives the host name of `removed` to the node that has replaced it. A worker that joined from
+// another address while `removed` was alive may be an unrelated machine, so it doesn't count as a
+// replacement. It gets the name only if the usual check, hostname_refusal(), allows that.
 void pass_on_hostname(store::Draft& draft, const model::Node& removed) {
   const std::string& name = removed.description.hostname;
   const model::WallTime gone_at =

@@ -15,9 +15,10 @@
 
 namespace skep::requests {
 
-// Sets the node's description to the acceptable part of `claimed`, and if the node is ready, its
-// status message too. Requires: `node` has its present address, and the description that was last
-// accepted.
+// Copies `claimed`, the description that a node has sent of itself, into `node`, without the parts
+// that can't be accepted, such as another node's host name. If the node is ready, its status
+// message is set to say what was refused. Requires: `node` has its present address, and the
+// description that was last accepted.
 void accept_description(const store::View& view, model::Node& node, model::NodeDescription claimed);
 
 // Validates a node's new spec, and gives the node the host name of its label skep.hostname, if it
@@ -30,8 +31,9 @@ Status accept_node_spec(const store::View& view, model::Node& node, model::NodeS
 store::Row<model::Node> replaced_by_restore(const store::View& view, const model::Node& node,
                                             const std::string& hostname);
 
-// Gives a just-removed node's host name to the node that has replaced it, if exactly one has. Other
-// nodes that claim the name get an updated reason for the refusal in their status message.
+// Call after removing a node, which frees its host name. If exactly one node was refused that name
+// and is waiting to replace the removed node, it gets the name now. Nodes that are still refused
+// the name get the new reason in their status message.
 void pass_on_hostname(store::Draft& draft, const model::Node& removed);
 
 }  // namespace skep::requests

@@ -102,7 +102,8 @@ Status check_reported_trust(const model::NodeTrust& trust) {
   return fail(ErrorKind::too_large, "the TLS information that a node reports is over 64 KiB");
 }
 
-// Stores a node's trust report. Ignores its key digest unless that is the key last issued to it.
+// Stores a node's report of its root CAs and certificate. The reported key digest is accepted only
+// if it matches the last certificate issued to the node; otherwise the stored digest stays.
 void take_trust(model::Node& node, model::NodeTrust trust) {
   if (trust.key_digest.empty() || trust.key_digest != node.issued_key_digest)
     trust.key_digest = node.trust.key_digest;
@@ -133,7 +134,8 @@ void block_certificate(store::Draft& draft, const model::Node& node, model::Wall
     return others.size() < kOthersChecked;
   });
   for (const store::Row<model::RemovedNode>& other : others) {
-    // Wait kBackdate beyond the expiry: a node whose clock is behind still accepts the certificate.
+    // Forget a removed node once its certificate has expired, plus kBackdate: until then a node
+    // whose clock is behind would still accept the certificate.
     if (other->until + identity::kBackdate < now) draft.erase(other->id);
   }
   draft.put(model::RemovedNode{id, {}, node.certificate_expires_at});
@@ -145,15 +147,15 @@ std::set<std::string> dependency_names(const model::ServiceSpec& spec) {
   return names;
 }
 
-// Blocks the new spec's tasks until its dependencies are met. If they already are, the planner ends
-// the wait before it is committed.
+// Blocks the new spec's tasks until the services that it depends on are ready. That isn't checked
+// here: if they are ready already, the planner clears `service.wait` before the draft is committed.
 void begin_wait(model::Service& service, const model::ServiceSpec& spec) {
   const std::vector<model::Dependency>& dependencies = spec.settings.dependencies;
   if (!dependencies.empty()) service.wait = model::DependencyWait{dependencies.front()};
 }
 
-// Filters the untrusted anonymous volume names in `reported` down to those of the task's own slot.
-// Only the first report counts.
+// The anonymous volumes to store in the task's status. Its node isn't trusted, so names in
+// `reported` that don't belong to the task's slot are dropped. Once stored, the list never changes.
 std::vector<std::string> anonymous_volumes_of(const store::View& view, const model::Task& task,
                                               std::vector<std::string> reported) {
   if (reported.empty() || !task.status.anonymous_volumes.empty())
@@ -172,8 +174,8 @@ class ReportAllowance {
  public:
   ReportAllowance(const store::View& view, model::NodeId node) : view_(view), node_(node) {}
 
-  // If the node is over its limit, truncates the texts in `status`, and resets its port and volume
-  // lists to those of `before`.
+  // Shrinks a reported `status` if it would take the statuses of the node's tasks over kBytesMax in
+  // total: truncates its texts, and keeps the port and volume lists of the stored status, `before`.
   void fit(model::TaskStatus& status, const model::TaskStatus& before) {
     if (status.state > TaskState::running || bytes_of(status) <= 4 * kShortTextBytes) return;
     if (!used_) {
@@ -210,8 +212,8 @@ class ReportAllowance {
   std::optional<size_t> used_;  // counted at the first large report
 };
 
-// A node that never releases the addresses of its failed tasks would use up the subnet. So beside
-// `reported`, only the slot's two newest ended tasks on that node keep theirs.
+// Limits how many ended tasks of a slot keep their overlay addresses on one node: `reported`, and
+// the two newest others. Otherwise a node that never releases them would use up the subnet.
 void limit_reserved_addresses(store::Draft& draft, const model::Task& reported) {
   constexpr size_t kOtherHoldersMax = 2;
   std::vector<store::Row<model::Task>> holders;
@@ -280,14 +282,17 @@ Result<store::Row<model::Service>> service_of_version(const store::Draft& draft,
   return service;
 }
 
-// Begins a rolling update to `after`, if it needs one. `service` still has the version of `before`.
+// Begins a rolling update from the spec `before` to `after`, if one is needed. Call it while
+// service.spec_version is still the version of `before`.
 void begin_update(model::Service& service, const model::ServiceSpec& before,
                   const model::ServiceSpec& after) {
   if (model::is_rebalancing(service)) service.rollout.reset();  // its plan is out of date
-  // A spec that never ran is not a rollback target, so keep the previous one (decisions/0017).
+  // The spec being replaced becomes the rollback target, unless it never ran. In that case the
+  // existing target is kept (decisions/0017).
   if (model::has_reached_spec(service)) service.previous_spec_version = service.spec_version;
   const auto last = std::exchange(service.rollout, std::nullopt);
-  // An update that has not succeeded continues under the new settings, whatever was changed.
+  // If the last rollout hasn't succeeded, some slots may still have older tasks. It then continues
+  // with the new spec's settings, even if this change alone would replace no task.
   const bool goes_on = last && !(last->reached && last->completed_at);
   if (update::replaces_tasks(before.task, after.task)) {
     begin_wait(service, after);
@@ -297,8 +302,9 @@ void begin_update(model::Service& service, const model::ServiceSpec& before,
   }
 }
 
-// During a canary, allows only the current or the previous task template. Any other would spread
-// the canary's changes to all slots without a promotion.
+// Fails if the service has a canary and `task` is neither its current nor its previous task
+// template. A third template would start an ordinary update, which would take the canary's changes
+// to all slots without a promotion.
 Status canary_allows(const store::View& view, const model::Service& service,
                      const model::TaskSpec& task) {
   if (!model::has_canary(service)) return {};
@@ -385,7 +391,8 @@ Status update_node(store::Draft& draft, model::NodeId id, uint64_t version, mode
   const NodeRole wanted = spec.role;
   if (wanted == NodeRole::worker) SKEP_TRY(may_be_worker(draft, node));
   SKEP_TRY(accept_node_spec(draft, node, std::move(spec)));
-  // Promotion changes the certificate before the group membership; demotion does the reverse.
+  // `node.role` is the role for the node's certificate. A promoted node gets it now, before it
+  // joins the raft group. A demoted manager keeps its role until it has left the group.
   if (wanted == NodeRole::manager || !node.manager) node.role = wanted;
   SKEP_TRY(fits_an_entry(store::upsert(node), "a node"));
   draft.put(node);
@@ -499,7 +506,8 @@ Status node_renewed(store::Draft& draft, model::NodeId id, model::WallTime certi
                     std::string key_digest) {
   SKEP_TRY_ASSIGN(model::Node node, copy_of_node(draft, id));
   node.issued_key_digest = std::move(key_digest);
-  // The previous certificate may expire later if the configured lifetime was shortened.
+  // Keep the latest expiry of any of the node's certificates. The old certificate may outlast the
+  // renewed one if the configured lifetime was shortened.
   node.certificate_expires_at = std::max(node.certificate_expires_at, certificate_expires_at);
   draft.put(node);
   return {};
@@ -544,8 +552,9 @@ void report_status(store::Draft& draft, model::NodeId node,
     }
     model::TaskStatus status = report.status;
     if (status.state < task->status.state) {
-      // The managers rejected the task, and its node reports another final state. Record only that
-      // the node has released the task's addresses.
+      // A task's state never goes backwards, so such a report is ignored, with one exception. If
+      // the managers have rejected the task, its node may report a lower final state, along with
+      // the release of the task's addresses. Record only that release.
       if (status.state <= TaskState::running || status.reserves_addresses) continue;
       status = task->status;
       status.reserves_addresses = false;

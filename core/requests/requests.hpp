@@ -39,11 +39,12 @@ void bootstrap_cluster(store::Draft& draft, model::Cluster cluster, model::Node 
 // networks are stored by id (resolve_networks) and ports are allocated (allocate_ports).
 Result<model::ServiceId> create_service(store::Draft& draft, model::ServiceSpec spec,
                                         model::IdSource& ids);
-// Stores the new spec. The current spec becomes the previous one, unless the update to it never
-// completed; a rollback then returns to the last spec that worked (decisions/0017). A rolling
-// update replaces the tasks, and starts over if one is in progress. Returns a conflict unless the
-// row had its current spec at `version`. A job keeps no previous spec, and runs again instead. The
-// name and the kind of mode can't change (unimplemented).
+// Stores the new spec. A rolling update then replaces the tasks, and starts over if one is in
+// progress. The replaced spec becomes the target of a rollback, unless its own rollout never
+// completed; the target then stays the last spec that worked (decisions/0017). A job has no
+// rollback target, and runs again instead of being updated.
+// Errors: conflict if the spec has changed since the client read the row at `version`;
+// unimplemented if the name or the kind of mode would change.
 Status update_service(store::Draft& draft, model::ServiceId id, uint64_t version,
                       model::ServiceSpec spec);
 // Whether all managers understand everything that the spec sets. Errors: those of needs_level().
@@ -56,8 +57,8 @@ Status remove_service(store::Draft& draft, model::ServiceId id);
 Status update_node(store::Draft& draft, model::NodeId id, uint64_t version, model::NodeSpec spec);
 // Demotes a manager that is leaving permanently. No-op for a worker.
 Status demote_node(store::Draft& draft, model::NodeId id);
-// Blocks the node's certificate until it expires, and drops blocks that have expired by `now`. A
-// Ready node requires `force`; a manager is never removed this way.
+// Removes the node, and blocklists its certificate until that expires. Also drops blocklist entries
+// that have expired by `now`. A Ready node requires `force`; a manager must be demoted first.
 Status remove_node(store::Draft& draft, model::NodeId id, bool force, model::WallTime now);
 
 // Keys, certificates and tokens that the caller created for a new cluster spec.
@@ -72,7 +73,8 @@ struct TrustChange {
 Status update_cluster(store::Draft& draft, uint64_t version, model::ClusterSpec spec,
                       const TrustChange& change = {});
 
-// The limit for a node's trust report: two roots plus a margin. Larger reports are rejected.
+// The size limit for a node's report of the root certificates that it trusts. It has ample room for
+// two, as during a root rotation. Larger reports are rejected.
 inline constexpr size_t kTrustBytesMax = 64 * 1024;
 
 // Adds a node that got its certificate from `issuer`. Its state is UNKNOWN until its session opens.
@@ -88,17 +90,16 @@ Status node_describes(store::Draft& draft, model::NodeId id,
                       const model::NodeDescription& description);
 // Records a change in the node's trusted roots or certificate issuer.
 Status node_trusts(store::Draft& draft, model::NodeId id, const model::NodeTrust& trust);
-// Records a new certificate's key, and its expiry, which determines how long the node is blocked if
-// it is removed. not_found if the node was removed (and its old certificate blocked) in the
-// meantime.
+// Records the key and expiry of a node's renewed certificate. If the node is removed later, it
+// stays blocked until that expiry. Errors: not_found if it was removed during the renewal.
 Status node_renewed(store::Draft& draft, model::NodeId id, model::WallTime certificate_expires_at,
                     std::string key_digest = {});
 // Records a clean daemon shutdown: any leader keeps the node's lease until `until`. No-op for an
 // unknown node.
 void node_away(store::Draft& draft, model::NodeId id, model::WallTime until);
-// Marks the node DOWN because its lease ran out at `now`. It may still run its tasks, so those with
-// data get a grace period. With `away_until`, all its tasks wait until then. No-op for a node that
-// is unknown or down.
+// Marks the node DOWN because its lease ran out at `now`. The node may still be running its tasks,
+// so tasks with data are evicted only after a grace period. If `away_until` is set, no task is
+// evicted before that time. Does nothing if the node is unknown or already down.
 void node_silent(store::Draft& draft, model::NodeId id, model::WallTime now,
                  model::WallTime away_until = {});
 // Marks the node DOWN because it left the cluster. Its tasks are replaced at once.

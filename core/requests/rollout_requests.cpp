@@ -40,7 +40,7 @@ Status begin_canary(store::Draft& draft, model::ServiceId id, uint64_t version,
   }
   if (!model::has_canary(service)) {
     SKEP_TRY(check_settled(service));
-    // A trial update shows whether any task would change.
+    // A canary is pointless if the update replaces no task. Try it on a scratch draft to find out.
     store::Draft scratch(static_cast<const store::View&>(draft));
     SKEP_TRY(update_service(scratch, id, version, spec));
     if (!scratch.service(id)->rollout)
@@ -84,8 +84,9 @@ Result<size_t> rebalance_service(store::Draft& draft, model::ServiceId id, model
     task.stops_for.rebalance = true;
     draft.put(std::move(task));
   }
-  // After a rollback, the previous spec is the rejected one. Forget it, because the rebalance
-  // overwrites the record of the rollback.
+  // After a rollback, the previous spec is the one that was rejected, and only `rollout` says so.
+  // The rebalance overwrites `rollout`, so forget that spec, or a later rollback could return to
+  // it.
   if (model::is_rollback(service)) service.previous_spec_version = service.spec_version;
   service.rollout = model::Rollout{.kind = model::Rollout::Kind::rebalance,
                                    .started_at = now,

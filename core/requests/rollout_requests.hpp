@@ -9,8 +9,8 @@
 
 namespace skep::requests {
 
-// As update_service(), but the update stops after `slots` slots. Errors: also invalid,
-// precondition.
+// Like update_service(), but updates only `slots` slots and then waits for promote_canary().
+// Further errors: invalid (such as for a job), precondition (such as if no task would be replaced).
 Status begin_canary(store::Draft& draft, model::ServiceId id, uint64_t version,
                     model::ServiceSpec spec, uint64_t slots);
 // Lets a canary's update go on to all slots. Errors: not_found; precondition (the service has no

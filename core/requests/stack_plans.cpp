@@ -66,7 +66,7 @@ Status drop_existing_networks(const store::View& view, model::StackChange& chang
   return {};
 }
 
-// A free name, NAME-vN, for a config's or secret's next version. `versions` is how many it has.
+// An unused name, NAME-vN, for a new version of a config or secret. `versions` counts its old ones.
 template <class File>
 std::string version_name(const store::View& view, const std::string& name, size_t versions,
                          const std::set<std::string>& taken) {
@@ -77,8 +77,9 @@ std::string version_name(const store::View& view, const std::string& name, size_
   }
 }
 
-// Drops the configs or secrets in `files` that already exist unchanged, and names the others' new
-// versions. Points the services' references at the right versions.
+// Configs and secrets are immutable, so a deploy stores a changed one as a new version under a new
+// name. Removes from `files` those that already exist unchanged, chooses names for the rest, and
+// updates the services' references in `change` to match.
 template <class File>
 void version_files(const store::View& view, model::StackChange& change,
                    std::vector<model::FileSpec>& files) {
@@ -106,8 +107,9 @@ void version_files(const store::View& view, model::StackChange& change,
       if (same && !in_use.contains(name)) name = version->spec.name;
     }
     if (!name.empty()) continue;
-    // Keep a user-chosen name if it is free, since other stacks may refer to it. A default name
-    // (STACK_NAME) always gets a suffix: Docker's client fails if it exists with other data.
+    // Name the new config or secret. Keep a user-chosen name if it is free, since other stacks may
+    // refer to it. A default name ("<stack>_<name>") always gets a version suffix: a later `docker
+    // stack deploy` would fail if the plain name existed with different data.
     const bool plain =
         !wanted.name.starts_with(change.stack + "_") && !view.by_name<File>(wanted.name);
     name = plain ? wanted.name
@@ -133,8 +135,8 @@ size_t bytes_as_rows(const std::vector<Spec>& specs) {
   return bytes;
 }
 
-// Whether a user has changed the stack since its newest revision. A service that has rolled back by
-// itself doesn't count: undoing that would bring back what failed.
+// Whether a user has changed the stack's services since its newest revision. A service's automatic
+// rollback doesn't count as an edit, because undoing it would redeploy the spec that failed.
 bool was_edited(const store::View& view, const Stack& stack) {
   const std::vector<model::ServiceSpec>& recorded = stack.revisions.back()->services;
   return !std::ranges::equal(stack.services, recorded, [&](const auto& entry, const auto& spec) {

@@ -58,7 +58,8 @@ class StackSwitch {
       return fail(ErrorKind::conflict,
                   "stack " + change_.stack + " was changed in the meantime; try again");
     }
-    // Refuse during a canary: its spec would enter a revision, and a rollback apply it everywhere.
+    // Refuse while a service has a canary. The unpromoted spec would be saved in a stack revision,
+    // and a later rollback to that revision would apply it to all of the service's slots.
     for (const auto& [name, service] : before_.services) {
       if (model::has_canary(*service))
         return fail(
@@ -94,7 +95,8 @@ class StackSwitch {
   }
 
  private:
-  // The stack's service of that name, unless it is new or was erased.
+  // The draft's row for the stack's service `name`. Null if the stack had no such service before
+  // this request, or the request has erased it.
   store::Row<model::Service> own(const std::string& name) const {
     const auto found = before_.services.find(name);
     return found == before_.services.end() ? nullptr : draft_.service(found->second->id);
@@ -109,8 +111,9 @@ class StackSwitch {
     return {};
   }
 
-  // Erases a service whose mode changes. Frees the ports that a service gives up, so that two
-  // services can swap ports.
+  // Prepares the existing service for the deploy of `spec`. If the mode changes, erases the
+  // service, to be created anew. Otherwise frees the ports that it gives up, so that two services
+  // can swap ports.
   void make_way_for(const model::ServiceSpec& spec) {
     const store::Row<model::Service> service = own(spec.name);
     if (!service) return;
@@ -152,10 +155,12 @@ class StackSwitch {
   }
 
   Status put_service(model::ServiceSpec spec) {
-    // Run the templates only to add their cost to template_steps_. Errors are reported below.
+    // Expand the templates only to add their evaluation cost to the stack's total, template_steps_.
+    // Errors are ignored here, because validating the spec reports them later.
     if (model::has_templates(spec.task.container))
       std::ignore = model::try_templates(spec, &template_steps_);
-    // Charge a log tag's template by its length: it runs only briefly, but is parsed several times.
+    // The log option "tag" is a template too, so it counts towards the stack's limit on template
+    // work. Estimate its cost from its length: it runs only briefly, but is parsed several times.
     if (const auto& log = spec.task.log_driver; log && log->options.contains("tag"))
       template_steps_ += log->options.at("tag").size() / 2;
     SKEP_TRY(find_files<model::Config>(spec));
@@ -205,7 +210,7 @@ class StackSwitch {
     return *scratch.spec_of(*scratch.service(service.id)) != *draft_.spec_of(service);
   }
 
-  // Adds the present specs as a revision, unless the newest one has them.
+  // Records the stack's current specs as a new revision, unless they equal the newest revision's.
   Status record(std::string user, std::string reason, uint64_t rollback_to = 0) {
     const Stack stack = read_stack(draft_, change_.stack);
     model::StackRevision next{.id = {ids_.next()},

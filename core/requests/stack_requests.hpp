@@ -25,11 +25,11 @@ namespace skep::requests {
 
 inline constexpr size_t kStackRevisionsMax = 10;
 inline constexpr size_t kStackObjectsMax = 1024;  // networks, configs and secrets of one deploy
-// The size limit for all specs of a stack, encoded. One raft entry (1 MiB) holds them and up to two
-// revisions.
+// The size limit for all specs of a stack, encoded. Three times this must fit in one raft entry (1
+// MiB): a deploy writes the specs, and up to two stack revisions that each hold a set of specs.
 inline constexpr size_t kStackBytesMax = 320 * 1024;
-// The size limit for the new files and networks of one deploy. The deploy must fit into one message
-// to the leader (4 MiB).
+// The size limit for the new configs, secrets and networks of one deploy. The deploy must fit into
+// one message to the leader (4 MiB).
 inline constexpr size_t kStackNewBytesMax = 3 * 1024 * 1024;
 
 struct Stack {
@@ -46,13 +46,14 @@ Stack read_stack(const store::View& view, const std::string& name);
 // Checks the name and the numbers of objects, before any work is done. Errors: invalid, too_large.
 Status check_stack_bounds(const model::StackChange& wanted);
 
-// Turns a stack's full desired contents into a change: adds the stack's label, drops the networks,
-// configs and secrets that exist, versions the edited ones, and sets `base`. Returns warnings.
-// Errors: invalid; conflict (a network has other settings); too_large.
+// Turns `wanted`, a stack's full desired contents, into the change to apply. Adds the stack's
+// label, leaves out the networks, configs and secrets that already exist, and gives edited configs
+// and secrets new names. Sets `wanted.base` to a fingerprint of the stack's current state. Returns
+// warnings. Errors: invalid; conflict (a network exists with other settings); too_large.
 Result<std::vector<std::string>> plan_deploy(const store::View& view, model::StackChange& wanted);
 
-// The change that restores revision `to`, or with 0 the state before the present one.
-// Errors: not_found, precondition.
+// Plans the change that takes the stack `name` back to revision `to`. If `to` is 0, it goes back
+// one deploy. Errors: not_found, precondition.
 Result<model::StackChange> plan_rollback(const store::View& view, const std::string& name,
                                          uint64_t to);
 

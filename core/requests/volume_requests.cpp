@@ -108,7 +108,8 @@ Status begin_removal(const store::View& view, ClusterVolume& volume) {
   return {};
 }
 
-// The name of a service whose task would lose its volume if all of `node` were fenced; else empty.
+// Some drivers can fence only a whole node, which cuts off all its volumes. Returns the name of a
+// service with a wanted task on `node` that uses a volume of such a driver; empty if there is none.
 std::string bystander_on(const store::View& view, model::NodeId node) {
   std::string service;
   view.each_task_of_node(node, [&](const store::Row<model::Task>& task) {
@@ -251,8 +252,8 @@ void report_volume(store::Draft& draft, model::NodeId node, const model::VolumeR
   }
 }
 
-// A claim without a node waits for a node to join under its host name
-// (core/scheduler/volume_nodes.hpp).
+// Records that a slot's local volume is on the machine `claim.hostname`. If no node has that name
+// yet, claim.node stays unset, and the claim applies to the node that later joins under that name.
 Status claim_volume(store::Draft& draft, model::VolumeClaim claim) {
   for (const std::string* name : {&claim.service, &claim.volume, &claim.hostname}) {
     if (name->empty() || name->size() > 255)

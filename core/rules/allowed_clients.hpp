@@ -21,7 +21,8 @@ inline constexpr std::string_view kAllowLabel = "skep.publish.allow";
 // The label's ranges as "ADDRESS/PREFIX", sorted. Errors: invalid.
 Result<std::vector<std::string>> allowed_clients(const Labels& labels);
 
-// Checks the label, and that `task` isn't on the host network, where no balancer could enforce it.
+// Validates the label skep.publish.allow, if present. Rejects it for a task on the host network,
+// where no balancer could enforce it.
 Status validate_allowed_clients(const Labels& labels, const TaskSpec& task);
 
 // Like allowed_clients(), for labels that were validated. If they are invalid all the same, no
@@ -34,11 +35,12 @@ bool is_allowed(const std::vector<std::string>& allowed, Ipv4 client);
 // 127.0.0.6: the source address of the relay that forwards IPv6 clients to a published IPv4 port.
 inline constexpr Ipv4 kRelaySource{0x7f000006};
 
-// The IPv4 ranges of `allowed`, for a balancer, which knows only IPv4. Includes kRelaySource if any
-// IPv6 client is allowed. The result is empty only if `allowed` is.
+// The IPv4 ranges of `allowed`, for a balancer, which knows only IPv4. IPv6 clients reach it
+// through a relay, so the relay's address (kRelaySource) is added if any of them is allowed. The
+// result is empty only if `allowed` is.
 std::vector<std::string> allowed_ipv4(const std::vector<std::string>& allowed);
-// The list for the IPv6 relay; an empty list admits no client. It has ::1 if 127.0.0.1 is allowed,
-// because `localhost` means both addresses.
+// The ranges of `allowed` that the relay for IPv6 clients admits; an empty result admits nobody.
+// Includes ::1 if 127.0.0.1 is allowed, because `localhost` means both addresses.
 std::vector<std::string> allowed_ipv6(const std::vector<std::string>& allowed);
 
 }  // namespace skep::model

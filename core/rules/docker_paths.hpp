@@ -24,8 +24,9 @@ struct NodePaths {
   std::string volumes;
 };
 
-// Computes TaskSpec::binds_host_paths: the spec has the label skep.api=host and binds one of
-// Docker's paths. Without such a bind it is false, so that the label alone replaces no task.
+// Whether binds of Docker's socket or data folder get those very paths instead of skep's
+// equivalents: the spec has the label skep.api=host and such a bind. The result is stored in the
+// task spec. It is false without such a bind, so that adding only the label restarts no task.
 bool wants_host_paths(const ServiceSpec& spec);
 
 // Computes TaskSpec::reads_api_only: whether the spec has the label skep.api=read.
@@ -34,13 +35,13 @@ bool wants_read_api(const ServiceSpec& spec);
 // The task's mounts, with binds of Docker's paths redirected to `paths`.
 std::vector<Mount> node_mounts(const TaskSpec& task, const NodePaths& paths);
 
-// The bind of /run or /var/run in which the API's socket is to be mounted as docker.sock, or null.
-// `mounts` are from node_mounts(), and the result points into them.
+// Finds a bind of the node's /run or /var/run inside which another of `mounts` puts skep's API
+// socket as docker.sock. Returns a pointer into `mounts` (from node_mounts()), or null.
 const Mount* bind_around_socket(const std::vector<Mount>& mounts, const NodePaths& paths);
 
-// The mounts that replace the result of bind_around_socket() if the node has no docker.sock: a
-// tmpfs, and in it a bind of each of the folder's entries `names`. The socket's mount point can
-// then be made without writing to the node.
+// Mounting the API socket inside `folder`, a bind of the node's /run, would create a file
+// docker.sock on a node that has none. This returns mounts to use instead of `folder`: a tmpfs, and
+// in it one bind for each of the folder's entries, `names`.
 std::vector<Mount> split_bind(const Mount& folder, const std::vector<std::string>& names);
 
 // A warning about a bind whose contents differ from what Docker provides; empty if there is none.

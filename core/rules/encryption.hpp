@@ -15,7 +15,7 @@ inline constexpr uint16_t kEncryptionPort = 7946;
 // 241.0.0.0/16, for the nodes' addresses inside WireGuard. It is reserved (RFC 1112), so unused.
 inline constexpr Cidr kInnerSubnet{{0xf1000000}, 16};
 
-// As in Docker, the option counts whatever its value is.
+// Whether the network has the option "encrypted". As in Docker, any value counts, even "false".
 inline bool asks_for_encryption(const NetworkSpec& network) {
   return network.options.contains("encrypted");
 }

@@ -34,7 +34,7 @@ inline constexpr FileKind kSecrets = {"secret",   "Secrets", "/run/secrets",
 #define SKEP_FILE_KINDS(X) X(Config, "config") X(Secret, "secret")
 inline constexpr const FileKind* kFileKinds[] = {&kConfigs, &kSecrets};
 
-// The kind of Config or of Secret.
+// The FileKind for a C++ type: kSecrets for Secret, kConfigs for Config.
 template <class File>
 inline constexpr const FileKind& kKindOf = std::is_same_v<File, Secret> ? kSecrets : kConfigs;
 

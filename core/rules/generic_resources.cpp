@@ -106,7 +106,8 @@ std::optional<GenericResources> GenericClaims::choose(const GenericResources& de
     for (const GenericResource& one : declared) {
       if (one.kind != want.kind) continue;
       has_kind = true;
-      // A unit that is requested by name can't also satisfy a request for a count.
+      // If `wanted` asks for this unit by name (one particular GPU), don't also count it towards a
+      // request for any N units of its kind.
       const bool is_named = !one.name.empty() && std::ranges::count(wanted, one) > 0;
       if (want.name.empty() ? is_named : want.name != one.name) continue;
       const int64_t taken = std::min(missing, free_of(one));

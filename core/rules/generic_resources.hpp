@@ -25,7 +25,8 @@ using GenericResources = std::vector<GenericResource>;
 // value, and a name otherwise. Errors: invalid.
 Result<GenericResources> parse_node_resources(const std::vector<std::string>& entries);
 
-// Checks that each reservation is a count, and that no resource appears twice. Errors: invalid.
+// Checks that each reservation asks for a number of units ("gpu=2") rather than a named unit, and
+// that no resource appears twice. Errors: invalid.
 Status validate_generic_reservations(const GenericResources& wanted);
 
 // The environment variables for a task's generic resources, such as "DOCKER_RESOURCE_GPU=a,b".
@@ -36,8 +37,9 @@ class GenericClaims {
  public:
   // Adds a task's share if `by` is 1, and removes it if `by` is -1.
   void count(const GenericResources& given, int64_t by);
-  // Chooses free units from `declared`. Returns nullopt if too few are free. A request for 0 units
-  // only requires that the node has the kind.
+  // Chooses free units for `wanted` from the node's resources, `declared`. Returns nullopt if too
+  // few are free. A request for 0 units, such as "gpu=0", only requires that the node declares
+  // "gpu".
   std::optional<GenericResources> choose(const GenericResources& declared,
                                          const GenericResources& wanted) const;
   // Whether all the resources in `given` are in `declared` and not yet allocated.

@@ -42,7 +42,7 @@ Status apply_router_label(const Labels& labels, ContainerSpec& container);
 // The entries of kHostGrants that a task with this container needs.
 std::vector<std::string> grants_needed(const ContainerSpec& container);
 
-// Errors: invalid, starting with `field`.
+// Validates a container's device mappings. Errors: invalid; the message starts with `field`.
 Status validate_devices(std::string_view field, const std::vector<Device>& devices);
 
 }  // namespace skep::model

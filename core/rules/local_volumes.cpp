@@ -29,8 +29,9 @@ uint64_t fnv1a(std::string_view text) {
   return hash;
 }
 
-// Expands a volume's name; empty if it differs between the slot's tasks. Uses expand_hostname() for
-// its small budget, because this runs on the leader.
+// Expands the template in a volume's name. Returns "" if the name depends on the task's id or node,
+// and so differs between the tasks of one slot. This runs on the leader, so it borrows
+// expand_hostname(), which puts a low limit on a template's evaluation cost.
 std::string slot_volume_name(const std::string& source, const Task& task, const Labels& labels) {
   if (!templates::is_template(source)) return source;
   const auto expanded = [&](uint64_t bits) {
@@ -121,8 +122,8 @@ bool keeps_anonymous_volumes(const Labels& service_labels) {
   return label != service_labels.end() && label->second == "keep";
 }
 
-// Uses only the slot's number: a global service's slot is its node's id, which changes when the
-// machine joins again.
+// Returns a prefix such as "web.1.anon". For a global service, the slot's node id is left out: it
+// changes when the machine rejoins the cluster, and the volume's name would change with it.
 std::string anonymous_volume_prefix(const Task& task) {
   return fmt::format("{}.{}.anon", task.service_name, task.slot.number);
 }
@@ -142,7 +143,8 @@ std::vector<std::string> anonymous_volumes_among(const Task& task, const Service
                                                  std::vector<std::string> names) {
   if (!keeps_anonymous_volumes(spec.labels)) return {};
   const std::string prefix = anonymous_volume_prefix(task);
-  // A dot after the prefix means that the volume is another service's, named like this prefix.
+  // Keep only this slot's anonymous volumes. Their names have no dot after the prefix, unlike those
+  // of another service whose own name happens to begin with the prefix, such as "web.1.anon-x".
   std::erase_if(names, [&](const std::string& name) {
     return !name.starts_with(prefix + "-") || name.find('.', prefix.size()) != name.npos;
   });

@@ -17,13 +17,15 @@
 
 namespace skep::model {
 
-// The value of the label skep.volumes. Without it, a service of one replica has `pin`, and any
-// other `move`.
+// What a slot does if it can't run on the node with its local volumes: wait (`pin`), or start
+// elsewhere without the data (`move`). Set by the label skep.volumes. The default is `pin` for a
+// service with one replica, and otherwise `move`.
 VolumePolicy volume_policy(const ServiceSpec& spec);
 
 // Whether a named volume that was created with these settings is local.
 bool is_local(const VolumeDriverConfig& driver);
-// Whether the mount's volume is local, as far as the mount tells. Only its node knows for sure.
+// Whether the mount is of a named volume that is local, judging by the mount's driver settings.
+// Only the node knows for sure: the volume may already exist there with other settings.
 bool may_be_local(const Mount& mount);
 
 // Whether a writable bind of this path may hold a service's data, unlike /run or a socket.
@@ -57,13 +59,16 @@ std::string move_warning(const VolumeClaim& claim);
 //
 // core/scheduler/sharing.hpp keeps those services on one node. Pure; any thread.
 
-// Label of a volume that replaces a bind of a Compose project's folder: the path of that folder.
+// `skep stack deploy` may turn a Compose bind mount such as ./data into a volume. This label marks
+// such a volume, and its value is the folder's path.
 inline constexpr const char* kStackFolderLabel = "skep.stack.folder";
 
-// Whether the service has the label `skep.volumes=share`, which implies `pin`.
+// Whether the service shares its local volumes with other services (label `skep.volumes=share`).
+// Its tasks then stay on their volume node, as with `skep.volumes=pin`.
 bool shares_volumes(const ServiceSpec& spec);
 
-// The mounted volumes that may be local and have no templated name, even if not shares_volumes().
+// The volumes to which the label `skep.volumes=share` would apply, whether or not the service has
+// it: those that it mounts, that may be local, and whose names contain no template.
 std::vector<std::string> shareable_volumes(const ServiceSpec& spec);
 
 // Anonymous volumes that pass from a task to the next one of its slot, as they do under Compose.
@@ -76,10 +81,12 @@ std::vector<std::string> shareable_volumes(const ServiceSpec& spec);
 //
 // The rules: docs/semantics.md#anonymous-volumes
 
-// The most volumes declared by a task's image that the managers track, in addition to its mounts.
+// An image can declare volumes (VOLUME in a Dockerfile). The managers track at most this many of
+// them per task, in addition to the mounts in the task's spec.
 inline constexpr size_t kImageVolumesMax = 16;
 
-// Service label: "keep", or "remove", which is the default.
+// Service label: whether a slot's anonymous volumes pass to its next task ("keep"), or are removed
+// with each task ("remove", the default).
 inline constexpr std::string_view kAnonymousVolumesLabel = "skep.anonymous-volumes";
 
 // Whether a service with these labels keeps its anonymous volumes.
@@ -92,8 +99,9 @@ std::string anonymous_volume_prefix(const Task& task);
 // result: existing volumes have these names.
 std::string anonymous_volume_name(const std::string& prefix, const std::string& target);
 
-// Filters `names` down to those that can be anonymous volumes kept by the slot of `task`. A volume
-// is left out if `spec`, the task's spec, mounts something else at its path.
+// Returns those of the volume `names` that are named like an anonymous volume of `task`'s slot.
+// Leaves out a volume if the task's `spec` now mounts something else at that volume's path. Empty
+// if the service doesn't keep anonymous volumes.
 std::vector<std::string> anonymous_volumes_among(const Task& task, const ServiceSpec& spec,
                                                  std::vector<std::string> names);
 

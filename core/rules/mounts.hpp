@@ -37,7 +37,7 @@ std::string clean_path(std::string_view path);
 // The drivers other than local that a node needs for these mounts, sorted and unique.
 std::vector<std::string> foreign_volume_drivers(const std::vector<Mount>& mounts);
 
-// "bind", "volume", "tmpfs".
+// The mount type's name in Docker's API, such as "bind", "volume" or "tmpfs".
 std::string_view mount_type_name(MountType type);
 
 }  // namespace skep::model

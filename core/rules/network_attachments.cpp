@@ -43,8 +43,9 @@ Status add_interface_sysctl(const std::string& text, TaskInterface& interface) {
 
 Status add_interface_sysctls(const NetworkAttachment& network, TaskInterface& interface) {
   if (network.internal) {
-    // Otherwise a task that has only internal networks could reach the outside, by making this task
-    // forward its packets or reply to a forged source address.
+    // Disable forwarding and check source addresses on this interface. Otherwise a task that has
+    // only internal networks could reach the outside, by making this task forward its packets or
+    // reply to a forged source address.
     interface.sysctls["ipv4/conf/" + interface.name + "/forwarding"] = "0";
     interface.sysctls["ipv4/conf/" + interface.name + "/rp_filter"] = "1";
   }

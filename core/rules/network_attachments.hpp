@@ -26,15 +26,16 @@ struct TaskInterface {
   bool operator==(const TaskInterface&) const = default;
 };
 
-// Errors: invalid; unimplemented for a sysctl that turns IPv6 on.
+// Checks the options of a spec's network attachments: interface names and sysctls. Errors: invalid;
+// unimplemented for a sysctl that turns IPv6 on.
 Status validate_attachment_options(const std::vector<NetworkAttachment>& networks);
 
 // A task's interfaces: one on the node's bridge, then one for each overlay. Unnamed ones get the
 // first free name of eth0, eth1, ... Requires: `networks` is valid.
 std::vector<TaskInterface> task_interfaces(const std::vector<NetworkAttachment>& networks);
 
-// Whether a task is on internal networks only. It may then answer through the node's bridge, but
-// open no connection there.
+// Whether a task is on internal networks only. Such a task may reply to connections that arrive
+// through the node's bridge network, but may not open connections through it.
 bool is_confined(const TaskSpec& task);
 
 // --- standalone containers. An empty list of networks means the node's bridge alone, and "none"
@@ -45,7 +46,8 @@ bool is_confined(const TaskSpec& task);
 // networks or eth0 is taken.
 inline constexpr const char* kGatewayInterface = "gw0";
 
-// The option that holds `--link`: "NAME:ALIAS,NAME:ALIAS". Only this container knows these aliases.
+// The attachment option that stores `docker run --link`, as "NAME:ALIAS,NAME:ALIAS". The aliases
+// resolve only inside the container that has the option.
 inline constexpr const char* kLinksOption = "skep.links";
 // The container's `--link` entries on this network, each as "NAME:ALIAS".
 std::vector<std::string> links_of(const NetworkAttachment& network);

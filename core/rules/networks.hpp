@@ -21,7 +21,7 @@ inline constexpr std::string_view kMtuOption = "com.docker.network.driver.mtu";
 inline constexpr std::string_view kVxlanIdOption = "com.docker.network.driver.overlay.vxlanid_list";
 inline constexpr size_t kSubnetsMax = 32;  // per network: each is a route in every task
 
-// The limits for standalone containers on overlays. With them a node's row fits one log entry.
+// Limits on a node's overlay endpoints. They are stored in its row, which must fit one raft entry.
 inline constexpr size_t kOverlayEndpointsMax = 256;  // per node
 // The limit for the total length of one container's DNS names on one network.
 inline constexpr size_t kOverlayEndpointNameBytesMax = 1024;
@@ -62,7 +62,8 @@ std::optional<std::string> intended_option(std::string_view key);
 Status validate_addressing(const NetworkSpec& spec);
 // Checks the number of networks, their aliases and their options.
 Status validate_network_attachments(const std::vector<NetworkAttachment>& networks);
-// Checks each port on its own, against the other ports and against the mode.
+// Checks that each port is valid, conflicts with no other, and suits the endpoint mode (vip,
+// dnsrr).
 Status validate_endpoint(const EndpointSpec& endpoint);
 
 // Checks that a service on the host network asks for nothing that needs a namespace of its own.
@@ -76,7 +77,7 @@ bool has_balancer(const Node& node);
 
 // Whether `name` is kHostNetwork or kBridgeNetwork.
 bool is_node_network(std::string_view name);
-// Errors: denied for "none", Docker's third predefined network, which a service can't have.
+// Fails with `denied` if `name` is Docker's predefined network "none", which services can't use.
 Status refuse_local_network(std::string_view name);
 // Whether the spec joins `node_network`, such as kHostNetwork or kBridgeNetwork.
 bool joins(const TaskSpec& spec, std::string_view node_network);
@@ -107,7 +108,8 @@ const NetworkAddress* address_on(const std::vector<NetworkAddress>& addresses, N
 // The rules: docs/networks.md#ports-on-one-address
 inline constexpr std::string_view kAddressLabel = "skep.publish.address";
 
-// The ports of host_ports_of(), with their addresses. Errors: invalid.
+// The service's host-mode ports, each with the address that kAddressLabel binds it to, if any.
+// Errors: invalid.
 Result<std::vector<PortConfig>> addressed_host_ports(const ServiceSpec& spec);
 
 }  // namespace skep::model

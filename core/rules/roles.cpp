@@ -33,8 +33,8 @@ constexpr std::array kHarmlessLabels = {kProgressDeadlineLabel,
                                         std::string_view(kWrittenForLabel),
                                         std::string_view(kDependsOnLabel)};
 
-// The ports of the node's own servers. A service could take such a port while its server is
-// stopped, or before the node is promoted to manager.
+// The ports of the node's own servers. Publishing one counts as access to the host: a service could
+// take over the port while its server is stopped, or before the node is promoted to manager.
 constexpr std::pair<Port, std::string_view> kPortsOfTheNode[] = {
     {{22}, "the published port 22 (ssh)"},
     {{53}, "the published port 53 (DNS)"},
@@ -46,8 +46,8 @@ constexpr std::pair<Port, std::string_view> kPortsOfTheNode[] = {
     {{kEncryptionPort, PortProtocol::udp}, "the published port 7946 (the tunnels)"},
 };
 
-// These sysctls belong to the container's namespaces. Some kernels share parts of net.netfilter
-// with the node.
+// Sysctls with these prefixes affect only the container's own namespaces. "net.netfilter." is left
+// out on purpose: on some kernels, a part of it affects the whole node.
 constexpr std::array kHarmlessSysctlPrefixes = {"net.core.",  "net.ipv4.",  "net.ipv6.",
                                                 "net.unix.",  "fs.mqueue.", "kernel.msg",
                                                 "kernel.sem", "kernel.shm", "kernel.domainname"};
@@ -123,7 +123,8 @@ std::string_view host_access(const ContainerSpec& container) {
 std::string_view host_access(const TaskSpec& task) {
   if (joins(task, kHostNetwork)) return "the host network";
   if (is_chosen(task.log_driver)) {
-    // The node would write the container's output, as root, to any socket or address.
+    // A log server counts as host access: the user could make the node write the container's
+    // output, as root, to any socket or address.
     const Result<LogSettings> logs = log_settings(log_driver_of(task));
     if (!logs || logs->server) return "a log driver that sends to a server";
   }

@@ -19,22 +19,26 @@
 
 namespace skep::model {
 
-// For `read`, removes the environment and the options of volumes, which often hold passwords.
+// If `role` is the read-only role, removes the container's environment variables and its volumes'
+// options, because both often hold passwords.
 void hide_from(Role role, ContainerSpec& container);
 
 // Names the first setting that gives access to the host, such as "a bind". Empty if there is none.
 std::string_view host_access(const ContainerSpec& container);
-// Finds host access in a task, including its networks, its host-mode ports and its log driver.
+// Names the first setting that gives the task access to the host; empty if there is none. Checks
+// the container, the networks, the host-mode ports and the log driver.
 std::string_view host_access(const TaskSpec& task);
-// Finds host access in a whole service, including its labels.
+// Names the service's first setting or label that gives access to the host; empty if there is none.
 std::string_view host_access(const ServiceSpec& service);
-// Finds host access in a volume driver's options.
+// Names the setting if these volume driver options could give access to the host; else empty.
 std::string_view host_access(const std::map<std::string, std::string>& volume_options);
-// Finds a port of the node's own servers, such as ssh, among the ports from `first` to `last`.
+// If the port range from `first` to `last` includes a port of one of the node's own servers, such
+// as ssh, returns a description of that port. Otherwise returns "".
 std::string_view host_access(Port first, uint16_t last);
 
-// Whether the principal may change a service whose current spec is `present`. A harmless new spec
-// isn't enough, because the old tasks go on running with the new labels and ports. Errors: denied.
+// Returns `denied` if the service's current spec, `present`, has host access and the principal
+// isn't an administrator. That holds even for an update that removes the host access: the old
+// tasks, which still have it, keep running and get the update's labels and ports.
 Status may_change(const Principal& principal, const ServiceSpec& present);
 
 // Returns `denied`, naming `what`, unless `what` is empty or the principal is an administrator.

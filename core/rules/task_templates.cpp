@@ -150,7 +150,8 @@ Status try_templates(const ServiceSpec& spec, size_t* steps) {
       *steps += kContainerBudget.steps - left.steps + spec.task.container.hostname.size() / 2;
     return made;
   };
-  // Try a long and a short host name: a template may slice the name, or may exceed a length limit.
+  // The real node isn't known yet, so accept the templates if they work with either a long or a
+  // short host name. Slicing the name may need a long one, and a length limit may need a short one.
   const Result<ContainerSpec> tried = on_node("node-with-a-long-name");
   if (tried || on_node("n1")) return {};
   return fail(tried.error());

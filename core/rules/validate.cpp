@@ -469,7 +469,8 @@ Status validate_standalone_task(const TaskSpec& task) {
   // Validate it as a service's task, without `--link` and MACs: add_standalone_network() checks
   // those.
   TaskSpec as_service = task;
-  // Drop these labels, which a service's container may not have (they go on the service itself).
+  // The standalone container is validated below as if it were a service's. Drop these two labels
+  // first: it may have them, but a service must have them on itself and not on its container.
   for (const std::string_view own : {kRouterLabel, kAllowLabel})
     as_service.container.labels.erase(std::string(own));
   SKEP_TRY(validate_allowed_clients(container.labels, task));

@@ -36,7 +36,8 @@ inline constexpr char kRenewalLabel[] = "skep.renew";
 // Letters and digits, with '-', '_' and '.' inside, up to 63 characters. Errors start with `field`.
 Status validate_name(std::string_view field, std::string_view name);
 
-// "httpd", "example.org:5000/team/httpd:2.4", "httpd@sha256:...": the syntax only.
+// Checks only the syntax of an image reference, such as "httpd", "example.org:5000/team/httpd:2.4"
+// or "httpd@sha256:...".
 Status validate_image_reference(std::string_view field, std::string_view reference);
 
 // Whether a health check's test is CMD or CMD-SHELL, followed by something to run.
@@ -57,7 +58,7 @@ bool traefik_routes_to_tasks(const Labels& service_labels);
 // a non-negative duration.
 Result<Nanoseconds> drain_time(const Labels& service_labels);
 
-// Whether the driver exists is not checked here.
+// Validates a network's spec, but doesn't check that the driver it names exists.
 Status validate_network_spec(const NetworkSpec& spec);
 // Checks the permanent `swarm init` settings: address pools, subnet size and data path port.
 Status validate_cluster_networking(const Cluster& cluster);

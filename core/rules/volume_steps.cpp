@@ -33,8 +33,8 @@ constexpr Transition kTransitions[] = {
 void note_failure(VolumeFailure& failure, const VolumeReport& report) {
   failure.error = printable(report.text.substr(0, kStepErrorBytesMax));
   ++failure.failures;
-  // Only these three actions are ever given up. The others clean up, or have a task waiting for
-  // them.
+  // Stop retrying a create, expand or snapshot that the driver rejects as invalid. Other actions
+  // are retried forever, because they clean up or because a task waits for them.
   const VolumeAction action = report.step.action;
   failure.given_up = report.outcome == StepOutcome::invalid &&
                      (action == VolumeAction::create || action == VolumeAction::expand ||
@@ -44,8 +44,9 @@ void note_failure(VolumeFailure& failure, const VolumeReport& report) {
 void report_to_attachment(ClusterVolume& volume, const VolumeReport& report, WallTime now) {
   const VolumeStep& step = report.step;
   VolumeAttachment& attachment = *attachment_of(volume, step.node);
-  // The node is still fenced, by a delayed call or from an earlier time in the cluster. The only
-  // safe way to lift that fence is to go through a whole fencing cycle.
+  // The storage refuses the node, so a fence is still in place: a fence call arrived late, or one
+  // is left from the node's earlier membership. The only safe way to lift it is a whole fencing
+  // cycle.
   if (report.outcome == StepOutcome::refused && step.action == VolumeAction::stage &&
       attachment.driver.fence != VolumeFence::none) {
     ++attachment.refusals;
@@ -56,8 +57,8 @@ void report_to_attachment(ClusterVolume& volume, const VolumeReport& report, Wal
     return user.id == step.user ||
            (step.action == VolumeAction::discard && user.state != UserState::waiting);
   });
-  // A delayed `stage` call may have taken the disk from the node that has the volume now. Fence
-  // that node, so that it drops its dead mount and mounts again.
+  // A delayed `stage` call on the volume's previous node may have taken the disk away from its
+  // current node. Fence the current node, so that it drops its dead mount and mounts again.
   if (step.action == VolumeAction::discard && report.staged_late) {
     for (VolumeAttachment& next : volume.attachments) {
       if (next.driver.single_node && next.driver.fence == VolumeFence::volume &&
@@ -134,8 +135,9 @@ std::vector<DueStep> due_steps(const ClusterVolume& volume) {
 std::optional<ClusterVolume> after_report(ClusterVolume volume, NodeId worker,
                                           const VolumeReport& report, WallTime now) {
   std::vector<DueStep> all = due_steps(volume);
-  // Also accept a refused `stage` from an attached node. Nodes repeat that call before each mount,
-  // and so discover a fence that took effect late.
+  // Reports normally count only for a step that is due. But an attached node repeats `stage` before
+  // each mount, and the storage refuses that if an old fence has taken effect late. Treat `stage`
+  // as due in that case, so that the refusal is handled below.
   const VolumeAttachment* own = attachment_of(volume, worker);
   if (report.outcome == StepOutcome::refused && own && own->state == AttachmentState::attached &&
       own->driver.fence != VolumeFence::none)
@@ -161,7 +163,8 @@ std::optional<ClusterVolume> after_report(ClusterVolume volume, NodeId worker,
   } else {
     const bool is_new = std::exchange(volume.state, StorageState::ready) == StorageState::creating;
     if (is_new) volume.handle = report.text;
-    // A volume that the storage had already may be too small. It is expanded next.
+    // `create` may have found an existing volume on the storage, smaller than requested. Record its
+    // real size, so that an `expand` follows.
     volume.capacity_bytes = is_new && report.capacity_bytes > 0
                                 ? report.capacity_bytes
                                 : std::max(report.capacity_bytes, report.step.capacity_bytes);
@@ -176,7 +179,8 @@ void enter(ClusterVolume& volume, VolumeAttachment& attachment, AttachmentState 
   attachment.epoch = volume.epoch;
   attachment.state = state;
   attachment.failure = {};
-  // Count repeated refusals as failures, so that retries back off if the node can't lift its fence.
+  // If the storage keeps refusing the node, its fence apparently can't be lifted. Record the
+  // refusals as failures, so that the retries of `stage` back off.
   if (state == AttachmentState::staging && attachment.refusals > 1)
     attachment.failure = {"the storage refuses this node", attachment.refusals};
 }

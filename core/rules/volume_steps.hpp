@@ -29,7 +29,8 @@ std::vector<DueStep> due_steps(const ClusterVolume& volume);
 std::optional<ClusterVolume> after_report(ClusterVolume volume, NodeId worker,
                                           const VolumeReport& report, WallTime now);
 
-// Moves `attachment`, which belongs to `volume`, to `state`, and advances the epoch of both.
+// Sets the state of `attachment`, which belongs to `volume`. Gives both a new, higher epoch, by
+// which the storage can refuse stale calls.
 void enter(ClusterVolume& volume, VolumeAttachment& attachment, AttachmentState state,
            WallTime now);
 

@@ -80,7 +80,8 @@ const NodePool& NodePools::pool_for(const Demand& demand, NodeLoads& loads, stor
     }
     budget.charge(2 * behind / kNodesPerRead);
   }
-  // Read the last entry again next time: repeated changes of that node don't add a new entry.
+  // Leave the last entry of `changes` marked as unseen. If the node that it names changes again, no
+  // new entry is appended, so the next call would otherwise miss that change.
   pool.changes_seen = changes.empty() ? 0 : changes.size() - 1;
   return pool;
 }

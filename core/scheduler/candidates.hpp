@@ -23,7 +23,8 @@
 
 namespace skep::scheduler {
 
-// Looking at this many nodes costs as much as reading one row.
+// The planner measures its work in rows read (store::Budget). Examining this many nodes counts as
+// one row.
 inline constexpr size_t kNodesPerRead = 8;
 
 // Counts the service's replicas on the node, for max_replicas_per_node; 0 if that isn't set. Tasks

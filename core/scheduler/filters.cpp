@@ -31,7 +31,8 @@ bool has_few_enough_tasks(const Demand&, const Offer& offer) {
   return offer.load.active_tasks < kTasksPerNodeMax;
 }
 
-// Tasks with large specs (weight above 1) have their own limit, so they don't crowd out others.
+// Limits the tasks with large specs (weight above 1) on a node, by the sum of their extra weight.
+// Ordinary tasks always pass, so that large ones can't crowd them out.
 bool has_little_enough_weight(const Demand& demand, const Offer& offer) {
   return demand.weight == 1 || offer.load.extra_weight < kTasksPerNodeMax;
 }
@@ -132,8 +133,9 @@ bool needs_encryption(const store::View& view, const Demand& demand) {
                              [&](model::NetworkId id) { return asks(view.network(id)); });
 }
 
-// Adds a node.ip constraint for each host port that is bound to a node's address. Other bind
-// addresses are ignored, because the managers know only one address for each node.
+// If a host-mode port is bound to the address of a node, adds a node.ip constraint so that the task
+// runs there. An address that matches no node adds no constraint: it may be a node's second
+// address, and the managers know only one for each node.
 void constrain_by_ports(const store::View& view, Demand& demand) {
   std::set<std::string> addresses;
   for (const model::PortConfig& port : demand.spec->task.host_ports) {
@@ -157,7 +159,8 @@ struct Filter {
   std::string_view explanation;  // "{}" stands for "1 node" or "N nodes"
 };
 
-// The wording is Docker's where it has the filter; tests and users rely on it.
+// The checks that a node must pass to get a task, each with the message for nodes that fail it.
+// Where Docker has the same check, the message is Docker's, because tests and users rely on it.
 constexpr Filter kFilters[] = {
     {&is_available, "{} not available for new tasks"},
     {&has_resources, "insufficient resources on {}"},
@@ -203,7 +206,8 @@ Demand demand_of(const store::View& view, const model::ServiceSpec& spec,
   demand.copies_max = spec.task.placement->max_replicas_per_node;
   demand.platforms = spec.task.placement->platforms;
   for (const std::string& text : spec.task.placement->constraints) {
-    // Constraints were validated with the spec. An invalid one would never match.
+    // Parsing shouldn't fail, since the spec was validated. If it does, use a constraint that
+    // matches no node.
     demand.constraints.push_back(
         model::parse_constraint(text).value_or(model::Constraint{"node.id", true, text}));
   }

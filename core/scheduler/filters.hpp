@@ -19,8 +19,8 @@
 
 namespace skep::scheduler {
 
-// Far more tasks than a machine can run. The limit bounds the size of the batch that evicts all of
-// a node's tasks at once.
+// The most tasks per node, far more than a machine can run. The limit exists because all tasks of a
+// node are evicted in one batch, whose size must be bounded.
 inline constexpr size_t kTasksPerNodeMax = 10'000;
 
 // Whether the node is ready and active.
@@ -64,7 +64,8 @@ class Refusals {
   std::string reasons() const;
   // The error message for a task that no node takes: "no suitable node (REASONS)".
   std::string explain() const;
-  // Whether any node was refused for its resources, or for the constraints.
+  // Tells whether any node was refused for a lack of resources, and whether any was refused by the
+  // task's placement constraints.
   model::ErrorCauses causes() const;
 
  private:

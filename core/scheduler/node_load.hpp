@@ -43,7 +43,7 @@ struct NodeLoad {
   std::optional<model::GenericResources> generic_share(const model::Resources& reserved) const {
     return reserved_generic.choose(node->description.resources.generic, reserved.generic);
   }
-  // Failures of this spec within the window before `now`.
+  // How many tasks of `spec` failed on this node within kFailureWindow before `now`.
   size_t recent_failures(const model::SpecKey& spec, model::WallTime now) const;
 
  private:

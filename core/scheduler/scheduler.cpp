@@ -24,8 +24,8 @@ namespace {
 using model::Task;
 using model::TaskState;
 
-// Orders tasks for placement. A task whose predecessor hasn't been told to stop goes last: it can
-// take over that task's capacity, so free capacity should go to slots that have no other task.
+// Orders tasks for placement. A task that replaces a still wanted task goes last, because it can
+// inherit that task's resources on its node. Free resources go first to slots with no other task.
 std::vector<store::Row<Task>> by_urgency(const store::View& view,
                                          std::vector<store::Row<Task>> order) {
   std::ranges::stable_partition(order, [&](const store::Row<Task>& task) {
@@ -35,7 +35,8 @@ std::vector<store::Row<Task>> by_urgency(const store::View& view,
   return order;
 }
 
-// This many volume names take about as much space in a raft entry as one task does.
+// Storing this many volume names in a task is charged to the planner's budget as one extra write,
+// because they take about as much space in a raft entry as a whole task.
 constexpr size_t kNamesPerWrite = 4;
 
 // The local volumes that a task should find on its node, and whether it must wait for missing ones.
@@ -43,8 +44,9 @@ struct ExpectedVolumes {
   std::vector<std::string> names;
   bool are_awaited = false;
 
-  // Adds the claim's volume. Requires: node_of(claim) is `volume_node.node`. If `claim.node`
-  // differs from that node, a new machine has replaced the claim's, and may lack the data.
+  // Adds the claim's volume to `names`. Requires: the claim is for `volume_node.node`, or for a
+  // node that left and whose host name that node has taken. In the second case the new machine may
+  // lack the data, so a pinned task waits for the volume instead of starting with an empty one.
   void add(const model::VolumeClaim& claim, const VolumeNode& volume_node) {
     if (std::ranges::count(names, claim.volume) == 0) names.push_back(claim.volume);
     are_awaited |= volume_node.policy == model::VolumePolicy::pin && claim.node &&
@@ -122,7 +124,8 @@ class GroupPass {
         now_(now),
         budget_(budget) {}
 
-  // Tasks with a volume node go first, so that no other task takes their room.
+  // Places `tasks`. Those that are tied to a node by their local volumes go first, so that tasks
+  // that could run anywhere don't fill that node.
   Placed run(const std::vector<store::Row<Task>>& tasks) {
     std::optional<VolumeGroup> group;
     std::vector<store::Row<Task>> free;
@@ -156,7 +159,8 @@ class GroupPass {
       }
     }
     demand_.volumes = {};
-    // `full` is never set for tasks with volumes: one may fit although another found no node.
+    // If a task found no node, no other task of this spec will: set `full`. That doesn't follow for
+    // tasks with volumes or data in binds, because each may need a different node.
     placed_.full =
         !spread(free) && model::data_binds(demand_.spec->task, demand_.spec->labels).empty() &&
         std::ranges::none_of(demand_.spec->task.container.mounts, &model::Mount::is_volume);
@@ -175,7 +179,8 @@ class GroupPass {
     return std::nullopt;
   }
 
-  // The task's local volumes that were last used at its volume node, or moved there.
+  // Returns those of the task's local volumes whose current data should be on `volume_node`,
+  // because they were last used there or were moved there.
   ExpectedVolumes volumes_at(const VolumeNode& volume_node, const Task& task,
                              const VolumeGroup& group) {
     ExpectedVolumes expected;
@@ -221,8 +226,8 @@ class GroupPass {
       if (end <= now_) return false;
       if (!placed_.retry_at || end < placed_.retry_at) placed_.retry_at = end;
     }
-    // If the slot's own volume node is unavailable, freed room can't help the task; only a change
-    // of that node can.
+    // leave_pending() sets wants_room, which asks for a retry when another task ends. Undo that if
+    // the node with this slot's volumes is gone or takes no tasks: freed resources can't help.
     const bool is_away = !volume_node.claim->service.empty() &&
                          !(volume_node.node && takes_tasks(*volume_node.node));
     const bool wanted_room = placed_.wants_room;

@@ -40,9 +40,9 @@ struct Placed {
   bool wants_room = false;     // a task waits, and the end of another task may help it
 };
 
-// Places as many of `tasks` as fit, in their order, and sets status.error on the rest. All must be
-// unplaced and share one service and spec. The loads are updated after each placement, since the
-// next depends on it. Requires: they have their addresses.
+// Places as many of `tasks` as fit, in their order, and sets status.error on the rest. Updates the
+// nodes' loads in `indexes` after each placement, since the next choice depends on them. Requires:
+// all tasks are unplaced, share one service and spec, and have their network addresses.
 Placed place_group(store::Draft& draft, Indexes& indexes,
                    const std::vector<store::Row<model::Task>>& tasks, model::WallTime now,
                    store::Budget& budget);

@@ -81,7 +81,8 @@ bool SharedVolumes::on_task(const store::Replaced<Task>& change) const {
          before->status.nonlocal_volumes != after->status.nonlocal_volumes;
 }
 
-// Indexes the service again. Returns whether it shares volumes, or did so before.
+// Updates the index of shared volumes after the service was changed or removed. Returns true if the
+// service shares volumes now, or did before the change.
 bool SharedVolumes::follow_service(const store::View& view, model::ServiceId id) {
   const auto former = volumes_.extract(id);
   if (former) {
@@ -122,7 +123,8 @@ std::optional<SharedVolumes::Claims> SharedVolumes::locate(const store::View& vi
       if (std::ranges::count(task->status.nonlocal_volumes, volume) > 0) is_local = false;
       const store::Row<model::Node> node = view.node(task->node);
       if (!node || task->ended() || !store::mounts_volume(view, *task, volume)) return;
-      // Ignore a task that still waits for the volume: it may have been moved since the placement.
+      // A task that is still waiting for the volume doesn't prove that the volume is on its node:
+      // the volume may have been moved since the task was placed.
       if (may_await_volume(*task, volume)) return;
       placed.push_back(
           std::make_shared<VolumeClaim>(VolumeClaim{.meta = node->meta,
@@ -222,7 +224,8 @@ bool suits_group(const store::View& view, const VolumeGroup& group,
   return passes_all(demands_of(view, group), {.node = node}, ignored);
 }
 
-// Free capacity is only preferred: these services' own tasks of an older spec may be using it.
+// Nodes that lack room for the group's services are avoided only if another node has room. A node
+// may look full just because it still runs these services' own tasks of an older spec.
 Result<std::set<model::NodeId>> nodes_to_avoid(const store::View& view, const VolumeGroup& group,
                                                const NodeLoads& loads, Demand own,
                                                Refusals& refused) {

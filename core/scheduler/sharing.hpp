@@ -25,11 +25,11 @@ namespace skep::scheduler {
 struct VolumeGroup {
   std::vector<std::string> volumes;  // those that were asked for come first
   std::set<model::ServiceId> services;
-  // The node that has the volumes passed to group_of(), or else another volume of the group. In its
-  // claims, the field `service` is empty.
+  // The node that has the data of the volumes passed to group_of(). If they have no node yet, the
+  // node of another volume in the group. The volume claims in it have an empty `service` field.
   std::optional<VolumeNode> volume_node;
-  // For each volume passed to group_of() that has data on `volume_node`, one volume claim (of any
-  // slot) that records this.
+  // By volume name: a volume claim, of any slot, which shows that the volume has data on
+  // `volume_node`. Covers only the volumes that were passed to SharedVolumes::group_of().
   std::map<std::string, store::Row<model::VolumeClaim>> claims_at_volume_node;
 };
 
@@ -67,7 +67,9 @@ class SharedVolumes {
   // Returns claims that say on which nodes the shared volume is. Nullopt if it isn't local.
   static std::optional<Claims> locate(const store::View& view, const std::string& volume,
                                       const Users& users, TasksRead& read);
-  // One of the claims in `users` that names `node`, or else the node that it replaced; or null.
+  // Returns a volume claim in `users` that puts the volume on `node`, or null. Prefers a claim with
+  // the node's id to one that matches only by host name, as after the machine has rejoined with a
+  // new id.
   static store::Row<model::VolumeClaim> claim_at(const store::View& view, const Users& users,
                                                  const store::Row<model::Node>& node);
   bool follow_service(const store::View& view, model::ServiceId id);
@@ -78,11 +80,12 @@ class SharedVolumes {
   std::map<model::ServiceId, std::vector<std::string>> volumes_;
 };
 
-// Whether the task may be waiting for this local volume, because a new machine replaced its node.
+// Whether the task may be waiting for this local volume to appear on its node. That happens on a
+// replacement machine: a new node with the host name of the node that had the volume.
 bool may_await_volume(const model::Task& task, const std::string& volume);
 
-// The volumes that the task shares. The mounts come from its own spec, and the label from its
-// service's current spec.
+// The local volumes that the task shares with other tasks. Whether the service shares volumes at
+// all is read from its current spec. The volumes are read from the task's spec, which may be older.
 std::vector<std::string> volumes_shared_by(const store::View& view, const model::Task& task);
 
 // The task's volume node: the node of its shared volumes, or else of its slot's own volumes. If the
@@ -94,10 +97,11 @@ std::optional<VolumeNode> volume_node_in(const store::View& view, const VolumeGr
 bool suits_group(const store::View& view, const VolumeGroup& group,
                  const store::Row<model::Node>& node);
 
-// The nodes to avoid when placing the first task of services that share volumes; `own` is that
-// task's demand. They are the nodes where one of the services can't run, which are counted in
-// `refused`. Nodes that lack room for all the services are included too, unless every node does.
-// Errors: why the task must wait.
+// Services that share volumes must all run on the node that gets their first task. This returns the
+// nodes that this task, whose demand is `own`, must therefore avoid:
+// - nodes on which one of the services can't run; `refused` counts them
+// - nodes without room for all the services, unless no node has that much room
+// An error says why the task must wait.
 Result<std::set<model::NodeId>> nodes_to_avoid(const store::View& view, const VolumeGroup& group,
                                                const NodeLoads& loads, Demand own,
                                                Refusals& refused);

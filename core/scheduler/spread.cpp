@@ -28,8 +28,8 @@ struct Site {
   void count(int64_t by) {
     for (int64_t* tasks : fullness) *tasks += by;
   }
-  // Whether the node can take one more task. Its tasks are read only if they compete for resources
-  // or ports.
+  // Whether the node can take one more task. To save time, the node's present tasks are loaded only
+  // if the new task reserves resources or has host-mode ports, since only then do they matter.
   bool accepts(const store::View& view, const Demand& demand) {
     if (load.node->description.low_on_disk) return false;
     const bool competes = demand.spec->task.reservations || !demand.spec->task.host_ports.empty();

@@ -59,7 +59,9 @@ Status check_usable(const ClusterVolume& volume, VolumeUse use) {
   return {};
 }
 
-// Checks kVolumeUsersMax. A slot that has used the volume is exempt, or it could never be updated.
+// Makes the task wait if the volume has kVolumeUsersMax users already. A task whose slot has used
+// the volume is exempt; otherwise an update couldn't replace tasks while the volume is at the
+// limit.
 Status check_user_limit(const store::View& view, const Task& task, const ClusterVolume& volume) {
   bool allowed = count_users(volume) < kVolumeUsersMax;
   view.each_task_of_slot(task.service, task.slot, [&](const store::Row<Task>& other) {
@@ -70,7 +72,9 @@ Status check_user_limit(const store::View& view, const Task& task, const Cluster
                       fmt::format("has reached its limit of {} tasks", kVolumeUsersMax));
 }
 
-// Restricts the nodes in `fit` by the volume's users on one node. Fails if the task must wait.
+// Narrows `fit`, the nodes on which `task` may be placed, given `there`, an existing attachment of
+// the volume. For example, a single-node volume that is in use there ties the task to that node.
+// Fails with the reason if the task must wait for the volume.
 Status narrow(const store::View& view, const Task& task, VolumeUse use, const ClusterVolume& volume,
               const VolumeAttachment& there, VolumeFit& fit) {
   const model::ClusterVolumeSpec& spec = volume.spec;
@@ -100,7 +104,8 @@ Status narrow(const store::View& view, const Task& task, VolumeUse use, const Cl
                               there.state <= model::AttachmentState::releasing;
   if (!must_end || !needs_its_node) return {};
   fit.preferred = there.node;
-  // If the node is down and can't be fenced, don't place the task, so that the old one can resume.
+  // If the node that has the volume is down and can't be fenced, leave the new task unplaced. The
+  // task that used the volume there can then resume when the node comes back.
   if (there.driver.fence != model::VolumeFence::none || !store::is_silent(view, there.node))
     return {};
   return wait_because(spec.name, "may still be in use on " + there.hostname +
@@ -131,7 +136,9 @@ std::string owner_text(const store::View& view, const Task& task, uint32_t mount
   return task.service_name + "." + task.slot.str() + ":" + target;
 }
 
-// Whether a slot in `volume.owners` still has a task to run with that mount from a volume group.
+// Whether a slot still needs this volume, which was chosen for it from a volume group.
+// `volume.owners` records each such "group:NAME" mount as "SERVICE.SLOT:TARGET". An entry counts
+// while its slot has a wanted task with that mount.
 bool has_live_owner(const store::View& view, const ClusterVolume& volume) {
   bool found = false;
   for (const std::string& owner : volume.owners) {
@@ -209,8 +216,9 @@ Status check_no_local_data(const store::View& view, const Task& task, const std:
                                 "give the new volume another name, and restore a backup into it");
 }
 
-// Keeps the task off the nodes where a volume lease reserves its local volumes. Fails, so that the
-// task waits, unless the task is tied to a different node anyway.
+// Adds to `fit.barred` each node on which a volume lease reserves a local volume that the task
+// mounts. If there is such a lease, also returns an error, which makes the task wait for its end. A
+// task that is tied to another node, by its data or as a global task, needn't wait.
 Status heed_leases(const store::View& view, const Task& task, VolumeFit& fit) {
   Status free;
   view.each<model::VolumeLease>([&](const store::Row<model::VolumeLease>& lease) {
@@ -354,7 +362,8 @@ void block_for_volumes(const store::View& view, Task& task, model::WallTime now)
     for (const VolumeAttachment& there : volume->attachments) {
       const bool is_apart = volume->spec.is_for_one_node() && there.node != task.node;
       for (const model::VolumeUser& user : there.users) {
-        // Two writers conflict even with sharing mode `all`, which stack volumes get by default.
+        // On a single-node volume, a slot's old and new task must not both write, even if the
+        // sharing mode is `all`. A stack's volumes get that mode by default.
         const bool both_write =
             volume->spec.is_for_one_node() && std::min(use, user.use) == VolumeUse::writes;
         if (!is_apart && !both_write && !model::uses_conflict(volume->spec.sharing, use, user.use))

@@ -29,7 +29,8 @@ struct VolumeFit {
   bool is_empty() const { return volumes.empty() && barred.empty(); }
 };
 
-// Chooses cluster volumes for tasks. No node may change while it exists; `draft` must outlive it.
+// Chooses cluster volumes for tasks. It caches the nodes' volume drivers, so no node's row may
+// change during the chooser's lifetime. `draft` must outlive the chooser.
 class VolumeChooser {
  public:
   VolumeChooser(store::Draft& draft, model::WallTime now) : draft_(draft), now_(now) {}
@@ -49,8 +50,9 @@ class VolumeChooser {
   std::map<std::string, std::optional<model::ClusterDriver>> drivers_;  // by name; a cache
 };
 
-// Whether an update has ruled out the task's node. The task then gives way to one that needs its
-// volume elsewhere. Otherwise replicas that share a volume would all wait for each other.
+// Whether the task's node no longer meets the constraints of the service's current spec. Such a
+// task gives up its single-node volume to a task that needs it on another node. Otherwise an update
+// could never move replicas that share the volume: each would wait for the others to leave.
 bool is_due_to_leave(const store::View& view, const model::Task& task);
 
 // Whether the volume that a placed task got from a volume group has since gone to another slot.

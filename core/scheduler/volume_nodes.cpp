@@ -45,7 +45,8 @@ std::string same_hostname_advice(const store::View& view, const VolumeNode& volu
   return {};
 }
 
-// Adds the node and the policy to a volume node that has only its claims.
+// Fills in the rest of `volume_node`, whose claims are already set: the node's row, and the
+// service's policy and grace period. Returns nullopt if there is no claim or the service is gone.
 std::optional<VolumeNode> completed(const store::View& view, const model::Task& task,
                                     VolumeNode volume_node) {
   const store::Row<model::Service> service =
@@ -60,8 +61,9 @@ std::optional<VolumeNode> completed(const store::View& view, const model::Task& 
 
 }  // namespace
 
-// If the claim's node has left, a node with the same host name replaces it, but only one that
-// joined after the claim last changed. An older node is a different machine.
+// Returns claim.node's row, unless that node has left the cluster and its machine has rejoined as a
+// new node. The new node is recognized by having the claim's host name and having joined after the
+// claim last changed. An older node of that name is a different machine.
 store::Row<model::Node> node_of(const store::View& view, const model::VolumeClaim& claim) {
   store::Row<model::Node> node = view.node(claim.node);
   if (!has_left(node)) return node;
@@ -100,8 +102,9 @@ model::WallTime end_of_grace(const model::NodeStatus& node, std::optional<model:
   return std::max(node.away_until, node.down_since + model::kNodeLossGraceDefault);
 }
 
-// A task doesn't wait for a node that has left, isn't active or violates the constraints. Other
-// obstacles may be temporary: a node that has just booted briefly lacks drivers and tunnels.
+// Until when a task waits for its volume node, which can't take it now. Unset (no wait) if that
+// node has left, isn't active or violates the constraints. Other obstacles may be temporary: a node
+// that has just booted briefly lacks drivers and tunnels.
 model::WallTime end_of_wait(const VolumeNode& volume_node, const Demand& demand,
                             const model::Task& task, model::WallTime now) {
   if (has_left(volume_node.node) ||

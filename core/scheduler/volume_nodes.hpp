@@ -20,7 +20,8 @@ struct VolumeNode {
   store::Row<model::VolumeClaim> claim;  // of the task's first volume that has one
   store::Row<model::VolumeClaim> apart;  // of a volume on another node; usually null
   store::Row<model::Node> node;          // null: it was removed
-  // Both come from the service's current labels, so changing a label affects a task that waits.
+  // `policy` and `grace_label` come from the service's current labels, not from the task's spec. So
+  // a user who changes a label also affects a task that is already waiting for its volume node.
   model::VolumePolicy policy = model::VolumePolicy::move;
   std::optional<model::Nanoseconds> grace_label{};
 
@@ -28,8 +29,8 @@ struct VolumeNode {
   bool is_split() const { return apart && policy == model::VolumePolicy::pin; }
 };
 
-// The claim's node; null if it was removed. A node that has joined under the host name of a node
-// that left takes its place.
+// Returns the node that has the claimed volume: claim.node or, if that node has left the cluster,
+// one that joined later under the same host name. Null if it was removed and not replaced.
 store::Row<model::Node> node_of(const store::View& view, const model::VolumeClaim& claim);
 
 // The task's volume node; nullopt if the slot has never used any of this task's local volumes.
@@ -41,13 +42,13 @@ std::optional<VolumeNode> volume_node_of(const store::View& view, const model::T
 std::optional<VolumeNode> inherited_volume_node(const store::View& view, const model::Task& task,
                                                 const Demand& demand, model::VolumeClaim claim);
 
-// When a task with the volume policy `move` gives up on a volume node that can't take it, and goes
-// to another node. Zero: at once.
+// A task with the volume policy `move` may wait a while for a volume node that can't take it.
+// Returns the time at which it stops waiting and may go to another node; zero if it doesn't wait.
 model::WallTime end_of_wait(const VolumeNode& volume_node, const Demand& demand,
                             const model::Task& task, model::WallTime now);
 
-// The error message for a task that waits for its volume node. `refusal` is the scheduler filters'
-// message, which is used if the node is active.
+// The error message for a task that waits for its volume node. `refusal` says why the scheduler
+// rejected that node. If the node is active, the message gives `refusal` as the reason.
 std::string wait_reason(const store::View& view, const VolumeNode& volume_node,
                         const std::string& refusal);
 
@@ -55,9 +56,9 @@ std::string wait_reason(const store::View& view, const VolumeNode& volume_node,
 // are none. Walks the node's tasks. Works before and after the drain is committed.
 std::string drain_warning(const store::View& view, const model::Node& node);
 
-// When a task stops waiting for a node that is down. `label` is the grace period set by the
-// service, which applies even if nearly all nodes are down. The rules:
-// docs/semantics.md#node-failure
+// Returns the time at which a task stops waiting for its node, which is down. `label` is the grace
+// period from the service's label, if any. It overrides both the default and node.away_until, so it
+// applies even if nearly all nodes are down. See docs/semantics.md#node-failure.
 model::WallTime end_of_grace(const model::NodeStatus& node, std::optional<model::Nanoseconds> label,
                              bool has_data);
 

@@ -25,9 +25,11 @@ constexpr std::chrono::minutes kStepTimeout{1};
 // A slot with this many failures within this time is reported as failing, even while its task runs.
 constexpr size_t kFailuresOfALoop = 2;
 constexpr std::chrono::minutes kFailureMemory{5};
-// With a restart delay this long, a program that ends with 0 is a periodic job.
+// A service whose restart delay is at least this long is assumed to run periodically, like a cron
+// job. It is then not reported as a problem that its tasks exit with code 0.
 constexpr std::chrono::minutes kPeriodMin{1};
-// A quoted setting is cut to this length: a health check may be a whole script.
+// Where a message quotes a service's setting, the setting is cut to this length. A health check,
+// for example, may be a whole script.
 constexpr size_t kSettingBytesMax = 200;
 
 struct Reason {
@@ -139,8 +141,8 @@ std::string explain_error(const store::View& view, const Task& task) {
   return with_settings(text, seen.causes, view.spec_of(task)->task);
 }
 
-// Explains why the task ended, with the task's own settings: its service may have been rolled back
-// since.
+// Explains why the task ended. Settings that the text mentions come from the task's own spec
+// version, not the service's current one, because the service may have been rolled back since.
 Reason failure_of(const store::View& view, const Task& task) {
   if (task.status.state == TaskState::complete)
     return {"its program ends with exit code 0 instead of staying in the foreground", task.id};
@@ -186,8 +188,8 @@ std::optional<Reason> reason_of(const store::View& view, const model::Service& s
                 " on " + node->description.hostname};
 }
 
-// The last failure under the present spec or the one before it. Requires: the service has a
-// rollout.
+// Explains a failed update by the latest task failure in the service's current or previous spec
+// version, or else by the rollout's message. Requires: the service has a rollout.
 Reason failure_of_update(const store::View& view, const model::Service& service) {
   const Task* last = nullptr;
   view.each_task_of_service(service.id, [&](const store::Row<Task>& task) {
@@ -217,7 +219,8 @@ struct Tally {
     running += wanted && task.status.state == TaskState::running;
     if (service->job && task.status.state == TaskState::complete) completed.insert(task.slot);
     const auto node = task.slot.node ? view.node(task.slot.node) : nullptr;
-    // A slot in which a job has failed still counts as desired.
+    // Count the desired slots of a global service or job. For a job, an eligible node counts even
+    // if its task has failed and is no longer wanted.
     if (node && (wanted || (service->job && model::node_fit(*spec, *node) == model::NodeFit::run)))
       expected.insert(task.slot);
   }
@@ -321,7 +324,8 @@ std::vector<Problem> problems_of(const store::View& view, const model::Service& 
   if (missing && service.job) {
     add(Level::warning, Check::services, "the job " + service.name + " doesn't complete", *missing);
   } else if (missing) {
-    // For a global service, counts.desired leaves out slots that are no longer restarted.
+    // A task is missing, so never print "runs 3 of 3". That could happen for a global service,
+    // whose counts.desired leaves out the slots that the restart policy has given up on.
     const uint64_t desired = std::max(counts.desired, counts.running + 1);
     add(counts.running == 0 ? Level::critical : Level::warning, Check::services,
         fmt::format("{} runs {} of {}{}", service.name, counts.running, desired,

@@ -14,14 +14,15 @@
 namespace skep::status {
 namespace {
 
-// A node removes images from 85 % on (core/images/removal.hpp), so these levels mean that the
-// removal didn't help.
+// Disk usage levels that are reported as problems. A node starts to remove images at 85 %
+// (core/images/removal.hpp), so reaching these levels means that removing images didn't help.
 constexpr int64_t kDiskWarningPercent = 90;
 constexpr int64_t kDiskCriticalPercent = 97;
 // Warn in the last 1/N of a certificate's lifetime. A node normally renews it long before.
 constexpr int kCertificateLastPart = 10;
-// Warn at most this long before a certificate expires. When the configured lifetime is raised,
-// older certificates keep their shorter one, and would otherwise cause a warning too early.
+// Warn at most this long before a certificate expires. The warning period is a share of the
+// configured lifetime, so raising that would otherwise warn too early about older, shorter-lived
+// certificates.
 constexpr model::Nanoseconds kCertificateNoticeMax = std::chrono::days(9);
 
 std::string share(size_t some, size_t all, const std::string& what) {
@@ -149,7 +150,8 @@ class Assessment {
                           (all < report_.counts.size() ? ", not counting jobs" : "");
   }
 
-  // Only summarises the updates: services() has added their problems.
+  // Returns a summary of the rollouts, such as "2 in progress; 1 in trouble". Call it after
+  // services(), which adds the rollouts' problems to the report.
   std::string updates() const {
     size_t rolling = 0;
     view_.each_service([&](const store::Row<model::Service>& service) {

@@ -15,7 +15,8 @@
 
 namespace skep::store {
 
-// A write costs as much as four reads: the row goes to each planner module, is encoded and applied.
+// In a batch's budget, writing a row costs as much as reading four, because a written row is passed
+// to each planner module, encoded and applied.
 inline constexpr size_t kReadsPerWrite = 4;
 inline constexpr size_t kVisitsPerRead = 8;
 
@@ -34,7 +35,8 @@ class Budget {
   size_t used() const { return reads_ + kReadsPerWrite * (draft_.writes() - writes_before_); }
   size_t left() const { return allowed_ - std::min(allowed_, used()); }
   bool spent() const { return left() == 0; }
-  // Like used() and spent(), but counting scanned rows too. For callers that have made progress.
+  // Like used() and spent(), but rows that were only scanned count too. Stop on overrun() only
+  // after finishing at least one item, or work that begins with a large scan would never advance.
   size_t cost() const {
     return std::max(used(), (draft_.visits() - visits_before_) / kVisitsPerRead);
   }

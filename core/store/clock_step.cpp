@@ -9,12 +9,15 @@
 namespace skep::store {
 namespace {
 
-// Timestamps up to this old shift with a jump of the clock. Nearly all waits are shorter.
+// When the leader's clock jumps, stored timestamps up to this old shift by the same amount, so that
+// delays measured from them keep their length. Nearly all such delays are shorter than this.
 constexpr model::Nanoseconds kMovingSpan = std::chrono::hours(1);
 
-// Shifts a `time` younger than `span` with the clock. An older one stays, or is squeezed in before
-// the span if it would lie after its start. The square root keeps the order and fits 30 years into
-// a second; IEEE 754 prescribes its result, so all managers agree.
+// Adjusts `time` for a jump of the clock. If it lies in the future or within the last `span`, it
+// shifts with the clock. An older time stays, unless it would then come after shifted times: in
+// that case it is placed just before them, at a distance of the square root of its old distance.
+// That keeps the order and fits 30 years into a second. IEEE 754 defines sqrt exactly, so all
+// managers get the same result.
 model::WallTime after_step(const ClockStep& step, model::WallTime time, model::Nanoseconds span) {
   if (!time) return time;
   const model::Nanoseconds before_span = step.from - time - span;

@@ -22,12 +22,13 @@ struct ClockStep {
   model::WallTime from;  // the cluster's time just before the step
   model::WallTime to;
 
-  // Adjusts a timestamp that starts or ends a wait, or is compared with others. Zero stays zero.
+  // Returns `time` adjusted for this jump of the clock. Use it for timestamps that start or end a
+  // wait, or that are compared with other timestamps. Zero (unset) stays zero.
   model::WallTime timer(model::WallTime time) const;
   // Adjusts a timestamp that no wait depends on, such as a creation date. Zero stays zero.
   model::WallTime date(model::WallTime time) const;
 
-  // Adjusts the timestamps in a table. Changed rows keep their versions. Reads every row.
+  // Adjusts the timestamps in every row of a table for the clock's jump. Row versions don't change.
   void move(TableOf<model::Task>& tasks) const;
   void move(TableOf<model::Service>& services) const;
   void move(TableOf<model::Node>& nodes) const;

@@ -99,8 +99,9 @@ std::vector<Change> Draft::changes() const {
   std::vector<Change> out;
   std::vector<Change> gone;
   std::set<model::SpecKey> brought;
-  // A spec goes right before the first row that refers to it, because apply() drops unreferenced
-  // specs. That row may be a task, if this same draft has replaced the spec.
+  // Emit each new spec right before the first row that refers to it, because Store::apply() drops
+  // specs that no row refers to. That row is usually the service. It is a task if this draft has
+  // already given the service a still newer spec.
   const auto bring = [&](const model::SpecKey& key) {
     const auto spec = specs_.find(key);
     if (spec == specs_.end() || !brought.insert(key).second) return;

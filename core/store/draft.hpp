@@ -23,7 +23,8 @@
 
 namespace skep::store {
 
-// A Draft's rows of one object type: its own, falling back to the base's.
+// A Draft's rows of one object type. A lookup finds the draft's uncommitted version of a row if
+// there is one, and otherwise the row in the view on which the draft is based.
 template <class T>
 class DraftRows : public virtual RowsOf<T> {
  public:
@@ -93,21 +94,22 @@ class Draft final : public View, private DraftOfObjectTypes {
   const std::vector<RowChange>& journal() const { return journal_; }
   // The total number of puts and erases. A task or service counts as View::weight() writes.
   size_t writes() const { return writes_; }
-  // The reading done so far: specs read, by weight(), plus tasks seen in scans of a service or
-  // node.
+  // A measure of how much has been read through this draft, which Budget uses to bound a batch.
+  // Reading a spec adds its weight(). Scanning the tasks of a service or node adds one per task.
   size_t visits() const { return visits_; }
   bool empty() const;
-  // The difference from the base. Every prefix is a valid state, unless it separates a spec from
-  // the service that follows it.
+  // The draft's changes to its base, ordered so that the list can be split into transactions: the
+  // state is valid after any change, except between a new spec and the service that refers to it.
   std::vector<Change> changes() const;
-  // A request's recorded outcome, and the rows that must be committed no later than it.
+  // A request's recorded outcome, and the rows that the request changed. If the draft is split into
+  // several transactions, the outcome must not be committed before those rows.
   struct Answer {
     Row<AnsweredRequest> request;
     std::vector<std::pair<Kind, model::IdBits>> required_rows;
   };
   const std::vector<Answer>& answers() const { return answers_; }
-  // The whole difference as one transaction stamped with `time` (core/store/split.hpp creates
-  // several).
+  // Returns all of the draft's changes as one transaction stamped with `time`. To divide them into
+  // several transactions, use core/store/split.hpp.
   Transaction transaction(model::WallTime time) const;
 
   Row<model::Cluster> cluster() const override;

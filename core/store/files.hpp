@@ -11,7 +11,9 @@ namespace skep::store {
 Row<model::FileSpec> file_of(const View& view, const model::FileKind& kind,
                              const model::FileReference& reference);
 
-// Errors: invalid, with Docker's "secret not found: NAME" for the first one that is missing.
+// Checks that all secrets and configs that `container` refers to exist. Errors: invalid, with
+// Docker's "secret not found: NAME" for the first missing one; too_large if they exceed 32 MiB in
+// total.
 Status files_exist(const View& view, const model::ContainerSpec& container);
 
 }  // namespace skep::store

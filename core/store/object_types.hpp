@@ -73,8 +73,8 @@ struct StoredAs {
 
 template <>
 struct ObjectType<model::Cluster> : StoredAs<Kind::cluster, proto::Cluster> {
-  // Also compares the CA, tokens and unlock key, since an update derives new ones from those it
-  // read.
+  // Whether an update based on version `a` of the row is still valid for `b`. The CA, join tokens
+  // and unlock key count too, since an update computes their new values from the ones it has read.
   static bool same_spec(const model::Cluster& a, const model::Cluster& b) {
     const auto seen = [](const model::Cluster& c) {
       return std::tie(c.spec, c.ca_certificate_pem, c.root_rotation, c.worker_token,

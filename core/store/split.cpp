@@ -24,8 +24,9 @@ struct KeyOf {
 // Changes that must go into the same transaction.
 using Unit = std::vector<Change>;
 
-// Groups each row with the specs before it. All services and revisions of one request go into one
-// unit.
+// Groups `changes` into units that must not be split across transactions. In `changes`, a service's
+// new specs come just before its row, and they stay with that row. All services and stack revisions
+// that one request wrote share a unit, so that they are committed together.
 std::vector<Unit> units_of(const Draft& draft, std::vector<Change> changes) {
   std::map<KeyOf::Key, const Draft::Answer*> requests;
   for (const Draft::Answer& answer : draft.answers()) {
@@ -51,7 +52,8 @@ std::vector<Unit> units_of(const Draft& draft, std::vector<Change> changes) {
   return units;
 }
 
-// A request's recorded outcome, and how many Units of changes must be committed before it.
+// A request's outcome, and its place in a draft that is split into several transactions. It must
+// not be committed before the first `after` Units (groups of changes), which write its rows.
 struct DueAnswer {
   size_t after = 0;
   Row<AnsweredRequest> request;
@@ -76,7 +78,7 @@ std::vector<DueAnswer> due_answers(const Draft& draft, const std::vector<Unit>& 
   return due;
 }
 
-// Fills one transaction after the other.
+// Packs changes into transactions, and begins a new one when the current would exceed `bytes_max`.
 class Filling {
  public:
   Filling(model::WallTime time, size_t bytes_max) : bytes_max_(bytes_max) { part_.time = time; }

@@ -23,8 +23,9 @@ struct Part {
   std::string bytes;  // encoded
 };
 
-// Returns the parts in proposal order. A part exceeds `bytes_max` only if rows that must stay
-// together do; the caller decides whether to reject it.
+// Splits the draft into transactions of at most `bytes_max`, in the order in which to propose them
+// to raft. Rows that must be committed together may make a part larger; the caller decides whether
+// to reject it.
 std::vector<Part> split(const Draft& draft, model::WallTime time, size_t bytes_max);
 
 }  // namespace skep::store

@@ -12,8 +12,8 @@ namespace {
 
 constexpr std::string_view kMark = "skep state ";
 constexpr size_t kHeadBytes = kMark.size() + sizeof(uint32_t);
-// Limits for one frame. They bound protobuf's memory and keep a frame of the largest rows far below
-// its size limit.
+// Limits for one frame (a batch of rows encoded as one protobuf message). They bound memory use,
+// and keep even a frame of the largest rows far below protobuf's maximum message size.
 constexpr size_t kFrameRows = 512;
 constexpr size_t kFrameBytes = 4 << 20;
 

@@ -191,8 +191,8 @@ void Store::load(uint64_t index_loaded, State state) {
       });
     }
   });
-  // Take the time only from these three tables: other rows may keep a date from a clock that was
-  // ahead.
+  // Set the store's time to the latest update of any node, service or task. Other rows are ignored:
+  // after the leader's clock was set back, they may still have a date in the future.
   const auto note_time = [this](auto, const auto& row) {
     time_ = std::max(time_, row->meta.updated_at);
   };
@@ -255,7 +255,8 @@ void Store::index(const Row<model::Task>& before, const Row<model::Task>& after)
   if (before) refer({before->service, before->spec_version}, -1);
 }
 
-// Builds the task indexes. Sorts the keys first, because inserts in order fill a Table's pages.
+// Builds the task indexes. Sorts the keys first: a Table packs its pages fully only if keys are
+// inserted in ascending order.
 void Store::index_all_tasks() {
   std::vector<std::tuple<model::ServiceId, model::Slot, model::TaskId>> by_slot;
   std::vector<std::tuple<model::NodeId, model::TaskId>> by_node;

@@ -65,7 +65,8 @@ class Store final : public View, private OfEachObjectType<Tables, StoredRows> {
   // The time of the last transaction. After load(), that of the last change to a node, service or
   // task.
   model::WallTime last_time() const { return time_; }
-  // A request that was committed up to this index may be missing from answered().
+  // The store keeps only the outcomes of recent requests. For a request committed at or before this
+  // raft index, answered() may return null although the request took effect.
   uint64_t forgotten_through() const { return forgotten_through_; }
 
   Row<model::Cluster> cluster() const override;

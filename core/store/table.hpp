@@ -22,8 +22,8 @@
 
 namespace skep::store {
 
-// Small enough to copy a page in microseconds, large enough that a million rows take about ten
-// thousand pages.
+// The most rows in one page of a Table. Small enough to copy a page in microseconds, large enough
+// that a million rows take only about ten thousand pages.
 inline constexpr size_t kPageRows = 128;
 
 template <class Key, class Value>
@@ -61,8 +61,9 @@ class Table {
     if (it != page.items.end() && it->first == key) return it->second;
     ++size_;
     if (page.items.size() < kPageRows) return page.items.emplace(it, key, Value())->second;
-    // Keys inserted in order, as from a snapshot, fill their pages. Other inserts split a page in
-    // half.
+    // The page is full, so split it in half. But if the key goes at the very end of the table,
+    // start a new page instead, so that keys inserted in order (as from a snapshot) leave full
+    // pages.
     const bool appended = it == page.items.end() && number + 1 == pages_.size();
     split(number, appended ? kPageRows : kPageRows / 2);
     if (pages_[number].bound < key) ++number;
@@ -100,7 +101,7 @@ class Table {
       }
     }
   }
-  // visit(key, value) for all, in order.
+  // Calls visit(key, value) for every item, in key order.
   template <class Visit>
   void each(Visit&& visit) const {
     for (const Link& link : pages_) {
@@ -110,7 +111,7 @@ class Table {
 
  private:
   using Item = std::pair<Key, Value>;
-  // A page is never empty between calls.
+  // A sorted run of the table's items. Never empty, except while a method is modifying the table.
   struct Page {
     uint64_t epoch = 0;
     std::vector<Item> items;

@@ -39,7 +39,8 @@ std::string port_tag(model::Port port);
 // What is appended to the host name of a new node if another node has that name: "-" and the start
 // of its id.
 std::string hostname_suffix(model::NodeId id);
-// The tag of the nodes whose host name is `hostname` followed by their hostname_suffix().
+// The tag of the nodes that asked for `hostname` while another node had it, and so were named
+// `hostname` plus hostname_suffix().
 std::string suffixed_tag(std::string_view hostname);
 // The tag of the services with a constraint that compares node.hostname with this name.
 std::string constrained_host_tag(std::string_view hostname);

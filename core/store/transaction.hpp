@@ -48,7 +48,7 @@ inline constexpr size_t kAnswerBytesMax = 1024;
 // no effect, so it is safe to retry a request whose response was lost.
 struct AnsweredRequest {
   model::RequestId id;
-  // The transaction's own time; apply() sets it.
+  // The time of the transaction that recorded this outcome. Store::apply() sets it.
   model::WallTime at;
   // A few bytes for the requester, such as the created object's id. An error is stored only if the
   // request changed something despite failing.

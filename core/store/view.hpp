@@ -71,7 +71,7 @@ struct Totals {
   uint64_t slots() const { return replicas + global_services * nodes; }
 };
 
-// An entry in an index of tags.
+// An entry in an index of tags: a row's object type, one of its tags, and its id.
 using TagKey = std::tuple<Kind, std::string, model::IdBits>;
 // Sorts after every id, and so after all tasks of a slot.
 inline constexpr model::TaskId kAfterAllTasks{{UINT64_MAX, UINT64_MAX}};
@@ -155,7 +155,8 @@ class View : public OfEachObjectType<AllTables, RowsOf> {
   virtual Row<model::Cluster> cluster() const = 0;
   // One version of a service's spec.
   virtual Row<model::ServiceSpec> spec(const model::SpecKey& key) const = 0;
-  // All spec versions that the service or any of its tasks refers to. A draft may list more.
+  // All spec versions that the service or any of its tasks refers to. A Draft may also return
+  // versions that are no longer referred to.
   virtual std::vector<Row<model::ServiceSpec>> specs_of(model::ServiceId id) const = 0;
   // What a task of this spec costs the managers; a typical task is 1 (codec/spec_weight.hpp).
   virtual size_t weight(const model::SpecKey& key) const = 0;
@@ -178,7 +179,8 @@ class View : public OfEachObjectType<AllTables, RowsOf> {
   // Visits the slot's tasks. The cost is linear in the slot's tasks, not the service's.
   virtual void each_task_of_slot(model::ServiceId id, model::Slot slot,
                                  const Visit<model::Task>& visit) const = 0;
-  // The slot's tasks as a list, which stays valid while a draft is changed.
+  // Returns a copy of the slot's task list, so the caller may change a draft while iterating over
+  // it.
   std::vector<Row<model::Task>> tasks_of_slot(model::ServiceId id, model::Slot slot) const;
   virtual void each_task_of_node(model::NodeId id, const Visit<model::Task>& visit) const = 0;
 

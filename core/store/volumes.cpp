@@ -60,8 +60,8 @@ std::vector<std::string> slot_volumes(const View& view, const model::Task& task)
   for (std::string& name : model::anonymous_volumes_among(task, *spec, std::move(claimed))) {
     if (std::ranges::count(names, name) == 0) names.push_back(std::move(name));
   }
-  // Binds go last: messages about the volume node name the first entry, and only volumes can be
-  // moved.
+  // Sort bind mounts after volumes. Messages about a slot's volume node mention only the first
+  // name, and a volume is more useful there, because the user can move it.
   std::ranges::stable_sort(names, {}, &model::names_a_bind);
   return names;
 }

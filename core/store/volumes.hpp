@@ -21,7 +21,8 @@ bool is_silent(const View& view, model::NodeId node);
 // The volume user's task, if it should still run and hasn't ended; else null.
 Row<model::Task> live_task(const View& view, const model::VolumeUser& user);
 
-// All volume claims of the slot of `task`, even for volumes it no longer mounts. Reads only those.
+// All volume claims of the slot of `task`, even for volumes that the slot no longer mounts. This is
+// cheap: it reads no other slot's claims.
 std::vector<Row<model::VolumeClaim>> slot_claims(const View& view, const model::Task& task);
 
 // The names of the local volumes that tie the task to a node: model::slot_volumes(), and the

@@ -14,7 +14,8 @@
 
 namespace skep::templates {
 
-// A piped value is the last argument. The engine adds the line and the function's name to an error.
+// A function that a template can call. In a pipeline such as `x | f a`, x becomes the last
+// argument. If it fails, the engine adds the line number and the function's name to the error.
 using Function = std::function<Result<Value>(const List& arguments)>;
 using Functions = std::map<std::string, Function>;
 
@@ -30,7 +31,7 @@ const Functions& built_in_functions();
 // `join LIST SEPARATOR`, `truncate TEXT BYTES`, `pad TEXT BEFORE AFTER`.
 Functions format_functions();
 
-// For specs, secrets and configs: `join SEPARATOR TEXT...`.
+// The functions for templates in specs, secrets and configs: `join SEPARATOR TEXT...`.
 Functions spec_functions();
 
 }  // namespace skep::templates

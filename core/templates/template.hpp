@@ -22,8 +22,8 @@
 
 namespace skep::templates {
 
-// The remaining cost limit for running templates. Each run subtracts its cost, so runs can share
-// it.
+// How much work and output templates may still use. Running a template subtracts what it used, so
+// one Budget can limit several templates together.
 struct Budget {
   // One step for each piece of text, operand, call and iteration of a loop, and one for every 64
   // bytes of the values that they yield.
@@ -42,7 +42,8 @@ class Template {
   // Fails on an unknown field, on a function's error, and when the budget is used up.
   Result<std::string> print(const Value& data, Budget& budget) const;
 
-  // For table headings: the text outside all blocks, with {{.Spec.Name}} as `name("Spec.Name")`.
+  // Renders the template as a table's heading. Keeps literal text, replaces a field such as
+  // {{.Spec.Name}} with the result of `name("Spec.Name")`, and skips blocks such as {{if}}.
   std::string outline(const std::function<std::string(const std::string&)>& name) const;
 
  private:
@@ -52,7 +53,7 @@ class Template {
 // Whether the text contains a {{...}} action. If not, it expands to itself.
 bool is_template(std::string_view text);
 
-// Parses and prints in one call.
+// Parses the template `text`, and returns its output for `data`.
 Result<std::string> expand(std::string_view text, const Value& data, const Functions& functions,
                            Budget& budget);
 

@@ -41,7 +41,7 @@ class Value {
   const Value* find(std::string_view name) const;
 
   bool is_none() const { return held_.index() == 0; }
-  // An integer or a floating-point number.
+  // The value as a double if it is an integer or a floating-point number; otherwise nullopt.
   std::optional<double> number() const;
   // The bytes of a text, the items of a list, the members of an object; otherwise 0.
   size_t size() const;

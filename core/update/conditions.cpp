@@ -32,7 +32,8 @@ bool task_meets(const store::View& view, const model::Task& task, SlotState slot
     return condition != Condition::healthy || slot != SlotState::active;
   if (condition == Condition::completed || !task.wanted() || store::is_silent(view, task.node))
     return false;
-  // Ignore a task that is back with its node but about to be stopped over a cluster volume.
+  // Don't count a task that is about to be stopped because it lost access to a cluster volume. It
+  // may still be reported as running, for example when its node comes back after an outage.
   if (scheduler::must_stop_for_volume(view, task)) return false;
   if (condition == Condition::healthy)
     return status.state == TaskState::running && !status.unhealthy;
@@ -60,7 +61,8 @@ bool fell_back_meanwhile(const model::Service& other, const model::Service& serv
   model::WallTime since = service.meta.created_at;
   if (service.rollout) since = service.rollout->started_at;
   if (service.job) since = service.job->last_execution;
-  // An unset time means now: it is filled in later in this batch.
+  // Did the rollback begin after the wait did? An unset time stands for now: it belongs to a change
+  // in the current batch, and is filled in later.
   return !other.rollout->started_at || (since && other.rollout->started_at > since);
 }
 
@@ -105,7 +107,8 @@ std::optional<bool> Readiness::meets(const store::View& view, const model::Servi
   const auto read = [&](model::Slot slot) {
     const orchestrator::SlotRows rows = orchestrator::read_slot(view, service, slot, now);
     Facts is{};
-    // On a node that gets no new tasks, a slot can't be updated or filled, so it isn't `open`.
+    // `open` means that the slot exists and can get a new task. A global service's slot can't while
+    // its node isn't eligible, so don't wait for such a slot to be updated.
     is[open] = !rows.tasks.empty() && orchestrator::is_open(view, service, slot);
     for (const store::Row<model::Task>& task : rows.tasks) {
       if (match.outdated(*task)) {

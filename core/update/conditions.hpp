@@ -33,7 +33,8 @@ class Readiness {
                             store::Budget& budget);
 
  private:
-  // Flags of a slot. The first three match Dependency::Condition; `owed`: it has yet to complete.
+  // Flags of a slot. The first three must have the same values as in Dependency::Condition. `owed`
+  // means that the slot is expected to complete, but hasn't yet.
   enum Fact : uint8_t { started, healthy, completed, open, outdated, owed };
   using Facts = std::array<bool, owed + 1>;
 
@@ -43,8 +44,9 @@ class Readiness {
 };
 using AwaitedServices = std::map<model::ServiceId, Readiness>;
 
-// Sets service.wait to the first unmet dependency, or clears it. Returns false if the budget ran
-// out first. Adds the services that it reads to `awaited`, which the caller keeps current.
+// Sets service.wait to the service's first unmet dependency, or clears it if all are met. Returns
+// false if `budget` ran out before that was decided. `awaited` caches the readiness of the services
+// depended on: this call adds missing entries, and the caller must tell them of later changes.
 bool recheck_wait(const store::View& view, model::Service& service, AwaitedServices& awaited,
                   model::WallTime now, store::Budget& budget);
 

@@ -71,7 +71,8 @@ Match::Difference Match::difference(uint64_t spec_version) {
 }
 
 Match::Verdict Match::judge(const model::Task& task) {
-  // A task chosen for a rebalance is outdated. If it ends by itself, the restart policy applies.
+  // A task that a rebalance has chosen to move counts as outdated, so that the rollout replaces it.
+  // If it has exited by itself meanwhile, it is left to the restart policy.
   if (task.stops_for.rebalance && (task.wanted() || task.stops_for.successor) &&
       model::is_rebalancing(service_))
     return Verdict::outdated;
@@ -83,7 +84,8 @@ Match::Verdict Match::judge(const model::Task& task) {
         return Verdict::outdated;
       return task.ended() ? Verdict::current : Verdict::takes_over;
     case Difference::constraints_or_credentials: {
-      // A failed task should be retried, because the new credentials may fix it.
+      // Keep the task only if it has pulled its image and hasn't failed. Otherwise replace it,
+      // because the new registry credentials may be what it needs.
       const bool has_image =
           task.status.state >= TaskState::ready && task.status.state <= TaskState::complete;
       const bool stays = has_image && meets_constraints(view_, task, present_->task) &&

@@ -19,7 +19,8 @@
 
 namespace skep::update {
 
-// Whether changing from one template to the other replaces tasks on any node.
+// Whether changing a service's task spec from `before` to `after` replaces all its tasks, wherever
+// they run. False if only placement constraints or registry credentials differ.
 bool replaces_tasks(const model::TaskSpec& before, const model::TaskSpec& after);
 
 class Match {

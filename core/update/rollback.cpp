@@ -35,7 +35,8 @@ Status roll_back(store::Draft& draft, const model::Service& service, Afterwards 
   changed.previous_spec_version =
       afterwards == Afterwards::swapped ? service.spec_version : uint64_t{0};
   changed.wait.reset();
-  // `reached` says that the restored spec has run before. That isn't known when undoing a rollback.
+  // `reached` marks the restored spec as known to work, so that a later rollback may return to it.
+  // Don't set it when rolling back a rollback, which restores a spec that may never have run.
   changed.rollout = model::Rollout{.kind = model::Rollout::Kind::rollback,
                                    .reached = !model::is_rollback(service),
                                    .note = std::move(message)};

@@ -14,8 +14,9 @@
 
 namespace skep::update {
 
-// What the service's previous spec is after a rollback. `swapped`: the spec just left, so a manual
-// rollback can be undone. `nothing`: none, for an automatic rollback from a failed spec.
+// What becomes the service's previous spec when it rolls back from spec B to A. With `swapped` it
+// is B, so a second manual rollback undoes the first. With `nothing` the service has no previous
+// spec; that is for an automatic rollback, where B has failed.
 enum class Afterwards : uint8_t { swapped, nothing };
 
 // Sets the service to "rollback started" with `message`. The rolling update does the rest and

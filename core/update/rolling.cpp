@@ -18,12 +18,13 @@ using model::Rollout;
 using model::UpdateFailureAction;
 using Phase = Rollout::Phase;
 
-// The budget cost of checking whether a new task fits on the old one's node, which reads its tasks.
+// The cost, in row reads of the batch's budget, of checking whether a new task fits on the node of
+// the task that it replaces. That check reads all tasks of the node.
 constexpr size_t kReadsForRoom = 64;
-// The budget cost of one begin_slots(). New tasks that find no node let more slots begin at once,
-// and this cost limits how often that repeats in a batch.
+// What each begin_slots() call is charged against the batch's work budget. If the new tasks fit on
+// no node, the update moves straight on to further slots; the charge bounds that loop.
 constexpr size_t kReadsForRound = 64;
-// How many slots whose new task fit nowhere are retried per advance(). Others wait for a change.
+// Each advance() retries at most this many of the slots whose new task found no node with room.
 constexpr size_t kRoomRetries = 16;
 
 // Copies the first `count` slots of `from` to `to`.
@@ -55,7 +56,9 @@ class Updater::Pass {
     return !mode || slots_.count >= mode->replicas;
   }
 
-  // These return false if the budget ran out.
+  // The stages of run(): read the changed slots, stop old tasks whose successors are ready, take
+  // over slots that an earlier update left unfinished, and create new tasks. Each returns false if
+  // the budget ran out.
   bool read_slots();
   bool swap_slots();
   bool adopt_slots();
@@ -120,8 +123,8 @@ bool Updater::Pass::read_slots() {
   return true;
 }
 
-// Stops old tasks whose successors are ready, with at most `parallelism` slots down at a time. New
-// tasks that failed at first (say, in a registry outage) may all become ready at the same moment.
+// Stops old tasks whose successors are ready, with at most `parallelism` slots down at a time. That
+// limit is needed because many successors can become ready at once, as after a registry outage.
 bool Updater::Pass::swap_slots() {
   const size_t down_max = pass_.config.parallelism == 0 ? SIZE_MAX : pass_.config.parallelism;
   add_first(down_max - std::min(down_max, slots_down()), slots_.queued, slots_.to_swap);
@@ -139,8 +142,8 @@ bool Updater::Pass::swap_slots() {
   return slots_.to_swap.empty();
 }
 
-// The slots that still need a new task. With canaries, only up to the canary count; a failed canary
-// still counts towards it, or a bad version would go through all slots.
+// The slots that still need a new task. A canary update returns only enough to reach the requested
+// number of canaries. A failed canary counts as one, or a bad version would spread to all slots.
 const Updater::SlotSet& Updater::Pass::due_slots() {
   const SlotSet& due = with(Mark::due);
   if (!model::has_canary(*pass_.service)) return due;
@@ -154,7 +157,8 @@ const Updater::SlotSet& Updater::Pass::due_slots() {
   return due_canaries_;
 }
 
-// Adopts the slots that the previous update began but didn't finish.
+// Makes this rollout take over the slots that the previous rollout left half updated. Returns false
+// if the batch's budget ran out; the next call continues from there.
 bool Updater::Pass::adopt_slots() {
   const SlotSet& unfinished = with(Mark::unfinished);
   std::optional<model::Slot>& last = slots_.last_adopted;
@@ -167,17 +171,20 @@ bool Updater::Pass::adopt_slots() {
     budget_.charge(1);
     if (budget_.spent()) return false;
   }
-  // When continuing an earlier update, measure failures against all slots, since the others are
-  // already updated.
+  // Set the slot count that the failure ratio refers to: normally the slots that need updating. If
+  // this update continues an earlier one, which has updated some slots already, count all slots.
   Rollout& rollout = *pass_.rollout;
   rollout.slots = !last && !due_slots().empty() ? due_slots().size() : slots_.count;
   if (rollout.canary != 0) rollout.slots = std::min(rollout.slots, rollout.canary);
-  // No slot was adopted, so update basis_ too; otherwise all slots would be read again.
+  // The cached state of the slots is dropped when the rollout differs from its copy in basis_. If
+  // no slot was adopted, the cache is still right, so update that copy to avoid rereading all
+  // slots.
   if (!last) updater_.basis_.rollout->slots = rollout.slots;
   return true;
 }
 
-// Creates new tasks for the next slots. Slots that aren't serving go first: they lose nothing.
+// Begins to update further slots, up to the update's parallelism, by creating their new tasks.
+// Slots without a serving task go first, because updating them costs no availability.
 bool Updater::Pass::begin_slots() {
   const SlotSet& due = due_slots();
   const size_t busy = with(Mark::busy).size();
@@ -256,9 +263,9 @@ void Updater::Pass::apply_failure_action() {
   }
 }
 
-// Whether `period` has passed since the last new task ran or failed. If not, sets a deadline for
-// that time. The period applies even if no task had to change: clients that watch a rollback must
-// see it begin, or they report a failure (moby 35312).
+// Whether `period` has passed since the rollout began, and since a new task last started running or
+// failed. If not, schedules a recheck. Even a rollout that changes no task lasts this long: clients
+// that watch a rollback must see it in progress, or they report a failure (moby 35312).
 bool Updater::Pass::has_watched_for(model::Nanoseconds period) {
   const model::WallTime end = std::max(slots_.last_settled, pass_.rollout->started_at) + period;
   if (end > pass_.now) updater_.ends_at_ = end;
@@ -279,12 +286,14 @@ void Updater::Pass::finish() {
   rollout.slots_expected = slots_.count;
   rollout.slots_missing = stuck;
   if (rollout.kind == Rollout::Kind::rebalance) return;  // it has tried no new spec
-  // `reached` stays true for a rollback to a spec that has run before. Clearing it would make the
-  // rejected spec the target of the next rollback.
+  // Record whether a later rollback may return to this spec. If this rollout is itself a rollback
+  // to a spec that has run before, `reached` is already true and needs no new proof. Clearing it
+  // would make the next rollback return to the spec that was just rolled back.
   rollout.reached = stuck == 0 && (rollout.reached || has(Mark::proven));
 }
 
-// Counts the canaries that serve, once they have been watched for the monitoring period.
+// Once the canaries have been watched for the monitoring period, makes the rollout wait for its
+// promotion, and records how many canaries aren't serving.
 void Updater::Pass::await_promotion() {
   Rollout& rollout = *pass_.rollout;
   if (rollout.phase != Phase::awaits_promotion && !has_watched_for(pass_.config.monitor)) return;

@@ -68,7 +68,8 @@ class Updater {
   class Pass;
   using SlotSet = std::set<model::Slot>;
 
-  // The service-wide inputs of the cached Summary. When one changes, all slots are read again.
+  // The properties of the service that the cached update state of its slots (Summary) depends on.
+  // When one changes, the cache is rebuilt from all slots.
   struct Basis {
     uint64_t spec_version = 0;
     bool waiting = false;

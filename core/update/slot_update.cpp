@@ -57,7 +57,8 @@ PassContext::PassContext(store::Draft& on, model::ServiceId id, model::WallTime 
       match(on, *service),
       rollout(service->rollout),
       deadline(spec->settings.progress_deadline) {
-  // The rollback settings apply even after it completes, to slots that still have their old task.
+  // After a rollback, use the spec's rollback settings instead of its update settings. This holds
+  // even once the rollback has completed, because some slots may still have their old task.
   config = (model::is_rollback(*service) ? spec->rollback : spec->update)
                .value_or(model::UpdateConfig{});
 }
@@ -73,7 +74,8 @@ SlotUpdate::SlotUpdate(PassContext& pass, model::Slot slot) : pass_(pass), draft
     if (task->wanted()) update_in_place(task);
     add(task);
   }
-  // Skip the slot while its node accepts no new tasks, unless its new task already exists.
+  // A global service's slot is tied to one node. While that node accepts no new tasks, the update
+  // skips the slot, unless the slot's updated task (`next_`) already exists.
   facts_.counts = next_ || (!all_.empty() && orchestrator::is_open(draft_, *pass_.service, slot));
   if (!facts_.counts) old_.clear();
 }
@@ -97,8 +99,9 @@ void SlotUpdate::update_in_place(TaskRow& task) {
     change(task, [&](Task& changed) {
       changed.spec_version = pass_.service->spec_version;
       if (nowhere) changed.status.set_pending_error();  // the error referred to the old spec
-      // Count a task with a volume node as part of the rollout. It may wait for that node until the
-      // update is over, and still be the first to run the new spec.
+      // If the task is waiting for its volume node, mark it so that its failure counts against the
+      // rollout. Even if it waits until the update is over, it may be the first task to run the new
+      // spec.
       changed.made_for.rollout |= follows && pass_.is_active() &&
                                   is_alone_in_slot(draft_, changed) &&
                                   scheduler::volume_node_of(draft_, changed);
@@ -148,15 +151,16 @@ Swap SlotUpdate::judge_swap(const Task& old, const Task& next, bool may_go_down)
   if (next.status.state >= TaskState::running) return Swap::stop;
   if (next.status.state >= TaskState::ready) {
     if (!starts_after(next, old)) return Swap::keep;
-    // A silent node can't stop the old task, so the new one would run beside it.
+    // The new task must wait for the old one to stop. If the old task's node is down, it wouldn't
+    // get the order to stop, and both tasks could end up running. So don't swap yet.
     if (draft_.node(old.node)->is_down()) return Swap::keep;
     return may_go_down ? Swap::stop : Swap::queued;
   }
   return lacks_a_node(draft_, next) ? Swap::no_room : Swap::keep;
 }
 
-// Prepares the next task on the old one's node, if it fits in its place. The slot is then
-// stop-first.
+// Handles a new task `next` that fits on no node. If it would fit on the node of `old` once `old`
+// has stopped, places it there. This slot is then updated stop-first, even under start-first.
 void SlotUpdate::prepare_in_place(const Task& old, const Task& next) {
   if (!scheduler::share_place(draft_, old, next, pass_.now) || starts_after(next, old)) return;
   if (!pass_.is_active() || pass_.service->wait || model::is_rebalancing(*pass_.service)) return;
@@ -175,10 +179,12 @@ void SlotUpdate::dismiss(const Task& old) {
   }
 }
 
-// Overlapping updates can leave several outdated tasks in a slot. Keeps one to serve meanwhile.
+// Overlapping updates can leave several outdated tasks in a slot. Stops all but one, which serves
+// until the update replaces it.
 void SlotUpdate::keep_one() {
   if (old_.size() < 2) return;
-  // A drain is replacing one task with the other, and will stop the first itself.
+  // While the service stays on its old spec (as during a canary), a node drain may be replacing one
+  // outdated task with another. Keep both: the drain stops the first one when it is time.
   const auto leaves = [this](const TaskRow& task) {
     return orchestrator::must_leave_node(draft_, *task);
   };
@@ -203,7 +209,8 @@ void SlotUpdate::hold_back() {
 }
 
 Swap SlotUpdate::swap(bool may_go_down) {
-  // Remove a blocked successor: while it exists, the old task would get no restart.
+  // Remove the new task if it is blocked by the service's unmet dependencies. As long as the slot
+  // has a new task, the old task wouldn't be restarted if it failed.
   if (next_ && !old_.empty() && orchestrator::is_blocked(*pass_.service, *next_))
     orchestrator::remove_task(draft_, *std::exchange(next_, nullptr));
   keep_one();
@@ -228,12 +235,14 @@ bool SlotUpdate::is_unfinished() const {
 bool SlotUpdate::is_due() {
   if (next_) return false;
   if (!old_.empty()) return !tried_ || may_try_again();
-  // The slot has stopped for good under its restart policy, but runs again if the spec has changed.
+  // The slot has no task left to run, because its restart policy allows no restart. The update
+  // still gives it a new task if its last one had an outdated spec.
   return !tried_ && pass_.match.outdated(orchestrator::newest(all_));
 }
 
-// Whether the update may create another task in a slot that it has already tried. Normally restarts
-// do that, but a paused node gets none, and an old task that returns displaces the new one.
+// Whether the restart policy lets the update create another task in a slot whose updated task is
+// gone. Normally the restart logic replaces that task, but not if its node is paused, or if an
+// outdated task has come back and displaced it.
 bool SlotUpdate::may_try_again() {
   std::vector<TaskRow> tries = all_;
   std::erase_if(tries, [this](const TaskRow& task) { return pass_.match.outdated(*task); });
@@ -254,13 +263,14 @@ model::WallTime SlotUpdate::free_since(const Task& task) const {
   return since;
 }
 
-// Whether the task finds no node and has no predecessor, as after the loss of a node. Such a task
-// neither delays nor fails the update. False if a stopping task of its slot will make room.
+// Whether the task fits on no node and has no old task to replace, as after the loss of a node.
+// Such a task neither delays nor fails the update. False while another task of its slot is still
+// stopping, since that will make room.
 bool SlotUpdate::waits_for_a_node(const Task& task) const {
   return old_.empty() && lacks_a_node(draft_, task);
 }
 
-// Whether `time` has passed. If not, the slot is read again at that time.
+// Whether `time` has passed. If not, schedules another check of this slot for that time.
 bool SlotUpdate::has_passed(model::WallTime time) {
   if (time <= pass_.now) return true;
   if (!facts_.expires_at || time < facts_.expires_at) facts_.expires_at = time;
@@ -281,11 +291,13 @@ void SlotUpdate::mark_down() {
   const bool adopted = pass_.is_adopting() && is_unfinished();  // adoption ends a restart delay
   if ((!has_passed(next_->start_at) && !adopted) || old_serves()) return;
   const auto is_old = [this](const TaskRow& task) { return pass_.match.outdated(*task); };
-  // Only a slot with an old task counts as down. If no history is kept, assume that it had one.
+  // A slot that never had an outdated task is new, so the update hasn't taken it down. If the
+  // cluster keeps no task history we can't tell, and assume that it had one.
   if (draft_.cluster()->spec.task_history_limit != 0 && std::ranges::none_of(all_, is_old)) return;
   if (next_->status.state >= TaskState::ready) return facts_.set(Mark::down);
-  // The slot is down even if its new task isn't ready: a newer update may have replaced the ready
-  // one. If another slot took its capacity, that slot's stopping task is about to free some.
+  // The old task has stopped and the new one isn't ready, as when a second update has replaced the
+  // first update's ready task. The slot still counts as down. If the new task has no node, another
+  // slot may have taken its capacity, and will free some when its own old task has stopped.
   if (pass_.is_active() && (next_->made_for.rollout || adopted) && !is_overdue(*next_))
     facts_.set(waits_for_a_node(*next_) ? Mark::down_if_stopping : Mark::down);
 }
@@ -335,7 +347,8 @@ void SlotUpdate::adopt() {
     if (old_.empty()) begin();  // with an old task, the slot is now due
     return;
   }
-  // Under start-first, the next task must not wait for the old one to stop, so replace it.
+  // The new task was created to start only after an old task has stopped, but the update order is
+  // now start-first. Dismiss the new task, so that the slot gets one that doesn't wait.
   if (pass_.config.order == UpdateOrder::start_first &&
       std::ranges::count(old_, next_->start_after, &Task::id) > 0)
     return dismiss(*next_);
@@ -363,10 +376,12 @@ void SlotUpdate::begin() {
   }
   const bool start_first = pass_.config.order == UpdateOrder::start_first;
   if (runs && !(runs->wanted() && start_first)) orchestrator::wait_for(&next, *runs, pass_.now);
-  // With start-first both tasks run side by side, so both count against a per-node replica limit.
+  // An old task flagged `stops_for.successor` doesn't count towards its node's load. With
+  // start-first it runs beside the new task, so it must count if there is a replica limit per node.
   const bool both_count = start_first && pass_.spec->task.placement &&
                           pass_.spec->task.placement->max_replicas_per_node > 0;
-  // Set or clear the old task's flag: the previous update may have used the other update order.
+  // `stops_for.successor` leaves the old task out of its node's load, so set it unless both tasks
+  // count. It may need clearing, if an earlier stop-first update has set it.
   if (runs && runs->wanted() && runs->stops_for.successor == both_count)
     change(runs, [&](Task& old) { old.stops_for.successor = !both_count; });
   draft_.put(std::move(next));

@@ -80,17 +80,19 @@ class SlotUpdate {
   SlotUpdate(PassContext& pass, model::Slot slot);
 
   SlotFacts facts();
-  // Whether swap() may have anything to do.
+  // A quick test of whether to call swap(), which stops the slot's old task once the new one can
+  // take over. If false, swap() has nothing to do.
   bool may_swap() const {
     return old_.size() > 1 || (next_ && (!old_.empty() || next_->stops_for.successor));
   }
   // Stops the old task if the new one is ready to take over. `may_go_down`: the parallelism allows
   // one more slot to stop serving.
   Swap swap(bool may_go_down);
-  // Continues what an earlier update began. The new task is tried immediately, and its failure
-  // counts under the current settings. Requires: Mark::unfinished.
+  // Takes over a slot whose task an earlier update began to replace. If the new task has failed, it
+  // is retried without the restart delay. Further failures count against the current update.
+  // Requires: Mark::unfinished.
   void adopt();
-  // Creates the next task.
+  // Begins the slot's update, by creating its replacement task from the service's current spec.
   void begin();
 
  private:

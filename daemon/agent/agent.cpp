@@ -35,8 +35,9 @@
 namespace skep::agent {
 namespace {
 
-// Time limits for probing other nodes; detecting an unreachable one takes 6 s. `net check` must
-// answer within the manager's 15 s timeout. A join can wait longer, which helps a slow machine.
+// Time limits for probing other nodes; detecting an unreachable one takes 6 s. The first is for
+// `skep net check`, where the manager waits only 15 s for this node's answer. The second is for
+// joining a cluster, and is longer for the sake of slow machines.
 constexpr std::chrono::seconds kProbingLimit{10};
 constexpr std::chrono::seconds kJoinProbingLimit{20};
 // A node whose runtime is down for this long takes no new tasks. A restart of containerd is
@@ -80,7 +81,8 @@ class Sweeper {
       co_await sweep();
       co_await node_.images.recount();
       co_await node_.db->checkpoint(node_.disk);
-      // Also wake when the runtime recovers, to check what it could not list before.
+      // Wait for the next sweep for orphans. Start it early if the runtime recovers from an outage,
+      // during which its containers couldn't be listed.
       if (!sweep_due_) co_await node_.runtime_recovered.changed_within(node_.options.sweep_period);
     }
   }
@@ -115,7 +117,8 @@ class Sweeper {
     swept_.notify();
   }
 
-  // Releases orphans' volumes. Separate from sweep(), because volume drivers may take minutes.
+  // Periodically releases the volumes that are still held for containers that no longer exist. It
+  // has its own coroutine, because volume drivers may take minutes and would hold up sweep().
   asio::awaitable<void> sweep_volumes_forever() {
     while (true) {
       co_await node_.volumes.settle();
@@ -136,9 +139,9 @@ class Sweeper {
   }
 
  private:
-  // Whether the container belongs to no task and no user, and may be removed. A standalone
-  // container whose row and backup file are both damaged can't be listed. It is kept all the same,
-  // because it has a user's files.
+  // Whether the container is neither a task's nor a standalone container, and so may be removed. A
+  // standalone container is missing from `owned` if both its row in agent.db and the row's backup
+  // file are damaged. It still holds a user's data, so it is kept as long as that file may exist.
   bool is_orphan(const std::string& id) const {
     std::error_code unreadable;
     return !node_.owned.contains(id) &&
@@ -158,8 +161,8 @@ class Sweeper {
   async::Signal swept_{node_.loop};
   bool sweep_due_ = false;  // the runtime has recovered since the last sweep began
   // Orphaned containers that could not be removed, so their volumes must stay. Unset until the
-  // runtime first lists its containers. The last listing is recent enough, because a container
-  // created since then is not an orphan.
+  // runtime first lists its containers. The set needs no update between two listings, because a
+  // newly created container is never an orphan.
   std::optional<std::set<std::string>> orphans_;
 };
 
@@ -212,8 +215,8 @@ class NodeAgent final : public Agent {
 
   asio::awaitable<Status> remove_all(std::chrono::seconds limit) override {
     const auto deadline = base::mono_time() + limit;
-    // Without a recent message from the managers, this node's cluster volumes may belong to another
-    // node by now.
+    // Without a recent message from the managers, another node may be using this node's cluster
+    // volumes by now. In that case discard them instead of unstaging them normally.
     const auto how = node_.volumes.cluster().assigned().is_current() ? model::VolumeAction::unstage
                                                                      : model::VolumeAction::discard;
     assign_nothing();
@@ -305,13 +308,15 @@ class NodeAgent final : public Agent {
       sandboxes.push_back(stored_sandbox_of(one));
       ids.insert(one.record.id);
     }
-    // A folder without a row means lost rows: a container's row is created first and deleted last.
+    // Check whether agent.db still knows all containers. A container's row is created before its
+    // folder and deleted after it, so a folder without a row means that the database has lost rows.
     const auto folders = storage::machine_files()->list(node_.options.data_dir + "/containers");
     const bool all_known = !ids.empty() && folders && std::ranges::includes(ids, *folders);
     SKEP_CO_TRY(co_await node_.networks.start(sandboxes, all_known));
     for (StoredStandalone& one : standalone) standalone_.add(std::move(one));
     tasks_.load(tasks, all_known);
-    // The same restore is repeated whenever the driver's process restarts.
+    // Tell the runtime driver which containers exist. They are passed as a callback, because the
+    // driver restore is repeated whenever the driver's process restarts.
     drivers::RestoreSource containers = [this] { return known_containers(); };
     warn_on_error(co_await node_.runtime.restore_from(std::move(containers)),
                   "containers are not restored yet");
@@ -468,7 +473,7 @@ Result<std::unique_ptr<Agent>> Agent::open(asio::any_io_executor loop,
   return std::make_unique<NodeAgent>(std::move(node), std::move(report));
 }
 
-// Reports the whole machine's resources, ignoring any cgroup limit on skepd.
+// The resources in the description are the whole machine's; a cgroup limit on skepd is ignored.
 model::NodeDescription describe_node(const std::string& hostname) {
   model::NodeDescription node;
   node.hostname = hostname;

@@ -353,8 +353,8 @@ Status AgentDb::put(const StoredStandalone& standalone) {
   const std::string more = row_text(fields);
   SKEP_TRY(write("INSERT OR REPLACE INTO standalone VALUES(?, ?, ?)", Text{standalone.record.id},
                  spec, Text{more}));
-  // A container that is still being created gets no backup file. On a full disk the file might stay
-  // at `creating`, and restoring the row from it would cause the container's removal.
+  // Also save the row to a backup file, but not in the stage `creating`. A full disk could prevent
+  // later updates of the file, and restoring a row in that stage would get the container removed.
   if (standalone.record.stage != StandaloneStage::creating)
     standalone_copies_.put(standalone.record.id, more + "\n" + spec);
   return {};

@@ -120,16 +120,17 @@ struct StoredVolume {
 // waits for a flush: the database is what makes a row durable. Runs on the loop.
 class RowCopies {
  public:
-  // `folder` holds the copies of one table, each under its row's id.
+  // `folder` holds the backup copies of one agent.db table: a file per row, named by the row's id.
   explicit RowCopies(std::string folder) : folder_(std::move(folder)) {}
 
-  // Creates the folder if needed, and returns the intact copies by id. Errors: the disk's.
+  // Reads the backup copies of the table's rows, by row id, skipping damaged files. Creates the
+  // folder if it is missing. Fails on a disk error.
   Result<std::map<std::string, std::string>> load() const;
-  // Writes the copy of a row. A failure is logged, and leaves the previous copy in place.
+  // Writes the backup file for a row of agent.db. A failure is logged, and the old file stays.
   void put(const std::string& id, const std::string& row) const;
-  // A missing copy is not an error. Errors: the disk's.
+  // Removes the file with the copy of row `id`. Succeeds if there is none. Errors: the disk's.
   Status remove(const std::string& id) const { return files_->remove(path(id)); }
-  // Where the copy is, or would be.
+  // The path of the file for the backup copy of row `id`. The file need not exist.
   std::string path(const std::string& id) const { return folder_ + "/" + id; }
 
  private:
@@ -196,7 +197,8 @@ class AgentDb {
   std::string path_;
   RowCopies standalone_copies_{storage::folder_of(path_) + "/records/containers"};
   RowCopies network_copies_{storage::folder_of(path_) + "/records/networks"};
-  // The highest revision of any standalone container. Revisions tell if row or backup is newer.
+  // The highest revision given to any standalone container. A container is stored both as a row and
+  // in a backup file, and the revision tells which of the two is newer.
   uint64_t revision_ = 0;
   int64_t generation_ = 0;           // last used
   int64_t generation_reserved_ = 0;  // persisted in the file

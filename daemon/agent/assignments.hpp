@@ -52,7 +52,7 @@ struct AssignmentSet {
   AssignedVolumes volumes{};
 };
 
-// Network changes. They are delivered before the tasks that depend on them.
+// News about networks from the leader. The agent gets it before any task that depends on it.
 struct NetworkChanges {
   model::NodeId self;                      // this node
   std::set<endpoints::Topic> followed;     // all topics that the managers keep up to date here

@@ -29,7 +29,8 @@ Result<std::string> random_hex_id();
 // The first 32 hex digits as an id; zero if there are fewer.
 model::IdBits bits_of_hex(std::string_view digits);
 
-// The id of a new exec on `node`, which is unset outside a cluster. Errors: as random_hex_id().
+// Returns a new exec id: 32 random hex digits, then the id of `node` (zero outside a cluster).
+// Fails if the random number generator does.
 Result<std::string> new_exec_id(model::NodeId node);
 // The node that is encoded in an exec's id. Any other string gives an unset or unknown node.
 model::NodeId node_of_exec(std::string_view id);

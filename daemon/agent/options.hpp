@@ -45,7 +45,8 @@ struct AgentOptions {
   std::function<model::WallTime()> clock;
   // Called on the loop when Agent::description() changes.
   std::function<void()> description_changed = [] {};
-  // Maps the data path address to a local one, for NAT. If empty, the address is used as it is.
+  // Given the node's data path address, returns the address of its own interface, which differs
+  // behind NAT. If this function is empty, the two are taken to be the same.
   std::function<model::Ipv4(model::Ipv4)> local_address;
   PullFromManagers pull_from_managers;  // tried before each pull. May be empty
   images::DiskLimits disk_limits;
@@ -62,7 +63,8 @@ struct AgentOptions {
   std::chrono::milliseconds retry_max{8000};
   std::chrono::milliseconds sweep_period{60'000};
   std::chrono::milliseconds disk_period{5'000};  // between two measurements
-  // Interval between network audits. Allows a second repair attempt within 10 s.
+  // The time between two checks of the networks for drift. It is short enough that drift is
+  // repaired within 10 s even if the first attempt fails.
   std::chrono::milliseconds audit_period{4'000};
   // The time between two rounds of tunnel probes. The urgent period applies while a fault is
   // suspected, and while the node has no manager.
@@ -70,8 +72,8 @@ struct AgentOptions {
   std::chrono::milliseconds urgent_probe_period{1'000};
   // After this long, a task counts as running even if it doesn't listen on its published ports.
   std::chrono::milliseconds listen_wait_max{10'000};
-  // Replaces listen_wait_max during a rollout, while the task listens on none of its ports. It is
-  // longer, because the new task replaces one that is serving.
+  // During a rollout, how long to wait for a new task that listens on none of its published ports
+  // before counting it as running. Longer than listen_wait_max, because it replaces a serving task.
   std::chrono::milliseconds update_listen_wait_max{60'000};
   // How long a pull may stall before the task falls back to the local image with the same tag.
   std::chrono::milliseconds pull_silence_max{10'000};
@@ -80,8 +82,8 @@ struct AgentOptions {
   // Log limits for a container whose spec has no max-size and max-file.
   int64_t log_max_bytes = int64_t{16} << 20;
   int64_t log_max_files = 4;
-  // How often to check whether a container's lines reach its log server. Each change of the answer
-  // is a write on every manager.
+  // How often to check whether a container's log lines reach its log server. This also limits how
+  // often a flapping server changes the task's status, which costs a write on every manager.
   std::chrono::milliseconds log_problem_period{3000};
 
   // The folder for the FIFOs of all transfers of images and files.

@@ -11,12 +11,12 @@ namespace skep::base {
 // A reading of the monotonic clock. Asio's timers accept it.
 using MonoTime = std::chrono::steady_clock::time_point;
 
-// Unix time; may jump. For display and for deadlines stored in objects. [any thread]
+// Unix time; may jump. For display and for deadlines stored in objects. [any-thread]
 model::WallTime wall_now();
 
-// CLOCK_MONOTONIC; for leases, ticks and time-outs. [any thread]
+// CLOCK_MONOTONIC; for leases, ticks and time-outs. [any-thread]
 std::chrono::nanoseconds mono_now();
-// mono_now() as a time point. [any thread]
+// mono_now() as a time point. [any-thread]
 inline MonoTime mono_time() {
   return MonoTime(mono_now());
 }

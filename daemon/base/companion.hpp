@@ -37,7 +37,8 @@ struct LinkedCompanion {
 // that listens on it, and connects to it.
 Result<LinkedCompanion> replace_companion(const CompanionOptions& options, int type);
 
-// Blocks until the launcher of `program` has exited. Errors: internal, with the launcher's reason.
+// Blocks until `launcher`, the short-lived process that forks the companion `program`, has exited.
+// Errors: internal, with the reason why the launch failed.
 Status await_companion(os::Child& launcher, const std::string& program);
 
 // Called by a companion's main(). Returns the absolute path of its listening socket. Exits if the

@@ -19,7 +19,7 @@ enum class FolderMode {
 
 // Makes the folder and its missing parents with `mode`, whatever the umask. If the folder exists,
 // its mode is corrected; existing parents stay as they are. Errors: internal, with path and reason.
-// Blocks on the disk. [any thread]
+// Blocks on the disk. [any-thread]
 Status make_folder(const std::filesystem::path& path, FolderMode mode);
 
 }  // namespace skep::base

@@ -21,7 +21,7 @@ struct LinkMessage {
 inline constexpr int kLinkTimeoutMs = 5000;
 
 // Sending and receiving block until the timeout at most, and a failure leaves `link` unusable.
-// `socket` is a descriptor to attach, or negative for none; the caller still owns it. [any thread]
+// `socket` is a descriptor to attach, or negative for none; the caller still owns it. [any-thread]
 bool send_on_link(int link, std::string text, int socket = -1);
 // A negative timeout waits forever.
 std::optional<LinkMessage> receive_on_link(int link, int timeout_ms = kLinkTimeoutMs);

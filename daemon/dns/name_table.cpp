@@ -115,9 +115,10 @@ std::optional<std::vector<model::Ipv4>> NameTable::look_up_in_zones(const Client
                                                                     const std::string& name) const {
   const std::string wanted = lower_case(name);
   std::optional<std::vector<model::Ipv4>> found;
-  // The matching records with the lowest rank win. The rank's fields, most significant first: it is
-  // a standalone container's record; it is of another stack; the name is only reserved; no task
-  // serves at the address; the name is only a host name; the network's index in the client's list.
+  // If several records match, those with the lowest rank win. In order of importance, prefer:
+  // services and tasks to standalone containers; the client's own stack; a name with an address to
+  // one that is only reserved; an address at which a task serves; any other name to a host name;
+  // the network that comes first in the client's list.
   std::tuple<bool, bool, bool, bool, bool, size_t> best;
   for (size_t place = 0; place < client.zones.size(); ++place) {
     const auto known = zones_.find(client.zones[place]);

@@ -20,7 +20,8 @@ struct Record {
   std::vector<std::string> names;  // case-insensitive; reverse lookups return the first
   std::string stack;               // of its service; may be empty
   bool idle = false;  // no task serves at the address, so other records of a name come first
-  // Names that belong to the cluster even while no record has an address for them.
+  // Names that exist in the cluster but don't resolve to this record's address. Address queries for
+  // them aren't forwarded to external DNS, even if no other record gives them an address.
   std::vector<std::string> reserved = {};
   // Which entry of `names`, if any, is merely a container's host name. A lookup of that name
   // prefers other records.

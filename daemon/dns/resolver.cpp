@@ -281,7 +281,8 @@ class ProcessResolver final : public Resolver {
     send(std::move(keep));
   }
 
-  // Sends a separate command for each task, so that skep-dns can answer queries in between.
+  // Asks skep-dns for drift. Each task is checked by a separate command, so that skep-dns can
+  // answer DNS queries in between.
   asio::awaitable<Result<std::vector<std::string>>> check() override {
     const auto drift = std::make_shared<std::vector<std::string>>();
     if (tasks_.empty()) co_return *drift;
@@ -303,7 +304,8 @@ class ProcessResolver final : public Resolver {
     co_return *drift;
   }
 
-  // Does nothing while disconnected: a new skep-dns is being started, and will get the full state.
+  // Sends the full state to skep-dns again. Without a connection there is no need: a new skep-dns
+  // is then being started, and will get the full state anyway.
   void repair() override {
     if (link_) replay();
   }
@@ -350,7 +352,8 @@ class ProcessResolver final : public Resolver {
     for (auto& [id, task] : tasks_) task.finish(fail(error));
   }
 
-  // Connects to skep-dns, or starts it if there are tasks. On failure the old connection stays.
+  // Connects to a running skep-dns if `process` allows that. Otherwise starts a new one, unless no
+  // task needs DNS. If the start fails, the current connection (`link_`) is kept.
   void open(Process process) {
     const uint64_t number = ++links_;
     ProcessLink::Events events{.idle =

@@ -31,7 +31,8 @@ class Resolver {
   // Closes the task's sockets, which keep its namespace alive. Never waits; an unknown task is
   // fine.
   virtual void detach(const std::string& task) = 0;
-  // Removes the zones and tasks that skep-dns got from an earlier run of skepd, but not this one.
+  // skep-dns keeps its zones and tasks while skepd restarts. This removes those that skepd hasn't
+  // sent again since its restart.
   virtual void drop_unknown() = 0;
   // Returns a message for each drift in skep-dns's records and in the tasks' DNS sockets and
   // nftables rules. Errors: unavailable if skep-dns doesn't answer, or if skepd hasn't finished

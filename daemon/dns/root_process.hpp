@@ -35,8 +35,9 @@ class RootProcess {
     uint16_t second = 0;
   };
 
-  // Forks the root process. It looks for the tasks' namespaces in the folder `netns` beside
-  // `control_path`. Requires: the calling process has one thread.
+  // Forks skep-dns-root, the child that keeps root privileges. It finds the tasks' network
+  // namespaces in the folder `netns` beside `control_path`. Requires: the calling process has one
+  // thread.
   static Result<RootProcess> start(const std::string& control_path);
 
   // Sends a request and blocks for the answer. Exits skep-dns if none comes; skepd then restarts

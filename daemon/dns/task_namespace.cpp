@@ -36,8 +36,9 @@ add rule ip skep-dns output ip saddr {0} udp sport set 53
 add rule ip skep-dns output ip saddr {0} tcp sport set 53
 )";
 
-// Applies `rules` and returns a dup() of libnftables' socket. Requires: descriptor 0 is free, so
-// that the socket gets that number.
+// Applies `rules` and returns a dup() of the netlink socket that libnftables opened for that.
+// Requires: descriptor 0 is free. libnftables doesn't expose its socket, so this function relies on
+// the socket getting the lowest free number.
 Result<RuleWriter> write_rules(const std::string& rules) {
   const std::unique_ptr<nft_ctx, void (*)(nft_ctx*)> context(nft_ctx_new(NFT_CTX_DEFAULT),
                                                              nft_ctx_free);
@@ -74,7 +75,8 @@ Result<std::string> dump_rules(int netlink) {
     for (; NLMSG_OK(message, size); message = NLMSG_NEXT(message, size)) {
       if (message->nlmsg_type == NLMSG_DONE) return rules;
       if (message->nlmsg_type != (kNftables | NFT_MSG_NEWRULE)) continue;
-      // Skip the headers: their generation id also changes when the task edits its own tables.
+      // The rules' bytes are compared to detect drift, so leave out the netlink headers. They hold
+      // the nftables generation id, which changes even when the task edits only its own tables.
       const std::string_view bytes(reinterpret_cast<char*>(message), message->nlmsg_len);
       rules += bytes.substr(NLMSG_SPACE(sizeof(nfgenmsg)));
     }
@@ -85,7 +87,7 @@ Result<std::string> dump_rules(int netlink) {
 }  // namespace
 
 Status in_namespace(const std::string& path, const std::function<Status()>& work) {
-  // Refuse the node's own namespace, which is that of a task on the host network. A socket that
+  // For a task on the host network, `path` is the node's own namespace. Refuse that: a socket that
   // root created there could inject packets into the overlays' tunnels.
   if (os::file_identity(path) == os::file_identity("/proc/thread-self/ns/net"))
     return fail(ErrorKind::denied, path + " is the node's network namespace");
@@ -98,8 +100,9 @@ Status in_namespace(const std::string& path, const std::function<Status()>& work
   return status;
 }
 
-// libnftables doesn't tell which descriptor its socket has. So standard input is closed for a
-// moment, which makes the socket descriptor 0.
+// Installs the nftables rules that redirect port 53 to the resolver's `ports`, and returns the
+// netlink socket that wrote them. libnftables doesn't expose that socket. So standard input is
+// closed for a moment, and the socket gets the known descriptor 0.
 Result<RuleWriter> redirect_to(ResolverPorts ports) {
   const int input = dup(STDIN_FILENO);
   if (input < 0) return fail_errno("redirecting port 53");

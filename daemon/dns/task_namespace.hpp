@@ -38,7 +38,7 @@ struct ResolverPorts {
 using RuleWriter = Descriptor;
 
 // Redirects port 53 of kResolverAddress to `ports`. Requires: called within in_namespace(), in a
-// single-threaded process that doesn't read its standard input.
+// single-threaded process that doesn't read its standard input, which is closed during the call.
 Result<RuleWriter> redirect_to(ResolverPorts ports);
 
 // The rules of redirect_to() in the kernel's encoding, for comparison only. Uses `writer` unless it

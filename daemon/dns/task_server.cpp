@@ -39,7 +39,8 @@ constexpr std::chrono::milliseconds kBurst{2};
 // Estimated CPU time of the system calls for an answered and a forwarded query; it isn't measured.
 constexpr std::chrono::microseconds kQueryCost{10};
 constexpr std::chrono::microseconds kForwardCost{100};
-// The most CPU time charged to a task for one query. A longer time means that the machine stalled.
+// The most CPU time that one query deducts from its task's allowance. If a query seems to take
+// longer, the machine has stalled, which isn't the task's fault.
 constexpr std::chrono::milliseconds kCostMax{20};
 
 asio::awaitable<void> close_later(RuleWriter writer) {
@@ -125,9 +126,10 @@ asio::awaitable<void> TaskServer::until_stopped(asio::awaitable<void> work) {
   co_await (std::move(work) || stopped_.async_wait(asio::as_tuple(asio::use_awaitable)));
 }
 
-// The machine's servers are queried from the node's namespace, where a stub on 127.0.0.53 is
-// reachable. A service's own servers are queried from the task's: they may be on an overlay, and
-// naming one must not give a task access to the node's loopback.
+// Returns the DNS servers to forward queries to. The machine's servers are queried from the node's
+// network namespace, where a stub on 127.0.0.53 is reachable. Servers set in the service's spec are
+// queried from the task's namespace: they may be on an overlay, and a spec that names 127.0.0.1
+// must not give the task access to the node's loopback.
 Upstreams TaskServer::upstreams() const {
   if (client_.upstreams.empty()) return {.servers = sources_.machine_servers};
   return {.servers = client_.upstreams, .netns = client_.netns, .root = &sources_.root};

@@ -71,8 +71,9 @@ asio::awaitable<Message> ask_over_tcp(const std::string& query, asio::ip::addres
                                       const Upstreams& from) {
   tcp::socket socket(co_await asio::this_coro::executor);
   if (!co_await connect_from(from, socket, server)) co_return std::nullopt;
-  // Closing with a reset avoids TIME_WAIT, which would let one task use up the node's ports.
-  // Asio would undo its own linger option in the destructor.
+  // Make close() send a reset. That avoids TIME_WAIT, through which one task's queries could use up
+  // the node's ports. Use setsockopt() directly: if the option is set through Asio, the socket's
+  // destructor turns it off again.
   const linger reset{.l_onoff = 1};
   if (setsockopt(socket.native_handle(), SOL_SOCKET, SO_LINGER, &reset, sizeof reset) != 0) {
     co_return std::nullopt;

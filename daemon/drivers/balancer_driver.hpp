@@ -55,7 +55,8 @@ class BalancerDriver : public BalancerClient {
  private:
   Reply<void> close_unchecked_ports(NumberedChange<LbService>& change);
 
-  // The services kept closed because the driver can't enforce `allow`, each with one of its ports.
+  // The services that admit only certain clients (`allow`), and whose ports stay closed because
+  // this driver can't enforce that. Maps each service to one of those ports.
   std::map<std::string, std::string> kept_closed_;
 };
 

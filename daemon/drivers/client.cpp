@@ -42,11 +42,12 @@ json from_text(const std::string& text) {
 // Calls with the same key run in order. An empty key imposes no order.
 std::string key_of(const host::Operation& operation, const json& request) {
   const std::string key = request.value(std::string(operation.key), "");
-  // Network and balancer reads are ordered too, or they could mistake a running change for drift.
+  // For networks and balancers, even read-only calls get a key, and so wait for earlier changes.
+  // Otherwise a check could see a half-done change and report it as drift.
   if (operation.interface == SKEP_NETWORK_1) return request.value("endpoint", key);
   if (operation.interface == SKEP_LB_1) return key;
-  // An image reference with a digest often exceeds the key's size limit, so only its end is used.
-  // Calls for two references that end alike merely wait for each other.
+  // Changes to an image are ordered by its reference. That may be too long for an ordering key, so
+  // only its end is used. If two references end alike, their calls merely wait for each other.
   if (operation.interface == SKEP_RUNTIME_IMAGES_1 && operation.effect != host::Effect::reads)
     return key.substr(key.size() - std::min<size_t>(key.size(), SKEP_ID_MAX));
   return operation.effect == host::Effect::changes ? key : "";

@@ -48,7 +48,8 @@ class Client {
   // now, and after each driver restart until forget_source(). Both methods require a plugin.
   virtual Reply<void> restore_from(RestoreSource source);
   virtual void forget_source();
-  // Ends the driver's restore phase with the ids of all its objects, if the RestorePlan had none.
+  // Ends the driver restore by telling the driver the ids of all objects that it must keep. Needed
+  // only if they weren't all known yet when restore_from() got its RestorePlan.
   virtual Reply<void> restore_done(std::vector<std::string> ids);
 
   Plugin* plugin() const { return plugin_; }

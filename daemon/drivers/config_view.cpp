@@ -82,8 +82,8 @@ class Redactor {
     for (const char* what : {"items", "additionalItems", "contains"}) {
       const auto items = schema.find(what);
       if (items == schema.end()) continue;
-      // There is either one schema for all items or one per position. A "secret" mark at any
-      // position applies to all items.
+      // JSON Schema describes an array's items by one schema, or by a list with a schema per
+      // position. Apply every listed schema to every item: what is secret in one is hidden in all.
       for (json& item : value) {
         if (!items->is_array()) hide(item, *items, depth + 1);
         if (!items->is_array()) continue;

@@ -46,8 +46,9 @@ struct TransferFifo {
     return fail(ErrorKind::internal, "can't make " + path + ": " + std::strerror(errno));
   }
 
-  // Closes the FIFO's writing end and sleeps until cancelled. That happens when the FIFO's reader
-  // finishes, so the reader's result becomes the transfer's.
+  // Closes the FIFO's writing end, and never returns. A transfer runs its writing and reading sides
+  // concurrently, and takes the result of the first to finish. A writer that is done waits here to
+  // be cancelled, so that the reader can drain the FIFO and supply the result.
   asio::awaitable<void> close_and_wait() {
     writer.close();
     for (;;) co_await async::sleep_for(std::chrono::hours(1));
@@ -68,7 +69,8 @@ asio::awaitable<Error> fill_fifo(TransferFifo& fifo, const Source& source) {
   }
 }
 
-// Awaits the driver's call, and then closes the FIFO's writing end. Returns only if the call fails.
+// Awaits a driver call that writes into the FIFO, and returns its error if it fails. On success,
+// closes the writing end and waits to be cancelled once the reader has drained the FIFO.
 asio::awaitable<Error> call_then_close(TransferFifo& fifo, asio::awaitable<Status> call) {
   const Status reply = co_await std::move(call);
   if (reply) co_await fifo.close_and_wait();

@@ -47,7 +47,7 @@ class ContentDriver {
   Reply<std::vector<LoadedImage>> load(Source source, Keep keep);
   // Streams an image archive to `sink`. A missing image fails with not_found before any data.
   Reply<void> save(std::vector<std::string> references_or_ids, Sink sink);
-  // Returns the manifest that the registry now has. `on_progress` may be empty.
+  // Pushes an image to its registry, and returns the pushed manifest. `on_progress` may be empty.
   Reply<Blob> push(std::string reference, std::optional<RegistryAuth> auth,
                    std::function<void(PullProgress)> on_progress);
   // The used and free space of the file system that stores the images.

@@ -234,8 +234,9 @@ asio::awaitable<void> DriverSet::await_start() {
       starts.start(member->await_start(until, others));
     }
   }
-  // Wait for all starts, each of which has its own timeout. Rejecting a driver destroys its
-  // clients, so that must not happen after callers have got pointers to them.
+  // Wait until every driver's start has finished or timed out, even if the driver is optional. A
+  // driver that is rejected during its start has its client objects destroyed, which is safe only
+  // while no caller has a pointer to them.
   co_await starts.done();
   co_await needed.done();
   co_await others.done_by(until);

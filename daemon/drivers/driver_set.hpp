@@ -58,16 +58,18 @@ struct DriverState {
 struct DriverSetOptions {
   // Names of balancers in the order they are tried.
   std::vector<std::string> lb;
-  // Used by reload_balancers(): to reread the configured list, and to call Agent::swap_balancer().
+  // Callbacks for reload_balancers(). `fresh_lb` rereads the list `lb` from the configuration.
+  // `swap_lb` moves the traffic to the newly chosen balancer (Agent::swap_balancer()).
   std::function<Result<std::vector<std::string>>()> fresh_lb;
   std::function<boost::asio::awaitable<Status>()> swap_lb;
   // Returns a plugin's current configuration, for reload().
   std::function<Result<PluginConfig>(const std::string& name)> fresh_config;
   // Called on the loop when a driver becomes healthy or unhealthy, or resumes serving.
   std::function<void()> changed;
-  // How long load() waits for drivers other than runtime and network to start and answer a probe,
-  // counted from the last launch. If one is rejected later, that is treated as a crash of its
-  // process, and doesn't change load()'s result.
+  // How long load() waits for drivers to start and answer a probe, counted from when it has
+  // launched the last of them. Runtime and network drivers aren't subject to this limit. If a
+  // driver's start fails after this time, that is handled like a crash of its process, and doesn't
+  // affect load().
   std::chrono::milliseconds start_timeout{3'000};
 };
 
@@ -104,7 +106,7 @@ class DriverSet {
   // The loaded plugin with this id or configured name, for skep.base/1 calls. Names take
   // precedence.
   Result<Plugin*> plugin(std::string_view id);
-  // The balancer in use. Errors: none is configured, or none is ready and why.
+  // The balancer in use. Fails if none is configured or none is ready; the error says why.
   Result<BalancerDriver*> lb();
   const LbChoice& lb_choice() const { return lb_choice_; }
   // All balancers that are loaded, by name. The pointers are valid while the set lives.

@@ -20,7 +20,7 @@ constexpr size_t kWorkersMax = 32;                         // threads per plugin
 constexpr std::chrono::milliseconds kCloseTimeout{5'000};  // for a driver to finish its calls
 
 // Keeps alive anything that a driver may use after its instance is destroyed. Nothing is ever
-// removed, and the list outlives static destructors. [any thread]
+// removed, and the list outlives static destructors. [any-thread]
 template <class T>
 T& leak(std::unique_ptr<T> thing) {
   static std::mutex mutex;

@@ -34,8 +34,9 @@ void deliver(const std::shared_ptr<PendingCall>& call, Result<std::string> outco
   });
 }
 
-// The caller's side of a call. On return, exception or coroutine destruction, the destructor
-// detaches the executor, which may soon be gone, and records metrics.
+// A guard that lives while the caller waits for a driver call. However the wait ends, the
+// destructor records metrics and clears the call's reference to the caller's executor, which may be
+// gone by the time the driver replies.
 class Waiting {
  public:
   Waiting(std::shared_ptr<PendingCall> call, std::shared_ptr<CallTable> table,
@@ -173,7 +174,7 @@ bool CallTable::emit(uint64_t number, std::string_view item) {
       const std::lock_guard inner(call->mutex);
       --call->items_queued;
     }
-    // `alarm` is set exactly while the caller waits.
+    // Deliver the item only while the caller still waits for the call. Only then is `alarm` set.
     if (call->alarm != nullptr && !call->outcome) call->on_item(copy);
   });
   return call->items_queued > kItemsQueuedMax;

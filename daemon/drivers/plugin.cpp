@@ -30,8 +30,8 @@ bool names(const PluginIdentity& identity, std::string_view interface) {
   return std::find(all.begin(), all.end(), interface) != all.end();
 }
 
-// Whether a library may be mapped into this process. Its flags are known only once it is mapped, so
-// they are read in a disposable process.
+// Fails if the driver's library can't run inside skepd (it has the flag SKEP_PLUGIN_PROCESS_ONLY).
+// The flag can only be read by loading the library, so a temporary helper process loads it.
 asio::awaitable<Status> check_in_process(const PluginConfig* config, const PluginEnvironment* place,
                                          const CheckedFile* file, const PluginIdentity* identity,
                                          std::shared_ptr<CallTable> table) {

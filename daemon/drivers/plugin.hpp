@@ -37,7 +37,8 @@ namespace skep::drivers {
 using host::CheckedFile;
 using host::PluginIdentity;
 
-// Whether this driver would run in skepd or in its own process if skepd started now.
+// Chooses whether a driver runs inside skepd or in a helper process. Unless `config` says
+// otherwise, only skep's own runtime, network and balancer drivers run inside.
 Isolation isolation_of(const PluginConfig& config, const PluginIdentity& identity);
 
 class Plugin {
@@ -51,8 +52,9 @@ class Plugin {
   static boost::asio::awaitable<Result<std::unique_ptr<Plugin>>> begin(
       PluginConfig config, PluginEnvironment place, std::function<void()> changed = {});
   // Waits until the driver is up, its process has died, or its file or configuration is rejected.
-  // Only rejection is an error, and leaves the plugin unusable. At `until` this succeeds: startup
-  // continues, calls wait for it, and report() shows a later rejection like a crash.
+  // Only rejection is an error, and leaves the plugin unusable. If the deadline `until` passes
+  // first, this returns success and the driver keeps starting. Calls to the driver then wait for
+  // it, and report() shows a later rejection as it would a crash.
   boost::asio::awaitable<Status> await_first_start(std::optional<base::MonoTime> until = {}) {
     return host_->await_first_start(until);
   }

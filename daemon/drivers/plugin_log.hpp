@@ -30,7 +30,7 @@ class PluginLog {
   PluginLog(const PluginLog&) = delete;
   PluginLog& operator=(const PluginLog&) = delete;
 
-  // All methods are [any thread]. `number` identifies the driver call, or is 0 outside a call.
+  // All methods are [any-thread]. `number` identifies the driver call, or is 0 outside a call.
   void line(uint64_t number, int32_t level, std::string_view message) const;
   void misbehaves(uint64_t number, std::string_view how) const;
   int32_t level() const { return level_; }
@@ -38,7 +38,8 @@ class PluginLog {
   const std::string& name() const { return name_; }
 
  private:
-  // Whether the rate limit allows another line. `dropped` counts the lines dropped before it.
+  // Whether the rate limit allows another line. If so, sets `dropped` to the number of lines
+  // refused since the last allowed one.
   bool admits(uint64_t& dropped) const;
 
   const std::string name_;

@@ -55,7 +55,7 @@ class CallMetrics {
   std::map<std::string, OperationMetrics> operations_;
 };
 
-// The metrics that a driver reports itself. They survive restarts of its process. [any thread]
+// The metrics that a driver reports itself. They survive restarts of its process. [any-thread]
 class DriverMetrics {
  public:
   struct Value {

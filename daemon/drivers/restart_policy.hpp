@@ -35,7 +35,8 @@ class RestartPolicy {
   // before the next start.
   Milliseconds lost(TimePoint now, Milliseconds uptime);
   bool open() const { return open_; }
-  // Records a successful start and closes the breaker. If it was open, one early crash reopens it.
+  // Records a successful start, which closes the circuit breaker. If the breaker was open, a single
+  // crash within kStableUptime opens it again.
   void served() { open_ = false; }
   // Clears the failure history after an operator intervenes.
   void reset() { *this = RestartPolicy(); }

@@ -32,7 +32,7 @@ struct RestorePlan {
   std::function<void(const std::string& id, const Status& outcome)> told;
 };
 
-// Called on the loop; must not block.
+// Returns the objects that a newly started driver must restore. Called on the loop; must not block.
 using RestoreSource = std::function<RestorePlan()>;
 
 }  // namespace skep::drivers

@@ -95,15 +95,16 @@ asio::awaitable<Result<Supervisor::ProcessPtr>> Supervisor::bring_up(ProgramPtr 
   }
   if (stopped_) co_return fail(ErrorKind::cancelled, "the plugin is being stopped");
   if (!ready) {
-    // A process that hangs while being configured is also treated as dead.
+    // Starting or configuring failed. The process may be hung rather than dead, so end it.
     co_await process->end("it was not configured", kExitTimeout);
     co_return fail(ready.error());
   }
   co_return process;
 }
 
-// Restores the driver's objects in a new process, again if `source_` is replaced meanwhile. Also
-// checks that the process is still alive, since on_lost() ignores one that isn't serving yet.
+// Tells a new driver process which objects exist, as listed by the callback `source_`. Starts over
+// if that callback is replaced meanwhile. Also checks that the process is still alive, because
+// on_lost() ignores the death of a process that isn't serving calls yet.
 asio::awaitable<Status> Supervisor::restore(ProcessPtr process) {
   const std::shared_ptr<Supervisor> self = shared_from_this();
   uint64_t asked = 0;
@@ -148,7 +149,8 @@ asio::awaitable<void> Supervisor::keep_trying(milliseconds wait) {
   }
   trying_ = false;
   settle({});
-  // Try again if this restart gave way to a reload that has since failed, leaving no process.
+  // A reload of the driver ends the attempts above, because it starts a process itself. If that
+  // reload has failed by now, there is still no process, so schedule another attempt.
   if (!process_ && !reloading_ && !refusal_) try_in(next_wait_);
 }
 
@@ -305,7 +307,7 @@ asio::awaitable<Status> Supervisor::restore_from(RestoreSource source) {
   source_ = std::move(source);
   ++source_number_;
   const ProcessPtr process = process_;
-  // Without a process, the restore happens when the driver restarts.
+  // The driver isn't running. It will be restored from `source_` when it restarts.
   if (!process) co_return fail(ErrorKind::unavailable, reason_);
   if (gate_closed_) {
     co_return fail(ErrorKind::unavailable,

@@ -40,11 +40,11 @@ class Supervisor final : public DriverHost, public std::enable_shared_from_this<
              std::shared_ptr<CallTable> table, std::function<void()> changed);
   ~Supervisor() override;
 
-  // Launches the first process. Call once.
+  // Launches the driver's helper process for the first time; restarts are automatic. Call once.
   void begin(host::CheckedFile file, host::PluginIdentity identity);
-  // Fails only if the file or the configuration is rejected, which the operator must fix. A process
-  // that dies during startup is restarted as usual. Reaching `until` is not an error; a rejection
-  // after that is treated like a crash.
+  // Waits for the driver's first start. Fails only if its library or configuration is rejected,
+  // which the operator must fix; a helper process that dies is just restarted. At `until` it stops
+  // waiting and succeeds. If the driver is rejected later, that is handled like a crash.
   boost::asio::awaitable<Status> await_first_start(std::optional<base::MonoTime> until) override;
 
   void start(std::shared_ptr<PendingCall> call) override;

@@ -76,7 +76,8 @@ asio::awaitable<Status> VolumeDriver::call_step(const model::ClusterVolume& volu
   const std::string& name = volume.spec.name;
   const auto capacity = step.capacity_bytes > 0 ? std::optional(step.capacity_bytes) : std::nullopt;
   const SnapshotVolume of_snapshot{name, volume.handle, step.snapshot};
-  // Use the volume's epoch, not the step's: another attachment may have raised it meanwhile.
+  // Pass the volume's current epoch (a counter that orders its attachments) rather than step.epoch:
+  // an attachment to another node may have raised it since this step was requested.
   AttachVolume on_node{name, volume.handle, "", static_cast<int64_t>(volume.epoch)};
   std::string context;
   if (const model::VolumeAttachment* one = attachment_of(volume, step.node)) {

@@ -31,8 +31,9 @@ class VolumeDriver : public VolumeClient {
   // What the driver supports for cluster volumes, from its capabilities and node_info. The caller
   // fills in the driver's names. Nullopt if it has no cluster volumes.
   virtual Reply<std::optional<model::ClusterDriver>> cluster_support();
-  // Makes the driver call for `step.action`. Succeeds if that call is optional and the driver lacks
-  // it. The arguments must outlive it. Requires: not confirm_unmount. Errors: the driver's.
+  // Makes the driver call for `step.action`, which must not be confirm_unmount. Succeeds if that
+  // call is optional and the driver lacks it. The arguments must stay valid until the reply.
+  // Errors: the driver's.
   virtual Reply<model::VolumeReport> perform(const model::ClusterVolume& volume,
                                              const model::VolumeStep& step);
 

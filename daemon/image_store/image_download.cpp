@@ -35,7 +35,7 @@ asio::awaitable<Status> read_manifest_text(drivers::Source source, std::string d
 
 asio::awaitable<Result<std::unique_ptr<transport::RpcClient>>> dial_manager(
     std::string address, pki::NodeCredentials credentials) {
-  // The timeout is short, because another manager may be quicker.
+  // Give up on a slow manager early, because the image can be downloaded from another one.
   transport::ClientOptions options = transport::dial_as(credentials, std::chrono::seconds(2));
   const asio::any_io_executor loop = co_await asio::this_coro::executor;
   co_return co_await transport::RpcClient::connect(loop, std::move(address), std::move(options));

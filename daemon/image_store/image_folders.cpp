@@ -166,7 +166,8 @@ ImageFolders::Reply<void> ImageFolders::write_and_rename(Output& output, std::st
   co_return co_await disk_.run(job);
 }
 
-// A crash or cancellation leaves the file "partial" until the image's next write or its removal.
+// Writes the blob to a temporary file named "partial", and then renames it. After a crash or a
+// cancellation, that file stays until the image is written to again or removed.
 ImageFolders::Reply<void> ImageFolders::write(std::string image, drivers::Blob blob, Fill fill) {
   SKEP_CO_TRY_ASSIGN(const std::string path, blob_path(image, blob.digest));
   Output output;

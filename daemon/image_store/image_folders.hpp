@@ -25,7 +25,7 @@ class BlobHash {
  public:
   BlobHash();
   void add(std::string_view bytes);
-  // Call once.
+  // Finishes the hash of all added bytes, and returns it as "sha256:HEX". Call only once.
   std::string digest();
 
  private:
@@ -43,7 +43,7 @@ class ImageFolders {
 
   static constexpr size_t kPieceBytes = 256 * 1024;
 
-  // `root` is made by the first write; its parent exists.
+  // The folder `root` is created by the first write. Its parent folder must exist.
   explicit ImageFolders(std::string root) : root_(std::move(root)) {}
 
   // The digests of the images, complete or not.

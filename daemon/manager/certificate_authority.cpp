@@ -39,7 +39,8 @@ model::NodeAvailability availability_of(proto::NodeAvailability wanted) {
 
 asio::awaitable<Result<std::string>> CertificateAuthority::get_root(transport::Caller,
                                                                     std::string) {
-  // Return only the current root, even during a rotation, because tokens refer to it.
+  // Return only the current root certificate, even during a rotation, because a joining node checks
+  // it against the digest in its join token.
   const store::Row<model::Cluster> cluster = queue_.store().cluster();
   if (!cluster) co_return fail(ErrorKind::unavailable, "the cluster does not exist yet");
   rpc::GetRootReply reply;
@@ -97,7 +98,8 @@ asio::awaitable<Result<std::string>> CertificateAuthority::issue_certificate(
     SKEP_CO_TRY(requests::can_manage(queue_.store(), reads, "this node"));
   } else if (const model::Ipv4 claimed{request.data_path()};
              claimed && claimed.str() != caller.remote_address) {
-    // Refuse a data path address that is taken now; the planner would do so only after the join.
+    // Refuse the join if another node has this data path address. The planner checks that too, but
+    // only after the node has joined.
     SKEP_CO_TRY(planner::data_path_is_free(queue_.store(), claimed));
   }
   const model::NodeId node{ids_.next()};
@@ -200,13 +202,15 @@ asio::awaitable<Result<std::string>> CertificateAuthority::renew_here(transport:
   const std::shared_ptr<Session> live = dispatcher_.find_session(caller.identity->node);
   const bool in_session = !caller.expired && live && live->id == session;
   if (!in_session && caller.identity->expires_at < queue_.date()) caller.expired = true;
-  // This check comes before the rate limit, so that an old key can't use up the node's permits.
+  // Check that the caller may renew before charging the node's rate limit. Otherwise someone with
+  // an old key of the node could use up the limit, and so block the real node's renewal.
   SKEP_CO_TRY_ASSIGN(const model::Node node, row_to_renew(queue_.store(), caller, in_session));
   SKEP_CO_TRY(limits_.admit(node.id, NodeLimits::Call::renewal));
   SKEP_CO_TRY_ASSIGN(std::string certificate, sign(csr, node.id, node.role));
   SKEP_CO_TRY_ASSIGN(const pki::PeerIdentity fresh, pki::identity_of(certificate));
   const Alive alive = alive_;
-  // Record the new certificate's expiry: if the node is removed, it must stay blocked until then.
+  // Record when the new certificate expires. If the node is later removed from the cluster, the
+  // managers must remember to refuse it until that time.
   Queue::Request note = [this, caller, in_session, fresh](store::Draft& draft) -> Status {
     SKEP_TRY_ASSIGN(model::Node row, row_to_renew(draft, caller, in_session));
     draft.put(std::move(row));

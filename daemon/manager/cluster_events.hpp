@@ -31,7 +31,8 @@ struct LogLine {
   std::string text;
 };
 
-// The line for a change that was just applied to `view`, if it has one. No I/O.
+// The log message for a row change that was just applied to `view`; nullopt if that kind of change
+// isn't logged. Does no I/O.
 std::optional<LogLine> log_line_of(const store::RowChange& change, const store::View& view);
 
 // Describes a cluster volume's change for the operator: attachments, fences and new errors. Empty

@@ -123,7 +123,7 @@ struct JoinRequest {
 struct TokenRotation {
   bool worker = false;
   bool manager = false;
-  // A root to replace the current one, or empty. The key is secret.
+  // The certificate and secret key of a new root CA for the cluster. Empty if none is given.
   std::string signing_certificate_pem;
   std::string signing_key_pem;
   bool unlock_key = false;  // rotate the unlock key, if the managers have one
@@ -183,13 +183,16 @@ class Control {
   // passphrase anyone can read it, including the root key (daemon/storage/archive.hpp).
   virtual asio::awaitable<Result<storage::NamelessFile>> save_snapshot(
       std::optional<std::string> passphrase) = 0;
-  // Resolves like init. Errors: those of read_archive; this machine is in a swarm.
+  // Forms a cluster from a file that save_snapshot() wrote, and returns when this node is its
+  // leader and Ready. Fails if this machine is already in a swarm, or with an error of
+  // read_archive().
   virtual asio::awaitable<Result<model::NodeId>> restore_snapshot(RestoreRequest request) = 0;
 
   virtual asio::awaitable<Status> update_cluster(uint64_t version, model::ClusterSpec spec,
                                                  TokenRotation rotate) = 0;
-  // Has the leader perform any other write. Returns what perform() returns (writes/writes.hpp).
-  // Errors: those of the write's request in core/planner.
+  // Has the leader apply a write that has no method of its own in this class. The result depends on
+  // the write: usually the id of the created object, or "" (see perform() in writes/writes.hpp).
+  // Errors: those of the write's request in core/requests.
   virtual asio::awaitable<Result<std::string>> write(Write write) = 0;
 
   // Uploads this node's image `source` (a reference or an id) to the managers, under the fully

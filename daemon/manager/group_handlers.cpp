@@ -34,7 +34,8 @@ Result<Asked> read_write(const rpc::ForwardRequest& request) {
   return Asked{id, std::move(write)};
 }
 
-// A manager that is being demoted keeps its rights until it has left the raft group.
+// Fails unless the caller is a manager. A demoted node still counts until it has left the raft
+// group.
 Status require_manager(const store::View& view, const transport::Caller& caller) {
   const store::Row<model::Node> node = view.node(caller.identity->node);
   if (node && (node->spec.role == model::NodeRole::manager || node->manager)) return {};
@@ -49,9 +50,10 @@ std::string reply_with(std::string result) {
 
 }  // namespace
 
-// Handles RaftRequest and SnapshotRequest, which have the same wire format. A message's raft id
-// must belong to the calling node. If no row has that id, the caller must present an authority
-// certificate, which proves that it has the cluster's root key.
+// Passes another manager's messages to raft. Handles RaftRequest and SnapshotRequest, which have
+// the same wire format. The sender's raft id in each message must belong to the calling node. If
+// the store knows no node with that id, the caller must present an authority certificate, which
+// proves that it has the cluster's root key.
 Result<std::string> GroupHandlers::take_messages(const transport::Caller& caller,
                                                  const std::string& payload) {
   SKEP_TRY_ASSIGN(const auto request, parse_request<rpc::RaftRequest>(payload));

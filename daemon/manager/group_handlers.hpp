@@ -32,7 +32,8 @@ class GroupHandlers {
 
   // The RPC methods Raft and Snapshot: passes a batch of messages to raft.
   Result<std::string> take_messages(const transport::Caller& caller, const std::string& payload);
-  // A write that a follower sends to the leader. It isn't forwarded again.
+  // Handles a write that a follower has forwarded. It is never forwarded a second time, even if
+  // this manager is no longer the leader.
   asio::awaitable<Result<std::string>> forward(transport::Caller caller, std::string payload);
   // Handles a write on any manager. Unlike in forward(), a follower passes it on to the leader.
   asio::awaitable<Result<std::string>> write(transport::Caller caller, std::string payload);

@@ -113,7 +113,8 @@ bool concerns_members(const store::Replaced<model::Node>& change) {
   return wanted || seen(change.before) != seen(change.after);
 }
 
-// A random id for a new raft log, so that a log recreated under an old raft id isn't trusted.
+// A random, nonzero id for a new raft log. If a member's disk is wiped and it returns with its old
+// raft id, this id differs, which tells the other members that it has lost its votes and entries.
 raft::Incarnation new_incarnation() {
   return {base::RandomIds().next().low | 1};
 }
@@ -218,7 +219,8 @@ Manager::Manager(asio::io_context& loop, ManagerOptions options, EventSink event
   server.removed = [this](model::NodeId node) {
     return queue_->store().get(model::RemovedNodeId{node.bits}) != nullptr;
   };
-  // A certificate that isn't valid yet is accepted: a clock was wrong, and the node will renew it.
+  // Check only the end of a certificate's validity, not its start. A start in the future means that
+  // some clock was wrong, and the node must be able to connect to renew the certificate.
   server.has_expired = [this](const pki::PeerIdentity& shown) {
     const store::Row<model::Node> node = queue_->store().node(shown.node);
     return !shown.is_authority &&
@@ -359,9 +361,9 @@ void Manager::note_root() {
   if (!chosen) base::log_error("manager", "changing its certificate: " + chosen.error().message);
 }
 
-// Chooses the TLS certificate to present: an authority certificate made with the stored root key if
-// possible. A store that is catching up has no root, or an outdated one. The node certificate is
-// used meanwhile; the other managers accept it because their rows list this node as a manager.
+// Chooses this manager's TLS certificate. It prefers an authority certificate, which proves that it
+// has the root CA's key. While its store is catching up, that key may be missing or outdated. It
+// then uses its node certificate, which other managers accept as they know the node as a manager.
 Status Manager::choose_credentials() {
   pki::NodeCredentials chosen = options_.credentials;
   if (const store::Row<model::Cluster> cluster = queue_->store().cluster()) {
@@ -384,7 +386,7 @@ asio::awaitable<Status> Manager::set_unlock_key(std::optional<storage::UnlockKey
   co_return Status{};
 }
 
-// Maps each raft id to its node, using the rows.
+// Rereads the raft members and their addresses from the store's node rows, and passes them on.
 void Manager::note_members() {
   roster_->refresh();
   peers_->set_addresses(roster_->peers());

@@ -92,9 +92,10 @@ class Manager {
   // Reads and verifies the whole log. Errors: internal (corrupt or missing; retrying won't help),
   // unimplemented (different format), unavailable or exhausted (the disk), conflict (in use).
   static Result<OpenLog> open_log(const ManagerOptions& options);
-  // Starts from the log and listens. `founding` is a new cluster's first transaction, proposed as
-  // soon as this manager leads with an empty log. Errors: internal or unimplemented (the log, as
-  // above), precondition or invalid (the port).
+  // Starts a manager from its raft log, and listens for nodes. `founding` is a new cluster's first
+  // transaction, proposed as soon as this manager leads with an empty log. Errors: internal
+  // (corrupt log), unimplemented (unknown log format), precondition or invalid (can't listen on the
+  // port).
   static Result<std::unique_ptr<Manager>> start(asio::io_context& loop, ManagerOptions options,
                                                 OpenLog log, Queue::Request founding,
                                                 EventSink events);

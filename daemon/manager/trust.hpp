@@ -17,8 +17,9 @@
 
 namespace skep::manager {
 
-// Makes a key and an authority certificate, with which a manager proves that it has the root key.
-// The result trusts the same roots as `node`. Errors: invalid if they lack the cluster's root.
+// Makes a key and an authority certificate, with which a manager proves that it has the root CA's
+// key. The result trusts the same root certificates as `node`. Errors: invalid if `node` doesn't
+// trust the root in `cluster`.
 Result<pki::NodeCredentials> authority_credentials(const model::Cluster& cluster,
                                                    const pki::NodeCredentials& node);
 

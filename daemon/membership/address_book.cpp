@@ -69,7 +69,8 @@ Result<std::optional<MembershipFile>> load_membership(const std::filesystem::pat
   }
 }
 
-// The agent uses loopback if the manager listens there, and otherwise the listen address.
+// Returns the address at which a manager's own agent reaches it: the listen address, with a
+// wildcard host replaced by loopback.
 std::string own_address(const std::string& listen_address) {
   auto place = transport::parse_host_port(listen_address);
   if (!place) return "127.0.0.1:" + std::to_string(transport::kNodePort);

@@ -27,7 +27,8 @@ struct MembershipFile {
   std::vector<agent::ManagerAddress> managers;
   raft::Generation generation;    // of the manager group; initially the first
   std::string data_path_address;  // the IPv4 address that the node claims for its tunnels; or empty
-  // Maps each of the node's addresses above to the interface whose primary address it was, if any.
+  // For each of this node's addresses above, the network interface that last had it as its primary
+  // address, if any. If the address changes, the node looks for the new one on that interface.
   std::map<std::string, std::string> interfaces;
   std::chrono::milliseconds spread{};  // paces the node's dials (core/dispatcher/timing.hpp)
 };

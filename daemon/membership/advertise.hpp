@@ -28,8 +28,8 @@ Result<std::string> choose_data_path_address(const std::string& asked,
 // milliseconds. Errors: internal.
 Status note_interfaces(MembershipFile& file);
 
-// If the machine no longer has `address`, returns the first address of `interface`. Returns an
-// empty string otherwise, or if the interface has no address. Doesn't block.
+// Finds a replacement for an `address` that the machine has lost: the first address that
+// `interface` has now. Empty if `address` isn't lost or the interface has none. Doesn't block.
 std::string successor_of(const std::string& address, const std::string& interface);
 
 // Calls `successor(address, interface)` for each entry of `file.interfaces`. A non-empty result

@@ -57,7 +57,9 @@ asio::awaitable<Status> ImagePull::download(model::StoredImage image,
 asio::awaitable<Result<agent::StoredByManagers>> ImagePull::pull(model::ImageReference name,
                                                                  agent::OnPullProgress progress) {
   if (!state_.member()) {
-    // The node may be in a cluster anyway: a restarted skepd resumes tasks before its membership.
+    // A restarted skepd resumes its tasks before it loads its cluster membership. So check the
+    // disk: if the node has joined a cluster, the managers may have the image but can't be asked
+    // yet.
     std::error_code ignored;
     const bool joined = std::filesystem::exists(addresses_.path(), ignored);
     co_return joined ? agent::StoredByManagers::unknown : agent::StoredByManagers::no;
@@ -80,7 +82,8 @@ asio::awaitable<Result<agent::StoredByManagers>> ImagePull::pull(model::ImageRef
   if (named && name.digest.empty()) {
     named = co_await content.tag(image.digest, name.full(), drivers::Keep::no);
   }
-  // A blob that we skipped may since have been deleted with another image. A retry downloads it.
+  // download() skips the blobs that the node already has. If the removal of another image has since
+  // deleted one, tag() fails with not_found. Report that as temporary: a retry downloads the blob.
   if (!named && named.error().kind == ErrorKind::not_found) {
     co_return fail(ErrorKind::unavailable, named.error().message);
   }

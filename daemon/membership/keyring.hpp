@@ -31,7 +31,8 @@ class Keyring {
   std::optional<std::string> passphrase() const {
     return keys_.back() ? std::optional(keys_.back()->text()) : std::nullopt;
   }
-  // Begins a key change. The next save_credentials() writes it to disk.
+  // Begins a change of the unlock key: adds `key`, and keeps the older keys valid until set_key().
+  // The next save_credentials() writes the change to disk.
   void add_key(const LockKey& key);
   // Replaces all keys. The next save_credentials() writes the change to disk.
   void set_key(const LockKey& key) { keys_ = {key}; }
@@ -42,7 +43,8 @@ class Keyring {
   const std::string& outside_path() const { return outside_path_; }
   // Returns nullopt if the node has no stored credentials.
   Result<std::optional<StoredCredentials>> load_credentials() const;
-  // A manager's TLS key is saved encrypted, once with each of keys(). A worker's is not encrypted.
+  // Saves the node's credentials. On a manager with unlock keys, the TLS key is saved once for each
+  // of keys(), encrypted with it, so that any of them unlocks it. A worker's is never encrypted.
   Status save_credentials(const pki::NodeCredentials& credentials) const;
   // Replaces a manager's lost credentials, using the root CA in its raft log. `key` unlocks the
   // log, which must not be in use. Errors: those of manager::credentials_from_log() and the disk.

@@ -152,13 +152,14 @@ asio::awaitable<Status> Lifecycle::load() {
   SKEP_CO_TRY_ASSIGN(std::optional<StoredCredentials> stored,
                      stored_credentials(keyring_, addresses_, manager_, host_.agent()));
   if (!stored) {
-    // An interrupted leave may have left orphaned tasks.
+    // This node is in no cluster. Remove any tasks left by an interrupted `swarm leave`.
     host_.agent().assign_nothing();
     co_return Status{};
   }
   auto* plain = std::get_if<pki::NodeCredentials>(&*stored);
   if (plain && plain->identity.role == model::NodeRole::worker) {
-    // Remove a raft log left by a crash right after demotion. It may need the managers' unlock key.
+    // A worker has a raft log only if it crashed right after its demotion. Remove the log: if it is
+    // locked, the code below would make this worker wait for the managers' unlock key.
     if (manager_.has_log() || keyring_.has_log_key()) manager_.remove_log();
   }
   if (plain && !keyring_.log_is_locked()) co_return co_await resume(std::move(*plain));
@@ -185,9 +186,10 @@ asio::awaitable<Status> Lifecycle::resume(pki::NodeCredentials credentials) {
   const bool knows_others =
       std::any_of(addresses_.get().managers.begin(), addresses_.get().managers.end(),
                   [&](const auto& known) { return known.node != credentials.identity.node; });
-  // Don't start without a raft log if there are other managers: they decide whether it may rejoin.
+  // A manager without a raft log doesn't start its manager role here if it knows other managers,
+  // because they must first decide whether it may rejoin.
   if (is_manager && (manager_.has_log() || !knows_others)) {
-    // Keep managing the containers even if the log can't be loaded.
+    // A raft log that can't be loaded isn't fatal: the node goes on managing its containers.
     const Status started = manager_.start(credentials);
     if (!started && !manager_.log_health().failed()) co_return started;
     // A sole manager must apply its whole log before serving, or writes acknowledged before the
@@ -295,7 +297,9 @@ asio::awaitable<Status> Lifecycle::join(manager::JoinRequest request) {
   co_return granted;
 }
 
-// The certificates prove that these managers belong to the node's cluster, so no token is needed.
+// Lets a worker that has lost contact with its managers look for them at the addresses `remotes`.
+// Returns whether it got a session there. No join token is needed, because the certificates prove
+// that both sides belong to the same cluster.
 asio::awaitable<bool> Lifecycle::find_managers(std::vector<std::string> remotes) {
   const auto is_worker = [this] {
     return state_.member() && !state_.leaving() && !state_.entering() &&
@@ -382,7 +386,8 @@ asio::awaitable<void> Lifecycle::leave_group() {
   while (manager_.running() && manager_->in_group() && base::mono_now() < end) {
     co_await async::sleep_for(kGroupPoll);
   }
-  // The session may still be reconnecting to the new leader.
+  // If the leader has changed, wait for the session to reconnect. The caller needs the session to
+  // announce that this node leaves the cluster.
   while (session_.is_open() && !session_.connected() && base::mono_now() < end) {
     co_await async::sleep_for(kGroupPoll);
   }

@@ -109,8 +109,8 @@ Status ManagerHost::start(const pki::NodeCredentials& credentials,
   manager::ManagerOptions options = manager_options(credentials);
   if (founding) SKEP_TRY(manager::Manager::create_group(options));
   const model::NodeId node = credentials.identity.node;
-  // A write failure may be transient, provided the log is intact. An entry that is too new for this
-  // version is permanent.
+  // Report a failed write to the raft log as `unavailable`: a retry may succeed if the log is
+  // intact. A log entry that is too new for this version of skep is a permanent error instead.
   options.log_failed = [this, node](const Error& why) {
     const bool too_new = why.kind == ErrorKind::unimplemented;
     log_failed(node, too_new ? too_old_for(why) : Error{ErrorKind::unavailable, why.message});
@@ -143,7 +143,8 @@ Status ManagerHost::start(const pki::NodeCredentials& credentials,
   return {};
 }
 
-// Suppresses events, since they were published when the entries were first applied.
+// Like start(), but publishes no events while the raft log is replayed. This is for a restart of
+// the manager: those events were published when the log's entries were first applied.
 Status ManagerHost::start_without_events(const pki::NodeCredentials& credentials) {
   events_muted_ = true;
   Status started = start(credentials);
@@ -168,7 +169,8 @@ void ManagerHost::close() {
   freeing_ = std::jthread([gone = std::move(rows)] {});
 }
 
-// The log is kept until the node is told that it is a worker; RoleKeeper removes it then.
+// Stops this manager, because a new cluster was forced without it. Its raft log stays on disk until
+// a manager of that cluster tells this node that it is a worker; RoleKeeper then removes the log.
 void ManagerHost::supersede(raft::Generation present) {
   superseded_ = true;
   close();
@@ -202,7 +204,8 @@ void ManagerHost::remove_log() {
   if (error) base::log_error("node", data_dir_.string() + ": " + error.message());
 }
 
-// Doesn't close anything, because the caller may be the Manager.
+// Records that the raft log has failed, and wakes the role loop to deal with it. The Manager can't
+// be closed here, because this may be called from inside it.
 void ManagerHost::log_failed(model::NodeId node, const Error& why) {
   log_health_.record_failure(node, why, base::mono_now());
   base::log_error("node", log_health_.message());

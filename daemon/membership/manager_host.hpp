@@ -84,8 +84,9 @@ class ManagerHost {
   Status replace_log(raft::RaftId member, raft::Generation generation);
   // Removes the log, its key and its snapshots; logs a failure. Requires: not running().
   void remove_log();
-  // Closes the Manager, and starts another when the backoff has passed. An error means "call
-  // again". Requires: the node is a member and its log has failed.
+  // Recovers from a failure of the raft log: closes the Manager, and after a backoff starts a new
+  // one, unless the log is damaged. Fails during the backoff or if the start fails; call it again
+  // later. Requires: the node is a member and its log has failed.
   Status recover_log();
 
  private:

@@ -74,7 +74,8 @@ asio::awaitable<Status> NodeSession::wait_until_connected(std::chrono::seconds l
   co_return Status{};
 }
 
-// Polls, because a check costs only a few system calls and can't miss an event.
+// Watches for a change of this machine's IP addresses. It polls, because a check costs only a few
+// system calls, and there is no kernel notification that could be missed.
 asio::awaitable<void> NodeSession::follow_addresses() {
   while (!stopped_) {
     if (state_.member() && !state_.entering() && !state_.leaving()) restart_if_moved();
@@ -96,7 +97,8 @@ void NodeSession::restart_if_moved() {
   start(state_.credentials());
 }
 
-// The node's row is never stale here, because asking for another address opens a new session.
+// Compares the data path address that this node asked for with the one in its row from the leader.
+// A mismatch means a refusal, not an outdated row: asking for a new address opens a new session.
 Status NodeSession::data_path_granted() const {
   const std::string& claim = addresses_.get().data_path_address;
   if (claim.empty() || !state_.member() || !state_.member()->row) return {};
@@ -119,7 +121,7 @@ void NodeSession::report(std::vector<agent::TaskReport> reports) {
   if (session_) session_->report(std::move(reports));
 }
 
-// The session tells the managers only if something has changed.
+// Passes the node's current description to the session, which sends it only if it has changed.
 void NodeSession::update_description() {
   if (session_) session_->describe(description());
 }

@@ -72,7 +72,7 @@ class NodeSession {
   asio::awaitable<void> announce_leave();
   // Tells the managers that the daemon will be back, best effort, and disconnects.
   asio::awaitable<void> stop();
-  // No callback runs after this.
+  // Destroys the session at once. None of its callbacks runs afterwards.
   void close() { session_.reset(); }
 
  private:

@@ -12,7 +12,7 @@ namespace skep::membership {
 
 // The path of a program in skepd's own directory.
 std::string sibling_program(const char* name);
-// The path of a program that is installed in the shipped plugins' folder, as drivers run it too.
+// The path of a program in the shipped plugins' folder, where programs that drivers run are kept.
 std::string program_among_plugins(const char* name);
 
 // A relative path in `section` names a shipped plugin.

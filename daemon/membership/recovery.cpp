@@ -223,7 +223,8 @@ asio::awaitable<Result<model::NodeId>> Recovery::restore(manager::RestoreRequest
                                 " from a snapshot, as node " + self.node.str() + ": generation " +
                                 raft::text(manager_->generation()));
   session_.start(credentials);
-  // Other nodes may have reconnected by now, so the restore is no longer rolled back.
+  // From here on a failure is only logged. It is too late to undo the restore, because other nodes
+  // may already have connected to this manager.
   const Status connected = co_await wait_for_own_session(kOwnSessionWait);
   if (!connected) base::log_warning("node", connected.error().message);
   co_return self.node;

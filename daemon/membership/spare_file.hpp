@@ -13,11 +13,14 @@
 
 namespace skep::membership {
 
-// Call this before the file is read.
+// Restores `path` from its backup PATH.spare, if it is missing or truncated. Call before reading
+// it.
 void restore_from_spare(const std::string& path);
-// Call this after the file was written, or was read and found valid.
+// Updates the backup copy of the file at `path`. Call this after the file was written, or was read
+// and found valid.
 void update_spare(const std::string& path);
-// Call this before the file is removed or shortened, or the spare would undo that.
+// Removes the backup PATH.spare. Call this before removing or shortening the file at `path`, or
+// restore_from_spare() would take that for damage and bring the old content back.
 void remove_spare(const std::string& path);
 
 // The name that drivers use for this node. It appears in container labels, cgroups and bridges.

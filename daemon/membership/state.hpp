@@ -54,7 +54,7 @@ class State {
 
   // Requires: member().
   const pki::NodeCredentials& credentials() const;
-  // Requires: not outside().
+  // The identity in this node's certificate. Requires: the node is in a cluster (it may be locked).
   const pki::PeerIdentity& identity() const;
   bool was_connected() const { return member() && member()->was_connected; }
 

@@ -14,7 +14,8 @@ using storage::ArchiveWriter;
 
 constexpr std::chrono::seconds kCopyPoll{1};
 constexpr std::chrono::seconds kCopyPause{5};
-// The most disk bandwidth that copies use on average. So a large state is copied less often.
+// Limits the average disk bandwidth for writing raft.copy, the backup of the cluster's state. The
+// larger the state, the less often it is written.
 constexpr uint64_t kCopyBytesPerSecond = 256 << 10;
 // The copy is flushed after this many bytes. One large flush would stall the raft log's flushes.
 constexpr uint64_t kCopyFlushBytes = 4 << 20;
@@ -97,7 +98,8 @@ asio::awaitable<Status> StateCopy::update() {
     SKEP_CO_TRY(files->remove(temporary));
     co_return written;
   }
-  // Keep the old copy open, so that its blocks are freed (slow) when the disk thread closes it.
+  // Freeing the old copy's blocks is slow. Keep it open across the rename, so that they are freed
+  // when the disk thread closes it, and not here on the event loop.
   const auto old = std::make_shared<Result<std::unique_ptr<storage::File>>>(files->open(path));
   SKEP_CO_TRY(files->rename(temporary, path));
   copied_index_ = index;

@@ -25,7 +25,7 @@ class StateCopy {
   StateCopy(asio::any_io_executor loop, const Keyring& keyring, const ManagerHost& manager)
       : keyring_(keyring), manager_(manager), woken_(std::move(loop)) {}
 
-  // Runs until stop().
+  // Keeps raft.copy, the backup of the cluster's state, up to date until stop() is called.
   asio::awaitable<void> run();
   void stop();
 

@@ -74,7 +74,8 @@ bool StoredImages::may_read(const transport::Caller& caller, const std::string& 
          (rows != nullptr && requests::has_task_with_image(*rows, caller.identity->node, digest));
 }
 
-// A worker doesn't learn of images that it may not read.
+// Looks up a stored image for another node. A worker may read only the images of its own tasks; for
+// any other image it gets an empty reply, as if the image didn't exist.
 StoredImages::Handled StoredImages::find_image(transport::Caller caller, std::string payload) {
   SKEP_CO_TRY_ASSIGN(const auto request, manager::parse_request<rpc::FindImageRequest>(payload));
   if (!manager_.store()) co_return manager::manager_stopping();
@@ -115,7 +116,8 @@ StoredImages::Handled StoredImages::keep_image(transport::Caller caller, std::st
   SKEP_CO_TRY(require_manager_row(manager_.store(), caller));
   SKEP_CO_TRY_ASSIGN(const auto request, manager::parse_request<rpc::KeepImageRequest>(payload));
   SKEP_CO_TRY_ASSIGN(const model::StoredImage image, codec::decode(request.image()));
-  // This read only validates the digest before it is recorded. Other errors mean "no copy yet".
+  // read() is called only because it rejects a malformed digest, which reserve() must not record.
+  // Any other error just means that this manager doesn't have the image yet.
   const Result<std::string> own = co_await folders_.read(image.digest, image.digest, 0);
   if (!own && own.error().kind == ErrorKind::invalid) co_return own;
   reserve(image);
@@ -209,7 +211,8 @@ asio::awaitable<Status> StoredImages::copy_from_runtime(model::StoredImage image
   co_return Status();
 }
 
-// The slower managers go on fetching after this has returned.
+// Asks the other managers to fetch and store the image, and waits until a majority, counting this
+// manager, has it. The slower managers go on fetching after this has returned.
 asio::awaitable<Status> StoredImages::wait_for_majority(model::StoredImage image) {
   rpc::KeepImageRequest request;
   codec::encode(image, request.mutable_image());

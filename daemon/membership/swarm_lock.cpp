@@ -37,7 +37,8 @@ asio::awaitable<Status> SwarmLock::unlock(std::string text) {
   keyring_.set_key(key);
   const Status resumed = co_await lifecycle_.resume(std::move(credentials));
   if (!resumed) {
-    // The state is still Locked: a leave is rejected during an unlock.
+    // Undo the partial start and stay locked. locked() can't have become null during the wait
+    // above, because `swarm leave` is rejected while an unlock runs.
     StoredCredentials stored = std::move(state_.locked()->credentials);
     lifecycle_.close();
     state_.become_locked(std::move(stored));
@@ -99,7 +100,8 @@ asio::awaitable<Status> SwarmLock::change_key(LockKey wanted) {
   if (!manager_.running() || manager_.starts() != start || !state_.member()) co_return Status{};
   SKEP_CO_TRY(sealed);
   keyring_.set_key(wanted);
-  // Save even if the key is unchanged: a crash may have updated raft.key but not node.pem.
+  // Rewrite node.pem even if the unlock key seems unchanged. An earlier key change may have crashed
+  // after encrypting raft.key with the new key, but before doing the same for node.pem.
   if (changes || wanted) SKEP_CO_TRY(keyring_.save_credentials(state_.credentials()));
   synced_start_ = start;
   if (changes) {

@@ -48,7 +48,8 @@ class SwarmLock {
   ManagerHost& manager_;
   Lifecycle& lifecycle_;
   ReconcileLoops& loops_;
-  // The Manager's start count when the unlock key was last applied. Each start applies it again.
+  // The value of manager_.starts() when the keys on disk were last updated to the cluster's unlock
+  // key. If it differs now, the manager has restarted, and they must be updated again.
   uint64_t synced_start_ = 0;
 };
 

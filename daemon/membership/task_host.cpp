@@ -97,8 +97,8 @@ asio::awaitable<Status> TaskHost::start_drivers() {
   options.fresh_config = [this](const std::string& name) { return fresh_config(name); };
   drivers_ =
       co_await drivers::DriverSet::load(std::move(configs), std::move(place), std::move(options));
-  // A configured driver that fails to load is reported as an error, not worked around. A driver
-  // whose process dies is only unhealthy, and is restarted.
+  // Fail if a configured driver was rejected, instead of running without it. A driver whose process
+  // has merely died isn't an error here: it counts as unhealthy, and is restarted.
   for (const drivers::DriverState& state : drivers_->states()) {
     if (state.refused) co_return fail(*state.refused);
   }
@@ -218,7 +218,7 @@ asio::awaitable<void> TaskHost::probe_periodically() {
   while (!stopping_) {
     const std::chrono::milliseconds pause = drivers_->probe_pause();
     const auto due = base::mono_now() + pause;
-    // A change of a driver's state restarts the wait, because the pause depends on it.
+    // Wake early if a driver's state changes: probe_pause() depends on it, so it is computed again.
     co_await drivers_changed_.changed_within(pause);
     if (base::mono_now() >= due && !stopping_) co_await drivers_->probe();
     if (!stopping_) agent_->refresh_volume_drivers();
@@ -250,7 +250,8 @@ asio::awaitable<void> TaskHost::discover_volume_plugins() {
   }
 }
 
-// Polls, because inotify can't watch directories that don't exist yet.
+// Keeps looking for new volume plugins. Polls, because their directories may not exist yet, and
+// inotify can't watch a missing directory.
 asio::awaitable<void> TaskHost::discover_periodically() {
   while (!stopping_) {
     co_await discover_volume_plugins();

@@ -32,7 +32,7 @@ class DriftLog {
   // Makes the next repair attempt due at once.
   void hurry();
 
-  // The last audit's findings, then the repairs, the latest first.
+  // The drift that the last check found, followed by recently repaired drift, newest repair first.
   std::vector<Finding> findings(std::chrono::nanoseconds now) const;
   DriftCounts counts() const { return {open_.size(), repairs_}; }
 

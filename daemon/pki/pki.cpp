@@ -82,7 +82,7 @@ std::string text_of(BIO* bio) {
   return size > 0 ? std::string(data, static_cast<size_t>(size)) : std::string();
 }
 
-// Never prompts for a passphrase.
+// A passphrase callback for OpenSSL that always fails, so that OpenSSL never prompts for one.
 int no_passphrase(char*, int, int, void*) {
   return -1;
 }
@@ -202,7 +202,8 @@ Status set_validity(X509* certificate, const identity::CertificateLife& life) {
 Result<model::WallTime> time_of(const ASN1_TIME* time) {
   std::tm utc{};
   if (ASN1_TIME_to_tm(time, &utc) != 1) return openssl_error("read a certificate's life");
-  // Clamp: an operator's root that never expires has the year 9999 (RFC 5280, 4.1.2.5).
+  // Clamp the time so that it fits in 64-bit nanoseconds. A user-supplied root that never expires
+  // has the year 9999 (RFC 5280, 4.1.2.5).
   return model::WallTime{std::clamp<int64_t>(timegm(&utc), 0, kSecondsMax) * 1'000'000'000};
 }
 
@@ -351,8 +352,8 @@ Result<model::Issuer> verify_chain(const std::vector<Certificate>& roots,
 
 // Checks that the certificate is a CA that allows intermediate CAs.
 Status check_signs_others(X509* root) {
-  // Chain building uses both names and key ids. Without a key id, a root is indistinguishable from
-  // another with the same name.
+  // Besides being a CA, the root needs a subject key id (the last check below). Without one,
+  // OpenSSL couldn't tell it from another root of the same name when it builds a certificate chain.
   if (X509_check_ca(root) != 1 || (X509_get_extension_flags(root) & EXFLAG_BCONS) == 0) {
     return fail(ErrorKind::invalid, "SigningCACert: the certificate is not a CA certificate");
   }

@@ -25,8 +25,9 @@ namespace {
 namespace asio = boost::asio;
 namespace ip = boost::asio::ip;
 
-// Limits relayed connections, since each takes one of the node's 28,000 ephemeral ports. The
-// clients of one IPv6 /64 may use at most half of the connections that others leave free.
+// Limits relayed connections, since each takes one of the node's 28,000 ephemeral ports. So that
+// one client network (an IPv6 /64) can't take them all, it gets at most half of what the other
+// networks leave of this limit.
 constexpr size_t kConnectionsMax = 16'384;
 constexpr size_t kFlowsMax = 4'096;  // a new one replaces the one that was silent longest
 constexpr std::chrono::seconds kFlowSilenceMax{120};
@@ -53,8 +54,8 @@ void reset_on_close(int socket) {
   ::setsockopt(socket, SOL_SOCKET, SO_LINGER, &none, sizeof none);
 }
 
-// Begins to connect a new socket. A TCP connection is complete when the socket becomes writable.
-// None if it has failed already.
+// Starts a non-blocking connect to `target` and returns the socket, or an empty Descriptor if that
+// fails at once. A TCP connection is complete when the socket becomes writable.
 Descriptor connect_to(const ip::udp::endpoint& target, int type) {
   const ip::udp::endpoint source(ip::address_v4(model::kRelaySource.bits), 0);
   Descriptor socket(::socket(AF_INET, type | SOCK_CLOEXEC | SOCK_NONBLOCK, 0));
@@ -66,8 +67,9 @@ Descriptor connect_to(const ip::udp::endpoint& target, int type) {
   return socket;
 }
 
-// A msghdr for a datagram with both the client's and the local address. Replies need the latter, or
-// the kernel may pick another source address (libnetwork issue 1729). Holds pointers to itself.
+// A msghdr for a UDP datagram, with the client's address and the local address that the client sent
+// to. A reply must name that local address as its source, or the kernel may pick another one
+// (libnetwork issue 1729). Don't copy it: it holds pointers to its own members.
 struct Datagram {
   Datagram(char* bytes, size_t size) : data{bytes, size} {
     header.msg_name = client.data();

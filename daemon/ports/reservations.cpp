@@ -27,7 +27,8 @@ namespace {
 
 namespace asio = boost::asio;
 
-// How long a port is left to another process after it stops listening. It may just be restarting.
+// When another process stops listening on a port that skep wants, skep waits this long before it
+// takes the port, because that process may just be restarting.
 constexpr std::chrono::seconds kKeptFor{10};
 
 Address ipv4_address(model::Ipv4 address) {
@@ -103,7 +104,8 @@ class Keeper {
     return static_cast<bool>(link_);
   }
 
-  // Lets the process exit. Call this when the process has no socket left.
+  // Disconnects from the process that keeps the reserved ports' sockets open, so that it can exit.
+  // Call this once it holds no sockets.
   void dismiss() {
     if (sync()) ::unlink(options_.path.c_str());
     link_.reset();
@@ -134,7 +136,8 @@ class Keeper {
   std::string running_;     // the file_identity() of the linked process's program
 };
 
-// The blocking side of Reservations. One thread at a time.
+// Does the blocking work for Reservations: binds a socket for each wanted port, and hands it to the
+// process that keeps it open. Only one thread may use it at a time.
 class SocketTable {
  public:
   explicit SocketTable(const ReservationOptions& options)
@@ -231,7 +234,8 @@ class SocketTable {
     }
   }
 
-  // Closes the `unwanted` sockets, IPv6 first, so that no client is relayed to an unreserved port.
+  // Closes the `unwanted` sockets, IPv6 first. IPv6 clients are relayed to the same port on IPv4,
+  // which another process could bind as soon as our IPv4 socket is closed.
   template <class Predicate>
   void close_if(Sockets& sockets, Predicate unwanted) {
     for (auto at = sockets.end(); at != sockets.begin();) {
@@ -319,8 +323,8 @@ class SocketTable {
     return addresses;
   }
 
-  // Opens and closes the port's sockets of one family, so that it has them at exactly these
-  // addresses.
+  // Opens and closes sockets so that `port` is bound at exactly `addresses`. Touches only the
+  // sockets of one family (IPv4 or IPv6): that of the wildcard address `any`.
   void bind_all(model::Port port, PortState& state, const Address& any,
                 const std::set<Address>& addresses) {
     close_if(state.sockets, [&](const auto& one) {
@@ -334,8 +338,8 @@ class SocketTable {
         state.sockets.emplace(address, Socket{std::move(*socket), at->inode});
       } else if (socket || socket.error().kind != ErrorKind::unimplemented) {
         state.settled = false;
-        // Don't report EADDRINUSE. The cause is either a connection, which will end, or a new
-        // listener, which the next apply() will find.
+        // Don't report EADDRINUSE (`conflict`) as a problem. The port is held either by a
+        // connection, which will end, or by a new listener, which the next apply() will detect.
         if (!socket && socket.error().kind != ErrorKind::conflict)
           problems_.push_back(socket.error().message);
       }
@@ -354,8 +358,9 @@ class SocketTable {
     for (auto& [address, socket] : state.sockets) {
       std::string text = "hold " + std::to_string(socket.inode);
       if (address.is_v6()) {
-        // Relay only to an IPv4 address that we have reserved. Another process may listen on
-        // loopback precisely to keep remote clients out.
+        // IPv6 clients are relayed to the same port over IPv4. Pick an address that we have
+        // reserved, rather than always 127.0.0.1: another process may listen there for local
+        // clients only, and the relay would expose it.
         const Address& target = state.sockets.begin()->first;
         text += " " + (target.is_unspecified() ? "127.0.0.1" : target.to_string());
         for (const std::string& range : state.wanted->ipv6_clients) text += " " + range;

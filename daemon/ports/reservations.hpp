@@ -48,7 +48,8 @@ class Reservations {
   virtual boost::asio::awaitable<Result<Reserved>> apply(WantedPorts wanted) = 0;
   // The addresses on which other processes listen on these ports now. Errors: as apply().
   virtual boost::asio::awaitable<Result<Taken>> taken(std::set<model::Port> ports) = 0;
-  // One message for each thing that the last apply() failed to do, or that was lost since.
+  // Returns a message for each failure of the last apply(), such as a port that it couldn't
+  // reserve, and for each reservation that has been lost since.
   virtual boost::asio::awaitable<Result<std::vector<std::string>>> check() = 0;
 };
 
@@ -57,7 +58,8 @@ struct ReservationOptions {
   std::string run_dir;  // the folder of the control socket of skep-ports
 };
 
-// Destroying the result leaves the ports reserved.
+// Creates the Reservations. Destroying that object leaves the ports reserved, because the helper
+// process skep-ports holds duplicates of the sockets.
 std::unique_ptr<Reservations> make_reservations(const ReservationOptions& options);
 
 }  // namespace skep::ports

@@ -25,7 +25,8 @@ namespace ip = boost::asio::ip;
 using SocketAddress = ip::udp::endpoint;  // of either protocol
 
 constexpr int kReservedMark = 0x736b6570;  // SKEP_LB_RESERVED_MARK of skep/lb.h
-// An unused loopback address. Binding to it fails only if a wildcard socket has the port.
+// 127.255.255.254, which no server is expected to use. Binding a port on this address therefore
+// tests whether some socket has that port on the wildcard address.
 constexpr uint32_t kUnusedLoopback = 0x7ffffffe;
 
 Address address_in_proc(const char* hex) {
@@ -115,7 +116,7 @@ Result<std::vector<Binding>> listeners_on(const std::set<model::Port>& ports) {
 
 bool has_ipv4_wildcard(model::Port port) {
   const Descriptor probe = new_socket(AF_INET, port.protocol);
-  // With SO_REUSEADDR, this probe doesn't keep a restarting server from binding the port.
+  // Set SO_REUSEADDR, so that our test bind doesn't lock out a server that binds the port just now.
   if (port.protocol == model::PortProtocol::tcp) set_option(probe, SOL_SOCKET, SO_REUSEADDR, 1);
   return !bind_to(probe, SocketAddress(ip::address_v4(kUnusedLoopback), port.number));
 }

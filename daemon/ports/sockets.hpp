@@ -1,7 +1,7 @@
 // Creates the sockets that reserve published ports, and finds other sockets that use those ports.
 //
 // All functions act on the calling thread's network namespace. Listeners are read from /proc, which
-// every kernel has; sock_diag needs modules that may be missing. [any thread]
+// every kernel has; sock_diag needs modules that may be missing. [any-thread]
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -35,10 +35,10 @@ bool has_ipv4_wildcard(model::Port port);
 // The addresses of the interfaces, without link-local IPv6 ones. Errors: internal.
 Result<std::set<Address>> interface_addresses();
 
-// Makes a socket that keeps all others from binding this port and address. With TCP, an IPv6 socket
-// listens. An IPv4 socket doesn't, and is bound even if the port is in use: look for listeners
-// first. Needs CAP_NET_ADMIN. Errors: conflict (another socket is in the way), unimplemented (the
-// kernel has no IPv6), internal.
+// Makes a socket that keeps others from binding this port and address. For TCP over IPv6 it also
+// listens. For TCP over IPv4 it doesn't, and binding succeeds even if the port is in use, so check
+// listeners_on() first. Needs CAP_NET_ADMIN. Errors: conflict (another socket is in the way),
+// unimplemented (the kernel has no IPv6), internal.
 Result<Descriptor> reserving_socket(model::Port port, const Address& address);
 // The port and address of a reserving socket. Nullopt if it is no IP socket, or if `ss --kill` has
 // ended its listening.

@@ -270,7 +270,8 @@ Result<Archive> read_archive(std::string_view file, const std::optional<std::str
     last = bytes.left.size() <= kArchiveEnd.size();
     const Result<std::string> plain = seal.open(about_chunk(number, last, head), sealed);
     if (!plain) {
-      // If the final chunk decrypts only as a non-final one, the file is truncated.
+      // A chunk's encryption covers whether it is the archive's last. If the chunk at the end of
+      // the file decrypts as "not last", the file was truncated rather than damaged.
       if (last && seal.open(about_chunk(number, false, head), sealed)) return cut_short();
       return damaged(name + " can't be decrypted");
     }

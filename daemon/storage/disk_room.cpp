@@ -32,7 +32,8 @@ void Ballast::check() {
 }
 
 void Ballast::keep() {
-  // Failing to create the ballast doesn't affect the raft log. The next check() retries.
+  // The ballast file only reserves disk space, so errors are ignored here. The next check()
+  // retries.
   const std::string temporary = path_ + ".tmp";
   const Status made = files_.allocate(temporary, limits_.ballast_bytes);
   there_ = made && files_.rename(temporary, path_);

@@ -35,7 +35,7 @@ class Ballast {
   // Checks free space, and creates the ballast if it is missing and fits. Cheap. If the query
   // fails, the last result is kept; the next write reveals any problem.
   void check();
-  // Deletes the ballast. Returns true if that freed space.
+  // Deletes the ballast file, which exists only to reserve disk space. True if that freed any.
   bool give_up();
   const DiskSpace& room() const { return room_; }
 

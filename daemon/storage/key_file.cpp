@@ -17,7 +17,8 @@ constexpr std::string_view kSealed = "skep raft key 1 sealed\n";
 constexpr std::string_view kUnlockPrefix = "SWMKEY-1-";
 constexpr const char* kSpare = ".spare";
 constexpr size_t kKeyRecordBytes = 4 + Secret::kBytes;
-// Each rotation adds a key, and old ones stay until the next snapshot. Never reached in practice.
+// The most keys in the key file; never reached in practice. Each rotation adds a key, but old keys
+// are dropped after the next snapshot.
 constexpr size_t kKeysMax = 64;
 
 void put(uint32_t number, std::string* to) {

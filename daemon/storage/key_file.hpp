@@ -34,8 +34,8 @@ struct UnlockKey {
   bool operator==(const UnlockKey&) const = default;
 };
 
-// Encrypts other data, such as a private key, with the unlock key. The output differs each time.
-// unwrap returns ErrorKind::denied for the wrong key.
+// wrap() encrypts `plain`, such as a private key, with the unlock key; the output differs each
+// time. unwrap() decrypts it, and returns ErrorKind::denied for the wrong key.
 Result<std::string> wrap(const UnlockKey& key, std::string_view plain);
 Result<std::string> unwrap(const UnlockKey& key, std::string_view wrapped);
 

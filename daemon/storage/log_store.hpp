@@ -105,7 +105,7 @@ class LogStore {
   virtual Status set_unlock_key(const std::optional<UnlockKey>& key) = 0;
   // Whether `key` is the one that the next start requires.
   virtual bool has_unlock_key(const std::optional<UnlockKey>& key) const = 0;
-  // Whether data on disk may still be encrypted with a data key from before the last change.
+  // Whether data on disk may still be encrypted with a data key that set_unlock_key() has replaced.
   virtual bool has_old_keys() const = 0;
 
   // Why the store no longer accepts writes, or nullopt if it is healthy.

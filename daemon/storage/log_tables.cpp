@@ -247,7 +247,8 @@ Result<raft::Index> LogTables::slice(raft::Index first, raft::Index through) {
   uint64_t bytes = 0;
   for (;;) {
     SKEP_TRY_ASSIGN(const bool row, slice_.next());
-    // If the query ended before its row limit, this batch can cover the whole range.
+    // No more rows. Unless the query's LIMIT cut it short, all entries up to `through` fit the
+    // slice.
     if (!row) return rows < kSliceRows ? through : last;
     last = {slice_.number(0)};
     ++rows;

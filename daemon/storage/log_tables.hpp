@@ -50,7 +50,8 @@ class LogTables {
   Result<std::pair<raft::HardState, raft::Index>> hard_state();
   Result<SnapshotFile> snapshot();
   Result<std::vector<raft::Entry>> entries(KeyFile& keys);
-  // The last index that one size-limited compaction transaction, starting at `first`, may delete.
+  // Compaction deletes the entries from `first` to `through` in several small transactions. Returns
+  // the last index that the transaction starting at `first` may delete.
   Result<raft::Index> slice(raft::Index first, raft::Index through);
   // The number of the key that encrypts the oldest entry; nullopt if there are no entries.
   Result<std::optional<uint32_t>> oldest_key();

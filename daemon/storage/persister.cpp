@@ -253,7 +253,8 @@ void Persister::run() {
   }
 }
 
-// Other threads only append, so the front element stays valid without the lock.
+// Runs one step of the oldest long-running job, and removes the job once it has finished. The step
+// runs without the lock: other threads only append to long_, so its front element stays valid.
 void Persister::run_slice() {
   Long* first = nullptr;
   {
@@ -267,7 +268,9 @@ void Persister::run_slice() {
   long_.pop_front();
 }
 
-// Does maintenance and reports low disk space. Completions are already posted, so they don't wait.
+// Runs the log store's maintenance, and reports when the store becomes read-only for lack of space,
+// or writable again. It runs after the finished jobs' callbacks were posted, so it doesn't delay
+// them.
 void Persister::look_around() {
   // No need to report a failure here: the store remembers it, and the next persist() returns it.
   const Status tidied = store_->tidy();

@@ -140,7 +140,8 @@ Status Connection::take_over_checkpoints() {
     *static_cast<int*>(pages) = count;
     return SQLITE_OK;
   };
-  // The hook replaces the automatic checkpoint.
+  // Installing a WAL hook turns off SQLite's automatic checkpoints. This hook only records the
+  // WAL's size, so that the caller can decide when to checkpoint.
   sqlite3_wal_hook(connection_.get(), committed, log_pages_.get());
   int keep = 1;
   const int code = sqlite3_file_control(connection_.get(), "main", SQLITE_FCNTL_PERSIST_WAL, &keep);
@@ -148,7 +149,8 @@ Status Connection::take_over_checkpoints() {
   return {};
 }
 
-// Closing a second descriptor drops a file's POSIX locks, but SQLite holds none on the WAL file.
+// Preallocates the write-ahead log file through a descriptor of our own. Closing that drops all of
+// this process's POSIX locks on the file, which is safe because SQLite holds none on the log file.
 Status Connection::reserve_log(int64_t bytes) {
   const std::string path = std::string(sqlite3_db_filename(connection_.get(), "main")) + "-wal";
   const Descriptor log(::open(path.c_str(), O_WRONLY | O_CLOEXEC));

@@ -73,7 +73,8 @@ class Connection {
   // Whether the file has no tables yet. Errors: unimplemented if it has some, and its user_version
   // isn't `format`.
   Result<bool> needs_schema(uint64_t format);
-  // SQLite ends a transaction automatically when it can't write, after which ROLLBACK is an error.
+  // Whether a transaction is open. Check it before a ROLLBACK: after a failed write, SQLite may
+  // have ended the transaction by itself, and ROLLBACK would then fail.
   bool in_transaction() const;
 
   // Disables SQLite's automatic checkpoints, which swallow write and flush errors; only
@@ -81,9 +82,9 @@ class Connection {
   // not grow it again.
   Status take_over_checkpoints();
   // Preallocates the first `bytes` of the open write-ahead log, without changing its size. SQLite
-  // reuses that file and never shrinks it, so commits have this room on a full disk. Deleting a
-  // reserve file wouldn't do: the program that filled the disk would take its blocks. Errors:
-  // exhausted, with the reason.
+  // reuses that file and never shrinks it, so commits have this room on a full disk. The
+  // alternative, a spare file that we delete when the disk is full, fails: the program that filled
+  // the disk would take the freed space. Errors: exhausted, with the reason.
   Status reserve_log(int64_t bytes);
   // Pages in the write-ahead log after the last commit.
   int log_pages() const { return log_pages_ ? *log_pages_ : 0; }

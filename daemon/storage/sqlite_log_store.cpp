@@ -23,11 +23,11 @@ namespace {
 // A checkpoint runs after this many pages of 4 KiB. More pages mean fewer but longer stalls, and a
 // longer recovery.
 constexpr int kCheckpointPages = 1000;
-// The write-ahead log is preallocated to this size, which it rarely exceeds. Flushing a file that
-// doesn't grow writes only its data.
+// The write-ahead log is preallocated to this size, which it rarely exceeds. That makes flushes
+// faster, because the file system needn't also write a new file size.
 constexpr size_t kLogFileBytes = (kCheckpointPages + 24) * size_t{4096 + 24};
-// Room in the write-ahead log for about two thousand writes on a full disk, when no checkpoint
-// succeeds.
+// The disk space reserved for SQLite's write-ahead log. On a full disk, checkpoints fail and the
+// log keeps growing; this is enough for about two thousand more writes.
 constexpr int64_t kLogReserveBytes = 32 << 20;
 // The most fully received snapshots that may await installation. A leader change can produce a
 // second one; any more are leftovers.
@@ -136,9 +136,10 @@ Status SqliteLogStore::open() {
   return {};
 }
 
-// Pads the WAL file with zeros, which SQLite and check_write_ahead_log() treat as its end. Must run
-// after SQLite has opened the file, because SQLite deletes any WAL that it finds next to a new
-// database. Lack of space is harmless, since SQLite grows the file as needed.
+// Preallocates the WAL file, because flushing a file that doesn't grow is cheaper. It is padded
+// with zeros, which SQLite and check_write_ahead_log() treat as its end. Must run after SQLite has
+// opened the file, because SQLite deletes any WAL that it finds next to a new database. Lack of
+// space is harmless, since SQLite grows the file as needed.
 void SqliteLogStore::lengthen_log_file() {
   if (ballast_.room().read_only) return;
   const Result<std::unique_ptr<File>> file = files_.edit(path_ + "-wal");
@@ -158,7 +159,8 @@ Status SqliteLogStore::attempt(Write write) {
   if (done) done = write();
   if (done) done = tables_->commit();
   if (done) return {};
-  // Never retry without a successful rollback, whatever the error was.
+  // If the rollback fails, return `internal` instead of the original error. The caller retries
+  // after `exhausted`, and must not do that while the failed transaction is still open.
   if (tables_->connection().in_transaction() && !tables_->rollback()) {
     return fail(ErrorKind::internal, done.error().message + ", not rolled back");
   }
@@ -291,7 +293,7 @@ void SqliteLogStore::take_in(SnapshotFile file) {
   old_keys_ = true;
 }
 
-// A file that can't be removed is swept at the next start.
+// Deletes a snapshot file. Errors are ignored, because the next start removes leftover files.
 void SqliteLogStore::drop(const SnapshotFile& file) {
   if (file.id == 0) return;
   const Status ignored = files_.remove(snapshot_path(snapshots_, file));
@@ -382,7 +384,8 @@ const SnapshotFile* SqliteLogStore::received(const raft::SnapshotPointer& at) co
 
 Result<raft::ChunkStored> SqliteLogStore::store_chunk(const raft::StoreChunk& chunk) {
   SKEP_TRY(ready());
-  // The last chunk was resent because our response was lost.
+  // If the snapshot is already complete, the leader missed our reply and resent a chunk. Reply
+  // again.
   if (const SnapshotFile* whole = received(chunk.at)) {
     return raft::ChunkStored{chunk.at.index, whole->bytes, true};
   }
@@ -506,7 +509,8 @@ Status SqliteLogStore::check_keys(std::string_view key_check) {
     return corrupt("raft.key is not the key of this log");
   }
   if (KeyFile::number_of(key_check) == keys_->number()) return {};
-  // A crash during a key change left the check record under an old key, so re-encrypt it.
+  // `key_check` is a record that proves that the key file belongs to this log. A crash during a key
+  // rotation has left it encrypted with an old key, so encrypt it with the current one.
   SKEP_TRY_ASSIGN(const std::string check, keys_->seal(about_check, {}));
   return transaction([&] { return tables_->put_key_check(check); });
 }

@@ -80,8 +80,9 @@ Status check_write_ahead_log(FileSystem& files, const std::string& path) {
       if (of_this_run && checksum.is(all, 16)) continue;
       bad = number;
     }
-    // Frames after a commit mean corruption, not a torn tail. If the bad frame's own header is
-    // corrupt, we can't tell whether that frame was a commit.
+    // A crash can damage only the last transaction. So if the WAL goes on after the commit frame
+    // that ends the damaged transaction, the file is corrupt. This check can miss a commit if the
+    // damage is in the commit frame's own header.
     if (ended && of_this_run) return damaged(path, "frame " + std::to_string(bad));
     if (of_this_run && big_endian(all, 4) != 0) ended = true;
   }

@@ -17,9 +17,9 @@
 
 namespace skep::storage {
 
-// Returns ErrorKind::internal if the write-ahead log is corrupt. Requires: the database isn't open,
-// and every run began with a full checkpoint, so frames with the header's salt belong to the last
-// run.
+// Returns ErrorKind::internal if SQLite's write-ahead log is corrupt. Requires: the database isn't
+// open, and a full checkpoint is made each time it is opened. The checkpoint changes the salt in
+// the log's header, by which this check tells current frames from leftovers of earlier runs.
 Status check_write_ahead_log(FileSystem& files, const std::string& path);
 
 }  // namespace skep::storage

@@ -18,7 +18,8 @@ namespace skep::transport {
 // reports has about 15 000, plus one for each host port that the tasks reserve.
 inline constexpr size_t kMessagePartsMax = 200'000;
 
-// Requires: `bytes` fit into a frame. Errors: too_large; invalid if they are malformed.
+// Parses `bytes`, which must fit into one RPC frame. Errors: too_large if the message exceeds
+// kMessagePartsMax; invalid if it is malformed.
 Status parse_bounded(std::string_view bytes, google::protobuf::Message& into);
 
 }  // namespace skep::transport

@@ -62,7 +62,8 @@ void Connection::take(std::shared_ptr<Listener> listener, boost::system::error_c
   close(reason);
 }
 
-// Delivers the buffered frames, then waits for more input or, under back pressure, for a write.
+// Delivers the buffered frames to `listener`, then reads more. With the option back_pressure,
+// reading resumes only after all queued output has been sent.
 void Connection::resume(std::shared_ptr<Listener> listener) {
   deliver(*listener);
   if (closed()) return;
@@ -234,7 +235,8 @@ void Connection::end(const Error& reason) {
   drained_.cancel();
   const std::shared_ptr<Listener> listener = listener_.lock();
   if (!listener) return;  // never started
-  // Posted, because this may run inside on_frame or on_closed, which keep our owner alive.
+  // Call on_closed from the event loop, not directly: end() may itself be running inside one of the
+  // listener's callbacks (on_frame or on_closed), which keep this connection's owner alive.
   asio::post(socket_->tcp().get_executor(),
              [self = shared_from_this(), listener] { listener->on_closed(*self->reason_); });
 }

@@ -40,7 +40,8 @@ class HandshakeQueue : public std::enable_shared_from_this<HandshakeQueue> {
     auto operator<=>(const Rank&) const = default;
   };
 
-  // Under overload, reads are deferred for at most `collect_max`, and then run for one iteration.
+  // Under overload, socket reads from workers are put off, so that raft's messages and timers get
+  // through. After at most `collect_max`, reads are allowed for one event loop iteration.
   HandshakeQueue(boost::asio::any_io_executor loop, std::chrono::milliseconds collect_max)
       : loop_(std::move(loop)), collect_max_(collect_max) {}
 
@@ -54,7 +55,8 @@ class HandshakeQueue : public std::enable_shared_from_this<HandshakeQueue> {
     steps_.erase(rank);
   }
 
-  // Runs the read of a ready socket, now or in a later iteration. Reads keep their order.
+  // Runs `work`, which reads from a ready socket. If this iteration of the event loop has used up
+  // its quota of reads, queues `work` for a later one. Reads run in the order of the calls.
   void read(std::function<void()> work) {
     refill_soon();
     ++new_reads_;
@@ -89,7 +91,7 @@ class HandshakeQueue : public std::enable_shared_from_this<HandshakeQueue> {
   base::MonoTime collect_until_;
   bool collecting_ = false;
   bool refill_posted_ = false;
-  // These three counters apply to the current iteration.
+  // These three counters limit the handshake work in one iteration of the event loop.
   int steps_left_ = kStepsPerIteration;
   int reads_left_ = kReadsPerIteration;
   int new_reads_ = 0;

@@ -21,7 +21,8 @@ using std::chrono::milliseconds;
 constexpr milliseconds kStepMax{5'000};  // so that a dead address leaves time for the next
 constexpr milliseconds kStatusPause{100};
 
-// The timeout for one step, limited by the remaining time.
+// The timeout for one request during a join: kStepMax, or the time left until `end` if that is
+// less.
 milliseconds step_time(base::MonoTime end) {
   const auto left = std::chrono::duration_cast<milliseconds>(end - base::mono_time());
   return std::clamp(left, milliseconds(1), kStepMax);

@@ -41,8 +41,9 @@ struct ClientOptions {
   // Optional. Called if the server takes the connection but breaks off the handshake, as a busy one
   // does.
   std::function<void()> on_turned_away{};
-  // Optional. This manager may present its ordinary node certificate instead of proving that it has
-  // the root CA's key. A newly promoted manager doesn't have that key yet.
+  // Optional: a node that the caller knows to be a manager. As the server, it may present its
+  // ordinary node certificate. Any other server must prove that it has the root CA's key, which a
+  // newly promoted manager doesn't have yet.
   model::NodeId known_manager{};
 };
 
@@ -53,8 +54,9 @@ inline ClientOptions dial_as(const pki::NodeCredentials& node, std::chrono::mill
 
 class RpcClient {
  public:
-  // Errors name the address: unavailable (unreachable, refused, no TLS), precondition (not a
-  // manager of this cluster), invalid (malformed address).
+  // Connects to the manager at `address`. Errors, whose messages include the address: unavailable
+  // (unreachable, refused, no TLS), precondition (not a manager of this cluster), invalid
+  // (malformed address).
   static asio::awaitable<Result<std::unique_ptr<RpcClient>>> connect(asio::any_io_executor loop,
                                                                      std::string address,
                                                                      ClientOptions options);
@@ -73,8 +75,9 @@ class RpcClient {
   // Like notify(), but first waits for room in the send queue. If the connection has closed, fails
   // with the reason.
   asio::awaitable<Status> notify_when_ready(Method method, std::string payload);
-  // Returns when the stream ends: with success, the server's error, or an error from on_item (which
-  // ends the stream).
+  // open_stream() calls a streaming method and passes each item that the server sends to `on_item`.
+  // It returns when the stream ends, with success or the server's error. If `on_item` fails, the
+  // stream ends with that error.
   using OnItem = std::function<Status(std::string item)>;
   asio::awaitable<Status> open_stream(Method method, std::string payload, OnItem on_item);
 

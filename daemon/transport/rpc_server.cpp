@@ -55,7 +55,7 @@ class CountedConnection final : public Connection {
     if (slot_) slots_->release(*slot_);
   }
 
-  // Returns false if the connection is refused. Call it once.
+  // Counts this connection against the server's limits; false if they refuse it. Call it once.
   bool acquire_slot(std::shared_ptr<ConnectionSlots> slots, const std::string& source) {
     slots_ = std::move(slots);
     slot_ = slots_->acquire(source, base::mono_time(), [this] {
@@ -150,7 +150,8 @@ Status RpcServer::State::listen(const std::string& address) {
 
 Status RpcServer::State::set_credentials(pki::NodeCredentials credentials) {
   SKEP_TRY_ASSIGN(tls_, server_context(credentials));
-  // A prefix test suffices: roots are canonical PEM, and identity::trusted_roots appends new ones.
+  // Check whether all root certificates trusted so far are still trusted. Comparing a prefix is
+  // enough, because the PEM is canonical and identity::trusted_roots appends new roots at the end.
   const bool keeps_roots = credentials.root_pem.starts_with(context->options.credentials.root_pem);
   context->options.credentials = std::move(credentials);
   if (!keeps_roots) close_all("this manager no longer trusts an earlier root certificate");
@@ -170,7 +171,8 @@ asio::awaitable<void> RpcServer::State::accept() {
       co_await pause.async_wait(asio::redirect_error(asio::use_awaitable, code));
       continue;
     }
-    // Accept more of the backlog. An error just ends the batch; async_accept reports a lasting one.
+    // Serve this connection, and accept others that are already waiting, up to kAcceptsMax. An
+    // error only ends this loop: if it persists, the next async_accept reports it.
     for (int count = 1; !code; ++count) {
       async::spawn(loop_, welcome(std::move(socket)), shared_from_this());
       if (count == kAcceptsMax) break;

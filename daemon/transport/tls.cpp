@@ -63,8 +63,9 @@ Result<TlsContext> client_context(const std::string& root_pem,
                                   const pki::NodeCredentials* credentials) {
   SKEP_TRY_ASSIGN(TlsContext context,
                   make_context(asio::ssl::context::tls_client, root_pem, credentials));
-  // Some systems prefer P-384, which triples the cost of a handshake. The server still chooses.
-  // From 3.5 on, OpenSSL's own first choice is a post-quantum one, which must stay.
+  // Offer P-256 first for the key exchange: some systems default to P-384, which triples the cost
+  // of a handshake. The server still chooses. Keep the default of OpenSSL 3.5 and later, which
+  // prefers a post-quantum group.
   if (OpenSSL_version_num() < 0x30500000 &&
       SSL_CTX_set1_groups_list(context->native_handle(), "P-256:X25519:P-384:P-521") != 1) {
     ERR_clear_error();  // one of the groups is disabled, so the system's list stays

@@ -72,7 +72,8 @@ BIO* TlsSocket::new_bio() {
   return bio;
 }
 
-// Waiting for more input is no error.
+// Converts the result of an OpenSSL call to an error code. SSL_ERROR_WANT_READ counts as success,
+// because it only means that more input is needed.
 boost::system::error_code TlsSocket::error_of(int result) const {
   const int kind = SSL_get_error(session_, result);
   if (kind == SSL_ERROR_NONE || kind == SSL_ERROR_WANT_READ) return {};
@@ -109,7 +110,8 @@ asio::awaitable<Status> TlsSocket::handshake(BeforeStep before_step) {
   }
   SSL_set0_rbio(session_, new_bio());
   if (!code) co_return Status{};
-  // Closing with unread bytes would reset the connection, and the peer might never read the alert.
+  // The handshake has failed. Discard the pending input: closing a socket with unread bytes resets
+  // the connection, and the peer might never read the TLS alert that gives the reason.
   std::string unread(kReceiveBytes, 0);
   boost::system::error_code ignored;
   socket_.read_some(asio::buffer(unread), ignored);

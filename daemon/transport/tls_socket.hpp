@@ -29,7 +29,8 @@ class TlsSocket {
   // Fails a handshake in progress, and all waits on the socket.
   void close();
 
-  // Requires a connected socket. Errors: as tls_error().
+  // Performs the TLS handshake on the connected socket. Errors come from tls_error(), for example
+  // `unauthenticated` if the peer rejected our certificate.
   asio::awaitable<Status> handshake(BeforeStep before_step = nullptr);
   // The peer's verified identity after the handshake, or nullopt if it presented no certificate.
   Result<std::optional<pki::PeerIdentity>> peer_identity() const;

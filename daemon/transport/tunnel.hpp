@@ -35,7 +35,8 @@ namespace asio = boost::asio;
 
 class Tunnel {
  public:
-  // The largest and the initial flow-control window: 13 MB/s and 200 KB/s at a 20 ms round trip.
+  // The largest and the initial flow-control window. At a round trip of 20 ms, they allow 13 MB/s
+  // and 200 KB/s respectively.
   static constexpr size_t kWindowBytes = 256 * 1024;
   static constexpr size_t kFirstWindowBytes = 4 * 1024;
   static constexpr size_t kPieceBytes = 64 * 1024;  // per message and per read
@@ -52,7 +53,7 @@ class Tunnel {
   asio::awaitable<Result<std::optional<std::string>>> read(size_t bytes_max = kPieceBytes);
   // Queues all of `bytes`, waiting for flow-control credit as needed. Errors: unavailable.
   asio::awaitable<Status> write(std::string_view bytes);
-  // Ends this direction only. No write may follow.
+  // Tells the peer that no more data follows. Reading still works, but write() must not be called.
   void end_output();
   // Closes this end and wakes all waiters. Data already written is still delivered. Idempotent.
   void close();
@@ -64,7 +65,8 @@ class Tunnel {
   asio::awaitable<std::optional<std::string>> next_message();
   // Handles a message from the other end. A protocol violation returns invalid and ends the tunnel.
   Status receive(const rpc::TunnelMessage& message);
-  // Marks the tunnel as broken. Reads and writes then fail with the `why` of the first such call.
+  // Marks the tunnel as broken, so that reads and writes fail with the message `why`. If lose() is
+  // called more than once, the first message is kept.
   void lose(std::string why);
 
  private:

@@ -254,7 +254,8 @@ class EbpfBalancer final : public sdk::BalancerDriver {
     return *scope.mesh;
   }
 
-  // Calls `visit` for each task's endpoint, skipping tasks that have exited but aren't detached.
+  // Calls `visit` for each task's endpoint in the scope. Ignores "not found" errors from `visit`: a
+  // task may have exited, taking its interface with it, before its endpoint is detached.
   static void for_each_task(const Scope& scope,
                             const std::function<void(const sdk::LbEndpoint&)>& visit) {
     for (const auto& entry : scope.endpoints) {

@@ -13,10 +13,12 @@
 
 namespace skep::lb_ebpf {
 
-// The two sizes of a table. They are prime, so that every stride visits every slot.
+// The two sizes of a Maglev lookup table. A backend looks for free slots by stepping through the
+// table with a fixed stride; a prime size makes every stride reach every slot.
 constexpr uint32_t kSmallTableSlots = 997;
 constexpr uint32_t kLargeTableSlots = 15'937;
-// The most backends for a small table. Up to here, their shares of it differ by at most a tenth.
+// The most backends for which the small Maglev table is used. With this many, each gets about ten
+// slots, so their shares of the traffic differ by at most a tenth.
 constexpr uint32_t kSmallTableBackendsMax = 99;
 
 // A hash that is the same on every node and in every version; flow tables store it.

@@ -29,7 +29,8 @@ constexpr uint32_t kFragmentsMax = 4'096;
 // count starts again at zero.
 constexpr uint32_t kClientsMax = 4'096;
 
-// The files that save map ids. Those for published ports get the prefix; those for overlays don't.
+// The files in which eBPF map ids are saved, so that a restarted driver finds its maps. The names
+// get kPortsPrefix for the maps of published ports, and no prefix for the maps of overlays.
 constexpr const char* kPortsPrefix = "ports-";
 constexpr const char* kOpenFlowsFile = "open-flows.id";
 constexpr const char* kExcessFlowsFile = "excess-flows.id";
@@ -111,9 +112,10 @@ FlowTables::FlowTables(const std::string& prefix, uint32_t flows_max)
   const flow_counts so_far = total();
   const auto held = static_cast<int64_t>(so_far.added[phase_open] - so_far.deleted[phase_open] +
                                          so_far.added[phase_excess] - so_far.deleted[phase_excess]);
-  // The table of open flows may grow by a quarter of its capacity per period (73 minutes). So even
-  // in a flood, an idle entry lasts until TCP's keepalive refreshes it. `room` counts only half the
-  // capacity: an LRU map evicts before it is full, because each CPU keeps some free entries.
+  // Limit the growth of the LRU table of open flows to a quarter of its capacity per 73 minutes.
+  // Then a flood can't evict an idle connection before its TCP keepalive refreshes the entry.
+  // `room` is how many more entries fit without any eviction. It assumes half the capacity, because
+  // an LRU map evicts before it is full: each CPU keeps some free entries for itself.
   const auto room = static_cast<int32_t>(std::max<int64_t>(capacity / 2 - held, -1));
   total_growth.put(0, {.entries_max = capacity / 4, .room = room, .crowded = room < 0});
 }
@@ -157,7 +159,8 @@ void FlowTables::erase(flow_phase phase, const flow_key& key) {
   save_own_counts();
 }
 
-// Evictions are inferred: entries added before the scan that were neither found nor deleted.
+// The kernel evicts flows from a full map without telling us. So their number is computed: the
+// flows added before this scan, minus those deleted on purpose, minus those still in the map.
 std::vector<sdk::LbTableStats> FlowTables::stats(const std::string& owner) const {
   const flow_counts before = total();
   const uint32_t now_s = kernel_seconds();

@@ -118,7 +118,8 @@ class FlowTables {
   // map ids are saved in files whose paths begin with `prefix`.
   FlowTables(const std::string& prefix, uint32_t flows_max);
 
-  // Add or erase a flow (never a half-open one), and count it. add() is false if the key exists.
+  // These add a flow to table(phase) or erase it, and update the counters that stats() uses. They
+  // don't handle half-open flows (`unproven`). add() returns false if the key already exists.
   bool add(flow_phase phase, const flow_key& key, const flow_state& state);
   void erase(flow_phase phase, const flow_key& key);
   Map<flow_key, flow_state>& table(flow_phase phase) {

@@ -150,7 +150,8 @@ void Mesh::detach(const std::filesystem::path& run_dir) {
   std::filesystem::remove(run_dir / kAttachedFile);
 }
 
-// The program for each device. The programs of the reply path come first.
+// Lists which eBPF program to attach to which network device. The programs that handle replies come
+// before "skep_uplink", which takes in requests from outside.
 std::vector<Mesh::Placement> Mesh::placements(const std::vector<Device>& devices) const {
   std::vector<Placement> all = {{node_->bridge_index, Direction::ingress, "skep_bridge"},
                                 {node_->tunnel_index, Direction::ingress, "skep_tunnel"},

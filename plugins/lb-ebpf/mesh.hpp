@@ -31,13 +31,15 @@ class Mesh {
   Mesh(SharedMaps& maps, Options options);
   ~Mesh();
 
-  // Attaches the programs, replacing an earlier driver's and repairing any drift. Idempotent.
+  // Attaches the eBPF programs to the node's devices. Replaces programs left by an earlier run of
+  // the driver, and repairs any drift. Idempotent.
   void attach(const sdk::IngressTunnel& ingress_tunnel, const sdk::LbEndpoint& bridge);
-  // Undoes attach(), even an earlier driver's. Requires: no Mesh exists.
+  // Detaches the eBPF programs that attach() installed, even if an earlier run of the driver did
+  // so. Requires: no Mesh exists.
   static void detach(const std::filesystem::path& run_dir);
 
-  // The highest port that may be published. Without conntrack, replies to masqueraded connections
-  // can't be told from requests, so the ephemeral ports are excluded.
+  // The highest port that may be published. Without conntrack, it is below the ephemeral ports: the
+  // replies to containers' outgoing connections arrive on those, and would be taken for requests.
   int64_t port_max() const;
   // One message for each missing program, changed map and changed sysctl.
   std::vector<std::string> drift();

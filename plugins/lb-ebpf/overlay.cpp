@@ -58,7 +58,8 @@ void Overlay::attach(const sdk::LbEndpoint& endpoint) {
     hooks.attach(device, Direction::ingress, programs_.descriptor("skep_task_in"));
     hooks.attach(device, Direction::egress, programs_.descriptor("skep_task_out"));
     for (const Device& one : hooks.devices()) {
-      // Skip a task that has changed its MAC, or it could receive another task's frames.
+      // Record the task's interface for delivery by MAC, but only if it still has its assigned MAC.
+      // A task that took another task's MAC could otherwise receive that task's frames.
       if (one.index != device || one.mac != mac_number(endpoint.mac)) continue;
       ports_[endpoint.endpoint] = {one.mac, one.peer};
       task_ports_.assign(wanted_ports());

@@ -45,8 +45,9 @@ class Overlay {
     uint64_t mac;  // the task's
     uint32_t index;
   };
-  // The address ranges that a task reaches through its overlay interface. If a published port's
-  // client has an address in them, the task sees a substitute address (an alias, bpf/mesh.c).
+  // The address ranges that a task reaches through its overlay interface. If an outside client of a
+  // published port has an address in them, the task's replies would go into the overlay. So the
+  // task sees a substitute address for that client (an alias, bpf/mesh.c).
   struct Neighbours {
     uint64_t owner = 0;
     Ranges ranges = {};

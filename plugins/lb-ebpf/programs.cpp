@@ -64,7 +64,8 @@ std::optional<std::string> missing_kernel_feature() {
   if (libbpf_probe_bpf_prog_type(BPF_PROG_TYPE_SCHED_CLS, nullptr) != 1) {
     return "can't load eBPF programs for tc: that needs root and CONFIG_BPF_SYSCALL";
   }
-  // We need pointer arguments to global functions. That can't be probed, but came with this helper.
+  // Our programs pass pointers to global eBPF functions, which needs Linux 5.12. That feature can't
+  // be probed, so probe for the helper bpf_check_mtu, which came in the same release.
   if (libbpf_probe_bpf_helper(BPF_PROG_TYPE_SCHED_CLS, BPF_FUNC_check_mtu, nullptr) != 1) {
     return "the eBPF programs need Linux 5.12";
   }

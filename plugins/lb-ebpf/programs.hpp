@@ -20,7 +20,8 @@ class Programs {
  public:
   enum class Object { mesh, mesh_conntrack, overlay };
 
-  // Loads `object`. `maps` has the descriptors of the maps outside `shared`, by their eBPF names.
+  // Loads the eBPF programs of `object` into the kernel. They use the maps in `shared`, and those
+  // in `maps`, which gives a file descriptor for each map name in the eBPF source.
   Programs(Object object, SharedMaps& shared, std::map<std::string, int> maps);
 
   // The descriptor of the program with this function name; owned by this object.

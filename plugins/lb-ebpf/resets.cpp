@@ -31,7 +31,9 @@ Reset reset_for(const Connection& connection) {
   reset.tcp.th_seq = connection.acknowledged;
   reset.tcp.th_off = sizeof reset.tcp / 4;
   reset.tcp.th_flags = TH_RST;
-  // The TCP checksum. So far the IP header holds just the pseudo header's fields, minus the length.
+  // Compute the TCP checksum, which also covers a pseudo header: addresses, protocol and TCP
+  // length. Only the addresses and protocol are set in the IP header so far, so it is enough to sum
+  // the whole packet and add the length.
   uint32_t sum = htons(sizeof reset.tcp);
   for (const uint16_t word : std::bit_cast<std::array<uint16_t, sizeof reset / 2>>(reset))
     sum += word;
@@ -65,7 +67,8 @@ EndedFlows end_flows(FlowTables& flows, const std::vector<backend_key>& backends
       if (!flows.add(phase_brief, key, closed)) flows.brief.put(key, closed);
       flows.erase(table, key);
       ++ended.count;
-      // A client that is connecting again gets no reset: its next SYN finds another backend.
+      // A reset needs the client's last ACK number. If that is 0, the client is in the handshake of
+      // a new connection, and needs no reset: its next SYN goes to another backend.
       if (state.choice.acknowledged != 0)
         ended.established.push_back({key.tuple, state.choice.acknowledged});
     });

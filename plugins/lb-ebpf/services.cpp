@@ -22,7 +22,8 @@ static_assert(kSmallTableSlots == page_slots, "a small table changes in one atom
 // The most removed backends that are remembered until the `cut` operation ends their flows. The
 // plugin host normally calls it at once; this bounds the memory if it never does.
 constexpr size_t kAwaitingCutMax = 4'096;
-// The initial connection count of a backend that may have pre-restart flows. It never drops to 0.
+// The connection count given to a backend whose real count is unknown, as when flows survive a
+// driver restart. It is so large that it never drops to 0, so the backend never looks idle.
 constexpr int64_t kConnectionsUnknown = int64_t{1} << 40;
 
 uint16_t network_port(int64_t port) {

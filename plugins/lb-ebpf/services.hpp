@@ -25,7 +25,7 @@ constexpr const char* kIngressScope = "ingress";
 // The numeric id of a scope (ingress, or one overlay) in the keys of eBPF maps.
 uint32_t scope_number(const std::string& scope);
 
-// The id under which the trie stores a task's address ranges.
+// A task's numeric id, which identifies its set of address ranges in an eBPF map (RangeTrie).
 uint64_t task_owner(const std::string& task);
 
 class Services {
@@ -50,8 +50,8 @@ class Services {
   int64_t generation() const { return generation_; }
   // The services whose kernel entries match what was applied.
   std::vector<sdk::LbService> in_force() const;
-  // One message for each service whose entries differ, and for each orphaned frontend. A full apply
-  // repairs both.
+  // Returns a message for each service whose eBPF map entries are missing or wrong, and for each
+  // frontend entry that belongs to no service. Applying the full state again repairs both.
   std::vector<std::string> drift() const;
   // Each service's open connections. They are counted in the flow tables, because the backends' own
   // counts don't survive a restart or an eviction.
@@ -79,7 +79,8 @@ class Services {
   // any extra Maglev tables and per-backend target ports to `entries`.
   static std::vector<std::pair<frontend_key, frontend>> add_ports(
       Entries& entries, const std::vector<uint32_t>& active, const frontend& shared);
-  // Adds the ports of this node's backends to which other nodes may send.
+  // Fills `entries.targets` with the address and target ports of each backend that runs on this
+  // node. Other nodes are allowed to forward connections to these.
   static void add_targets(Entries& entries, const Node& node);
   // The backend ports that other nodes may send to. Services may share one, so all are merged.
   std::map<uint64_t, uint64_t> all_targets() const;

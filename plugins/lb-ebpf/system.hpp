@@ -19,7 +19,7 @@ namespace skep::lb_ebpf {
 // Returns the result of a system or libbpf call. If it is negative, throws "can't ACTION: errno".
 int checked(int result, std::string_view action);
 
-// Replaces the content of a file.
+// Replaces the content of the file at `path` with `number`, as text.
 void write_number(const std::string& path, uint32_t number);
 
 // Parses an address into network byte order, ignoring any "/PREFIX". SKEP_E_INVALID unless IPv4.

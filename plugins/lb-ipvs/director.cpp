@@ -20,7 +20,8 @@ namespace fs = std::filesystem;
 constexpr int kLoopbackIndex = 1;
 // The same idle timeouts as conntrack's. IPVS's default of 15 minutes would cut pooled connections.
 constexpr Ipvs::IdleLimits kIdleLimits = {.tcp_s = 5 * 24 * 3600, .udp_s = 120};
-// How cut() polls. The kernel ends a removed server's flows one tick later, without notification.
+// The interval and time limit with which cut() polls until a removed backend's flows are gone. The
+// kernel ends them one timer tick after the removal, and sends no notification.
 constexpr std::chrono::milliseconds kCutPoll{2};
 constexpr std::chrono::seconds kCutLimit{2};
 

@@ -31,12 +31,13 @@ class Director {
   // Creates or corrects the namespace, IPVS table and nftables rules so that they hold `all`,
   // whatever the kernel's state. Flows of unchanged entries survive.
   Director(Place place, const Entries& all);
-  // Removes the kernel state of the director whose Place has `file`. Succeeds if it is gone.
+  // Removes a scope's kernel state, given only its namespace file (Place::file). Succeeds if that
+  // state is already gone.
   static void remove(const std::filesystem::path& file);
 
   // Replaces the kernel entries `before` with `after`, and leaves all others alone.
   void change(const Entries& before, const Entries& after);
-  // Ends the flows to these servers of `services`, and returns their number.
+  // Ends all flows to `servers`, which are backends in `services`. Returns how many flows it ended.
   int64_t cut(const Table& services, const std::set<RealServer>& servers);
   // The usage of the kernel tables that track the flows of `services`, labelled with `scope`.
   std::vector<sdk::LbTableStats> table_stats(const Table& services, const std::string& scope);

@@ -152,15 +152,17 @@ void Translator::add_frontend(Entries& entries, const sdk::LbService& service,
   for (const sdk::LbBackend& backend : service.backends) {
     refuse_if(backend.weight > kWeightMax, "weights above 65535");
     const int64_t target = target_of(backend, port);
-    // A backend without a target port is draining, unless the frontend forwards all ports.
+    // Target 0 means that the backend takes no new flows for this port, so treat it as draining.
+    // But if `port.target` is 0 too, it only means that the frontend forwards all ports.
     const bool draining = backend.draining || (target == 0 && port.target != 0);
     RealServer server = {ipv4(backend.address),
                          static_cast<uint16_t>(target != 0 ? target : port.target)};
     const std::string& node = backend.node_address;
     if (options_.ingress && !is_local(backend)) {
       const std::string envelope = envelope_of(server);
-      // A client may connect from one source port to several nodes and published ports. Both go
-      // into the backend's alias address, so the backend's node can tell those flows apart.
+      // IPVS addresses a remote backend by an alias. Make the alias depend on this node's address
+      // and on the published port: a client may connect from one source port to several nodes and
+      // ports, and the backend's node must be able to tell those flows apart.
       server.address = alias_of(options_.node_address + hex(frontend.port, 4) + backend.task +
                                 hex(ipv4(node), 8) + envelope);
       const std::string key = sdk::Ipv4Subnet::text_of(server.address) + " : ";

@@ -34,8 +34,9 @@ inline constexpr const char* kAliasSubnet = "240.0.0.0/8";
 inline constexpr const char* kVethName = "skep-ipvs";
 inline constexpr const char* kVethAddress = "240.0.0.1";
 inline constexpr const char* kDirectorAddress = "240.0.0.2";
-// The placeholder addresses that stand in for a client during routing. The last one follows the
-// node's default route.
+// To make a reply leave by a particular device, the client's address is replaced during routing by
+// one of these placeholders. They are routed to the veth, to the ingress tunnel, and along the
+// node's default route, respectively.
 inline constexpr const char* kBehindVeth = "240.0.0.4";
 inline constexpr const char* kBehindTunnel = "240.0.0.5";
 inline constexpr const char* kBehindUplink = "243.0.0.1";

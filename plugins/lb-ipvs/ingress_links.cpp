@@ -84,7 +84,8 @@ int routed_link(const char* gateway) {
   return 0;
 }
 
-// The ingress tunnel's neighbour entry. It only suppresses ARP: nftables overwrites the MAC.
+// A permanent neighbour entry on the ingress tunnel, so that the kernel sends no ARP requests
+// there. Its MAC doesn't matter, because an nftables rule overwrites the MAC in each packet.
 Neighbour tunnel_neighbour(int link) {
   Neighbour neighbour(net::checked(rtnl_neigh_alloc()));
   rtnl_neigh_set_ifindex(neighbour.get(), link);
@@ -95,7 +96,7 @@ Neighbour tunnel_neighbour(int link) {
   return neighbour;
 }
 
-// The index of the interface that has the entry made by tunnel_neighbour(), or 0.
+// The index of the interface that has the ingress tunnel's static neighbour (ARP) entry; 0 if none.
 int neighbour_link(net::Netlink& node) {
   return node.request([&](nl_sock* socket) {
     nl_cache* list = nullptr;
@@ -146,7 +147,8 @@ void connect_director(int director, const sdk::IngressTunnel& ingress_tunnel) {
   send_route(node, RTM_NEWROUTE, {kAliasSubnet, kBehindTunnel, tunnel, ingress_tunnel.address});
 }
 
-// Checking the routes also detects an interface that went down or lost its address: they vanish.
+// Returns a message for each drift in the veth and routes to the IPVS namespace. An interface that
+// went down or lost its address is detected too, because the kernel then deletes its routes.
 std::vector<std::string> director_drift(int director, const sdk::IngressTunnel& ingress_tunnel) {
   net::Netlink node(net::LinkGroup{});
   if (!node.link(kVethName)) return {std::string("link ") + kVethName + " is missing"};
@@ -162,7 +164,8 @@ std::vector<std::string> director_drift(int director, const sdk::IngressTunnel& 
   return drift;
 }
 
-// Removing the veth drops the masqueraded flows, so a retransmitted SYN finds the next balancer.
+// Disconnects the IPVS namespace from the node. Removing the veth also makes the kernel forget the
+// flows masqueraded on it, so a retransmitted SYN reaches the balancer that replaces this one.
 void disconnect_director() {
   net::Netlink node(net::LinkGroup{});
   node.remove_link(kVethName);

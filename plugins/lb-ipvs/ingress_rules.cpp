@@ -234,9 +234,12 @@ constexpr const char* kRoutingRules = R"(
   }
 )";
 
-// Rules at the devices' ingress hooks. A tunnelled frame is marked as ours, since its destination
-// MAC names the backend. A datagram to a backend loses its "don't fragment" bit, as no client could
-// act on an ICMP error about it after NAT. Recent kernels let only this hook change that bit.
+// nftables rules at the ingress hooks of the ingress tunnel and of the veth to the IPVS director.
+//
+// A tunnelled frame's destination MAC encodes the backend and isn't the device's own, so the rules
+// set its packet type to `host` to make the kernel accept it. They also clear "don't fragment" in
+// UDP datagrams to a backend, because after NAT no client could act on an ICMP "too big" error.
+// Recent kernels allow changing that bit only in this hook.
 constexpr const char* kDeviceRules = R"(
   chain arrivals {
     type filter hook ingress device "$tunnel" priority 0
@@ -251,9 +254,11 @@ constexpr const char* kDeviceRules = R"(
   }
 )";
 
-// Returns rules that match the source address against a set of networks. There is one rule per
-// prefix length, which looks up `key` plus the first and last address of the source's network.
-// `rest` names the set and the verdict. An interval set would refuse networks that overlap.
+// Returns nftables rules that test whether a packet's source is in one of a set's subnets. The
+// subnets may overlap, which an interval set forbids, so the set has plain elements: `key` . first
+// address . last address. There is one rule per prefix length. It computes the first and last
+// address of the subnet of that length around the source, and looks them up. `rest` ends each rule,
+// with the set's name and the verdict.
 std::string for_each_prefix(const std::string& key, const std::string& rest) {
   std::string rules;
   for (int prefix = 0; prefix <= 32; ++prefix) {
@@ -287,8 +292,8 @@ Tables ingress_tables(const sdk::IngressTunnel& ingress_tunnel, const sdk::LbEnd
   const sdk::Ipv4Subnet subnet = {sdk::Ipv4Subnet::number_of(gateway).value() & mask, prefix};
   const std::map<std::string, std::string> values = {
       {"node", ingress_tunnel.address},
-      // The source address for clients on this node. It can't be 127.0.0.1, on which a single-node
-      // cluster may run: a container would treat that as its own address.
+      // The source address that containers see for clients on this node. It is the node's address,
+      // unless that is 127.x.x.x (possible with a single node): a container would reply to itself.
       {"local_source",
        ingress_tunnel.address.starts_with("127.") ? gateway : ingress_tunnel.address},
       {"tunnel", ingress_tunnel.device},

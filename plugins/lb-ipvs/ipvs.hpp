@@ -61,8 +61,8 @@ class Ipvs {
   Table read();
   // The established TCP connections of each real server.
   std::map<RealServer, uint32_t> connections(const Frontend& frontend);
-  // Turns `before`, which is in the kernel, into `after`. Within a virtual service weights rise
-  // before any falls, so there is always a server to choose. Equal entries are not touched.
+  // Changes the kernel's IPVS table from `before` to `after`, leaving equal entries alone. In each
+  // virtual service it raises weights before it lowers any, so there is always a server to choose.
   void change(const Table& before, const Table& after);
   // Sets how long an idle flow is kept.
   void set_idle_limits(IdleLimits limits);

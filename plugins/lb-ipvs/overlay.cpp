@@ -15,7 +15,8 @@
 namespace skep::lb_ipvs {
 namespace {
 
-// The most routes read from a task. An overlay has at most 32 subnets; the task added any others.
+// The most routes read from a task's namespace. skep adds one per subnet of the overlay, at most
+// 32, but the task may add any number of its own.
 constexpr size_t kTaskRoutesMax = 64;
 
 constexpr const char* kOverlayIpRules = R"(

@@ -17,7 +17,8 @@
 
 namespace skep::lb_ipvs {
 
-// The nftables tables for the bridge in this ingress tunnel's namespace. Throws sdk::Failure.
+// The nftables tables that make an overlay's virtual IPs work. They are for the overlay's own
+// network namespace, which `ingress_tunnel` describes. Throws sdk::Failure.
 Tables overlay_tables(const sdk::IngressTunnel& ingress_tunnel);
 
 // The ranges, as CIDRs, that a task reaches through this endpoint: an overlay may have several

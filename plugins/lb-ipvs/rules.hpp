@@ -26,7 +26,7 @@ struct Element {
 };
 using Elements = std::set<Element>;
 
-// The bodies of the tables, by family.
+// Maps an nftables family, such as "ip" or "netdev", to the text inside the braces of its table.
 using Tables = std::map<std::string, std::string>;
 
 // Replaces each $NAME in `text`.
@@ -46,7 +46,8 @@ class Rules {
   Listing list(const std::string& family);
   // Replaces all rules and elements in one transaction.
   void install(const Tables& tables, const Elements& elements);
-  // Add or remove the set `elements` that are not in `except`. Requires: install() was called.
+  // These add `elements` to the nftables sets, or remove them, skipping any that are also in
+  // `except`. Requires: install() was called.
   void add(const Elements& elements, const Elements& except);
   void remove(const Elements& elements, const Elements& except);
   // One message for each way in which the kernel differs from the installed rules and these

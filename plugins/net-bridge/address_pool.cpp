@@ -55,7 +55,7 @@ std::optional<uint32_t> AddressPool::take() {
 bool AddressPool::take(uint32_t address) {
   if (!usable(address)) return false;
   taken_.insert(address);
-  // A restored address counts as allocated, so the search continues after it.
+  // Make the next search for a free address start after this one, as if take() had chosen it.
   if (address > last_given_) last_given_ = address;
   return true;
 }

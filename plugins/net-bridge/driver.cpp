@@ -96,8 +96,8 @@ std::string with_prefix(const NetworkEntry& network, uint32_t address) {
 net::LinkSpec bridge_spec(const NetworkEntry& network) {
   net::LinkSpec spec{network.device, network.mtu, mac_of(network.gateway),
                      with_prefix(network, network.gateway)};
-  // A container that is a router may send from any address. The node itself accepts only sources in
-  // the bridge's subnet.
+  // A container that acts as a router may send from any source address. On an internal network,
+  // filter the bridge, so that the node itself accepts only sources in the network's subnet.
   if (network.internal) spec.ingress = net::filter_from_subnet(spec.address);
   return spec;
 }
@@ -341,8 +341,8 @@ json BridgeDriver::create(const json& request) {
   return reply;
 }
 
-// Replies are built by assignment. The temporaries of an initializer list allocate in their
-// destructors, which terminates the process if memory runs out.
+// Builds the JSON field by field, not from an initializer list: the list's temporary json values
+// allocate in their destructors, which would terminate the process if memory ran out.
 json BridgeDriver::network_reply(const NetworkEntry& entry) {
   json handle = json::object();
   handle["version"] = kHandleVersion;
@@ -370,8 +370,8 @@ net::StaticEntry BridgeDriver::neighbour_of(const EndpointEntry& endpoint) {
 void BridgeDriver::remove_orphan_neighbours() {
   std::set<int> bridges;
   for (const LinkInfo& bridge : node().netlink.own_bridges()) bridges.insert(bridge.index);
-  // Read the entries before the endpoints, so that the entry of an endpoint that joins meanwhile
-  // isn't taken for an orphan.
+  // Read the kernel's static entries before listing our endpoints. In the other order, an endpoint
+  // that joins between the two reads would be missing, and its entry would look like an orphan.
   const std::set<net::StaticEntry> entries = net::static_entries(node().netlink);
   std::set<std::string> addresses;
   for (const EndpointEntry& endpoint : networks_.endpoints())
@@ -474,8 +474,9 @@ json BridgeDriver::join(const json& request) {
   net::connect_pair(node().netlink, pair);
   net::add_entry(node().netlink, neighbour_of(endpoint));
   joined_.remember(pair);
-  // A node without tasks runs no periodic drift check. If another program's firewall has started or
-  // reloaded meanwhile, it must be opened for containers again.
+  // Another program's firewall, such as firewalld, blocks containers again when it starts or
+  // reloads. The periodic drift check notices that, but doesn't run while the node has no tasks. So
+  // if it hasn't run lately, open those firewalls now.
   if (node().host_firewalls.unwatched()) change_host_firewalls(HostFirewalls::Goal::open);
   json reply = json::object();
   reply["interface"] = interface;

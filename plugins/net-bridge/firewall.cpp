@@ -54,13 +54,14 @@ void Forwarding::release() {
 
 namespace {
 
-// An nftables set that is non-empty for some seconds after each packet of a disputed flow: a
-// container's flow whose masqueraded source port the node needs.
+// A container's flow is *disputed* if masquerading gave it a source port that the node itself
+// needs. Each packet of such a flow makes this nftables set non-empty for some seconds.
 constexpr const char* kDisputesSet = "disputes";
 
-// The conntrack mark of disputed flows. nftables can't remove a flow, so the rules mark it, and one
-// netlink request removes all marked flows. The value is no valid address in either byte order, so
-// it can't clash with lb-ipvs, which uses node addresses as marks.
+// The conntrack mark of a container's flow that must be removed, because the node needs its
+// masqueraded source port. nftables can't remove a flow, so the rules mark it, and one netlink
+// request removes all marked flows. The value is no valid address in either byte order, so it can't
+// clash with lb-ipvs, which uses node addresses as marks.
 constexpr uint32_t kDisputedMark = 0xff736bff;
 
 // Keeps a container from taking over a port of the node by using it as a masqueraded source port.
@@ -136,8 +137,10 @@ std::string source_port_rules(const std::string& subnets) {
          "\ndefine disputed_mark = " + std::to_string(kDisputedMark) + kSourcePortChains;
 }
 
-// Removes the flows with kDisputedMark from conntrack in the calling thread's namespace. The next
-// packet of each side then begins a flow of its own. Walks the whole table. Throws sdk::Failure.
+// Removes from conntrack, in the calling thread's namespace, the flows with kDisputedMark:
+// containers' flows whose masqueraded source port the node needs for incoming traffic. The next
+// packets of the container and of the outside client then start separate flows. Walks the whole
+// table. Throws sdk::Failure.
 void end_disputed_flows() {
   const auto must = [](int result) { net::require(result, "removing disputed flows"); };
   const std::unique_ptr<nl_sock, net::Freer<nl_socket_free>> socket(
@@ -168,13 +171,17 @@ std::string masquerade_chains(const std::vector<Firewall::Rule>& rules) {
   return source_port_rules("{" + subnets + "}") + chain + "}\n";
 }
 
-// Returns a chain that keeps forged packets out of conntrack. With bridge-nf-call-iptables,
-// conntrack sees what a container that acts as a router sends to its peers. If the source is
-// forged, the firewall would accept the replies and masquerading would deliver them to that
-// address, even to a VXLAN port. So rule 1 leaves such packets untracked, and rule 2 keeps their
-// replies from counting as invalid. Rule 3 drops other forged packets before conntrack, which would
-// record a broadcast frame's flow without running any later hook. The chain runs after net-vxlan's
-// TunnelGuard, so VXLAN packets are already untracked and cost no lookup.
+// Returns an nftables chain that keeps packets with a forged source address out of conntrack.
+//
+// A container that acts as a router may send to its neighbours from any address, and with
+// bridge-nf-call-iptables, conntrack records those flows. The firewall would then accept the
+// replies, and masquerading would deliver them to the forged address, even to a VXLAN port.
+// - Rule 1 leaves such packets untracked.
+// - Rule 2 leaves their replies untracked, which would otherwise count as invalid.
+// - Rule 3 drops other forged packets. A later hook won't do: for a broadcast frame, conntrack
+//   records the flow although no later hook runs.
+// The chain runs after net-vxlan's TunnelGuard, so VXLAN packets are already untracked and cost no
+// lookup.
 std::string routers_chain() {
   const std::string from = std::string("iifname \"") + kInternalBridgePrefix + "*\" ";
   return "chain routers {\n type filter hook prerouting priority raw + 10\n" + from +
@@ -214,7 +221,8 @@ std::string input_chains(const std::vector<Firewall::Rule>& rules) {
   return "chain replies_only {\n ct direction reply return\n drop\n}\n"
          "chain input {\n type filter hook input priority 0\n ip saddr $subnets jump forgers\n" +
          confined_senders(rules) +
-         // Reject UDP that the balancer left, or the socket reserving the port would swallow it.
+         // A UDP packet for a published port arrives here if the balancer didn't forward it. Reject
+         // it, or the socket that only reserves the port would swallow it silently.
          "meta l4proto udp ct state new socket mark " + std::to_string(SKEP_LB_RESERVED_MARK) +
          " reject\n}\n";
 }
@@ -223,8 +231,10 @@ std::string input_chains(const std::vector<Firewall::Rule>& rules) {
 std::string forward_chain(const std::vector<Firewall::Rule>& rules, const std::string& policy) {
   std::string chain = "chain forward {\n type filter hook forward priority 0; policy " + policy;
   chain += ";\n" + confined_senders(rules);
-  // Isolate internal bridges. Internal-to-internal must pass: with bridge-nf-call-iptables, this
-  // hook sees frames that stay on one bridge. Their sysctls prevent routing between two of them.
+  // Drop traffic between an `--internal` network's bridge and any non-internal interface. Traffic
+  // from internal to internal must pass, because with bridge-nf-call-iptables this hook also sees
+  // frames that stay on one bridge. Two internal bridges still can't reach each other: their
+  // forwarding sysctl is off.
   const std::string internal = std::string("\"") + kInternalBridgePrefix + "*\"";
   chain += "iifname " + internal + " oifname != " + internal + " drop\n";
   chain += "oifname " + internal + " iifname != " + internal + " drop\n";
@@ -234,21 +244,23 @@ std::string forward_chain(const std::vector<Firewall::Rule>& rules, const std::s
   chain += "jump forgers\n";
   // Accept traffic to a port that lb-ipvs or the administrator has published.
   chain += "ct status dnat accept\n";
-  // Drop new connections from containers on another bridge, like those from outside.
+  // Isolate the bridges from each other: drop new connections from one bridge to another.
   for (const Firewall::Rule& rule : rules) {
     chain += "oifname \"" + rule.bridge + "\" iifname != \"" + rule.bridge +
              "\" meta iifkind \"bridge\" drop\n";
   }
   // Accept traffic from skep's own interfaces: bridges, the ingress tunnel, the veth of lb-ipvs.
   chain += from_drivers() + " accept\n";
-  // lb-ebpf bypasses this hook, except for oversized replies, which it passes through loopback.
+  // Accept oversized replies from lb-ebpf, which passes them through the loopback interface. Its
+  // other packets never reach this chain.
   chain += "iif lo accept\n";
   for (const Firewall::Rule& rule : rules) {
     // Accept by name too: from_drivers() doesn't match a bridge that the administrator created.
     chain += "iifname \"" + rule.bridge + "\" accept\n";
     chain += "oifname \"" + rule.bridge + "\" drop\n";
   }
-  // Accept Docker's bridges: a dockerd that starts later finds forwarding on, and relies on it.
+  // Accept traffic from Docker's bridges. A dockerd that starts after skep finds IP forwarding
+  // already enabled, and expects its containers' packets to be forwarded.
   for (const char* const name : {"docker*", "br-*"})
     chain += std::string("iifname \"") + name + "\" meta iifkind \"bridge\" accept\n";
   return chain + "}\n";
@@ -260,8 +272,9 @@ Firewall::Firewall(std::string table, Forwarding forwarding)
     : table_("table ip " + std::move(table)), forwarding_(std::move(forwarding)) {}
 
 void Firewall::apply(const std::vector<Rule>& rules) {
-  // The policy "drop" in an earlier process's table shows that the driver turned forwarding on,
-  // even if the marker file in the run folder is gone.
+  // The driver uses the policy "drop" only if it has turned on IP forwarding itself. So if the
+  // table from before a restart has that policy, take ownership of the forwarding setting again,
+  // even if the marker file that records the ownership is gone.
   if (applied_.empty() && dump().find("policy drop") != std::string::npos) forwarding_.adopt();
   // Adding before deleting makes the deletion succeed whether or not the table was there.
   const std::string removal = "add " + table_ + "\ndelete " + table_ + "\n";

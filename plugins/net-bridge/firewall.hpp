@@ -36,11 +36,13 @@ class Forwarding {
   static bool enabled();
   // Takes ownership of the ip_forward sysctl if it is off. Returns whether the driver owns it.
   bool claim();
-  // Takes ownership of the ip_forward sysctl, whether it is on or off.
+  // Marks the ip_forward sysctl as turned on by this driver, so that release() will turn it off.
+  // Unlike claim(), it does so even if the sysctl is already on.
   void adopt();
-  // Turns the ip_forward sysctl on if the driver owns it.
+  // Turns the ip_forward sysctl on, if the driver has taken ownership with claim() or adopt().
   void enable();
-  // Turns the ip_forward sysctl off if the driver owns it, and gives up ownership.
+  // Turns the ip_forward sysctl off, but only if the driver has taken charge of it with claim() or
+  // adopt(). From then on the driver leaves it alone.
   void release();
 
  private:
@@ -76,8 +78,9 @@ class Firewall {
   std::string dump();
   // Whether the kernel's table is as apply() left it.
   bool intact() { return dump() == applied_; }
-  // Ends containers' masqueraded flows whose source port the node needs for incoming traffic (see
-  // kSourcePortChains). Call it every few seconds.
+  // Masquerading may give a container's outgoing flow a source port that the node later needs for
+  // incoming traffic. The firewall marks such flows as "disputed" (kSourcePortChains), and this
+  // function ends them. Call it every few seconds.
   void settle_disputes();
   // The table as nftables commands name it: "table ip NAME".
   const std::string& table() const { return table_; }

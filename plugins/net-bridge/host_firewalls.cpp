@@ -44,7 +44,7 @@ class Firewalld {
   void distrust(const std::vector<std::string>& links);
 
  private:
-  // Calls a method of firewalld's D-Bus interface with the suffix `part`. Returns its strings.
+  // Calls `method` of the D-Bus interface kFirewalldName + `part`. Returns the reply's strings.
   std::vector<std::string> call(const char* part, const char* method,
                                 const std::vector<std::string>& arguments);
 
@@ -117,7 +117,8 @@ std::vector<std::string> Firewalld::call(const char* part, const char* method,
   return words;
 }
 
-// The threshold of unwatched(). The drift check runs every 4 s while the node has tasks.
+// If the firewalls weren't checked for this long, unwatched() concludes that the periodic drift
+// check isn't running. That check runs every 4 s, but only while the node has tasks.
 constexpr std::chrono::seconds kWatchedFor{5};
 constexpr const char* kIptablesAdvice =
     "install the package iptables, and load the modules that it asks for";

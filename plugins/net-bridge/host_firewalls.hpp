@@ -31,18 +31,21 @@ class HostFirewalls {
   // bridge from the driver's configuration, which may have any name.
   HostFirewalls(std::string chain, const std::string& bridge);
 
-  // Checks, opens or closes every firewall, and returns a message for each problem. The goal
-  // `check` changes nothing.
+  // Goes through other programs' firewalls on this machine, and returns a message for each problem.
+  // `open` adds the rules that let containers' traffic pass, `close` removes them, and `check` only
+  // looks for them.
   std::vector<std::string> visit(Goal goal);
-  // Whether visit() was last called so long ago that the periodic drift check can't be running.
+  // Whether visit() hasn't run for several seconds, so that a firewall may have changed unnoticed.
+  // That happens on a node without tasks, which runs no periodic drift check.
   bool unwatched();
 
  private:
-  // visit() for one firewall. They return whether it now meets `goal`, and throw sdk::Failure.
+  // Each checks, opens or closes one firewall, as `goal` says, and returns whether that firewall is
+  // now in the wanted state. They throw sdk::Failure on errors.
   bool visit_iptables(const std::string& program, const std::string& listing, Goal goal);
   bool visit_firewalld(Goal goal);
-  // Both return an error message, or "" if all is well. attempt() runs `work`, which calls
-  // visit_iptables() or visit_firewalld().
+  // Runs `work`, which calls visit_iptables() or visit_firewalld(). Returns "" if `work` returns
+  // true, or else a message for the operator, which includes `advice` if `work` threw.
   std::string attempt(const std::string& firewall, const char* advice,
                       const std::function<bool()>& work);
   std::string error_about(const std::string& chain);  // "FAMILY TABLE NAME"

@@ -18,16 +18,20 @@ namespace {
 // Each chain's rules, without "-A CHAIN ".
 using RulesByChain = std::map<std::string, std::vector<std::string>>;
 
-// Docker's chain that drops packets to any of its bridges. Our rules jump to it, because before
-// Docker 28 only the FORWARD policy would drop such packets, and our rules come before the policy.
+// Docker's chain that drops packets to any of its bridges. Our rules jump to it, so that they don't
+// open Docker's containers to ours: before Docker 28, those were protected only by the FORWARD
+// chain's default policy, which doesn't apply to packets that our rules accept.
 constexpr const char* kDockerIsolation = "DOCKER-ISOLATION-STAGE-2";
-// Accepts the ingress tunnel's packets once WireGuard has decrypted them (decision 0066). An
-// operator who opens the tunnel's port for the nodes' addresses doesn't know these inner addresses.
+// Accepts the ingress tunnel's packets once WireGuard has decrypted them (decision 0066). They then
+// come from the nodes' addresses inside WireGuard, so they don't match a firewall rule that the
+// operator wrote for the nodes' real addresses.
 constexpr const char* kDecryptedRule = "-s 241.0.0.0/16 -i skw+ -p udp -j ACCEPT";
-// Rules that accept IPv6 clients of published ports. skep's relay socket for them is transparent
-// and has this mark, both of which need a capability. A socket in TIME_WAIT shows no mark, which
-// would lock out the next client from the same port, so the first rule marks the packet. For any
-// other socket, the second rule replaces that with the socket's real mark before testing it.
+// Rules that accept IPv6 clients of published ports, which skep serves through a relay socket. They
+// recognise that socket by IP_TRANSPARENT and its socket mark; setting either needs a capability.
+//
+// A socket in TIME_WAIT shows no mark, which would lock out a client that reuses its source port.
+// So the first rule puts the mark on each packet for a transparent socket. The second overwrites it
+// with the socket's own mark, except in TIME_WAIT, and accepts the packet if the mark is skep's.
 static_assert(SKEP_LB_RESERVED_MARK == 0x736b6570);
 constexpr const char* kRelayRules[] = {
     "-m socket --transparent --nowildcard -j MARK --set-xmark 0x736b6570/0xffffffff",
@@ -54,7 +58,8 @@ bool is_default_rule(const RulesByChain& chains, std::string rule) {
   }
   if (!rule.starts_with("-j ") && !rule.starts_with("-g ")) return false;
   const std::string target = rule.substr(3, rule.find(' ', 3) - 3);
-  // ufw's logging chain counts too: if it came before our rules, it would log packets as blocked.
+  // Treat ufw's logging chain as a drop, so that our ACCEPT rules are placed before it. Otherwise
+  // ufw would log the containers' packets as blocked.
   if (target == "DROP" || target == "REJECT" || target.starts_with("ufw-after-logging-"))
     return true;
   const auto chain = chains.find(target);
@@ -63,8 +68,9 @@ bool is_default_rule(const RulesByChain& chains, std::string rule) {
                              [&](const std::string& one) { return is_default_rule(chains, one); });
 }
 
-// The rules that accept the traffic of `links`. They can be wide, because the driver's own table
-// (firewall.hpp) sees the same packets, and its drops are final.
+// The iptables rules that accept the traffic of the interfaces `links`. They can safely accept too
+// much: the driver's own nftables table (firewall.hpp) filters the same packets, and an ACCEPT here
+// can't override a drop there.
 std::vector<std::string> opening_rules(const std::string& listing,
                                        const std::vector<std::string>& links) {
   const bool docker = listing.find(std::string("-N ") + kDockerIsolation) != std::string::npos;
@@ -88,12 +94,14 @@ std::string changes_at(const std::string& listing, const std::string& hook,
       calls, [&](const std::string& rule) { return is_default_rule(chains, rule); });
   const bool closed =
       end != calls.end() || listing.find("-P " + hook + " DROP") != std::string::npos;
-  // Create our chain only if the firewall blocks. Keep an existing one: reloads open it briefly.
+  // Create our chain only if the host's firewall drops packets by default. If the chain exists,
+  // keep it even if the firewall looks open: a firewall is briefly open while it reloads.
   if (!chains.contains(chain) && (rules.empty() || !closed)) return "";
 
   const auto jumps = std::ranges::count(calls, jump);
   const auto own = std::find(calls.begin(), end, jump);
-  // Our jump belongs just before the catch-all rule, but other instances' jumps may follow it.
+  // The jump to our chain belongs just before the firewall's catch-all rule (`end`). Only jumps to
+  // the chains of other instances of this driver may come between the two.
   const auto of_skep = [](const std::string& rule) { return rule.starts_with("-j skep_"); };
   const bool placed = jumps == 1 && own != end && std::all_of(own, end, of_skep);
   if (placed && !rules.empty() && chains[chain] == rules) return "";

@@ -16,9 +16,10 @@
 
 namespace skep::net_bridge {
 
-// The input for `iptables-restore --noflush` that opens the table for `links`, or removes `chain`
-// if there are none. Empty if nothing has to change. `listing` is the output of `iptables -S`. A
-// link's name that ends in + is a prefix. `chain` must begin with "skep_". No I/O.
+// Builds the input for `iptables-restore --noflush` that makes `chain` accept the traffic of the
+// interfaces `links`, or removes `chain` if `links` is empty. Returns "" if nothing has to change.
+// `listing` is the output of `iptables -S`. An interface name that ends in + is a prefix. `chain`
+// must begin with "skep_". No I/O.
 std::string iptables_changes(const std::string& listing, const std::string& chain,
                              const std::vector<std::string>& links);
 

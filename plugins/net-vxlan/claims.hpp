@@ -19,9 +19,10 @@ namespace skep::net_vxlan {
 template <class Entry>
 class Claims {
  public:
-  // Applies a delta or a full set. Calls `add(entry)` for each upsert, then `remove(address)` for
-  // each address that no entry uses any more; a full set checks all that `in_kernel()` lists.
-  // Returns the set's new generation. After an exception only a full set is accepted.
+  // Applies `change`, which is a delta or a full set of entries, and returns the new generation.
+  // Calls `add(entry)` for each upsert, then `remove(address)` for each address that no entry uses
+  // any more. For a full set, that includes any unused address that `in_kernel()` returns. If a
+  // callback throws, the next change must be a full set.
   template <class List, class Add, class Remove>
   int64_t apply(const sdk::Apply<Entry>& change, List in_kernel, Add add, Remove remove) {
     using Step = typename sdk::Apply<Entry>::Step;

@@ -44,7 +44,8 @@ class VxlanDriver final : public sdk::NetworkDriver {
       using enum TunnelGuard::Ports;
       guard_->load(names_in_kernel().empty() ? unbound : bound);
     } catch (const Failure& failure) {
-      // Only warn: if the driver failed to start, nothing would rewrite the guard's firewall rules.
+      // The tunnels' saved firewall rules couldn't be restored. Start anyway, because only a
+      // running driver can write them again.
       log(SKEP_LOG_WARNING, std::string("the saved guard isn't in force: ") + failure.what());
     }
   }
@@ -55,7 +56,8 @@ class VxlanDriver final : public sdk::NetworkDriver {
     const std::optional<Network> known = find(settings.id);
     if (known) {
       // Only three settings of an existing network may change: the node's address, encryption, and
-      // the MTU if the network is or was encrypted. Otherwise endpoints keep the original MTU.
+      // the MTU if the network is or was encrypted. A network that stays unencrypted keeps its MTU,
+      // which its endpoints already have.
       NetworkSettings moved = known->settings;
       moved.tunnel.local = settings.tunnel.local;
       if (moved.encryption || settings.encryption) moved.mtu = settings.mtu;
@@ -68,7 +70,9 @@ class VxlanDriver final : public sdk::NetworkDriver {
     if (settings.encryption) remove_clear_tunnel(settings);
     if (settings.mtu == 0 || settings.encryption) settings.mtu = fitting_mtu(settings);
     const bool existed = in_kernel(settings);
-    // A namespace whose file was unmounted lives on, and its VXLAN would keep the VXLAN id in use.
+    // If someone has unmounted the overlay's namespace file, the old namespace still exists while
+    // we have it open. Delete its devices, or its VXLAN device would block the id that the new one
+    // needs.
     if (!existed && known && known->sandbox) known->sandbox->remove_links();
     try {
       build(settings, known && existed ? known->sandbox : nullptr);
@@ -210,7 +214,8 @@ class VxlanDriver final : public sdk::NetworkDriver {
           build_probe_namespace(*probe_namespace);
         }
       } catch (const Failure& failure) {
-        // Don't fail the networks. The next probe rebuilds the namespace, and reports any error.
+        // Only log: networks must keep working even if a probe namespace can't be updated. The next
+        // probe rebuilds the namespace, and reports any error.
         log(SKEP_LOG_DEBUG, "probe namespace " + id + ": " + failure.what());
       }
     }
@@ -253,7 +258,8 @@ class VxlanDriver final : public sdk::NetworkDriver {
     return {"vxlan-external", settings.device(), own, settings.mtu};
   }
 
-  // Rebuilds only the in-memory record. The plugin host repeats create and join to fix the kernel.
+  // Rebuilds only the driver's in-memory record of the object. The kernel's state is repaired
+  // later, when the plugin host repeats its `create` and `join` calls.
   void restore(const sdk::RestoreNetworkObject& object) override {
     if (object.handle.is_null()) throw Failure(SKEP_E_NOTFOUND, "nothing is known of " + object.id);
     if (is_endpoint_handle(object.handle)) {
@@ -270,7 +276,8 @@ class VxlanDriver final : public sdk::NetworkDriver {
     networks_.try_emplace(object.id, std::move(network));
   }
 
-  // Removes orphans from the kernel. Keeps `named`, and all that this process restored or created.
+  // Removes orphans from the kernel. Keeps the objects whose ids are in `named`, and those that
+  // this driver process has restored or created.
   void restore_done(const std::vector<std::string>& named) override {
     const std::scoped_lock lock(shape_);
     std::vector<std::string> ids = named;
@@ -304,7 +311,9 @@ class VxlanDriver final : public sdk::NetworkDriver {
     std::shared_ptr<Sandbox> sandbox = nullptr;  // shared with calls in progress; null for ingress
   };
 
-  // The network's MTU, capped by this node's. Jumbo frames are opt-in: other nodes may lack them.
+  // The network's MTU, capped by what this node's interface can carry through the tunnel. The
+  // default assumes plain Ethernet even if this node has jumbo frames, because other nodes may lack
+  // them.
   uint32_t fitting_mtu(const NetworkSettings& settings) {
     const uint32_t overhead =
         kTunnelOverheadBytes + (settings.encryption ? kEncryptionOverheadBytes : 0);
@@ -361,7 +370,8 @@ class VxlanDriver final : public sdk::NetworkDriver {
   std::shared_ptr<ProbeNamespace> open_probe_namespace(const sdk::Reach& request) {
     const std::string path = folder_ / ProbeNamespace::name_of(request.network);
     if (!net::is_namespace(path)) {
-      // A namespace whose file was unmounted lives on, and its VXLAN would keep the VXLAN id busy.
+      // The namespace's file is gone, but the old namespace still exists if we have it open. Delete
+      // its VXLAN device, which would block the VXLAN id that the new one needs.
       if (const auto old = probe_namespaces_.extract(request.network)) old.mapped()->remove_link();
       if (!request.tunnel)
         throw Failure(SKEP_E_NOTFOUND, "there is no probe namespace " + request.network);

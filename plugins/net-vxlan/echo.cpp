@@ -31,8 +31,8 @@ constexpr size_t kIcmpHeaderBytes = 8;
 constexpr uint32_t kSmallEchoBytes = 68;
 // How long each attempt of a probe waits. The next attempt repeats the unanswered requests.
 constexpr std::array kEchoWaitsMs = {100, 200, 500};
-// By how much the MTUs of common paths fall short of 1500: PPPoE, GRE, clouds, VPNs, IPv6's
-// minimum.
+// If a full-size echo is lost, echoes that are smaller by these byte counts are sent to find the
+// path's MTU. They match common paths: PPPoE, GRE, clouds, VPNs, and IPv6's minimum MTU.
 constexpr std::array<uint32_t, 15> kShortfalls = {8,   20,  24,  40,  50,  60,  80, 100,
                                                   120, 150, 200, 220, 300, 500, 870};
 // The size of the socket buffers. A packet for a dead node stays in the send buffer while ARP
@@ -123,7 +123,8 @@ class ProbeRound {
         "sending a probe");
   }
 
-  // Sends the unanswered probes. The large echo goes first, so a lone small reply shows its loss.
+  // Sends the probes that `target` hasn't answered yet. The large echo is sent before the small
+  // one, so if only the small one is answered, the large one was lost and isn't merely late.
   void request_missing(Nonce nonce, Target& target) {
     target.measured = false;
     if (target.largest < mtu_) {
@@ -151,7 +152,8 @@ class ProbeRound {
     }
   }
 
-  // Calls `take` for the packets that have a target's nonce at `offset`.
+  // Reads the waiting replies to probes. The nonce at byte `offset` of a packet identifies the
+  // probed target, for which `take` is called. Packets with an unknown nonce are ignored.
   void read_all(const Descriptor& from, size_t offset,
                 void (ProbeRound::*take)(Nonce, Target&, std::string_view)) {
     std::array<char, sizeof(Nonce) + 4096> buffer{};

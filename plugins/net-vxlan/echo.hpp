@@ -42,8 +42,8 @@ class NoteServer {
   std::thread thread_;
 };
 
-// Probes `nodes` (id to address) with packets of up to `mtu` bytes. Returns when all have answered
-// in full, or after 0.8 s.
+// Probes `nodes` (id to address) with packets of up to `mtu` bytes. Returns as soon as every node
+// has answered every probe, or after 0.8 s.
 std::vector<sdk::Reached> probe_nodes(int netns, uint32_t mtu,
                                       const std::map<std::string, std::string>& nodes);
 

@@ -67,8 +67,8 @@ void add_vxlan(nl_sock* socket, const VxlanRequest& request) {
   require(rtnl_link_add(socket, link.get(), NLM_F_CREATE | NLM_F_EXCL), what);
 }
 
-// The buffer size for netlink dumps. The kernel walks a table from its start for each buffer, so we
-// use the largest size that it fills.
+// The buffer size for netlink dumps: the most that the kernel returns per read. Fewer reads are
+// faster, because for each one the kernel walks the dumped table again from its start.
 constexpr size_t kDumpBufferBytes = 32 << 10;
 
 // Visits each neighbour entry. Filling libnl's cache would be quadratic: 8 s for 60 000 peers.

@@ -27,9 +27,9 @@ class ProbeNamespace {
   explicit ProbeNamespace(const std::string& path);
 
   void set_note(const std::string& note) { notes_.set_note(note); }
-  // Sets the desired settings. `network` describes an overlay on the path to be probed, and
-  // `address` is this node's. Returns whether build() must be called. For that it checks only the
-  // VXLAN device, not the static entries for other nodes.
+  // Records the desired settings: probes take the same path as the overlay `network`, and come from
+  // this node's `address`. Returns whether the VXLAN device needs a build() to match them. Its
+  // static ARP and forwarding entries for other nodes aren't checked.
   bool want(const NetworkSettings& network, const std::string& address);
   // The settings from the last want(); empty before the first.
   const std::optional<NetworkSettings>& network() const { return network_; }

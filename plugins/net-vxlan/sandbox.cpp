@@ -31,7 +31,8 @@ net::LinkSpec port_spec(const NetworkSettings& network, const std::string& name)
           .switches = {{IFLA_BRPORT_LEARNING, false}, {IFLA_BRPORT_UNICAST_FLOOD, false}}};
 }
 
-// Reports missing or wrong entries. While two endpoints claim one address, either value is right.
+// Adds to `drift` each `wanted` entry that is missing or wrong in the kernel's table, `present`. A
+// key has several acceptable values while two endpoints claim the same address.
 void compare_table(const std::string& entry_type,
                    const std::map<std::string, std::set<std::string>>& wanted,
                    const std::map<std::string, std::string>& present, net::Drift& drift) {
@@ -118,7 +119,8 @@ void Sandbox::compare(const NetworkSettings& network, const std::vector<net::Vet
                       net::Drift& drift) {
   const net::LinkSnapshot links(netlink_);
   if (!links.compare(bridge_spec(network), std::string("bridge ") + kBridgeName, drift)) return;
-  // The wanted ports, by MAC. A MAC that is moving to or from this node has two.
+  // For each MAC, the bridge ports (interface indexes) that it may be forwarded to. A MAC that is
+  // moving to or from this node has two: its container's veth, and the VXLAN.
   std::map<std::string, std::set<int>> ports;
   for (const net::VethPair& pair : pairs) {
     if (net::compare_pair(links, pair, drift) && !pair.netns.empty())

@@ -44,7 +44,8 @@ class Sandbox {
   void leave(const std::string& endpoint);
   // Removes the bridge ports of all endpoints that aren't listed.
   void keep_only(const std::vector<std::string>& endpoints);
-  // Adds to `drift` how the kernel differs in devices, peers, virtual IPs and these pairs.
+  // Compares the kernel's state with the overlay's wanted devices, peers and virtual IPs, and with
+  // the endpoints' veth `pairs`. Adds each difference to `drift`.
   void compare(const NetworkSettings& network, const std::vector<net::VethPair>& pairs,
                net::Drift& drift);
 

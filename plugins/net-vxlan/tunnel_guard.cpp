@@ -16,8 +16,9 @@
 
 namespace skep::net_vxlan {
 
-// Each port is kept bound by a placeholder VXLAN, named after its Kind, port and VXLAN id. When the
-// id changes, the new VXLAN is created before the old one is removed.
+// Keeps each UDP port bound by creating an idle VXLAN device on it, named after the Kind, the port
+// and the VXLAN id. If avoid() has changed that id, the new device is created before the old one is
+// removed, so that the port is never free.
 std::map<int64_t, std::string> PortReservations::reserve(const std::map<int64_t, Kind>& ports) {
   constexpr uint32_t kAnyMtu = 1280;
   std::map<int64_t, std::string> failures;
@@ -92,7 +93,8 @@ std::string SharedPort::rules(const std::string& table) const {
 
 namespace {
 
-// An empty marker chain. It tells a restarted driver to keep the table even if there is no VXLAN.
+// An empty nftables chain that records that this node is in a cluster. A restarted driver that
+// finds it keeps the firewall table, even if the node has no VXLAN device.
 constexpr const char* kMemberMark = "chain member";
 
 std::string not_from_bridge() {
@@ -170,7 +172,7 @@ std::set<int64_t> TunnelGuard::cluster_ports() const {
 
 void TunnelGuard::write() {
   reserve_ports();
-  // Flushing a table removes its rules and keeps its sets' elements.
+  // Remove the old rules by flushing the table. Deleting it would also empty its sets of addresses.
   std::string commands = "add table " + table_ + "\nflush table " + table_ + "\n";
   // Delete the table if someone else changed it: their chains, policies and flags survive a flush.
   if (nodes_.known() && !written_.rules.empty() && contents() != written_)
@@ -268,8 +270,8 @@ void TunnelGuard::compare(net::Drift& drift) {
   for (const auto& [port, reason] : unbound_) drift.push_back(reason);
 }
 
-// The nftables rules depend only on the VXLAN ports. While those stay the same, a delta only
-// updates the nodes' addresses in the sets.
+// Applies a change to the cluster's node list. A delta that leaves the VXLAN UDP ports unchanged
+// only updates the nftables sets of node addresses. Anything else rewrites the rules too.
 int64_t TunnelGuard::apply(const sdk::Apply<sdk::ClusterNode>& nodes) {
   const auto none = [] { return std::set<std::string>(); };
   const auto later = [](const auto&) {};

@@ -50,8 +50,8 @@ class PortReservations {
   // Reserves these ports and no others. Returns the ports that it can't bind, each with the reason.
   // Throws sdk::Failure.
   std::map<int64_t, std::string> reserve(const std::map<int64_t, Kind>& ports);
-  // Frees the VXLAN id `id` for an overlay. If the placeholder VXLANs that hold the ports have this
-  // id, the next reserve() gives them another.
+  // Call before an overlay uses the VXLAN id `id`. UDP ports are reserved by dummy VXLAN devices;
+  // if those have the same id, the next reserve() gives them a different one.
   void avoid(int64_t id) { id_ -= id == id_ ? 1 : 0; }
 
  private:
@@ -73,12 +73,15 @@ class SharedPort {
  public:
   // Computes port() and addresses() from the cluster's nodes, which are keyed by id.
   void set_nodes(const std::map<std::string, sdk::ClusterNode>& nodes);
-  // The overlays' UDP port; 0 if no node accepts the ingress tunnel's packets on it.
+  // The overlays' UDP port, on which the ingress tunnel's packets are also sent to nodes that
+  // accept them there. 0 if no node does.
   int64_t port() const { return port_; }
-  // The nodes that share the port. The caller adds them to the nftables set `sharing` of rules().
+  // The addresses of the nodes that accept the ingress tunnel's packets on the overlays' UDP port.
+  // The caller adds them to the nftables set `sharing`, which rules() uses.
   const std::set<std::string>& addresses() const { return addresses_; }
-  // The nftables commands that add the port-rewriting rules to `table`, whose chains have been
-  // flushed. That table must exempt the overlays' and the ingress tunnel's ports from conntrack.
+  // Returns nftables commands that add rules to `table`. The rules move the ingress tunnel's
+  // packets to the overlays' UDP port when they leave, and back when they arrive. Requires: the
+  // table's chains have been flushed, and it exempts both UDP ports from conntrack.
   std::string rules(const std::string& table) const;
 
  private:
@@ -91,23 +94,26 @@ class TunnelGuard {
   // `owner` goes into the nftables table's name, so each instance of this driver has its own table.
   TunnelGuard(const sdk::Place& place, net::LinkGroup owner);
 
-  // load() installs the saved nftables table, unless the kernel has one. The saved table drops all
-  // arriving VXLAN packets. Pass `Ports::bound` to lift that, if the VXLANs of an earlier process
-  // still have the UDP ports bound.
+  // load() installs the nftables table that save() wrote, unless the kernel already has the table.
+  // It drops all arriving VXLAN packets, since after a reboot any user could bind their UDP ports.
+  // If our VXLAN devices still hold those ports, pass `Ports::bound` to omit that rule.
   enum class Ports { unbound, bound };
   void load(Ports ports);
-  // Saves the table if there are other nodes, and else removes the file. Call it after apply().
+  // Saves the nftables table to a file, for load() after a restart. If the cluster has no other
+  // nodes, removes that file instead. Call it after apply().
   void save();
 
   // Restricts the tunnel's UDP port to the cluster's nodes. Call it before creating a VXLAN on it.
   void protect(const sdk::Tunnel& tunnel);
-  // Tries again to bind the ports that were in use. Throws UNAVAILABLE, with the reason, if a port
-  // is still unbound.
+  // Tries again to reserve the tunnels' UDP ports that couldn't be bound earlier because they were
+  // in use. Throws UNAVAILABLE, with the reason, if a port still can't be bound.
   void require_ports();
   // Updates the set of nodes that may send VXLAN packets, and returns its resulting generation.
   int64_t apply(const sdk::Apply<sdk::ClusterNode>& nodes);
   const Claims<sdk::ClusterNode>& nodes() const { return nodes_; }
-  // Removes the table, unless the cluster's nodes name VXLAN ports. Requires: no VXLAN is left.
+  // Removes the nftables table that guards the VXLAN ports, unless this node is still in a cluster,
+  // that is, the list of nodes from apply() still has VXLAN ports. Requires: no VXLAN device is
+  // left.
   void remove_unless_member();
   // Reports drift if the table changed since it was written. protect() and apply() repair it.
   void compare(net::Drift& drift);
@@ -128,7 +134,8 @@ class TunnelGuard {
   void reserve_ports();
   void write();
   void write_addresses();
-  // The commands that "add" or "delete" the addresses of `these` that `except` lacks.
+  // Returns nftables commands for the addresses that are in `these` but not in `except`. `verb` is
+  // "add" or "delete".
   std::string element_commands(const std::string& verb, const Addresses& these,
                                const Addresses& except = {}) const;
 
@@ -141,7 +148,8 @@ class TunnelGuard {
   Claims<sdk::ClusterNode> nodes_;
   std::map<int64_t, PortReservations::Kind> ports_;  // of this node's tunnels
   std::map<int64_t, std::string> unbound_;           // ports that can't be bound, with the reasons
-  // The commands that made the table, without addresses and the rules for `unbound_`.
+  // The nftables commands that built the table. They include neither the nodes' addresses nor the
+  // rules that close the ports in `unbound_`.
   std::string commands_;
   std::string saved_;  // what this process last wrote to the file
   Contents written_;   // empty before this process has written the table

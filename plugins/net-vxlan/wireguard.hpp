@@ -44,7 +44,8 @@ KeyPair new_key_pair(const std::filesystem::path& file, const std::string& name)
 struct WireGuardPeer {
   uint32_t endpoint = 0;  // 0: none. The device follows a peer that sends from elsewhere
   uint16_t keepalive_s = 0;
-  // WireGuard's allowed IPs for this peer, each a /32. A wider range on the device is read as 0.
+  // WireGuard's allowed IPs for this peer, each a single address (/32). If we find a wider range
+  // configured on the device, it appears here as the address 0.
   std::set<uint32_t> addresses = {};
   int64_t handshake_s = 0;  // the last handshake, in Unix time; never written
 };

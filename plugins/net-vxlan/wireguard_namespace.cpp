@@ -70,8 +70,9 @@ bool WireguardNamespace::exists() const {
   return built_ || net::is_namespace(path_);
 }
 
-// Why this node can't encrypt, or "". Asking the kernel for WireGuard runs modprobe. So the answer
-// is cached, and a module that is sure to load isn't loaded before the first encrypted network.
+// Why this node can't encrypt, or "". Asking the kernel whether it has WireGuard runs modprobe, so
+// the answer is cached. If the module is known to be loadable, we don't ask until the first
+// encrypted network exists, so that the module isn't loaded needlessly.
 std::string WireguardNamespace::encryption_error() {
   if (!in_kernel_ && !built_ && loadable_) return "";
   if (!in_kernel_ || (!*in_kernel_ && std::filesystem::exists("/sys/module/wireguard")))
@@ -120,7 +121,8 @@ void WireguardNamespace::update_device() {
   compare_peers(*device, present, correct_difference);
 }
 
-// The veth's firewall rules come first: they must block clear traffic even if WireGuard fails.
+// Sets up the veth and its firewall rules before WireGuard, so that unencrypted traffic is blocked
+// even if setting up WireGuard fails.
 void WireguardNamespace::build(const NetworkSettings& network, uint32_t underlay_mtu) {
   built_ = network.encryption;
   mtu_ = underlay_mtu - kEncryptionOverheadBytes;
@@ -163,9 +165,10 @@ void WireguardNamespace::compare_own(WireGuard& device, const WireGuardSettings&
   found("WireGuard has a wrong key or port", [&] { device.set_own(key_->secret, port); });
 }
 
-// Calls `found` for each wrong peer. WireGuard learns the real address of a peer behind NAT, so we
-// overwrite a peer's address only when the plugin host changes it. After a restart the previous
-// value is unknown, so an address with a recent handshake is kept.
+// Calls `found` for each WireGuard peer that differs from the list of nodes. A different address
+// alone isn't drift, because WireGuard learns the real address of a peer behind NAT. So an address
+// is overwritten only when it changes in the list. After a driver restart the earlier list is
+// unknown, and an address is kept if the peer had a recent handshake.
 void WireguardNamespace::compare_peers(WireGuard& device, const WireGuardSettings& present,
                                        const Found& found) {
   if (!nodes_) return;
@@ -204,8 +207,8 @@ void WireguardNamespace::compare_peers(WireGuard& device, const WireGuardSetting
     if (change.endpoint == 0 && change.addresses.empty() && has.keepalive_s == keepalive_s)
       continue;
     found("WireGuard's peer " + node.address + " is missing or was changed", [&] {
-      // Turn keepalives on briefly for a new peer, to force a handshake. Otherwise the peer would
-      // use its WireGuard session from before our reboot for 15 s more.
+      // Turn keepalives on briefly for a new peer, to force a handshake. If this node has rebooted,
+      // the peer would otherwise use the WireGuard session that we have lost for 15 s more.
       if (is_new) device.set_peer(shared, {endpoint, kKeepaliveS, change.addresses}, port);
       device.set_peer(shared, is_new ? WireGuardPeer{0, keepalive_s} : change, port);
       told_[shared] = endpoint;
@@ -237,8 +240,8 @@ void WireguardNamespace::compare(const NetworkSettings& network, net::Drift& dri
   compare_peers(*device, present, report);
 }
 
-// The device is removed first. The kernel destroys a namespace asynchronously, and the port would
-// stay taken until then.
+// Removes the WireGuard device before its namespace. The kernel destroys a namespace
+// asynchronously, and the device's UDP port would stay bound until then.
 void WireguardNamespace::remove() {
   veth_.remove();
   if (net::is_namespace(path_)) {

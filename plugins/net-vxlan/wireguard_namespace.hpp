@@ -26,7 +26,8 @@ class WireguardNamespace {
   // `owner` goes into the veth's name, so each instance of this driver has its own veth.
   WireguardNamespace(const sdk::Place& place, net::LinkGroup owner);
 
-  // Returns this node's public key, generating a new one if need be (`key` in skep/network.h).
+  // Returns this node's WireGuard public key. First generates a new key pair, unless the stored one
+  // was made for the same `name` (the operation `key` in skep/network.h).
   sdk::NodeKey key(const std::string& name);
   // Updates WireGuard's peers from the full list of the cluster's nodes, keyed by id.
   void set_nodes(const std::map<std::string, sdk::ClusterNode>& nodes);

@@ -46,11 +46,13 @@ constexpr const char* kNamespaceChains = R"(
     }
 )";
 
-// The nftables rules in the node's namespace. The priorities give this order:
-//  outgoing: lb-ipvs, chain `output`, SharedPort's rewrite of the UDP port
-//  incoming: SharedPort's rewrite, chain `input`, lb-ipvs
-// Admitted packets are marked with the sender's address, just as lb-ipvs marks a request. A local
-// user's packet is recognized by its lack of a link-layer header (see tunnel_guard.hpp).
+// The nftables rules in the node's namespace. They force the encrypted ingress tunnel's packets
+// through the veth to the WireGuard namespace. By the priorities, a packet passes in this order:
+//  outgoing: the rules of lb-ipvs, chain `output`, SharedPort's rewrite of the UDP port
+//  incoming: SharedPort's rewrite, chain `input`, the rules of lb-ipvs
+// Chain `admitted` marks a packet with its source address, just as lb-ipvs marks a request. Chain
+// `output` drops tunnel packets forged by a local user. Unlike the tunnel device's packets, those
+// have no link-layer header (see tunnel_guard.hpp).
 constexpr const char* kNodeChains = R"(
     chain input {
       type filter hook input priority 450
@@ -77,8 +79,9 @@ constexpr const char* kNodeChains = R"(
     }
 )";
 
-// The priorities of two routing rules for the ingress tunnel's UDP port. The first allows a route
-// to 241.0.0.0/16 if it is as specific as the WireGuard veth's. The second refuses all others.
+// The priorities of two routing rules that keep the ingress tunnel's UDP packets from bypassing
+// WireGuard. The first lets packets to 241.0.0.0/16 (the nodes' addresses inside WireGuard) take
+// the veth's route, but no broader one such as the default route. The second rejects the rest.
 constexpr uint32_t kToVethPriority = 241;
 constexpr uint32_t kRefusalPriority = 242;
 
@@ -120,8 +123,8 @@ bool has_routing_rules(net::Netlink& node) {
 
 }  // namespace
 
-// Passes packets whose mark is an address in 241.0.0.0/16. Versions of nft write the mark in
-// different byte orders, so both are accepted.
+// A BPF filter that accepts only packets whose mark is a node's address inside WireGuard
+// (241.0.0.0/16). Versions of nft write the mark in different byte orders, so both are accepted.
 net::FrameFilter WireguardVeth::ingress_tunnel_filter() {
   constexpr auto kMarkAt = static_cast<uint32_t>(SKF_AD_OFF + SKF_AD_MARK);
   return {BPF_STMT(BPF_LD | BPF_W | BPF_ABS, kMarkAt),
@@ -158,8 +161,9 @@ std::string WireguardVeth::write_rules(const char* chains, int64_t port) const {
   return written;
 }
 
-// Describes the node's end of the veth. The /15 must cover the WireGuard namespace's address, or a
-// strict rp_filter would drop that namespace's ARP requests.
+// Describes the node's end of the veth to the WireGuard namespace. The other end's address is in
+// the next /16, so the prefix is /15. Otherwise a strict rp_filter would drop ARP requests from
+// there.
 net::LinkSpec WireguardVeth::near_spec(const NetworkSettings& ingress, uint32_t mtu) const {
   return {.name = name_, .mtu = mtu, .address = ingress.encryption->address + "/15"};
 }

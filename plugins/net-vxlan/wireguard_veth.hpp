@@ -38,7 +38,8 @@ class WireguardVeth {
   void remove();
 
  private:
-  // Replaces the table in the calling thread's namespace. Returns it as the kernel lists it.
+  // Replaces our nftables table in the calling thread's network namespace with one that holds
+  // `chains`. Returns the kernel's listing of the new table.
   std::string write_rules(const char* chains, int64_t port) const;
   net::LinkSpec near_spec(const NetworkSettings& ingress, uint32_t mtu) const;
 

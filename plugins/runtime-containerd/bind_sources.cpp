@@ -31,8 +31,8 @@ Failure source_failed(skep_status code, const std::string& what) {
   return Failure(code, what + ": " + std::strerror(errno));
 }
 
-// Throws unless the source's mount supports `propagation`. Without this check the container would
-// run, and never see a new mount.
+// Throws unless the host mount that contains the bind source `source` supports `propagation`.
+// Without this check the container would start, but never see later mounts below `source`.
 void check_propagation(const std::string& source, const std::string& propagation) {
   const bool shared = propagation.ends_with("shared");
   if (!shared && !propagation.ends_with("slave")) return;
@@ -112,8 +112,9 @@ json prepare_bind_sources(json request, const fs::path& pins) {
 void unpin_subpaths(const fs::path& pins) {
   std::error_code missing;
   for (const fs::directory_entry& pin : fs::directory_iterator(pins, missing)) {
-    // Make the mount private first, or the mounts below it would be unmounted in the volume too. If
-    // a crash left no mount here, both calls fail harmlessly. If a mount stays, remove() fails.
+    // `pin` is a bind mount of a path inside a volume. Make it private first, or unmounting its
+    // submounts would propagate to the volume. Both results are ignored: after a crash there may be
+    // no mount here, and if a mount remains, remove() below reports it.
     mount(nullptr, pin.path().c_str(), nullptr, MS_REC | MS_PRIVATE, nullptr);
     umount2(pin.path().c_str(), MNT_DETACH | UMOUNT_NOFOLLOW);
     if (::remove(pin.path().c_str()) != 0)

@@ -14,12 +14,14 @@
 
 namespace skep::containerd {
 
-// Returns the create request with each subpath's source replaced by a mount in `pins`, a folder
-// that only this container uses. Call unpin_subpaths() afterwards, also after an error. May block.
-// Throws Failure: PRECONDITION if a source isn't what the mount needs, BUSY if a retry may help.
+// Prepares the bind mounts of a create request, and returns the adjusted request. Each volume
+// subpath is bind-mounted in `pins`, a folder for this container alone, so that nobody can swap it
+// for a symlink before runc uses it. Call unpin_subpaths() afterwards, also after an error. May
+// block. Throws Failure: PRECONDITION if a source doesn't suit its mount, BUSY if a retry may help.
 sdk::json prepare_bind_sources(sdk::json request, const std::filesystem::path& pins);
 
-// Unmounts and removes `pins`, if it exists. Deletes no data. Throws Failure(SKEP_E_INTERNAL).
+// Unmounts the volume subpaths that prepare_bind_sources() mounted in the folder `pins`, and
+// removes the folder if it exists. Deletes no volume data. Throws Failure(SKEP_E_INTERNAL).
 void unpin_subpaths(const std::filesystem::path& pins);
 
 }  // namespace skep::containerd

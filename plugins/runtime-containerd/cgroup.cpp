@@ -86,12 +86,13 @@ bool is_unified() {
 bool can_limit_swap() {
   std::error_code error;
   if (!is_unified()) return fs::exists(kMountPoint / "memory/memory.memsw.limit_in_bytes", error);
-  // The root cgroup has no limits, so look at its children.
+  // In cgroup v2 the root cgroup never has files for limits, so look for them in a child cgroup.
   for (const fs::directory_entry& entry : fs::directory_iterator(kMountPoint, error)) {
     if (fs::exists(entry.path() / "memory.max", error))
       return fs::exists(entry.path() / "memory.swap.max", error);
   }
-  // Without systemd, no cgroup has memory files before the first container. Guess from /proc/swaps.
+  // No cgroup has the memory controller yet, as happens without systemd before the first container.
+  // Assume that swap can be limited if the kernel supports swap at all.
   return fs::exists("/proc/swaps", error);
 }
 

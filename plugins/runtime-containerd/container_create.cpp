@@ -208,7 +208,8 @@ std::optional<json> Containers::try_create_container(const json& request) {
   draft.leased = leases_.take_for_container(draft.id);
   try {
     draft.image = images_.find(text_of(request, "image"));
-    // If the containerd lease already existed, an earlier create crashed: wait for its cleanup.
+    // If the container's lease already existed in containerd, an earlier attempt to create this
+    // container was interrupted. Wait until containerd has cleaned up after that attempt.
     if (draft.leased.get()) await_cleanup({draft.id});
     prepare_snapshot(draft);
     unpin_subpaths(pins_folder(draft.id));  // left by a create that crashed
@@ -229,7 +230,8 @@ std::optional<json> Containers::try_create_container(const json& request) {
   return create_reply(request, draft.image->id);
 }
 
-// Needs no containerd lease: the existing record protects the snapshot from garbage collection.
+// Recreates a stopped container on its old files. Unlike a first creation, it takes no containerd
+// lease: containerd's record of the container already protects the files from garbage collection.
 std::optional<json> Containers::create_again(const json& request) {
   if (!request.value("keep_files", false)) return std::nullopt;
   Draft draft(request);
@@ -247,8 +249,9 @@ std::optional<json> Containers::create_again(const json& request) {
   const auto ask = for_snapshot<snapshots::MountsRequest>(config_.snapshotter, draft.id);
   const auto root = rpc_.call<snapshots::MountsResponse>("Snapshots/Mounts", ask);
   *draft.snapshot.mutable_mounts() = root.mounts();
-  // After an error the subpaths stay mounted until the next create, or until the container is
-  // removed.
+  // Volume subpaths are bind-mounted ("pinned") while the container is created. A failed create
+  // leaves them mounted until the next create or the container's removal, so unmount leftovers
+  // first.
   unpin_subpaths(pins_folder(draft.id));
   draft.prepared = prepare_bind_sources(request, pins_folder(draft.id));
   write_record(draft);
@@ -373,8 +376,8 @@ void Containers::create_task(Draft& draft) {
 }
 
 void Containers::undo(const Draft& draft) {
-  // Best effort: anything that can't be undone now is found by its label after the next restart. In
-  // that case the containerd lease is kept until it expires, so that clean_up() finds it.
+  // Remove what the failed create has made so far. If a removal fails, keep the create's containerd
+  // lease: by that lease, clean_up() finds the leftovers after the driver's next restart.
   bool leave_to_clean_up = false;
   const auto attempt = [&](auto action) {
     try {
@@ -388,14 +391,16 @@ void Containers::undo(const Draft& draft) {
     containers::DeleteContainerRequest request;
     request.set_id(draft.id);
     attempt([&] {
-      // End the process first: without the record, its task and cgroup couldn't be found.
+      // End the process before deleting containerd's record of the container. Afterwards the
+      // containerd task and the cgroup could no longer be found.
       end_process(draft.id, draft.request);
       rpc_.call<Empty>("Containers/Delete", request);
     });
     monitor_.disown(draft.id);
   }
   if (draft.has_snapshot) attempt([&] { delete_snapshot(draft.id); });
-  // Wait, because a retry may follow with a lease of the same name.
+  // Wait until the containerd lease is deleted: a retry of the create takes a lease of the same
+  // name.
   if (!leave_to_clean_up) attempt([&] { leases_.end_and_wait(draft.under_lease.lease); });
   leases_.leave(draft.under_lease.lease);
 }

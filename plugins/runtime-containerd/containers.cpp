@@ -267,7 +267,7 @@ void Containers::stop(PendingCallPtr held) {
   if (state == TaskState::none || state == TaskState::stopped) return held->reply(json::object());
   if (state == TaskState::paused) set_paused(id, false);
   if (state == TaskState::created) {
-    // The container never started, but a driver that crashed in start() may have saved a time.
+    // The container never started. Remove any start time saved by a driver that crashed in start().
     std::error_code ignored;
     fs::remove(start_file(id), ignored);
   }
@@ -509,8 +509,9 @@ json Containers::list() {
   std::vector<ContainerRecord> records;
   containers::ListContainersRequest request;
   request.add_filters("labels.\"io.skep.node\"==" + filter_quoted(config_.node));
-  // List records before tasks. A task created in between is then merely omitted. In the opposite
-  // order, a container created in between would appear to have lost its task.
+  // List containerd's containers before its tasks (their processes). A container created between
+  // the two calls is then merely omitted. In the opposite order it would seem to have lost its
+  // task.
   rpc_.read_stream("Containers/ListStream", request, [&records](std::string_view bytes) {
     containers::ListContainerMessage message;
     if (message.ParseFromArray(bytes.data(), static_cast<int>(bytes.size()))) {
@@ -584,7 +585,8 @@ std::shared_ptr<const std::set<std::string>> Containers::claim(
   return result;
 }
 
-// Touches only ids that claim() has reserved. A create() in progress cleans up for itself.
+// Removes the snapshots and containerd leases that interrupted create() calls have left behind.
+// claim() leaves out the ids that a create() is still working on: that call cleans up for itself.
 void Containers::clean_up(bool may_wait) {
   const Leases::Remains remains = leases_.remains();
   const auto interrupted = claim(remains.containers);

@@ -142,7 +142,8 @@ json Execs::start(const json& request) {
   const auto start = for_process<tasks::StartRequest>(request);
   std::optional<Known> process = known(start.exec_id());
   if (!process || process->started) {
-    // A retry, perhaps because the reply was lost in a driver crash.
+    // This may be a retry, as when a driver crash lost the reply. If containerd has already started
+    // the process, return its pid instead of starting it again.
     const std::optional<ProcessRecord> there = at_containerd(request);
     if (there && there->status() != types::CREATED) return {{"pid", there->pid()}};
   }

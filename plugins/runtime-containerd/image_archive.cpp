@@ -53,7 +53,8 @@ std::string layer_type(std::string_view first_bytes) {
   return first_bytes.starts_with("\x28\xb5\x2f\xfd") ? type + "+zstd" : type;
 }
 
-// Validates an archived image's name. It must not pose as an id or digest, which vouch for content.
+// Validates and normalises an image name found in an archive. A name that looks like an image id or
+// has a digest isn't accepted, or an archive could pass off any content under a trusted hash.
 std::string archived_name(const std::string& given) {
   if (given.empty() || given.find('@') != std::string::npos) return {};
   const std::string name = normalise_reference(given);
@@ -285,8 +286,8 @@ class ArchiveWriter {
   void finish() { pass_on(archive_write_close(tar_.get())); }
 
  private:
-  // libarchive's write callback. It fails once the writer is abandoned, because freeing an archive
-  // would first fill its unfinished file with zeros.
+  // libarchive's write callback. It refuses writes during our destruction. Otherwise libarchive,
+  // when freed in the middle of a file, would write the whole rest of that file as zeros.
   static la_ssize_t collect(archive*, void* self, const void* bytes, size_t count) {
     ArchiveWriter& writer = *static_cast<ArchiveWriter*>(self);
     if (writer.abandoned_) return -1;

@@ -18,7 +18,8 @@ namespace skep::containerd {
 
 // The blob store that receives an archive's files on load, and supplies them on save.
 struct ArchiveStore {
-  // Store a stream as a blob, checking any `expected` digest, and stream a blob back (blobs.hpp).
+  // `write` stores a stream as a blob, and checks its digest against `expected` unless that is
+  // empty. `read` returns a stored blob as a stream.
   std::function<Blob(const Pieces& pieces, const std::string& expected)> write;
   std::function<Pieces(const std::string& digest)> read;
 };

@@ -73,8 +73,8 @@ std::string ImageStore::read_content(const std::string& digest) {
   return document;
 }
 
-// Reads the first of these manifests that the store has: containerd pulls only the variant that it
-// chose.
+// Reads the first manifest among `digests` that is in the content store. An image may list several
+// variants for this platform, but containerd pulls only one of them.
 std::string ImageStore::read_first_present(const std::vector<std::string>& digests) {
   for (size_t i = 0; i + 1 < digests.size(); ++i) {
     try {

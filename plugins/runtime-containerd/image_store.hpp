@@ -27,8 +27,8 @@ struct ImageFacts {
   std::string platform;     // "linux/amd64"
   std::string created_at;
   sdk::json config;  // the OCI config document
-  // A summary that replaces run_config() in replies if that is too large for skepd to run the
-  // image. Otherwise null.
+  // Normally null. If run_config() is too large, skepd gets this instead, and won't run the image:
+  // {"TooLarge": true}, plus the labels if they are small enough.
   sdk::json short_config;
   // The document's "config" field: Env, Cmd, User, ... Always an object, possibly empty.
   const sdk::json& run_config() const;

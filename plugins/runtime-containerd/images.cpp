@@ -45,7 +45,8 @@ void fail_pull(PendingCall& held, const std::string& reference, const RpcStatus&
   if (status.code == RpcCode::unimplemented) {
     return held.fail(SKEP_E_PRECONDITION, "CRI is disabled in containerd's config.toml");
   }
-  // Check for transient errors first: a token server can be unavailable too.
+  // Check for network errors before login errors. An unreachable token server also yields "failed
+  // to fetch oauth token", which would be misreported below as denied access.
   if (contains_any(text, {"dial tcp", "read tcp", "write tcp", "failed to do request",
                           "connection reset", "unexpected EOF", ": EOF", "i/o timeout",
                           "handshake timeout", "429 Too Many Requests", "500 Internal Server Error",
@@ -273,7 +274,8 @@ json Images::remove(const json& request) {
       }
     }
   }
-  // Delete the requested name last: after a crash, a retry needs it to find the rest.
+  // Delete the record with the requested name last. If we crash midway, a retry needs that name to
+  // find the image's other records.
   std::vector<Record> doomed;
   for (const Record& record : known.records) {
     if (record.name == name || !other_tags) doomed.push_back(record);

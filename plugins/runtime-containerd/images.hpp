@@ -30,7 +30,7 @@ class Images {
   sdk::json inspect(const sdk::json& request);
   sdk::json list();
   sdk::json remove(const sdk::json& request);
-  // False if containerd runs without its CRI plugin. True if containerd is unreachable. Blocks.
+  // Whether containerd's CRI plugin is enabled. Assumes so if containerd is unreachable. Blocks.
   bool cri_answers();
 
  private:

@@ -109,7 +109,7 @@ Leases::Scoped::Scoped(Leases& owner) : owner_(owner), name_(random_name("skep-t
   throw_if_failed(status);
 }
 
-// If the deletion fails, the lease is found later by its label.
+// Deletes the containerd lease. A failure is ignored: a later cleanup finds the lease by its label.
 Leases::Scoped::~Scoped() {
   leases::DeleteRequest request = deletion(name_);
   request.set_sync(true);

@@ -60,7 +60,7 @@ class Leases {
 
   // Ends a lease without waiting. If that fails, the lease is found later by its label.
   void end(const std::string& name);
-  // Ends a lease and waits.
+  // Deletes a containerd lease, and blocks until containerd has answered. Throws on failure.
   void end_and_wait(const std::string& name);
   // Marks a lease as unused. It stays in containerd until it expires or a cleanup removes it.
   void leave(const std::string& name);
@@ -69,7 +69,8 @@ class Leases {
     std::vector<std::string> leases;      // names
     std::vector<std::string> containers;  // ids of interrupted creates
   };
-  // Leftovers from crashes: this node's leases that this process doesn't use. Blocks.
+  // Finds the leftovers of crashes: this node's containerd leases that this process isn't using,
+  // and the half-created containers that they belong to. Blocks.
   Remains remains();
   // Ends these leases, and asks containerd to collect what they protected. Blocks, but not for the
   // collection.

@@ -38,7 +38,8 @@ class Monitor {
   void add_events(PendingCallPtr held);
   // Starts forwarding this container's events. Call it before creating the task. [any-thread]
   void own(const std::string& id);
-  // Undoes own(), once the container is fully removed. A late delete event is still forwarded.
+  // Stops forwarding the container's events, except for a delete event that arrives late. Call it
+  // once the container is fully removed.
   void disown(const std::string& id);
 
   struct Health {
@@ -60,7 +61,8 @@ class Monitor {
   void on_broken(const std::string& reason);
   void set_health(bool healthy, const std::string& reason);
   void on_task_event(const std::string& topic, const std::string& bytes, const std::string& time);
-  // Records a container's new stage, and emits a missed start event. False for a duplicate event.
+  // Records that the container has reached `stage`. If it exits and we never saw it start, emits
+  // the start event now. Returns false if it was already that far, or isn't one of our containers.
   bool advance(const std::string& id, Stage stage, const std::string& time);
   void broadcast(sdk::json item);
   sdk::json fingerprint_item() const;  // requires mutex_

@@ -127,8 +127,8 @@ std::set<std::string> capabilities(const json& request) {
   return chosen;
 }
 
-// Only root keeps capabilities across exec. Other users may still gain them through files, hence
-// the bounding set.
+// The OCI capability sets. Only root keeps capabilities across exec, so other users get only the
+// bounding set, which limits what they can gain from setuid programs or file capabilities.
 json capability_sets(const std::set<std::string>& names, uint32_t uid) {
   json sets = {{"bounding", names}};
   if (uid == 0) {
@@ -324,8 +324,9 @@ json device_rules(bool privileged) {
   };
 }
 
-// Adds the device at `source`, or those below it, to `field`, the OCI spec's "linux" object. Only
-// `source` itself may be a symlink; those below it are skipped, because /dev is full of them.
+// Adds the device file `source` to `field`, the OCI spec's "linux" object. If `source` is a folder,
+// adds all devices in it. `source` may be a symlink, but symlinks inside it are skipped, because
+// /dev is full of them.
 void add_devices(const std::filesystem::path& source, const std::string& target,
                  const std::string& permissions, json& field) {
   struct stat about {};
@@ -371,7 +372,8 @@ void add_devices(const json& request, json& field) {
   field["resources"]["devices"] = device_rules(privileged);
 }
 
-// The paths hidden from containers. Interrupt, power and throttling counters are side channels.
+// The paths hidden from containers. They include the interrupt, power and CPU throttling counters,
+// from which a container could infer what other processes are doing.
 json masked_paths() {
   json paths = {"/proc/acpi",        "/proc/asound",  "/proc/interrupts",
                 "/proc/kcore",       "/proc/keys",    "/proc/latency_stats",
@@ -432,7 +434,8 @@ json linux_field(const json& request) {
   return field;
 }
 
-// The default labels are those of the policy container-selinux.
+// Adds SELinux labels to the OCI spec. Parts of a label (user, role and so on) that `parts` doesn't
+// set get the defaults of the container-selinux policy.
 void add_selinux_labels(const json& parts, json& spec) {
   const auto part = [&](const char* name, const char* otherwise) {
     return parts.value(name, std::string(otherwise));

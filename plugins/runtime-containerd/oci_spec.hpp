@@ -12,8 +12,8 @@
 
 namespace skep::containerd {
 
-// The whole specification. `image` is the image's run configuration (Env, Cmd, ...). Throws
-// Failure(SKEP_E_INVALID or SKEP_E_UNIMPLEMENTED).
+// Builds a container's OCI runtime spec from the create `request`. `image` is the image's run
+// configuration (Env, Cmd, ...). Throws Failure(SKEP_E_INVALID or SKEP_E_UNIMPLEMENTED).
 sdk::json container_spec(const sdk::json& request, const sdk::json& image, const User& user);
 
 // One entry of the specification's "mounts".

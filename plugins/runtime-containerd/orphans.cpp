@@ -91,8 +91,9 @@ void kill_shim(const Shim& shim, const Config& config) {
   close(process);
 }
 
-// A shim's working directory, with its specification and log. This assumes containerd's default
-// `state` directory. With another one, containerd's next start removes the leftovers.
+// The container's bundle: its shim's working directory, with the OCI spec and a log. Assumes
+// containerd's default `state` directory. If another is configured, we don't find orphaned bundles,
+// and they stay until containerd removes them at its next start.
 fs::path bundle_of(const std::string& id, const Config& config) {
   return fs::path("/run/containerd/io.containerd.runtime.v2.task") / config.space / id;
 }
@@ -110,7 +111,8 @@ void unmount_root(const fs::path& bundle) {
   throw sdk::Failure(SKEP_E_INTERNAL, "can't unmount " + root.string() + ": " + reason);
 }
 
-// Removes files and empty folders only: a root that is still mounted must not be emptied.
+// Removes a container's OCI bundle folder. It doesn't recurse into subfolders, because the
+// container's root file system may still be mounted on one, and must not be emptied.
 void remove_bundle(const fs::path& bundle) {
   std::error_code ignored;  // leftovers are small; containerd's next start removes them
   const fs::path work = fs::read_symlink(bundle / "work", ignored);
@@ -129,7 +131,9 @@ fs::path socket_of(const std::string& id, const Config& config) {
   return fs::path("/run/containerd/s") / digest.substr(digest.find(':') + 1);
 }
 
-// Kills orphaned shims, or all of them if the caller has `given_up`. Returns false if none is left.
+// Finds the shims of the containers `ids` that have no containerd task, and returns whether there
+// were any. Such a shim usually exits by itself, so it is killed only if its working directory has
+// been deleted, or if the caller has `given_up` waiting.
 bool look_once(const Config& config, const std::set<std::string>& ids,
                const std::function<bool(const std::string& id)>& has_task, bool given_up) {
   std::vector<Shim> shims = shims_of(ids, config);
@@ -161,10 +165,12 @@ void end_orphans(const Config& config, const std::set<std::string>& ids,
     if (!look_once(config, ids, has_task, given_up) || given_up) break;
     std::this_thread::sleep_for(backoff.next());
   }
-  // A killed shim leaves its socket behind, and its bundle if containerd ran out of time.
+  // Remove what the killed shims leave behind: each one's socket, and its bundle (working
+  // directory) unless containerd removes that within kCleaningTime.
   const auto cleaned = std::chrono::steady_clock::now() + kCleaningTime;
   for (const std::string& id : ids) {
-    // A leftover socket is harmless: the next shim of that id takes it over.
+    // Remove the dead shim's socket. A failure is harmless: the container's next shim takes it
+    // over.
     std::error_code ignored;
     const fs::path socket = socket_of(id, config);
     if (fs::exists(socket, ignored) && !has_task(id)) fs::remove(socket, ignored);
@@ -179,7 +185,8 @@ void end_orphans(const Config& config, const std::set<std::string>& ids,
   }
 }
 
-// Assumes runc's default state path. The folder has only a few files, so remove_bundle() fits.
+// Removes runc's state folder for the container, assuming that it is at the default path.
+// remove_bundle() doesn't recurse, which is enough here: the folder holds only a few files.
 void remove_runc_state(const Config& config, const std::string& id) {
   remove_bundle(fs::path("/run/containerd/runc") / config.space / id);
 }

@@ -18,15 +18,16 @@
 
 namespace skep::containerd {
 
-// Whether a container in `ids` has a shim or a bundle but no task, so that end_orphans() would
-// wait. `has_task` may throw.
+// Whether end_orphans() has work to do, and so would block: a container in `ids` has no containerd
+// task, but its shim process or the shim's directory (the bundle) remains. `has_task` may throw.
 bool has_orphans(const Config& config, const std::set<std::string>& ids,
                  const std::function<bool(const std::string& id)>& has_task);
 
-// Waits until the containers in `ids` that have no task have no shim or bundle either. Kills shims
-// that are orphaned or still running after 15 s. Unmounts and removes bundles that containerd left
-// behind: it gives up cleanup after 5 s, which a busy machine may exceed. `has_task` is polled and
-// may throw. Throws Failure if a root stays mounted. Blocks, unless there is no shim or bundle.
+// For each container in `ids` that has no containerd task, waits until its shim process and its
+// bundle folder are gone. Kills shims that are orphaned or still running after 15 s. Unmounts and
+// removes leftover bundles, because containerd gives up its own cleanup after 5 s, which a busy
+// machine may exceed. `has_task` is polled and may throw. Throws Failure if a root file system
+// stays mounted. Blocks, unless there is no shim or bundle.
 void end_orphans(const Config& config, const std::set<std::string>& ids,
                  const std::function<bool(const std::string& id)>& has_task);
 

@@ -33,10 +33,11 @@ class PendingCall {
   const sdk::json& request() const { return request_; }
   // Milliseconds until the call's deadline, or nullopt if it has none.
   std::optional<int64_t> remaining_ms() const;
-  // Fails the operation if it was cancelled or its deadline has passed. Returns true if it has
-  // completed.
+  // Fails the operation if it was cancelled or its deadline has passed. Returns true if the
+  // operation is over, whether this call has failed it or it had completed earlier.
   bool check();
-  // `action` runs once if check() ends the operation, for example to cancel its call to containerd.
+  // Registers `action` to run once if check() finds the operation cancelled or past its deadline. A
+  // typical action cancels the operation's call to containerd.
   void on_abandon(std::function<void()> action);
 
  private:

@@ -39,7 +39,9 @@ class Work {
         take_back(*begun);  // the earlier copy crashed or was stopped
       }
     }
-    // Check even after recovery: the volume may have been recreated since.
+    // Populate only an empty, writable volume whose path exists in the image. Check this even after
+    // finishing an interrupted copy above, because the volume may have been recreated since that
+    // copy.
     if (has_data() || is_read_only() || archive("look").at("found") == false) return;
     Begun begun = records_.begin(recorded_path());
     try {
@@ -75,8 +77,9 @@ class Work {
     }
   }
 
-  // Whether the volume has anything but staging directories. Another node may be filling the same
-  // shared volume; if its staging directory counted, both would give up and leave the volume empty.
+  // Whether the volume has files, apart from the staging directories used to fill it from an image.
+  // Two nodes may fill a shared volume at once. If each took the other's staging directory for
+  // data, both would give up and leave the volume empty.
   bool has_data() const {
     return !std::ranges::all_of(names_in(folder_), &FillingRecords::is_filling_name);
   }

@@ -39,8 +39,9 @@ struct Filling {
   std::string lasting_path{};     // names the folder in records, if `folder` is a temporary mount
 };
 
-// Blocks while copying, and while another caller populates the same directory. Throws Failure
-// (EXHAUSTED if the volume is too small, otherwise INTERNAL), and whatever check throws.
+// If the volume is empty, copies the image's files at `filling.target` into it. Blocks while
+// copying, and while another caller populates the same directory. Throws Failure (EXHAUSTED if the
+// volume is too small, otherwise INTERNAL), and whatever `filling.check` throws.
 void populate(const Filling& filling);
 
 // Renames `name` from one open directory to another. Returns false if the target exists. Throws

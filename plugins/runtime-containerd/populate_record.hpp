@@ -40,12 +40,13 @@ class FillingRecords {
     bool moving = false;  // the copy is complete and is being moved
   };
 
-  // Whether `name` has the form of Filling::name.
+  // Whether `name` looks like the name of a staging directory: ".skep-" and 32 digits.
   static bool is_filling_name(const std::string& name);
 
-  // The unfinished record for `volume`, if any.
+  // Returns the record of an unfinished attempt to populate `volume` from an image, if any.
   std::optional<Filling> find(const std::string& volume) const;
-  // Create a record, mark its copy as complete, and delete it. Each syncs to disk before returning.
+  // begin() records that `volume` is being populated, set_moving() that the copied files are being
+  // moved into place, and end() deletes the record. Each syncs to disk before returning.
   Filling begin(const std::string& volume) const;
   void set_moving(Filling& filling) const;
   void end(const Filling& filling) const;

@@ -36,8 +36,9 @@ json ask_in_order(const std::vector<RegistryHost>& hosts, const PendingCall& hel
   std::string reasons;
   for (const RegistryHost& host : hosts) {
     int64_t left_ms = held.remaining_ms().value_or(usual_ms) - kReplySpareMs;
-    // A mirror gets two thirds of the time, so that a silent one leaves some for the registry's own
-    // server. That doesn't apply if hosts.toml names one machine as both.
+    // The last host is the registry itself, and the others are mirrors. A mirror gets only two
+    // thirds of the remaining time, so that the registry can still be tried if the mirror hangs. A
+    // mirror with the registry's own URL gets all of it.
     if (host.url != hosts.back().url) left_ms = left_ms * 2 / 3;
     RegistryClient client(host, login, scope,
                           std::chrono::steady_clock::now() + std::chrono::milliseconds(left_ms),
@@ -143,9 +144,9 @@ void Registries::push(PendingCallPtr held) {
   });
 }
 
-// The registry's servers without its mirrors: a mirror that needs no login would accept a wrong
-// one, and mirrors take no pushes. A mirror at the registry's own address is kept, because that is
-// how plain HTTP and a CA are commonly configured.
+// The registry's own servers, for logins and pushes. Mirrors are left out: they take no pushes, and
+// a public mirror would accept a wrong password. A mirror at the registry's own address is kept,
+// because operators commonly add such an entry to configure plain HTTP or a CA.
 std::vector<RegistryHost> Registries::own_hosts_of(const std::string& registry) {
   std::vector<RegistryHost> hosts = hosts_of(registry);
   std::erase_if(hosts, [&](const RegistryHost& host) {

@@ -20,7 +20,8 @@ namespace skep::containerd {
 // Each method starts the runtime.h operation of the same name, and doesn't block. [any-thread]
 class Registries {
  public:
-  // All arguments must outlive this object. Its destructor waits for the requests: end them first.
+  // All arguments must outlive this object. The destructor blocks until all registry requests have
+  // finished, so cancel the pending calls before destroying it.
   Registries(Rpc& rpc, const Config& config, ImageStore& store)
       : rpc_(rpc), config_(config), store_(store) {}
 

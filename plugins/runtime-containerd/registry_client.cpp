@@ -156,7 +156,8 @@ json platform_of(const json& described) {
   return platform;
 }
 
-// An index's platforms; empty (any) if an entry names none. Attestations ("unknown") are skipped.
+// The platforms that a multi-platform image's index lists. If an entry names no platform, returns
+// an empty list, which means any platform. Skips attestations, whose platform is "unknown".
 json platforms_of_index(const json& entries) {
   json platforms = json::array();
   for (const json& entry : entries) {
@@ -179,7 +180,7 @@ RegistryClient::RegistryClient(RegistryHost host, RegistryLogin login, std::stri
       unwanted_(std::move(unwanted)) {}
 
 RegistryAnswer RegistryClient::ask(const Request& request) {
-  // An upload may continue at another server, which gets no login.
+  // A registry may direct an upload to another server. Don't send the registry's credentials there.
   if (!same_server(request.url, host_.url)) return send(request, "");
   RegistryAnswer answer = send(request, authorization_);
   if (answer.status != 401) return answer;

@@ -168,7 +168,7 @@ class Rpc {
     Dialogue(const Dialogue&) = delete;
     Dialogue& operator=(const Dialogue&) = delete;
 
-    // If these fail, the next receive() says why.
+    // Send a message on the stream. They return no error: the next receive() reports a failed send.
     void send(const Message& message);
     void send_last(const Message& message);
     // Reads the next message. Returns false at the end of the stream. Throws Failure.

@@ -56,7 +56,8 @@ std::pair<int, int> kernel_version(const std::string& text) {
   throw malformed_profile("'" + text + "' is not a kernel version");
 }
 
-// The outcomes of the conditions in an "includes" or "excludes" object.
+// Evaluates each condition (such as "arches") in a seccomp rule's "includes" or "excludes" object
+// for `target`. The result has true if any condition holds, and false if any doesn't.
 std::set<bool> condition_outcomes(const json& conditions, const SeccompTarget& target) {
   std::set<bool> outcomes;
   if (const json arches = field_or_null(conditions, "arches"); !arches.empty()) {
@@ -88,7 +89,8 @@ json applicable_rules(const json& profile, const SeccompTarget& target) {
 }  // namespace
 
 json seccomp_filter(const json& profile, const SeccompTarget& target) try {
-  // runc would run a container with an empty profile unconfined.
+  // Reject a profile without a default action. Given an empty profile, runc would run the container
+  // with no seccomp filter at all.
   if (profile.value("defaultAction", "").empty()) throw malformed_profile("no defaultAction");
   json filter = profile;
   filter["syscalls"] = applicable_rules(profile, target);

@@ -55,7 +55,7 @@ constexpr const char* kAlwaysAllowed =
     "getpgid setpgid getpgrp getsid setsid pidfd_open prctl rseq set_tid_address get_thread_area "
     "set_thread_area get_robust_list set_robust_list futex futex_time64 futex_wait futex_waitv "
     "futex_wake futex_requeue "
-    // Debugging. Since Linux 4.8 a tracer can't bypass the filter.
+    // Debugging. ptrace is safe to allow: since Linux 4.8 it can't be used to bypass seccomp.
     "ptrace process_vm_readv process_vm_writev uretprobe "
     // Scheduling and resource limits.
     "sched_yield sched_getaffinity sched_setaffinity sched_getattr sched_setattr sched_getparam "

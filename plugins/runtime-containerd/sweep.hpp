@@ -29,8 +29,8 @@ class Sweep {
   Sweep(const Sweep&) = delete;
   Sweep& operator=(const Sweep&) = delete;
 
-  // Blocks for the sweep if it can be done now; otherwise defers it and returns. Throws
-  // Failure for any other error. [any-thread]
+  // Removes what crashed operations left in containerd, and blocks until done. If containerd is
+  // unavailable, returns and retries in the background. Other errors throw Failure. [any-thread]
   void run();
   // Sweeps again in the background. Does nothing before the first run(). [any-thread]
   void repeat();
@@ -40,7 +40,8 @@ class Sweep {
  private:
   void defer();
   void keep_trying();
-  // Returns true on success or permanent failure.
+  // Makes one attempt to remove the orphans, and logs the outcome. Returns false if containerd is
+  // unavailable, so that the attempt must be repeated. Other failures aren't retried.
   bool try_once();
 
   const std::function<void(bool may_wait)> clean_up_;

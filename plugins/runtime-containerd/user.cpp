@@ -32,7 +32,7 @@ namespace {
 
 constexpr size_t kFileBytesMax = 1u << 20;  // of /etc/passwd; more is not read
 
-// Finds a file without opening it. No link leads out of `root`.
+// Returns an O_PATH descriptor for `path`, resolved as if `root` were "/": no symlink can escape.
 Descriptor locate_inside(int root, const char* path, int flags) {
   open_how how{};
   how.flags = static_cast<uint64_t>(flags | O_PATH | O_CLOEXEC);
@@ -47,7 +47,8 @@ bool is_whiteout(int root, const char* path) {
          about.st_rdev == makedev(0, 0);
 }
 
-// Whether this is a regular file outside /proc and /sys. A symlink could lead to /proc/kmsg, say.
+// Whether this is a regular file outside /proc and /sys. A container's /etc/passwd could be a
+// symlink to a file such as /proc/kmsg, which we must not read on its behalf.
 bool holds_plain_data(const Descriptor& file) {
   struct stat about {};
   struct statfs system {};

@@ -189,8 +189,9 @@ class LocalVolumes final : public sdk::VolumeDriver {
 
  private:
   static json handle() { return {{"version", 1}}; }
-  // The handle that skepd saves for a volume. It marks plain folders, so that restore() can rewrite
-  // their lost volume.json. Guessing instead could put an empty folder in place of a mount.
+  // The handle that skepd saves for a volume. "plain" marks a volume without options or capacity.
+  // If a volume.json is lost, restore() rewrites it only for such a volume. Any other volume may
+  // need a mount, and would turn into an empty folder.
   static json handle(const Record& record) {
     json known = handle();
     if (record.options.empty() && !record.capacity_bytes) known["plain"] = true;

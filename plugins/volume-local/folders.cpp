@@ -152,7 +152,8 @@ std::vector<std::string> Folders::unfinished() const {
   std::vector<std::string> paths;
   for (const std::string& name : names) {
     if (name.starts_with(kOldPrefix)) paths.push_back(root_ + "/" + name);
-    // Move an unfinished volume aside: its name may be needed again while it is being deleted.
+    // The caller will delete this half-created volume's folder. Rename it first, so that a volume
+    // of the same name can be created meanwhile.
     if (name.starts_with(kUnfinishedPrefix)) {
       paths.push_back(put_aside(root_ + "/" + name, name.substr(strlen(kUnfinishedPrefix))));
     }
@@ -160,7 +161,8 @@ std::vector<std::string> Folders::unfinished() const {
   return paths;
 }
 
-// Renames `path` for deletion. Names are numbered: an older volume of that name may still be there.
+// Moves `path` out of the way for later deletion, and returns its new path. The new name has a
+// counter, because an earlier volume called `name` may still be waiting for deletion.
 std::string Folders::put_aside(const std::string& path, const std::string& name) const {
   for (uint64_t number = 1;; ++number) {
     std::string aside = root_ + "/" + kOldPrefix + std::to_string(number) + "-" + name;

@@ -161,15 +161,16 @@ void mount_on(const MountPlan& plan, const std::string& path) {
   } else if (there.front() != path) {
     return;
   } else if (plan.remote()) {
-    // The runtime would hang on a mount whose server has died. statfs always asks the server.
+    // The remote file system is already mounted. Check that its server still answers, or else the
+    // container runtime would hang on it. statfs is used because it always asks the server.
     struct statfs about {};
     if (const int number = with_timeout([&] { return statfs(path.c_str(), &about); });
         number != 0) {
       fail(plan, number);
     }
   }
-  // A bind mount's flags and any mount's propagation need separate calls. Make them for an existing
-  // mount too, since a driver that was killed in between left it without them.
+  // Setting a bind mount's flags, or any mount's propagation, takes an extra mount() call. Do this
+  // even if the mount already existed: the driver may have been killed right after creating it.
   const unsigned long own = plan.flags & ~static_cast<unsigned long>(MS_BIND | MS_REC);
   const bool flagged =
       !plan.bind() || own == 0 ||
@@ -185,9 +186,9 @@ void mount_on(const MountPlan& plan, const std::string& path) {
 
 void unmount_below(const std::string& path, bool force) {
   std::vector<std::string> mounts = mounts_below(path);
-  // A recursive bind shares its submounts with the source. Make them private first, or unmounting
-  // here would also unmount them there. A single mount needs no such call, which would wait for a
-  // dead server.
+  // A recursive bind shares its submounts with its source. Make them private first, or unmounting
+  // them here would also unmount them at the source. Skip that if there are no submounts, because
+  // mount() would hang on a network file system whose server is dead.
   if (mounts.size() > 1 && mounts.front() == path &&
       mount(nullptr, path.c_str(), nullptr, MS_REC | MS_PRIVATE, nullptr) != 0 && errno != EINVAL) {
     throw Failure(sdk::detail::code_of_errno(errno), path + ": " + std::strerror(errno));
@@ -200,7 +201,7 @@ void unmount_below(const std::string& path, bool force) {
     const int number = has_server(last) ? with_timeout(call) : call() == 0 ? 0 : errno;
     // A timeout is fine if the mount is gone: the kernel unmounts first, then waits for the server.
     if (number == 0 || (number == ETIMEDOUT && mounts_below(last).empty())) continue;
-    // EINVAL: a forced unmount has already detached this one too.
+    // With `force`, EINVAL means that an earlier MNT_DETACH has already taken this mount with it.
     if (number == EINVAL && force) continue;
     throw Failure(sdk::detail::code_of_errno(number),
                   "unmounting " + last + ": " + std::strerror(number));

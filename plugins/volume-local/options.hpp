@@ -33,7 +33,7 @@ struct Shape {
   std::optional<MountPlan> mount;
   // The quota, for a plain directory only. A tmpfs has its limit in its mount data.
   std::optional<int64_t> limit_bytes;
-  // The capacity that create returns.
+  // The capacity that the driver reports to skepd in its reply to `create`.
   std::optional<int64_t> capacity_bytes;
 };
 

@@ -20,8 +20,8 @@ class ProjectQuota {
 
   // Empty if limits are enforced here, otherwise the reason. [any-thread]
   std::string why_not() const;
-  // Assigns the empty directory to a new project limited to `bytes` (rounded up to KiB). Returns
-  // the id. Throws Failure. [any-thread]
+  // Limits the empty directory `folder` to `bytes` (rounded up to KiB) with a new file system
+  // project quota. Returns the project id. Throws Failure. [any-thread]
   uint32_t limit(const std::string& folder, int64_t bytes);
   // Frees a project whose directory was removed. [any-thread]
   void release(uint32_t project) const;

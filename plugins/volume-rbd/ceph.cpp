@@ -41,7 +41,8 @@ std::string source_towards(const std::string& host) {
 
 }  // namespace
 
-// Also parses a Ceph monitor's address from ceph.conf: "[v2:10.0.0.1:3300", "mon1:6789", "fd00::1".
+// Extracts the host from a Ceph client's name ("10.0.0.1:0/NONCE"), or from a monitor's address in
+// ceph.conf ("[v2:10.0.0.1:3300", "mon1:6789", "fd00::1").
 std::string address_of(const std::string& client) {
   std::string rest = client;
   for (const std::string_view protocol : {"[v1:", "[v2:", "v1:", "v2:"}) {
@@ -53,7 +54,8 @@ std::string address_of(const std::string& client) {
 
 std::string clients_at(const std::string& address) {
   const std::string text = canonical(address);
-  // Managers compare these addresses as text, so a second spelling could fence another node.
+  // Accept only the canonical spelling. The managers compare addresses as text, so with another
+  // spelling a node could claim a second node's address, and get that node fenced.
   if (text != address) throw Failure(SKEP_E_INVALID, "the node must be named " + text);
   return (text.find(':') == text.npos ? text : "[" + text + "]") + ":0/0";
 }

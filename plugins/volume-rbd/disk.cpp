@@ -22,9 +22,10 @@ bool grows_while_mounted() {
 
 }  // namespace
 
-// Skips formatting if blkid finds a signature. mkfs writes the superblock last, so that means a
-// complete file system, or an operator's data. Finding none doesn't prove the device new, since
-// blkid also finds nothing on a device that it can't read; the caller must know that it is new.
+// Creates a file system on the device, unless blkid finds a signature there. A signature means an
+// operator's data or a complete file system, since mkfs writes the superblock last. Requires: the
+// caller knows that the device is new, because blkid also finds nothing on a device that it can't
+// read.
 void format(const std::string& device) {
   const Exit probed = run({"blkid", "--probe", device});
   if (probed.status != kBlkidFoundNothing) {

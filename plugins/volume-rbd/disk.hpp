@@ -29,7 +29,8 @@ class Disk {
   // Requires ready().
   sdk::VolumeUsage usage() const;
 
-  // Releases what an earlier attempt has left, maps the image, and returns its device.
+  // Maps the RBD image to a block device, and returns the device's path. First releases any mount
+  // or mapping that an earlier attempt has left behind.
   std::string map(const Image& image);
   // Checks the file system and mounts it.
   void mount(const std::string& device, const Image& image);

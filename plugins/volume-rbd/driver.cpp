@@ -38,11 +38,14 @@ constexpr const char* kConfigSchema = R"({
 constexpr int64_t kMiB = 1 << 20;
 constexpr int64_t kImageBytesMin = 16 * kMiB;  // a much smaller ext4 gets no journal
 constexpr int64_t kImageBytesMax = int64_t{1} << 50;
-// How long a fence lasts: ten years, because a blocked write would go through when it expires.
+// How long Ceph refuses a fenced node: ten years, in effect forever. If the fence expired, a write
+// that the node still has pending would reach the volume.
 constexpr const char* kFenceSeconds = "315360000";
 
-// Keys of an RBD image's metadata. The first two are never removed, so a delayed call can't make an
-// image look unformatted again. kHolder gets the image's id appended, as a clone inherits all keys.
+// Keys of an RBD image's metadata. An image needs formatting if it has kCreatedBlank but not
+// kFormatted. Neither key is ever removed, so a delayed call can't make a used image look blank
+// again. The image's id is appended to kHolder, so that a clone doesn't inherit its parent's
+// holder.
 constexpr const char* kCreatedBlank = "skep.created-blank";
 constexpr const char* kFormatted = "skep.formatted";
 constexpr const char* kHolder = "skep.holder.";
@@ -181,8 +184,8 @@ class RbdVolumes final : public sdk::VolumeDriver {
     return {{"address", request.node}};
   }
 
-  // detach() and fence() may run on the fenced node itself. Ceph then refuses access to the image,
-  // but the call must succeed so that unfence() can follow.
+  // detach() and fence() may be called on the very node that is fenced. Ceph then refuses access to
+  // the image, which throws Fenced. Treat that as success, or skep would never get to unfence().
   void detach(const sdk::DetachVolume& request) override try {
     const std::string holder =
         holder_unless_late({request.volume, request.handle, request.node, request.epoch});
@@ -249,12 +252,14 @@ class RbdVolumes final : public sdk::VolumeDriver {
     for (const fs::path& folder : fs::directory_iterator(disks_)) {
       const std::string volume = folder.filename();
       if (!disk_of(volume).mapped()) continue;
-      // A mapped volume is fine if unfence() for another volume has already lifted the fence.
+      // The fence covers the whole node, and must not be lifted while any volume is still mapped
+      // here. But if unfence() for another volume has already lifted it, there is nothing to do.
       if (("\n" + ceph_->blocklist({"ls"})).find("\n" + clients + " ") == std::string::npos) return;
       throw Failure(SKEP_E_BUSY, "volume " + volume + " is still mapped on this node");
     }
-    // Keep the Ceph clients of discarded mappings on the blocklist, for its default of one hour:
-    // TCP may still be retransmitting their writes.
+    // Before lifting the node's fence, blocklist the individual Ceph clients of the mappings that
+    // it has discarded: TCP may still be retransmitting their stale writes. These entries expire
+    // after Ceph's default of one hour.
     for (const fs::path& file : fs::directory_iterator(discarded_)) {
       std::istringstream names(read_line(file));
       for (std::string name; names >> name;) ceph_->blocklist({"add", name});
@@ -266,7 +271,8 @@ class RbdVolumes final : public sdk::VolumeDriver {
  private:
   static json handle_of(const Image& image) { return {{"version", 1}, {"id", image.id}}; }
 
-  // The image with the handle's id. A later image of the same name counts as not found.
+  // Finds the volume's RBD image. Throws SKEP_E_NOTFOUND if it is missing, or if its id isn't the
+  // one in `handle`, which means that it was deleted and recreated under the same name.
   Image image_of(const std::string& volume, const json& handle) const {
     sdk::only_file_name(volume, "volume");
     const std::optional<Image> image = ceph_->find(volume);
@@ -329,7 +335,7 @@ class RbdVolumes final : public sdk::VolumeDriver {
       return;
     }
     ceph_->rbd({"snap", "purge", doomed, "--no-progress"}, ENOENT, kUntilDeadline);
-    // Ceph keeps what clones still need, and deletes it with the last of them.
+    // If the image has clones, Ceph moves it to the trash, and deletes it with its last clone.
     ceph_->rbd({"rm", doomed, "--no-progress", "--rbd-move-parent-to-trash-on-remove=true"}, ENOENT,
                kUntilDeadline);
   }
@@ -362,8 +368,9 @@ class RbdVolumes final : public sdk::VolumeDriver {
     return names;
   }
 
-  // Maps the image, checks that it is attached to this node, and mounts it. Mapping comes first:
-  // unfence() refuses while an image is mapped, so a fence set after the checks stays in force.
+  // Maps the image, checks that it is attached to this node, and mounts it. It is mapped before the
+  // check because unfence() refuses to run while an image is mapped. So if this node is fenced just
+  // after the check, the fence can't be lifted while this mapping could still write.
   void map_and_mount(const sdk::StageVolume& request, const Image& image, Disk& disk) {
     const std::string& name = request.volume;
     const std::string address = ceph_->own_address();

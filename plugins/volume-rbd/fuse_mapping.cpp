@@ -17,7 +17,8 @@
 namespace skep::volume_rbd {
 namespace {
 
-// Like `mount -o loop`, which we avoid: it inspects all loop devices, and may hang on another one.
+// Mounts `file` through a loop device. Doesn't run `mount -o loop`, which inspects all loop devices
+// on the node, and so may hang if any of them is stuck.
 bool mount_through_loop(const char* file, const char* target, const char* options) {
   const int backing = open(file, O_RDWR);
   const int control = open("/dev/loop-control", O_RDWR);

@@ -16,7 +16,8 @@ class KernelMapping final : public Mapping {
 
   bool exists() const override { return !number().empty(); }
 
-  // noshare makes the mapping a new Ceph client. With noudev it works in any network namespace.
+  // Maps the image with the kernel's RBD driver. The option `noshare` gives the mapping a Ceph
+  // client of its own, and `noudev` lets `rbd device map` work in any network namespace.
   std::string map(const Image& image) override {
     write_line(folder_ / "id", image.id);
     ceph_.rbd({"device", "map", folder_.filename(), "-o",
@@ -37,8 +38,8 @@ class KernelMapping final : public Mapping {
   }
 
   void unmap() override { unmap_with("noudev"); }
-  // Even with force, the kernel waits until Ceph has answered, or refused, the requests already
-  // sent.
+  // Unmaps the device by force. This can still block: the kernel waits until Ceph has answered or
+  // refused the requests that were already sent.
   void sever() override { unmap_with("noudev,force"); }
 
  private:

@@ -79,10 +79,10 @@ std::unique_ptr<Request> Client::finish(const std::string& volume) {
   return std::move(open_.extract(entry).mapped());
 }
 
-// Mounts and Unmounts run one at a time, with a gap. After each of them a background thread of
-// rclone 1.60 needs the plugin's lock, and rclone deadlocks if the next request gets that lock
-// first. Each request keeps our lock for kLockWaitMax at most, so that one volume that hangs
-// doesn't block the others.
+// Mount and Unmount requests are sent one at a time, kCallGap apart, to avoid a deadlock in the
+// Docker plugin of rclone 1.60. After each such request, a background thread of rclone needs a lock
+// inside rclone, and hangs if the next request takes that lock first. A request holds mount_mutex_
+// for kLockWaitMax at most, so that one volume that hangs doesn't block the others.
 void Client::send(const std::string& volume, std::unique_ptr<Request> request) {
   Request& sent = *request;
   std::unique_lock mount_lock(mount_mutex_, std::defer_lock);

@@ -72,7 +72,8 @@ class DockerVolumes final : public sdk::VolumeDriver {
     if (preempt_ && !single_node_)
       throw Failure(SKEP_E_INVALID, "\"config.preempt\" needs single_node");
     mount_id_ = "skep-" + place.node;
-    // Volumes must not expose skepd's DATA_DIR or RUN_DIR. Our folders are plugins/NAME in each.
+    // No volume may expose skepd's data or run directory. This driver is only told its own folders,
+    // which are DIR/plugins/NAME, so go up two levels to find skepd's.
     for (const std::filesystem::path own : {place.data_dir, place.run_dir}) {
       const bool of_skepd = own.parent_path().filename() == "plugins";
       reserved_.push_back(of_skepd ? own.parent_path().parent_path() : own);
@@ -176,7 +177,9 @@ class DockerVolumes final : public sdk::VolumeDriver {
     Record record = records_->find(request.volume).value_or(Record());
     record.volume = request.volume;
     record.options = request.options;
-    // Mark it as a cluster volume. It may have been mounted before the option single_node was set.
+    // Only cluster volumes are staged, so mark the record as one. The volume may still be mounted
+    // as an ordinary volume, from before the option single_node made this driver's volumes cluster
+    // volumes. In that case, update its stored record now.
     if (!std::exchange(record.cluster, true) && record.owes_unmount) records_->put(record);
     ensure_mounted(record);
   }
@@ -273,7 +276,8 @@ class DockerVolumes final : public sdk::VolumeDriver {
       if (overlap(path, folder)) return "would expose skep's own files";
     }
     if (mount_of(volume, std::filesystem::canonical(path))) return nullptr;
-    // After drop_mount() a plugin may believe that it has the disk still, and name an empty folder.
+    // With single_node, drop_mount() may have unmounted the disk without telling the Docker plugin.
+    // The plugin then believes it is still mounted, and returns the path of an empty folder.
     if (single_node_)
       return "is not a mount named after the volume, as it must be with single_node";
     if (client_->is_remote()) {
@@ -299,15 +303,17 @@ class DockerVolumes final : public sdk::VolumeDriver {
       create_at_plugin(record, SKEP_E_UNAVAILABLE);
       path = client_->look_up(record.volume);
     }
-    // Record the path early, to find the mount if the plugin dies before it answers.
+    // Save the path before asking the Docker plugin to mount. If it mounts the volume and dies
+    // before it answers, we can then still find the mount.
     if (path && !path->empty()) record.path = *path;
     record.owes_unmount = true;
     records_->put(record);
     return mount(record);
   }
 
-  // Sends Mount and returns the checked mount point. Errors are transient: a waiting task that
-  // shows the reason beats a series of rejected tasks, and a disk attached elsewhere may come free.
+  // Sends Mount and returns the checked mount point. Failures are reported as temporary, so that
+  // the task waits and shows the reason instead of being rejected and replaced again and again.
+  // Waiting may help, too: another node may release the disk.
   std::string mount(Record& record) {
     const Answer mounted = client_->change("Mount", record.volume, {{"ID", mount_id_}});
     if (!mounted.ok()) throw Failure(SKEP_E_BUSY, mounted.refusal);
@@ -327,7 +333,8 @@ class DockerVolumes final : public sdk::VolumeDriver {
     return path;
   }
 
-  // Sends Unmount if a Mount was sent. The plugin's error is ignored if the kernel's mount is gone.
+  // Sends Unmount to the Docker volume plugin, if an earlier Mount is still outstanding. An error
+  // from the plugin is ignored if the volume is in fact no longer mounted.
   void unmount(Record& record) {
     if (!record.owes_unmount) return;
     if (std::exchange(record.device, 0) != 0) records_->put(record);
@@ -368,7 +375,8 @@ class DockerVolumes final : public sdk::VolumeDriver {
                   answer.ok() ? "the plugin keeps " + record.path + " mounted" : answer.refusal);
   }
 
-  // Unmounts without the plugin, whose Unmount might detach the disk from its new node.
+  // Unmounts the volume directly, without calling the Docker plugin. Another node may have taken
+  // the disk over, and the plugin's Unmount might detach it from that node.
   void drop_mount(Record& record) {
     if (client_->awaits("Mount", record.volume)) mount(record);  // takes the late answer
     if (const auto left = mount_of(record.volume, record.path)) detach_mount(*left);

@@ -14,7 +14,8 @@
 namespace skep::volume_rexray {
 namespace {
 
-// Compares inodes and not names, so a bind mount of `outer` counts as `outer`.
+// Whether `inner` is the folder `outer` or lies below it. Compares inodes and not names, so a bind
+// mount of `outer` counts as `outer`.
 bool lies_in(const std::filesystem::path& inner, const std::filesystem::path& outer) {
   std::error_code absent;
   std::filesystem::path at = std::filesystem::canonical(inner, absent);
@@ -42,7 +43,7 @@ std::optional<uint64_t> device_at(const std::string& path) {
 std::optional<std::string> mount_of(const std::string& volume, const std::string& path) {
   const std::filesystem::path named = path;
   for (const std::filesystem::path& candidate : {named, named.parent_path()}) {
-    // A volume called "var" doesn't own /var.
+    // Skip top-level folders, or /var could be taken for the mount point of a volume named "var".
     if (!candidate.is_absolute() || candidate.parent_path() == "/") continue;
     struct statx status {};
     if (candidate.filename() == volume &&

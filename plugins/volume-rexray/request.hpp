@@ -55,7 +55,8 @@ class Request {
   Request(const Request&) = delete;
   Request& operator=(const Request&) = delete;
 
-  // Whether the request ended within `timeout`. Throws as sdk::end_if_unwanted() does.
+  // Waits up to `timeout`, and returns whether the request has ended. Throws if the driver
+  // operation that is waiting was cancelled or has passed its deadline (sdk::end_if_unwanted()).
   bool wait(std::chrono::milliseconds timeout);
   // Requires: the request has ended. Throws Failure(UNAVAILABLE) if no well-formed answer came.
   Answer answer() const;

@@ -214,8 +214,8 @@ class FilesCall {
                 text + " is the kernel's, or in a mount that only the running container has");
   }
 
-  // The target of a link in the container. For a dangling link, only the link's own text is
-  // resolved.
+  // The path in the container that a symlink finally leads to. If it is dangling, returns its
+  // immediate target, without following any further symlinks.
   Result<fs::path> link_target(const Found& link) const {
     if (const Descriptor target = tree_.find(link.path, 0)) {
       const fs::path top = fs::read_symlink(path_of(tree_.root));
@@ -354,7 +354,8 @@ Result<json> image_job(const std::string& action, const json& job) {
 void limit_memory() {
   rlim_t pages = 0;
   std::ifstream usage("/proc/self/statm");
-  // Add the limit to the current data size (the sixth field), which is terabytes with a sanitizer.
+  // Allow kMemoryBytesMax on top of the current data size (statm's sixth field). An absolute limit
+  // would break sanitizer builds, which start with terabytes mapped.
   for (int field = 0; field < 6; ++field) usage >> pages;
   const rlim_t bytes = pages * static_cast<rlim_t>(getpagesize()) + kMemoryBytesMax;
   const rlimit memory = {bytes, bytes};

@@ -29,7 +29,8 @@ struct Head {
   ErrorKind error = ErrorKind::internal;  // with `failed`, whose payload is the message
   bool has_data = false;                  // with `room`: the volume isn't empty
   uint32_t size = 0;                      // of the payload
-  // Disk space and inodes: used by the files read so far (in `progress`), or free (in `room`).
+  // Disk space and inodes. In a Kind::progress message: how much the files read so far use. In a
+  // Kind::room message: how much is free.
   uint64_t bytes = 0;
   uint64_t files = 0;
 };

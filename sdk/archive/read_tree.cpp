@@ -69,7 +69,8 @@ class TreeReader {
     nlink_t names_left = 0;
   };
 
-  // Fails, unless errno says that the file was removed.
+  // Handles a failed system call on the file `name`. If the file was deleted while we read the tree
+  // (ENOENT), notes that and succeeds. Otherwise returns errno as an error.
   Status skip_if_gone(const std::string& name) {
     SKEP_TRY(must_at(errno == ENOENT ? 0 : -1, name));
     changed_ = name;
@@ -104,7 +105,7 @@ class TreeReader {
     return S_ISFIFO(mode) ? options_.detail != Detail::content : !S_ISSOCK(mode);
   }
 
-  // Completes the entry, and passes it to the sink.
+  // Adds the link target, attributes and content of `file` to `entry`, and passes it to the sink.
   Status send(const Descriptor& file, Entry& entry) {
     const bool is_regular = S_ISREG(entry.about.st_mode);
     Descriptor data;

@@ -47,8 +47,8 @@ Result<bool> is_there(const std::string& path) {
   return false;
 }
 
-// Moves all files but `staging`, and never replaces a file. It can't use RENAME_NOREPLACE, which
-// NFS lacks.
+// Moves everything in the folder `from` to the folder `to`, except the entry named `staging`. Fails
+// if a target exists. That is checked before each rename, because NFS lacks RENAME_NOREPLACE.
 Status move_files(const std::string& from, const std::string& to, const std::string& staging) {
   // Repeat until nothing moves: some file systems skip names if a folder changes while it is read.
   for (bool moved = true; std::exchange(moved, false);) {
@@ -116,8 +116,9 @@ Status remove_staging(const std::string& staging) {
               "its folder " + garbage + " can't be deleted: " + error.message());
 }
 
-// Frees the space of restores that another node abandoned while it was making the new files. If
-// such a restore is still running, it can't commit, because its folder `old` is gone.
+// Removes the staging folders of restores that another node abandoned while writing the files into
+// `new`. Such a restore might still be running, so its empty folder `old` is removed first. It then
+// fails to move the volume's files there, and can't replace them with an incomplete set.
 Status remove_abandoned() {
   return each_name(open_folder("."), ".", [](const std::string& name) {
     const bool is_abandoned =

@@ -11,7 +11,8 @@
 
 namespace skep::archiver {
 
-// Whether a top-level entry of the volume is user data: no staging folder or empty lost+found.
+// Whether a top-level entry of the volume is user data. Everything is, except for a restore's
+// staging folder and an empty lost+found.
 bool is_data(const std::string& name);
 // Replaces the volume's files with those that `fill` creates in an empty tree. That tree is the
 // working directory while `fill` runs. Call tidy() afterwards.

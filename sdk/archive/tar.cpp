@@ -235,7 +235,8 @@ class TarWriter {
   }
 
   const Output& output_;
-  // Never freed: that would write the end mark, even after an error.
+  // Deliberately leaked. Freeing it would write tar's end-of-archive marker, so an archive cut
+  // short by an error would look complete.
   archive* const tar_ = archive_write_new();
   const std::unique_ptr<archive_entry, void (*)(archive_entry*)> header_{archive_entry_new(),
                                                                          &archive_entry_free};

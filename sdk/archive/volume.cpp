@@ -167,7 +167,8 @@ bool Decompressor::ends_with_digest(uint64_t digest) const {
 
 // --- the actions that skepd requests (protocol.hpp)
 
-// Progress is sent after this many files or chunks. It also shows skepd that storage isn't hung.
+// A progress report is sent to skepd each time this many files or chunks have been processed. The
+// reports also show skepd that the volume's storage isn't hung.
 constexpr uint64_t kStepsPerReport = 32;
 
 uint64_t hash(std::string_view bytes, uint64_t seed) {
@@ -272,14 +273,16 @@ Status stage_archive(const Tree& staged, const std::string& action) {
   Decompressor input;
   const Input tar = [&]() -> Result<std::string_view> {
     SKEP_TRY_ASSIGN(const std::string_view piece, input.read());
-    // libarchive would accept a tar that ends between two files, without its end mark.
+    // libarchive wants more, but the input has ended. Report that ourselves: libarchive would
+    // accept a tar that is cut off between two files.
     if (piece.empty()) return truncated();
     return piece;
   };
   SKEP_TRY(
       write_tree(staged, {}, [&](const Sink& sink) { return read_tar(tar, Detail::exact, sink); }));
   SKEP_TRY(drain([&] { return input.read(); }));  // up to the checksum
-  // syncfs() reports the write errors since its descriptor was opened.
+  // Flush the restored files. syncfs() also reports every write error that has occurred on this
+  // file system since `staged.root` was opened.
   SKEP_TRY(must(syncfs(staged.root.get()), "writing to the disk"));
   if (action == "verify") SKEP_TRY(verify(staged, input));
   SKEP_TRY(send_message({Kind::staged}));

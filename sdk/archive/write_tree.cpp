@@ -41,7 +41,8 @@ class TreeWriter {
       const Descriptor folder = tree_.find(path, O_DIRECTORY | O_NOFOLLOW);
       if (!folder && (errno == ENOENT || errno == ENOTDIR || errno == ELOOP)) continue;  // replaced
       SKEP_TRY(must_at(folder.get(), path));
-      // In a container, set only times: the path may now be another folder, whose owner must stay.
+      // A running container may have put another folder at this path since we created ours. That
+      // folder's owner must not change, so in a container set only the timestamps.
       SKEP_TRY(tree_.is_container ? set_times(folder, metadata, path)
                                   : set_metadata(folder, metadata, path));
     }

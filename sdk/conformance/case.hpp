@@ -69,7 +69,7 @@ struct Step {
   std::string undoes;
 };
 
-// Tells the cases how to test one kind of driver, e.g. volume. One constant each; [any thread].
+// Tells the cases how to test one kind of driver, e.g. volume. One constant each; [any-thread].
 class Kind {
  public:
   virtual ~Kind() = default;

@@ -165,8 +165,8 @@ class Driver {
   std::vector<Observation>& observations_;
   std::unique_ptr<Engine> engine_;
   Ledger* ledger_ = nullptr;
-  // The recorded output of each instance. In in-process mode the ledgers live as long as the
-  // process, because a driver's threads may still write to them.
+  // One Ledger (a record of the driver's output) for each driver instance that was started. If the
+  // driver runs inside this process, they are never freed: its threads may still write to them.
   std::vector<std::unique_ptr<Ledger>> ledgers_;
 };
 

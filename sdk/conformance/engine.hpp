@@ -39,7 +39,7 @@ struct Entry {
   std::deque<std::string> items;
 };
 
-// Records a driver instance's replies, stream items, log lines and metrics. [any thread]
+// Records a driver instance's replies, stream items, log lines and metrics. [any-thread]
 class Ledger final : public host::Listener {
  public:
   uint64_t open(Entry entry);
@@ -65,7 +65,7 @@ class Ledger final : public host::Listener {
   // Blocks until `done()` is true. For engines whose driver has its own threads.
   bool wait_until(const std::function<bool()>& done, Clock::time_point until);
 
-  // Access only inside with().
+  // The members below are guarded by mutex_, so access them only in a callback of with().
   std::map<uint64_t, Entry> entries;
   std::vector<LogLine> lines;
   std::map<std::string, int64_t> metrics;

@@ -131,7 +131,8 @@ std::string sentence_of(const Rule& rule) {
   return fmt::format("{}{}: {}", numbered ? "rule " : "", rule.id, rule.sentence);
 }
 
-// The violations of a rule that every call checks: description -> the first case that saw it.
+// Some contract rules are checked on every driver call, in all test cases. This collects the
+// violations of one such rule: description -> name of the first case in which it occurred.
 using Violations = std::map<std::string, std::string>;
 
 CaseResult failure_of(int number, const Violations& seen) {

@@ -27,7 +27,8 @@ namespace {
 
 class Walk {
  public:
-  // Starts a walk for the test object with index `number`. Requires a loaded driver.
+  // Prepares to take test object `number` through the calls of its life cycle. Requires a loaded
+  // driver.
   static Result<Walk> begin(Run& run, Driver& driver, int number);
 
   // The driver calls of the object's lifecycle, in order: setup, reads, teardown.
@@ -207,7 +208,8 @@ Status other_arguments(Run& run, Driver& driver, Walk& walk) {
   const json other = run.kind().altered(walk.object());
   SKEP_TRY(run.ok(walk.take(0)));
   const Outcome refused = driver.call(*walk.steps()[0].operation, other);
-  // Expect EXISTS, or another refusal if the driver doesn't support the altered arguments at all.
+  // Creating the same object again with different arguments must fail. The usual error is EXISTS,
+  // but a driver that doesn't support those arguments may say that instead.
   SKEP_TRY(
       run.fails(refused, {SKEP_E_EXISTS, SKEP_E_INVALID, SKEP_E_UNIMPLEMENTED, SKEP_E_EXHAUSTED}));
   SKEP_TRY(run.ok(driver.call(*walk.steps()[0].operation, walk.request(0))));
@@ -221,7 +223,8 @@ Status id_over_the_limit(Run& run, Driver& driver, Walk& walk) {
   return run.fails(driver.call(*walk.steps()[0].operation, request), {SKEP_E_INVALID});
 }
 
-// Calls `operation` with mutations of the valid request `good`. Some of them take effect.
+// Checks that the driver survives malformed and unusual variants of the valid request `good`. Some
+// variants are still valid, so `operation` does get carried out.
 Status fuzz(Run& run, Driver& driver, const host::Operation& operation, const json& good) {
   const std::string whole = good.dump();
   const std::string unclosed = whole.substr(0, whole.size() - 1);
@@ -339,8 +342,8 @@ Status host_forgot(Run& run, Driver& driver, Walk& walk) {
   SKEP_TRY_ASSIGN(const std::vector<std::string> ids, run.kind().existing(run, driver));
   SKEP_TRY(run.that(std::ranges::count(ids, walk.object().id) <= 1,
                     "the forgotten object at most once", "it is listed more than once"));
-  // Whether the driver deleted or kept the object, its id can be created again and removed. It is
-  // no longer in use: no holder was restored.
+  // The driver may have deleted or kept the forgotten object. Either way it must regard the object
+  // as unused, so the whole lifecycle, from creation to removal, must work again with the same id.
   return walk.finish(0);
 }
 
@@ -358,7 +361,8 @@ Status driver_forgot(Run& run, Driver& driver, Walk& walk) {
   return walk.finish(walk.first_down());
 }
 
-// While one object is restored, the driver must keep the objects that aren't restored yet.
+// After a driver restart, objects are restored one at a time. Checks that restoring the first
+// doesn't make the driver remove the second, which it hasn't been told about yet.
 Status restored_one_by_one(Run& run, Driver& driver, Walk& one) {
   if (run.kind().replayed_after_restart()) return run.skip(kReplayedAfterRestart);
   SKEP_TRY_ASSIGN(Walk two, Walk::begin(run, driver, 1));

@@ -31,10 +31,10 @@ enum class Network : uint8_t {
   given,  // inherited; the process isn't permitted to change it
   own,    // a new namespace with only loopback, which is up
 };
-// Permanently moves the calling thread, and all threads and processes that it starts later, into a
-// new network namespace. A thread that lacks the privilege stays where it is, provided it can't
-// change the current network either. Fails if it could change that network but can't leave it: then
-// no driver that changes networks may run here.
+// Protects the machine's network from the tested driver: moves the calling thread for good into a
+// new network namespace, with all threads and processes that it starts later. If the thread isn't
+// allowed to move, that is fine as long as it can't change the machine's network either. Otherwise
+// the call fails, and no driver that changes networks may run here.
 Result<Network> leave_network();
 
 }  // namespace skep::conformance

@@ -19,7 +19,7 @@
 
 namespace skep::host {
 
-// The set of running driver calls. Each has a unique `number` from 1 to 2^63 - 1. [any thread]
+// The set of running driver calls. Each has a unique `number` from 1 to 2^63 - 1. [any-thread]
 class CallsInside {
  public:
   void enter(uint64_t number) {
@@ -50,7 +50,8 @@ class CallsInside {
     if (found != crowd_.end()) *found |= kDone;
   }
 
-  // Removes the call, and returns whether it was completed. Requires an earlier enter(number).
+  // Call when the driver's function returns. Forgets the call, and returns whether the driver has
+  // already called complete() for it. Requires an earlier enter(number).
   bool leave(uint64_t number) {
     for (size_t step = 0; step < kSteps; ++step) {
       std::atomic<uint64_t>& place = slot(number, step);

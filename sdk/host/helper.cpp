@@ -313,7 +313,8 @@ bool Helper::Parts::handle_item(const Frame& frame) {
   const uint64_t number = frame.head.number;
   const auto found = in_flight.find(number);
   if (found == in_flight.end()) {
-    // One driver thread emitted while another completed. That is a driver bug, not a broken helper.
+    // The driver emitted a stream item on one thread while another thread completed the operation.
+    // Log that as a driver bug, but keep the helper process, which still works.
     events.logged(number, SKEP_LOG_ERROR,
                   "plugin misbehaving: operation " + std::to_string(number) +
                       " emitted an item after it had ended");

@@ -68,7 +68,7 @@ class Helper {
  public:
   // Starts the helper process and passes it `file`. Forks on a permanent thread, because
   // PR_SET_PDEATHSIG fires when the forking thread exits. Returns before the library is loaded.
-  // `events` must outlive the Helper. [any thread]
+  // `events` must outlive the Helper. [any-thread]
   static Result<std::unique_ptr<Helper>> spawn(const CheckedFile& file,
                                                const PluginIdentity& identity,
                                                const HelperOptions& options, HelperEvents& events);

@@ -66,7 +66,7 @@ struct LeakedLibrary {
 };
 
 // Keeps alive anything that a driver may use after its instance is destroyed. Nothing is ever
-// removed, and the list outlives static destructors. [any thread]
+// removed, and the list outlives static destructors. [any-thread]
 template <class T>
 T& keep_forever(std::unique_ptr<T> thing) {
   static std::mutex mutex;
@@ -75,10 +75,10 @@ T& keep_forever(std::unique_ptr<T> thing) {
   return *kept->emplace_back(std::move(thing));
 }
 
-// One driver's metric names. [any thread]
+// One driver's metric names. [any-thread]
 class MetricNames {
  public:
-  // Whether a metric with this name is accepted.
+  // Registers `name`. Returns false if it is malformed, or is new and would exceed kNamesMax names.
   bool accept(std::string_view name) {
     const auto good = [](char c) {
       return (c >= 'a' && c <= 'z') || (c >= '0' && c <= '9') || c == '_' || c == '.';
@@ -217,7 +217,8 @@ HostSide::HostSide(std::string id, Listener& heard_by, HostShape shape)
   skep_host full = {shape.table_size, SKEP_ABI_MAJOR, shape.abi_minor, 0,         this,
                     &get_extension,   &log,           &log_level,      &complete, &emit,
                     &cancelled,       &deadline_ms};
-  // Poison the memory beyond the table, so that a driver that uses it crashes immediately.
+  // A test may simulate a callback table of another size. Fill the bytes after the valid entries
+  // with garbage, so that a driver that calls through them crashes immediately.
   const size_t bytes = std::max<size_t>(shape.table_size, sizeof full);
   table_.assign((bytes + sizeof(uint64_t) - 1) / sizeof(uint64_t), 0x5a5a5a5a5a5a5a5a);
   std::memcpy(table_.data(), &full, std::min<size_t>(shape.table_size, sizeof full));

@@ -77,7 +77,7 @@ class Instance {
   const skep_plugin& descriptor() const;
 
   // Whether the driver implements this operation: the interface exists, the table is long enough,
-  // and the pointer is set. [any thread]
+  // and the pointer is set. [any-thread]
   bool has(const Operation& operation) const;
 
   // Calls the operation on this thread and may block. `number` (1 to 2^63 - 1, never reused) is the

@@ -32,15 +32,17 @@ struct Child {
   int pidfd = -1;  // the caller closes it
 };
 
-// Starts the process on the permanent thread. Returns after the exec, or with the reason it failed.
-// The child has only descriptors 0 to 4, default signal handling, and its own session, so that
-// Ctrl-C in a terminal reaches only the daemon. Blocks for about a millisecond. [any thread]
+// Starts a helper process. That is done on a thread that never exits, because a helper is killed
+// when the thread that started it ends. Returns after the exec, or with the reason it failed. The
+// child has only descriptors 0 to 4, default signal handling, and its own session, so that Ctrl-C
+// in a terminal reaches only the daemon. Blocks for about a millisecond. [any-thread]
 Result<Child> spawn_child(const ChildPlan& plan);
 
-// Spawns on the calling thread, so the child dies with that thread. For the test that shows this.
+// For tests only. Like spawn_child(), but forks on the calling thread, so the child is killed when
+// that thread exits.
 Result<Child> spawn_child_here(const ChildPlan& plan);
 
-// Reaps a killed process, now or later. Takes ownership of `pidfd`. Never blocks. [any thread]
+// Reaps a killed process, now or later. Takes ownership of `pidfd`. Never blocks. [any-thread]
 void reap_later(int pidfd);
 
 }  // namespace skep::host

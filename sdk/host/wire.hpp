@@ -106,7 +106,7 @@ class FrameReader {
 // An outgoing frame, as borrowed pieces. Sending can stop at any point and resume later.
 class FramePieces {
  public:
-  // Fills in the lengths of `head`.
+  // Prepares to send a frame: `head`, then the three strings. Sets the header's length fields.
   FramePieces(FrameHead head, std::string_view first, std::string_view second,
               std::string_view rest);
   FramePieces(const FramePieces&) = delete;

@@ -85,7 +85,8 @@ int keep_message(nl_msg* message, void* messages) try {
   return -NLE_NOMEM;
 }
 
-// Returns a netlink dump's raw messages. It may be incomplete, so confirmed() reads twice.
+// Returns a netlink dump's raw messages. The kernel may skip entries if they change during the
+// dump. That is no error here: confirmed() reports only the drift that two readings both show.
 template <class Head>
 Messages dump_with(nl_sock* socket, int type, Head head, const char* what) {
   Messages messages;

@@ -245,14 +245,16 @@ FrameFilter filter_in_task(const PortRules& rules) {
   FilterRules filter;
   if (rules.router) filter.add(kPassFrame, {kIsIp});
   filter.add(kPassFrame, {kIsIp, is_address(kIpSourceAt, rules.address)});
-  // Pass ARP only if the metadata says ARP too: a packet socket can declare another protocol than
-  // the frame's own, and a balancer trusts that declaration.
+  // Pass an ARP frame only if the kernel's metadata (skb->protocol) says ARP too. With a packet
+  // socket, a container can set that to another protocol than the frame's, and a balancer trusts
+  // it.
   filter.add(kPassFrame, {kIsArp, FrameTest{kClaimedTypeAt, ETH_P_ARP}});
   return filter.finish();
 }
 
-// These rules can trust source addresses, because every bridge port checks them. So they recognize
-// another task's packet even if the gateway has routed it.
+// Builds the filter for frames sent to a task. It recognizes other tasks' packets by source IP
+// address, which works even if the gateway has routed them. Tasks can't forge that address, because
+// the sender's bridge port checks it.
 FrameFilter filter_to_task(const PortRules& rules) {
   FilterRules filter;
   if (rules.apart) {

@@ -4,7 +4,7 @@
 // A frame that passes goes on to the interface's other filters, such as a balancer's. The programs
 // have no state, so they work without skepd, netfilter and eBPF.
 //
-// These functions only build programs, and throw sdk::Failure for a bad address. [any thread]
+// These functions only build programs, and throw sdk::Failure for a bad address. [any-thread]
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

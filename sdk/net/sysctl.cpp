@@ -31,7 +31,8 @@ void write_sysctls(const Sysctls& settings) {
   }
 }
 
-// Also clears accept_ra, which stays off even if all/disable_ipv6=0 turns IPv6 back on everywhere.
+// Returns the sysctls that turn IPv6 off on `link`. They also clear accept_ra, so that the link
+// still ignores router advertisements if someone re-enables IPv6 with all/disable_ipv6=0.
 Sysctls without_ipv6(const std::string& link) {
   const std::string folder = "ipv6/conf/" + link;
   if (access(sysctl_path(folder).c_str(), F_OK) != 0) return {};

@@ -1,6 +1,6 @@
 // Numeric kernel settings of the calling thread's network namespace.
 //
-// A setting is named by its path below /proc/sys/net, such as "ipv4/ip_forward". [any thread]
+// A setting is named by its path below /proc/sys/net, such as "ipv4/ip_forward". [any-thread]
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

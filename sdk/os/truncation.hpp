@@ -14,7 +14,7 @@
 
 namespace skep {
 
-// Watches one open file. Use a new object for the next file.
+// Detects that a file was truncated while it is being read. Use one object for each opened file.
 class TruncationCheck {
  public:
   // Whether the file was truncated since the last call. `position` is the number of its bytes that

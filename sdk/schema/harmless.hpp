@@ -23,7 +23,8 @@ struct Patterns {
   bool any_unbounded = false;  // kMatchedTextMax holds for the documents
 };
 
-// Returns ErrorKind::invalid with the reason if the schema is unsafe.
+// Checks that a driver's JSON Schema can't crash or hang the validator. Returns the facts about its
+// regexes that check_document() needs. Errors: invalid, with the reason.
 Result<Patterns> check_harmless(const nlohmann::json& schema);
 
 // Checks that a document is safe for valijson: not nested too deeply, and with no string too long

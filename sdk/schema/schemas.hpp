@@ -21,10 +21,10 @@ struct Schema {
   std::string_view text;       // the whole file
 };
 
-// All schemas. Valid for the life of the process. [any thread]
+// All schemas. Valid for the life of the process. [any-thread]
 std::span<const Schema> schemas();
 
-// The JSON schema file of an interface such as "skep.volume/1"; empty if unknown. [any thread]
+// The JSON schema file of an interface such as "skep.volume/1"; empty if unknown. [any-thread]
 std::string_view schema_of(std::string_view interface);
 
 }  // namespace skep::schema

@@ -26,12 +26,12 @@ inline constexpr size_t kIdBytes = 16;
 // Returns the `invalid` error "FIELD: WHY", or just "WHY" if `field` is empty.
 tl::unexpected<Error> bad_field(std::string_view field, std::string why);
 
-// 16 bytes, most significant first.
+// Encodes an id as 16 bytes, most significant first.
 std::string id_bytes(model::IdBits bits);
 // Decodes an id. Unless `from` is 16 bytes and not all zero, returns an error that names `field`.
 Result<model::IdBits> decode_id_bits(const std::string& from, std::string_view field);
 
-// "None" is encoded as an empty string.
+// Encodes an id as its raw bytes, and an unset id as an empty string.
 template <class Tag>
 std::string encode_id(model::Id<Tag> id) {
   return id.none() ? std::string() : id_bytes(id.bits);

@@ -28,7 +28,8 @@
           message.set_##name(number);                                                             \
         }                                                                                         \
       })
-// A field table entry: maps `value.member` to the protobuf field `name`, or to its namesake.
+// Entries of a field table. SKEP_FIELD_AS maps `value.member` to the protobuf field `name`.
+// SKEP_FIELD is for a protobuf field that has the same name as the member.
 #define SKEP_FIELD_AS(member, name) visit(value.member, SKEP_WIRE(name))
 #define SKEP_FIELD(member) SKEP_FIELD_AS(member, member)
 // A field table entry for a service spec field that was added at the FeatureLevel `level`. A spec

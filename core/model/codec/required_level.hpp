@@ -20,7 +20,8 @@ struct RequiredLevel {
   model::FeatureLevel nodes = model::FeatureLevel::base;  // at most `managers`
 };
 
-// The highest levels that any of the spec's settings needs. Pure; any thread.
+// The feature levels that the managers and the tasks' nodes need to understand every setting of
+// `spec`. Pure; any thread.
 RequiredLevel required_level(const model::ServiceSpec& spec);
 
 // Like required_level(), but considers only new fields, not new values. Doesn't encode or allocate.

@@ -481,8 +481,8 @@ void fields(auto& visit, Is<model::ServiceSpec> auto& value) {
   SKEP_FIELD(endpoint);
   SKEP_FIELD(as_given);
   if constexpr (kReads<decltype(visit)>) {
-    // Ignores parse errors: only a forwarded request can have a bad label, and the leader rejects
-    // it.
+    // `settings` isn't stored, so derive it from the labels. Ignore errors: a bad label can only be
+    // in a request forwarded to the leader, which validates and rejects that request afterwards.
     value.settings = model::parse_label_settings(value).value_or(model::LabelSettings());
   } else if constexpr (std::is_same_v<decltype(visit), HeapCounter&>) {
     visit.add(value.settings.dependencies);

@@ -84,7 +84,8 @@ class VolumePass {
     model::enter(volume_, one, state, now_);
   }
 
-  // Whether `test` holds for any attachment that a fence of the whole node would cover.
+  // Some drivers can fence only a whole node, not one volume. Returns whether `test` holds for any
+  // volume attachment on `node` that has such a driver.
   bool any_under_fence(model::NodeId node, const auto& test) const {
     const auto volumes = by_node_.find(node);
     return volumes != by_node_.end() &&
@@ -151,7 +152,8 @@ class VolumePass {
     }
   }
 
-  // Starts to take the volume from conflicting users. Returns why `user` must wait; empty if it
+  // `user` wants to mount the volume through its node's attachment, `own`. Starts to take the
+  // volume from users that can't share it with `user`. Returns why `user` must wait; empty if it
   // needn't.
   std::string clear_the_way(const VolumeAttachment& own, const VolumeUser& user) {
     const auto conflicts = [&](model::VolumeUse use) {
@@ -161,7 +163,8 @@ class VolumePass {
     for (VolumeAttachment& other : volume_.attachments) {
       if (!other.has_access()) continue;
       const bool excludes = &other != &own && volume_.spec.is_for_one_node();
-      // A node may cache its last writer's data until it has unmounted.
+      // Treat another node that is still giving up the volume as a writer, even if it has no users
+      // left: until it has unmounted, it may have unwritten data in its cache.
       bool blocks = excludes || (&other != &own && other.state > AttachmentState::attached &&
                                  conflicts(model::VolumeUse::writes));
       for (const VolumeUser& rival : other.users) {
@@ -169,8 +172,9 @@ class VolumePass {
         blocks = true;
         const store::Row<model::Task> task = store::live_task(view_, rival);
         if (!task || other.is_revoked()) continue;
-        // The conflicting task has returned with its node, or was placed at about the same time. It
-        // keeps the volume, unless an update is moving it away.
+        // `user` conflicts with a live task, `rival`. That happens if the rival's node was down and
+        // has come back, or if both were placed at about the same time. The rival keeps the volume,
+        // unless an update is about to move the rival off its node.
         const bool gives_way =
             excludes && !user.is_lease() && scheduler::is_due_to_leave(view_, *task);
         displaced.insert(gives_way ? rival.id : user.id);
@@ -206,8 +210,8 @@ class VolumePass {
     return "can't take it from " + host + ": " + error;
   }
 
-  // Releases the volume from a node where nothing uses it. That includes a restart delay: the next
-  // task then gets a fresh mount, which may fix the failure.
+  // Releases the volume from a node where nothing uses it, even if a failed task there is only
+  // waiting to be restarted. The next task then gets a fresh mount, which may fix the failure.
   void release_if_unused(VolumeAttachment& one) {
     const bool is_used = std::ranges::any_of(one.users, [&](const VolumeUser& user) {
       return may_have_mounted(user) || need_of(view_, user) == Need::now;
@@ -217,8 +221,9 @@ class VolumePass {
     enter(one, node_knows ? AttachmentState::releasing : AttachmentState::detaching);
   }
 
-  // Ranks a node as the volume's *controller*, which calls the storage for the managers. Lower is
-  // better; nullopt: ineligible. Managers go first: the leader must trust the report of a fence.
+  // Ranks a node as the volume's *controller*, which calls the storage on behalf of the managers.
+  // Lower is better; nullopt: ineligible. Managers are preferred to untrusted workers, because the
+  // leader has to believe the controller when it reports that a node is fenced.
   std::optional<int> rank_as_controller(const store::Row<model::Node>& node) const {
     if (!node || !node->is_ready() || node->status.away_until ||
         !model::can_use_driver(*node, volume_.spec.driver)) {
@@ -262,7 +267,8 @@ bool names_a_driver(const model::Mount& mount) {
   return mount.type == model::MountType::volume && mount.volume && mount.volume->driver;
 }
 
-// The cluster volume behind `mount`, if the task mounts it without being a volume user; else null.
+// The cluster volume that `mount` names, if the leader never granted it to the task; else null.
+// That happens if the task mounted the volume before it became a cluster volume.
 store::Row<ClusterVolume> mounted_without_grant(const store::View& view, const model::Task& task,
                                                 const model::ServiceSpec& spec,
                                                 const model::Mount& mount) {
@@ -275,9 +281,10 @@ store::Row<ClusterVolume> mounted_without_grant(const store::View& view, const m
   return driver && driver->name == volume->spec.driver ? volume : nullptr;
 }
 
-// Handles the volumes in `created`, which tasks may have mounted before they became cluster
-// volumes. Those tasks' nodes must release the volume first. They can't be fenced, since the driver
-// knows of no attachment there. Returns the tasks to replace.
+// `created` are new cluster volumes. Tasks may already have mounted one of them directly through
+// its driver, before it was a cluster volume. Makes those tasks' nodes release the volume before
+// anyone else gets it, and returns the tasks, which must be replaced. Such a node can't be fenced,
+// since the driver knows of no attachment there.
 std::set<model::TaskId> recall_earlier_mounts(store::Draft& draft,
                                               const std::set<model::TaskId>& driver_users,
                                               const std::set<model::VolumeId>& created,
@@ -346,7 +353,8 @@ class VolumeAttachments final : public Module {
     if (task.volumes.empty()) return;
     for (const model::TaskVolume& volume : task.volumes) due_.insert(volume.id);
     if (task.wanted() && (!change.before || !change.before->wanted())) returned_.insert(task.id);
-    // Recheck the down node's volumes: a fence may be waiting for this task's grace period to end.
+    // If the task's node is down, recheck that node's volumes: fencing the node may have been put
+    // off for this task's grace period, which this change may have ended.
     if (store::is_silent(view, task.node)) wake(task.node);
   }
 
@@ -404,7 +412,8 @@ class VolumeAttachments final : public Module {
   ByNode by_node_;
   std::set<model::VolumeId> due_;
   std::set<model::VolumeId> created_;
-  // Placed tasks that haven't ended and have a mount that names a driver.
+  // The placed, unfinished tasks with a volume mount that names a driver. Such a volume may become
+  // a cluster volume while the task has it mounted.
   std::set<model::TaskId> driver_users_;
   std::set<model::VolumeId> controlled_;  // the volumes that have work for a controller
   std::set<model::TaskId> returned_;  // tasks that may have to be made users of their volumes again

@@ -166,7 +166,7 @@ class VolumeClaims final : public Module {
                  return true;
                });
     while (unused_.size() > unused_kept_) {
-      // Check the claim again: it may have been read in an earlier batch.
+      // The claim may have come into use since an earlier batch found it unused, so check again.
       const store::Row<VolumeClaim> oldest =
           draft.get(unused_.extract(unused_.begin()).value().second);
       if (oldest && !is_used(draft, *oldest)) draft.erase(oldest->id);
@@ -178,9 +178,11 @@ class VolumeClaims final : public Module {
   size_t unused_kept_;
   size_t added_ = 0;  // claims since drop_unused()
   std::set<std::pair<model::ServiceId, model::Slot>> due_;
-  // Slots to check as the budget allows: those loaded by a new leader, and those with many volumes.
+  // Slots whose volume claims are updated over several batches, not at once as for `due_`: slots
+  // with many volumes, and those that a new leader finds when it reads the store.
   DueSet<std::pair<model::ServiceId, model::Slot>> budgeted_;
-  // The progress of drop_unused(): the next claim to read, and the unused ones so far, by version.
+  // The state of drop_unused() between batches: the next claim to read, and the unused claims found
+  // so far, oldest row version first.
   std::optional<model::VolumeClaimId> next_claim_;
   std::set<std::pair<uint64_t, model::VolumeClaimId>> unused_;
 };

@@ -146,8 +146,9 @@ Status check_may_leave_bind(const model::ServiceSpec& spec, const std::string& p
                                        "the service label skep.volumes=move");
 }
 
-// Adds to `names` the volumes in `claims` that must move along because services share them. Fails
-// if one of those services can't run on `target`, even one that has never run and so has no claim.
+// Extends `names`, the local volumes to move to `target`. Services that share a volume run on one
+// node, so their other volumes (those in `claims`) must move too. Fails if one of those services
+// can't run on `target`, even a service that has never run and so has no claim.
 Status add_shared_volumes(const store::View& view,
                           const std::vector<store::Row<VolumeClaim>>& claims,
                           const store::Row<model::Node>& target, std::vector<std::string>& names) {

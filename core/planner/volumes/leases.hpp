@@ -28,8 +28,9 @@ Status end_volume_lease(store::Draft& draft, model::VolumeLeaseId id, model::Nod
 // What the volume lease's client must still wait for; empty if it can begin.
 std::string lease_wait_reason(const store::View& view, const model::VolumeLease& lease);
 
-// Returns the local volume `name` on the node `from`, plus the volumes that slots use together with
-// it. Errors: conflict if one of their services can't run on `to`; not_found for `to`.
+// Returns the local volumes that must move together from node `from` to node `to`: `name`, and the
+// other volumes of the slots that use it. Errors: conflict if a service that uses them can't run on
+// `to`; not_found if `to` doesn't exist.
 Result<std::vector<std::string>> volumes_to_move(const store::View& view, const std::string& name,
                                                  model::NodeId from, model::NodeId to);
 

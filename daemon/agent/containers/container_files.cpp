@@ -12,7 +12,8 @@
 namespace skep::agent {
 namespace {
 
-// Uses O_NONBLOCK, or a container holding a file lease (F_SETLEASE) could block the open for 45 s.
+// Writes a file that a container may have open. Without O_NONBLOCK, the container could block our
+// open() for 45 s by holding a file lease (F_SETLEASE).
 Status write_file(const std::string& path, std::string_view text) {
   return or_error(ErrorKind::internal, os::write_file(path, text, O_CREAT | O_NONBLOCK));
 }

@@ -28,7 +28,8 @@ struct ContainerFiles {
   std::string resolv() const { return folder + "/resolv.conf"; }
 };
 
-// Creates the folder and the three files. Errors: internal, with path and reason.
+// Creates the container's folder with its hosts, hostname and resolv.conf files. Errors: internal,
+// with path and reason.
 Status write_container_files(const ContainerFiles& files, const model::TaskSpec& task,
                              std::string_view hostname, std::string_view resolv);
 // Adds the container's address to its /etc/hosts. Call once the container has an address.

@@ -159,7 +159,7 @@ asio::awaitable<std::optional<ExecStreams::Chunk>> FifoExecStreams::read() {
       break;
     }
   }
-  // The exit code must be known before the streams end.
+  // Report the end of the output only once the exit code is known: a client may ask for it at once.
   while (progress_->waiting) co_await progress_->changed.changed();
   co_return std::nullopt;
 }

@@ -101,7 +101,7 @@ std::vector<LogFile> list_files(const std::string& folder) {
   return files;
 }
 
-// Like list_files(), but the listing never straddles a rotation.
+// Lists the log files. Retries if the log is rotated meanwhile, so that the list is consistent.
 std::vector<LogFile> log_files(const std::string& folder) {
   while (true) {
     const ino_t before = inode_of(current_log_file(folder));
@@ -110,8 +110,8 @@ std::vector<LogFile> log_files(const std::string& folder) {
   }
 }
 
-// Whether some process has the file open for writing. Also true if we can't tell, because another
-// user owns the file or its file system has no leases.
+// Whether some process has the file open for writing, in which case the kernel refuses a read lease
+// (F_SETLEASE). Also true if we can't tell: another user owns the file, or leases are unsupported.
 bool may_have_writer(int fd) {
   // The kernel signals us if a writer opens the file while we hold the file lease. Ask for SIGURG,
   // because the default, SIGIO, would kill skepd.
@@ -452,7 +452,8 @@ asio::awaitable<Result<uint64_t>> find_last(Reader& reader, const std::string& f
     const auto mark = [&] {
       const std::optional<Reader::Place> place = reader.place();
       if (place) marks.push_back({*place, choice.count()});
-      // Drop the first mark once enough lines follow the second.
+      // A mark is a position from which reading could start. The oldest mark is no longer needed
+      // once the requested `count` lines all lie after the next mark.
       while (marks.size() > 1 && choice.count() - marks[1].lines_before >= count) marks.pop_front();
     };
     const auto look = [&](const LogLine& line) -> asio::awaitable<bool> {
@@ -464,7 +465,8 @@ asio::awaitable<Result<uint64_t>> find_last(Reader& reader, const std::string& f
     mark();
     SKEP_CO_TRY(co_await drain(reader, look, mark));
     for (const LogLine& line : reader.unfinished()) choice.takes(line);
-    // The first line read from each stream may lack its beginning, so those two don't count.
+    // Check whether we have found the last `count` lines. Reading may have begun in mid-line, so
+    // the first line of stdout and the first of stderr don't count.
     const bool enough = choice.count() >= kStreams && choice.count() - kStreams >= count;
     if (!enough && (skipped || back + 1 < log_files(folder).size())) {
       if (skipped) bytes *= 8;
@@ -487,7 +489,7 @@ asio::awaitable<void> await_writer_end(std::string folder) {
   }
 }
 
-// Like drain(), but continues until the container has exited.
+// Passes log lines to `take` as they are written, until the container has exited.
 template <class Take>
 asio::awaitable<Result<bool>> follow(Reader& reader, const LogSource& source, const LogQuery& query,
                                      Take take) {

@@ -46,7 +46,8 @@ Settings parse_settings(const std::string& text) {
   return settings;
 }
 
-// Whether a container can't reach this name server: IPv6, loopback, or 0.0.0.0 (local, to libc).
+// Whether this name server of the node is unreachable from a container: an IPv6 address, a loopback
+// address, or 0.0.0.0, which libc treats as the local machine.
 bool is_unreachable(const std::string& server) {
   return !model::Ipv4::parse(server).value_or(model::Ipv4()) || server.starts_with("127.");
 }

@@ -29,11 +29,13 @@ class StdioStreams {
   StdioStreams(drivers::RuntimeDriver& runtime, ContainerTable& table, const AgentOptions& options)
       : runtime_(runtime), table_(table), options_(options) {}
 
-  // These implement ContainerAccess. Once this object is gone, the streams may only be destroyed.
+  // attach() and resize() implement the ContainerAccess methods of the same names. Streams returned
+  // by attach() may outlive this object, but must not be used after it is destroyed.
   asio::awaitable<Result<std::unique_ptr<ExecStreams>>> attach(std::string id, WithInput input);
   asio::awaitable<Status> resize(std::string id, uint16_t rows, uint16_t columns);
 
-  // Connects the waiting clients and sets the terminal's size. Errors go to the affected client.
+  // Call just before container `id` starts. Connects the clients that have already attached to it,
+  // and sets its terminal's size. An error is reported to the affected client, not to the caller.
   asio::awaitable<void> before_start(std::string id);
   // Call when the process has exited. Each client then gets the remaining output, followed by EOF.
   void note_exit(const std::string& id);

@@ -30,8 +30,8 @@ namespace {
 constexpr size_t kVolumeCopiesMax = 16;  // each is a process
 // How long to wait for a volume's previous backup or restore, which may just have been interrupted.
 constexpr std::chrono::seconds kEarlierCopyWait{10};
-// How long to retry the mount of a cluster volume. The client may hear of a volume lease before
-// this node does.
+// How long a backup or restore retries mounting a cluster volume. The mount needs a volume lease,
+// and the client's request may arrive before the leader has told this node of that lease.
 constexpr std::chrono::seconds kGrantWait{10};
 constexpr std::chrono::milliseconds kGrantPoll{200};
 constexpr int kRecoveryAttempts = 12;  // for over a minute, which lets drivers start after a boot
@@ -268,8 +268,9 @@ asio::awaitable<Status> NodeCopies::set_stopped(std::string id, bool stopped) {
 
 // --- cleaning up after a backup or restore
 
-// Stores the undo record. On a full disk, a backup's record goes to the run folder instead: a
-// backup changes no files, so its record need not survive a reboot.
+// Saves what must be undone if skepd dies during a backup or restore, such as paused containers. On
+// a full disk, a backup's record goes to the in-memory run folder instead: a backup changes no
+// files, so there is nothing to undo after a reboot.
 asio::awaitable<Status> NodeCopies::save(CopyRecord record) {
   const std::string name = record.volume + kRecordSuffix;
   return node_.disk.run(
@@ -322,7 +323,8 @@ asio::awaitable<Status> NodeCopies::recover(CopyRecord& record) {
 
 asio::awaitable<Status> NodeCopies::recover_files(CopyRecord& record) {
   const Result<Volume> volume = node_.volumes.find(record.volume);
-  // Once its volume lease has ended, a cluster volume can't be mounted again.
+  // A cluster volume can be cleaned up only if it is still mounted for this copy: once the copy's
+  // volume lease has ended, it can't be mounted again. A local volume is simply remounted.
   const bool reachable = volume && (!record.of_cluster || volume->holders.contains(record.holder));
   if ((record.staging || record.created) && reachable) {
     std::string path = volume->path;
@@ -339,7 +341,8 @@ asio::awaitable<Status> NodeCopies::recover_files(CopyRecord& record) {
   co_return Status();
 }
 
-// A container that fails to resume doesn't delay the others.
+// Resumes the containers that were paused or stopped for a volume copy. If one fails to resume, the
+// others are still tried.
 asio::awaitable<Status> NodeCopies::resume_users(CopyRecord& record) {
   Status all;
   for (std::set<std::string>* ids : {&record.paused, &record.stopped}) {
@@ -357,7 +360,8 @@ asio::awaitable<Status> NodeCopies::resume_users(CopyRecord& record) {
 asio::awaitable<void> NodeCopies::recover_later(CopyRecord& record) {
   Backoff backoff(node_.options.retry_first, node_.options.retry_max);
   Status done = co_await recover(record);
-  // Paused containers are retried without limit, because a user can't unpause a task.
+  // Never give up while containers that were paused for the copy are still paused: a user can't
+  // unpause a task's container by hand.
   for (int attempt = 1; !done && (attempt < kRecoveryAttempts || !record.paused.empty());
        ++attempt) {
     co_await async::sleep_for(backoff.next());

@@ -69,7 +69,8 @@ class NodeCopies final : public VolumeCopies {
   asio::awaitable<Status> set_stopped(std::string id, bool stopped);
 
   asio::awaitable<Status> save(CopyRecord record);
-  // Undoes the changes that the record lists. May be repeated after an error.
+  // Cleans up after the backup or restore in `record`: tidies its files, and resumes the containers
+  // that it interrupted. May be called again after an error.
   asio::awaitable<Status> recover(CopyRecord& record);
   asio::awaitable<Status> recover_files(CopyRecord& record);
   asio::awaitable<Status> resume_users(CopyRecord& record);

@@ -89,7 +89,8 @@ class Images {
   // Access to the images' blobs and archives. Its calls take full image names, and publish no
   // events.
   virtual drivers::ContentDriver& content() = 0;
-  // Announces a change that was made through content(): "load", "tag", ...
+  // Publishes an image event such as "load" or "tag". Call it after changing an image through
+  // content(), which publishes no events itself.
   virtual void publish(std::string_view action, const std::string& name) = 0;
 };
 

@@ -44,7 +44,8 @@ class NodeImages final : public Images {
   drivers::ContentDriver& content() override { return content_; }
   void publish(std::string_view action, const std::string& name) override;
 
-  // The time since the image was last found or pulled; nullopt if it wasn't.
+  // The time since the image was last looked up or pulled; nullopt if neither has happened since
+  // skepd started.
   std::optional<model::Nanoseconds> idle(const std::string& id) const;
 
  private:

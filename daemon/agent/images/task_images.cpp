@@ -18,7 +18,8 @@
 namespace skep::agent {
 namespace {
 
-// A pull's stall timeout grows by this factor once layers arrive, which proves a new build exists.
+// A pull is given up after some time without progress. Once layers are being downloaded, that time
+// is multiplied by this factor: the registry evidently has a new build, which is worth the wait.
 constexpr int kDownloadTimeoutFactor = 6;
 
 // Returns a JSON string field. As in Docker, `name` ignores case and the last duplicate wins.
@@ -39,7 +40,8 @@ struct Downloads {
     if (known.current != progress.current) advanced_at = base::mono_time();
     known = progress;
   }
-  // Whether all layers are downloaded. Unpacking reports no progress, but isn't a registry stall.
+  // Whether all layers are downloaded, and only unpacking remains. Unpacking reports no progress,
+  // so silence from then on doesn't mean that the registry has stalled.
   bool only_unpacks() const {
     return !layers.empty() && std::ranges::all_of(layers, [](const auto& layer) {
       return layer.second.status == "Download complete";

@@ -165,7 +165,8 @@ asio::awaitable<Status> ContainerController::undo(Undo extent) {
     if (!removed && removed.error().kind != ErrorKind::not_found) co_return removed;
   }
   SKEP_CO_TRY(co_await undo_from(0, extent));
-  // Background work must not outlive this object. The removal above ends its waits.
+  // Wait for the coroutines that watch and describe the container, since they use this object. They
+  // finish soon, now that the container is removed.
   removed_.notify();
   while (watching_ || describing_) co_await changed().changed();
   if (const auto row = node_.table.get(id_)) {
@@ -254,7 +255,8 @@ asio::awaitable<std::optional<ProcessExit>> ContainerController::watch_once() {
       open(probe_fifo_path(node_.options, id_).c_str(), O_RDONLY | O_NONBLOCK | O_CLOEXEC));
   const Result<drivers::ContainerState> state = co_await node_.runtime.inspect(id_);
   if (!state) co_return after(state.error());
-  // The container was running before, so a reboot must have ended its process.
+  // This container has been started. If the runtime reports it as merely `created`, a reboot must
+  // have ended its process.
   if (state->state == drivers::ContainerState::State::created) co_return vanished;
   show_state(*state);
   const Result<drivers::ContainerExit> end = co_await wait_and_monitor();

@@ -51,8 +51,8 @@ class ContainerController {
   // Runs all setup steps, which creates the container, and adds it to the ContainerTable. Requires:
   // the stored endpoints are reserved. Errors: those of the failed step.
   asio::awaitable<Status> prepare();
-  // Like prepare(), but without a network and a process, so prepare() must still precede each
-  // start. Requires: ContainerConfig::keeps_files.
+  // Creates the container with its files, but without a network or a process. prepare() adds those,
+  // and must still be called before each start. Requires: ContainerConfig::keeps_files.
   asio::awaitable<Status> create();
   // Replaces the configuration for all later calls. Requires: the same id, and no call is being
   // awaited.
@@ -81,7 +81,8 @@ class ContainerController {
   bool is_hidden() const;
   // The ways in which the container differs from what was asked for. Usually empty.
   std::string warnings() const;
-  // The value for StoredTask::error_source when the task's error is the last result of warnings().
+  // Whether the latest warnings() included a problem of the log driver. A task that shows the
+  // warnings as its error stores this, so that it can clear the error when logging recovers.
   ErrorSource warnings_source() const {
     return shared_.has_log_problem ? ErrorSource::log_driver : ErrorSource::other;
   }

@@ -24,8 +24,8 @@ namespace skep::agent {
 namespace {
 
 constexpr std::chrono::seconds kMountRoundPeriod{5};
-// A mount must look dead in this many consecutive scans, because GlusterFS gives the same error
-// while it reconnects.
+// A FUSE mount counts as dead only after it looks disconnected in this many consecutive scans,
+// because a working GlusterFS mount looks like that too while it reconnects.
 constexpr int kDeadRoundsMin = 3;
 
 // The device numbers of all FUSE mounts of a process, as one text. Empty if it has none, or has

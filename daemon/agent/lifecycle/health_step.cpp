@@ -33,8 +33,8 @@
 namespace skep::agent {
 namespace {
 
-// How long to wait for the exit of a killed probe. containerd waits 2 s for the output of its
-// children.
+// How long to wait for a killed health check to exit. containerd may report the exit 2 s late,
+// because it waits that long for output from the check's child processes.
 constexpr std::chrono::seconds kKillWaitMax{3};
 // When a health probe is slow to start, we time a simple runtime call. If that takes longer than
 // this, the delay is blamed on the runtime and not on the container.
@@ -100,7 +100,7 @@ class Prober {
 
   // Ends a probe that an earlier Prober may have left. Call it before the first probe.
   asio::awaitable<void> kill_probe() {
-    // Both calls fail if there is no probe, which is the usual case.
+    // Usually no health check process is left to kill. Both calls then fail, which is harmless.
     const Status killed = co_await runtime_.exec_kill(request_.id, request_.exec_id);
     const Result<std::optional<int64_t>> ended = co_await await_exit(kKillWaitMax);
     if (killed && ended && !*ended) {
@@ -109,12 +109,14 @@ class Prober {
   }
 
  private:
-  // Starts the health command. Returns nullopt, or why the container can't. Errors: as probe().
+  // Starts the health check command. Returns nullopt if it started, or the reason why the container
+  // can't run it, such as its process limit. Errors: as probe().
   asio::awaitable<Result<std::optional<std::string>>> start(int64_t pids_max) {
     using Reason = std::optional<std::string>;
     if (pids_max > 0) {
-      // Check the PID limit here: the kernel lets the runtime exceed it, so the probe could pass in
-      // a container that can't fork. If counting fails, the exec below reports any error.
+      // Fail the probe if the container is at its process limit. The kernel lets the runtime add
+      // the probe's process anyway, so a container that can't fork would seem healthy. An error in
+      // counting is ignored: if the runtime has a problem, the exec below reports it.
       const Result<int64_t> count = co_await runtime_.process_count(request_.id);
       if (count.value_or(0) >= pids_max)
         co_return Reason(fmt::format("the container is at its limit of {} processes", pids_max));
@@ -123,12 +125,13 @@ class Prober {
     if (!made && made.error().kind == ErrorKind::not_found) co_return fail(made.error());
     Result<int64_t> pid = made.map([] { return int64_t{0}; });
     if (made) pid = co_await runtime_.exec_start(request_.id, request_.exec_id);
-    // After an exec_start that hangs, the next exec_create times out too.
+    // Note whether starting a process in the container hangs. Once exec_start has timed out, the
+    // next probe times out already in exec_create, which counts as the same hang.
     start_hangs_ = !pid && pid.error().kind == ErrorKind::deadline && (made || start_hangs_);
     if (pid) co_return Reason();
     if (start_hangs_) {
-      // If the runtime answers other calls, the container is starved of memory or of processor
-      // time.
+      // The probe's process didn't start in time. Time a simple runtime call to see why. If that is
+      // fast, the runtime is fine and the container lacks memory or CPU, so the probe has failed.
       const base::MonoTime asked_at = base::mono_time();
       SKEP_CO_TRY(co_await runtime_.process_count(request_.id));
       if (base::mono_time() - asked_at > kPromptAnswerMax) co_return fail(pid.error());
@@ -158,8 +161,8 @@ class Prober {
   }
 
   asio::awaitable<void> keep_reading() {
-    // Without a FIFO the wait below throws. The `||` in read_for() then goes on waiting for its
-    // timer.
+    // Read the probe's output until cancelled. If the FIFO isn't open, async_wait() throws. That is
+    // harmless: the `||` in read_for() ignores a failed branch, and still waits for its timer.
     while (true) {
       // Wait before each read, so that a probe with endless output can't starve the loop.
       co_await fifo_.async_wait(asio::posix::stream_descriptor::wait_read, asio::use_awaitable);
@@ -234,7 +237,9 @@ void note_no_result(StepContext& container, const Error& error) {
 // match by chance. The output is stored, logged and sent to the managers. Secrets are matched line
 // by line, because a program may print only part of one.
 constexpr size_t kHiddenLineBytesMin = 4;
-// Limits the work of redacting secrets. Each line of a secret costs its size plus the output's.
+// The most bytes to scan when redacting secrets from a health check's output; beyond it, the output
+// isn't shown. The output is searched once per line of each secret, and each search counts the
+// bytes of both the line and the output.
 constexpr size_t kSearchedBytesMax = 2 * 1024 * 1024;
 
 using SecretTexts = std::vector<std::shared_ptr<const std::string>>;

@@ -145,8 +145,9 @@ class MountsStep final : public ContainerStep {
     co_return Status();
   }
 
-  // Whether another container or the driver needs the volume; as in Docker, it is then kept. Other
-  // holders are running or interrupted copy operations, which soon release it.
+  // Called when a volume can't be removed because it is in use. True if another container or the
+  // driver uses it; as in Docker, it is then kept. False if only copy operations (running or
+  // interrupted) hold it: they soon release it, so the removal is worth retrying.
   bool is_used_for_long(const std::string& name) const {
     const Result<Volume> volume = container_.node.volumes.find(name);
     return !volume || volume->holders.empty() ||
@@ -155,17 +156,17 @@ class MountsStep final : public ContainerStep {
            });
   }
 
-  // The spec's mounts, with Docker's paths replaced by this node's. `inspect` still shows Docker's
-  // paths, by which programs recognise these binds.
+  // The spec's mounts, with binds of Docker's own paths, such as /var/run/docker.sock, redirected
+  // to skep's equivalents. `inspect` still shows Docker's paths, because programs look for them.
   std::vector<model::Mount> wanted() const {
     return model::node_mounts(container_.config.spec, paths());
   }
 
   model::NodePaths paths() const { return node_paths(container_.config, container_.node.options); }
 
-  // If docker.sock is to be mounted inside a bind of the node's /run, binds the entries of /run one
-  // by one. Otherwise the runtime would make the socket's mount point in the node's /run, or fail
-  // to.
+  // Handles a container that binds the node's /run and also mounts docker.sock inside it. If the
+  // node has no such file, the runtime would try to create the mount point in the node's real /run.
+  // To avoid that, replaces the bind of /run with a separate bind for each of its entries.
   asio::awaitable<Status> make_room_for_socket(std::vector<model::Mount>* mounts) {
     split_warning_.clear();
     const model::Mount* folder = model::bind_around_socket(*mounts, paths());

@@ -35,14 +35,16 @@ class NodeAccess final : public ContainerAccess {
     }
     SKEP_CO_TRY_ASSIGN(const std::string holder, random_hex_id());
     node_.file_copies.insert(holder);
-    // The volumes are released in the background, so that a client that leaves doesn't cancel the
-    // release. The guard is needed because a cancelled copy may outlive this object.
+    // When the copy ends, release its volumes in the background, so that a client's disconnect
+    // can't cancel the release. A cancelled copy may outlive this object; background.guard() then
+    // makes the callback do nothing.
     const auto at_the_end = node_.background.guard(
         [this, holder](void*) { node_.background.start(give_back(holder)); });
     std::shared_ptr<void> guard(nullptr, at_the_end);
     const Status done = co_await copy_as(holder, std::move(id), std::move(wanted));
     guard.reset();
-    // Wait for the release, because the client may remove the volumes as soon as it has the reply.
+    // Wait until the copy's volumes are released: the client may remove them as soon as it has the
+    // reply.
     while (node_.file_copies.contains(holder)) co_await given_back_.changed();
     co_return done;
   }

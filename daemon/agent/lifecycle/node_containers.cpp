@@ -287,7 +287,8 @@ class NodeContainers final : public Containers {
     return {};
   }
 
-  // Returns a callback that drains a detached exec. Guarded: at shutdown it may outlive `this`.
+  // Returns a callback that drains an exec's output after its client detaches. At shutdown the
+  // callback may outlive `this`; guard() then makes it do nothing.
   FifoExecStreams::OnDetach detach_handler(std::string exec_id,
                                            std::shared_ptr<ExecProgress> exec) {
     return node_.background.guard([this, exec_id, exec](std::shared_ptr<DetachedStreams> remains) {

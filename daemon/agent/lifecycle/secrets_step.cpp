@@ -125,9 +125,9 @@ std::string secrets_folder(const AgentOptions& options) {
 }
 
 Status remove_secret_files(const std::string& folder) {
-  // Delete the files before unmounting: a container that binds the node's root has a copy of the
-  // mount. remove_all() is expected to fail on the mount point itself. remove_folder() below
-  // reports any other error.
+  // Delete the secrets before unmounting their folder. A container that bind-mounts the node's "/"
+  // has its own copy of this mount, in which they would stay readable. remove_all() is expected to
+  // fail on the mount point itself; remove_folder() below reports any other error.
   std::error_code still_mounted;
   std::filesystem::remove_all(folder, still_mounted);
   if (still_mounted) umount2(folder.c_str(), MNT_DETACH | UMOUNT_NOFOLLOW);

@@ -35,7 +35,8 @@ class ContainerOwner {
   };
 
   virtual ~ContainerOwner() = default;
-  // What the owner wants for the container. The owner notifies StepContext::changed of each change.
+  // Whether the container should run or stop. An implementation must notify StepContext::changed
+  // whenever the answer changes.
   virtual Intent intent() const = 0;
   // The image and its credentials. Asked before each pull, because credentials may change while a
   // container waits.
@@ -86,10 +87,11 @@ class ContainerStep {
   virtual asio::awaitable<Status> prepare() { co_return Status(); }
   // Runs after this step's prepare(), at the same time as the later steps.
   virtual asio::awaitable<Status> prepare_concurrently() { co_return Status(); }
-  // Runs at the same time as the other steps' undo(), so one slow driver delays no other. With
-  // Undo::remove, the runtime's container is gone already.
+  // Reverses this setup step. All steps of a container are undone concurrently, so one slow driver
+  // delays no other. With Undo::remove, the container was already removed from the runtime.
   virtual asio::awaitable<Status> undo(Undo) { co_return Status(); }
-  // How the container differs from what was asked for. Usually empty.
+  // A warning for the user if this step couldn't set the container up exactly as its spec asks, for
+  // example because volume options were ignored. Usually empty.
   virtual std::string warning() const { return {}; }
 
  protected:

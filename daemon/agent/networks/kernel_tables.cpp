@@ -19,7 +19,8 @@
 namespace skep::agent {
 namespace {
 
-// Routes are part of the node's row. A router's full table would be too large for it.
+// The most routes that a node reports to the managers. They are stored in the node's row, for which
+// a router's full routing table would be too large.
 constexpr size_t kRoutesMax = 512;
 // A TCP peer counts as gone after more unanswered retransmissions or window probes than this. The
 // fourth is sent after 3 s or later.
@@ -69,7 +70,9 @@ Result<std::set<model::Port>> listening_ports(const std::set<model::Port>& ports
   return found;
 }
 
-// Tests with connect() as well as bind(), because with ip_nonlocal_bind any address can be bound.
+// Returns `address` if this machine has it, or else the source address of the route to it. A
+// successful bind() doesn't prove the address local, because the sysctl ip_nonlocal_bind allows
+// binding any address. So connect() must succeed too.
 model::Ipv4 local_address_for(model::Ipv4 address) {
   for (const bool bound : {true, false}) {
     const Descriptor probe(socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0));

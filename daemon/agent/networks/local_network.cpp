@@ -95,7 +95,8 @@ drivers::RestorePlan LocalNetwork::plan(KnownEndpoints known) {
   Result<std::vector<StoredNetwork>> networks = db_.networks();
   if (!networks) base::log_error("agent", networks.error().message);
   if (networks) {
-    // Restore the node's own bridge first: until then, the driver's firewall rules don't know it.
+    // Restore the default bridge before the user-defined ones. The driver's firewall rules cover
+    // only the bridges that were restored so far.
     std::ranges::stable_sort(*networks, {}, &StoredNetwork::user_defined);
     for (StoredNetwork& network : *networks) {
       if (network.name != kName && !network.user_defined) continue;  // cluster-wide

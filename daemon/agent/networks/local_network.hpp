@@ -27,7 +27,8 @@
 
 namespace skep::agent {
 
-// The next two functions serve bridges and overlays. Both return the driver's errors.
+// create_endpoint() and remove_endpoint() work for both bridge and overlay networks, and pass on
+// the driver's errors.
 
 // Creates the endpoint in the driver, with its address and MAC if they are set. Returns it with the
 // driver's response filled in.
@@ -47,7 +48,7 @@ class LocalNetwork {
                const AgentOptions& options);
   ~LocalNetwork() { driver_.forget_source(); }
 
-  // A sandbox's planned endpoint, before any driver call.
+  // The record for the sandbox's endpoint on this bridge, with only its ids set. Calls no driver.
   StoredEndpoint planned(SandboxId sandbox) const;
   // Creates the network and endpoint if needed, and adds the interface as `join` specifies. The
   // result has the driver's handle and addresses. Here and in rejoin(), a `join` without a
@@ -72,9 +73,9 @@ class LocalNetwork {
     std::vector<StoredEndpoint> endpoints;
     bool all = false;  // complete list: the driver may remove any others
   };
-  // Restores the driver's state at startup and after each driver restart, and creates the network
-  // if it is missing. A failure to create it is logged, and attach() retries. `known` may be called
-  // until the driver's restore source is cleared.
+  // Restores the driver's state, now and after each driver restart. `known` lists the endpoints to
+  // restore, so it is kept and called again at each restart. Also creates the network if it is
+  // missing; a failure to create it is logged, and attach() retries.
   asio::awaitable<void> restore(std::function<KnownEndpoints()> known);
   // Tells the driver that this list of endpoints is complete, so it may remove any others.
   asio::awaitable<void> end_restore(std::vector<std::string> endpoints);
@@ -82,8 +83,9 @@ class LocalNetwork {
   // address. The interface is not modified.
   asio::awaitable<Result<StoredEndpoint>> adopt(StoredEndpoint endpoint, std::string address,
                                                 std::string mac);
-  // Removes this network's endpoints that `wanted` doesn't return. `wanted` is called after the
-  // listing and must include tasks started meanwhile.
+  // Lists this network's endpoints, and removes those that aren't in the set that `wanted` returns.
+  // `wanted` is called after the listing, so that tasks that started meanwhile keep their
+  // endpoints.
   asio::awaitable<void> sweep(std::function<std::set<std::string>()> wanted);
 
   std::optional<Networks::Local> description() const;

@@ -16,7 +16,8 @@ namespace {
 
 using netcheck::Finding;
 
-// Drift counts only if two checks this far apart find it. Longer than attaching a task takes.
+// Drift counts only if two checks this far apart both find it. The pause is longer than attaching a
+// task takes, so a half-attached task isn't mistaken for drift.
 constexpr std::chrono::milliseconds kConfirmPause{100};
 // Time allowed for a network to send its pending changes to the drivers.
 constexpr std::chrono::seconds kSettleLimit{2};
@@ -57,7 +58,8 @@ void log_drift(const std::vector<Finding>& changes) {
     base::log_info("agent", fmt::format("and {} more", changes.size() - kLoggedMax));
 }
 
-// A failure is only logged: the next check reports the remaining drift.
+// Logs a failed repair of the networks. That is enough, because the next check finds the drift
+// again.
 void warn_of_repair(const Status& done) {
   if (!done) base::log_warning("agent", "repairing the networks: " + done.error().message);
 }
@@ -126,7 +128,8 @@ asio::awaitable<netcheck::NodeReport> NetworkAudit::report() {
   co_return report;
 }
 
-// A balancer's error is skipped here, because the audit's check reports it.
+// Collects the balancer's statistics for each network. A network whose call fails is left out
+// silently, because the audit's drift check already reports a failing balancer.
 asio::awaitable<netcheck::Traffic> NetworkAudit::traffic() {
   std::vector<model::NetworkId> ids;
   for (const auto& [id, network] : cluster_.all()) ids.push_back(id);

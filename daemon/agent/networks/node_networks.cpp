@@ -53,7 +53,8 @@ void NodeNetworks::take_nothing() {
   cluster.alone = true;
   sandboxes.overlay_addresses().seen({});
   sandboxes.ports().serve_alone();
-  // Standalone containers may still be on the old cluster's overlays.
+  // The node is in no cluster now, but standalone containers may still be connected to overlays of
+  // a cluster that it has left. Have their networks brought up to date.
   for (const auto& [id, sandbox] : sandboxes.all()) {
     if (sandbox.standalone) sandboxes.reattach();
   }

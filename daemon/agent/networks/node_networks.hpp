@@ -15,7 +15,8 @@ class NodeNetworks final : public Networks {
   NodeNetworks(asio::any_io_executor loop, const AgentOptions& options, AgentDb& db,
                NetworkDrivers drivers, async::CoroutineGroup& background);
 
-  // Restores the drivers. The arguments are those of Sandboxes::load(). Errors: the database's.
+  // Restores the network drivers' state after skepd has started. `stored` are the sandboxes in
+  // agent.db; `all_known` is false if that database may have lost some. Fails on a database error.
   asio::awaitable<Status> start(const std::vector<StoredSandbox>& stored, bool all_known);
   // Applies changes from the managers.
   void take(const NetworkChanges& changes);

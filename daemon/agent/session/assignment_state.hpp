@@ -26,9 +26,11 @@ namespace skep::agent {
 // reconnects, so that the leader need not resend what the node already has.
 class CachedTopics {
  public:
-  // Records a stream item's digests. They take effect with the last item of a multi-item update.
+  // Records the topic digests in a message from the leader. If an update spans several messages,
+  // offer() and digest() see the new digests only after the last one.
   void note(const rpc::AssignmentsItem& item);
-  // Lists the digests in the request for a new stream.
+  // Adds the digests of the cached network state to the request that opens an assignment stream, so
+  // that the leader can leave out what this node already has.
   void offer(rpc::AssignmentsRequest& request) const;
   // The digest of one network's state, or 0 if the node hasn't received that state.
   uint64_t digest(endpoints::Topic topic) const;

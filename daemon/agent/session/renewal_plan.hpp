@@ -44,8 +44,9 @@ class RenewalPlan {
     compare_with_wanted(delay);
   }
 
-  // Schedules a renewal if the role or issuer is wrong. A role change is urgent. An issuer change
-  // waits the full `delay`, since it reaches all nodes at once.
+  // Schedules a renewal if the certificate lacks the role or issuer that the managers ask for. A
+  // role change is urgent. An issuer change waits the full `delay`: it reaches all nodes at once,
+  // and they shouldn't all renew together.
   void compare_with_wanted(model::Nanoseconds delay) {
     const pki::NodeCredentials& mine = options_.credentials;
     if (wanted_role && *wanted_role != mine.identity.role) {
@@ -64,8 +65,9 @@ class RenewalPlan {
   std::optional<model::Issuer> wanted_issuer;
 
  private:
-  // The pause after a renewal that returned the wrong role or issuer. The change may still be
-  // propagating among the managers.
+  // How long to wait before renewing again, if the new certificate lacks the expected role or
+  // issuer. The manager that signed it may not have heard of the node's new role or the new root CA
+  // yet.
   static constexpr model::Nanoseconds kRetryDelay = std::chrono::seconds(10);
   static constexpr model::Nanoseconds kStepMin =
       std::chrono::minutes(1);  // no message is this late

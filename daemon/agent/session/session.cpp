@@ -215,7 +215,8 @@ asio::awaitable<void> AgentSession::State::run() {
   }
 }
 
-// The longest pause between dials. A majority knows the leader, so size/2 + 1 dials will find it.
+// The longest pause between dials that still finds the leader within kSearchMax. A majority of the
+// N managers knows the leader, so dialling N/2 + 1 of them is enough.
 milliseconds AgentSession::State::longest_pause() const {
   const auto dials = static_cast<int64_t>(options.managers.size() / 2 + 1);
   return std::min(options.pause_max, dispatcher::kSearchMax / dials);
@@ -294,9 +295,9 @@ void AgentSession::State::announce_failure(const std::string& address, const Lin
   }
 }
 
-// Cleans up after a connection attempt, and schedules the next. That isn't moved earlier while
-// another attempt is pending: a busy leader is slow to answer, which must not cause extra dials to
-// its followers.
+// Cleans up after an attempt to connect to a manager, and schedules the next dial. While an attempt
+// to another manager is pending, a failure doesn't bring the next dial forward. Otherwise a busy
+// leader that is slow to answer would cause extra dials to its followers.
 void AgentSession::State::end_attempt(const std::string& address, const LinkPtr& link) {
   attempts.erase(address);
   dial_order[address] = ++last_rank;
@@ -316,8 +317,9 @@ void AgentSession::State::end_attempt(const std::string& address, const LinkPtr&
     dial_leader(address);
     next_dial = base::mono_time();
   } else if (stood && spread.count() > 0) {
-    // Redial `spread` after the last heartbeat. If all nodes lost their sessions, that staggers
-    // their dials. If only this node did, it is back before its lease ends.
+    // An established session was lost. Count the delay `spread` from our last heartbeat, not from
+    // now. Nodes send heartbeats at different times, so if all lost their sessions, they don't all
+    // dial at once. If only this node did, it is back before its lease ends.
     dial_first(address);
     next_dial = link->renewed + spread;
   } else if (stood || (attempts.empty() && !hurry)) {
@@ -633,9 +635,9 @@ asio::awaitable<void> AgentSession::State::statuses(LinkPtr link) {
   }
 }
 
-// Sends a changed description within the session, because opening a new session would fail the
-// requests that managers send meanwhile. If the leader refuses the description, the link is closed,
-// and the next session is refused with the reason.
+// Sends the node's changed description to the leader. It uses the current session, because
+// managers' requests to this node would fail while a new one was being opened. On failure it closes
+// the connection; if the leader refused the description, it says why when the node reconnects.
 asio::awaitable<void> AgentSession::State::send_description(LinkPtr link) {
   rpc::StatusRequest request;
   request.set_session(link->session);
@@ -773,7 +775,8 @@ asio::awaitable<Status> AgentSession::leave() {
   co_return Status{};
 }
 
-// Retrying often is cheap: while disconnected, away() fails at once and sends nothing.
+// Tells the leader that this daemon is restarting, retrying for up to kAnnounceMax. Frequent
+// retries are cheap: while disconnected, away() fails at once and sends nothing.
 asio::awaitable<Status> announce_restart(const std::unique_ptr<AgentSession>& session) {
   constexpr std::chrono::milliseconds kRetryPause{50};
   const base::MonoTime end = base::mono_time() + dispatcher::kAnnounceMax;

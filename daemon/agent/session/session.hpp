@@ -126,13 +126,13 @@ class AgentSession {
 
   // Queues the reports without waiting. The latest report for a task wins.
   void report(std::vector<TaskReport> reports);
-  // Sends a changed description, without waiting.
+  // Sends this node's description to the leader if it has changed. Doesn't wait for the reply.
   void describe(model::NodeDescription description);
   // Opens a new session, which begins with the full state.
   void reconnect(const std::string& why);
 
   bool connected() const;
-  // Whether a report is not yet known to be committed.
+  // Whether any task report is still waiting for the leader to confirm that it is committed.
   bool reporting() const;
 
   // Makes a unary call on the session's connection. Errors: unavailable if not connected.

@@ -14,7 +14,8 @@
 
 namespace skep::agent {
 
-// Two maps keyed by task: waiting and in flight. A task can be in both.
+// Holds task status reports until the managers have committed them. Each task has at most one
+// report waiting to be sent, and one in flight.
 class StatusQueue {
  public:
   void add(std::vector<TaskReport> reports) {

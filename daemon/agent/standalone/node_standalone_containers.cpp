@@ -67,7 +67,9 @@ StandaloneContainer& NodeStandaloneContainers::add(StoredStandalone stored) {
   return *added;
 }
 
-// Syncs agent.db on request. No manager could restore a standalone container after a power loss.
+// Syncs agent.db to disk whenever flush_due_ is set. Standalone containers need this because only
+// this node records them: unlike tasks, they can't be recovered from the managers after a power
+// loss.
 asio::awaitable<void> NodeStandaloneContainers::flush_when_asked() {
   while (true) {
     while (!std::exchange(flush_due_, false)) co_await flush_asked_.changed();

@@ -109,14 +109,15 @@ void StandaloneContainer::adopt() {
   StandaloneRecord& own = stored_.record;
   released_ = false;
   if (own.stage == StandaloneStage::creating) own.stage = StandaloneStage::removing;
-  // As in Docker, `always` restarts even a container that a user had stopped; `unless-stopped`
-  // doesn't.
+  // When skepd starts, the restart policy `always` restarts even a container that a user had
+  // stopped, as in Docker. `unless-stopped` doesn't.
   if (own.stage == StandaloneStage::idle && own.spec.restart == RestartRule::always &&
       own.started_at) {
     own.stopped_by_user = false;
     own.stage = StandaloneStage::restarting;
   }
-  // An idle `--rm` container is left from an interrupted run, stop or restart. Its client is gone.
+  // If a `--rm` container is idle at startup, skepd went down during a `docker run`, `stop` or
+  // `restart` of it. That client is gone, so remove the container.
   if (own.stage == StandaloneStage::idle && own.spec.auto_remove)
     own.stage = StandaloneStage::removing;
   keep_or_free_ports(node_.sandboxes, stored_);
@@ -163,7 +164,8 @@ asio::awaitable<void> StandaloneContainer::run() {
 asio::awaitable<Result<StandaloneContainer::Lock>> StandaloneContainer::take_lock(bool kills) {
   ++waiting_;
   if (kills && has_process() && locks_.is_held(record().id)) {
-    // A failure is only logged: the stop that follows either fails too, or has nothing to do.
+    // Send SIGKILL now instead of waiting behind the request that holds the lock. A failure is only
+    // logged, because the caller stops the container anyway once it has the lock.
     const Status sent = co_await node_.runtime.signal(record().id, "SIGKILL");
     if (!sent) base::log_debug("agent", record().name + ": " + sent.error().message);
   }
@@ -247,7 +249,8 @@ asio::awaitable<Status> StandaloneContainer::update(std::function<Status(Standal
   SKEP_CO_TRY(edit(spec));
   if (record().stage == StandaloneStage::restarting && !wants_restart(wanted.record))
     wanted.record.stage = StandaloneStage::idle;
-  // Store the spec first, because a new limit on a running container can't be rolled back.
+  // Save the new spec before applying its limits to the running container. In the other order, a
+  // failed save would leave the container with a limit that can't be taken back.
   SKEP_CO_TRY(node_.db->put(wanted));
   if (has_process() && spec.task != record().spec.task) {
     drivers::ContainerRequest limits;
@@ -255,7 +258,8 @@ asio::awaitable<Status> StandaloneContainer::update(std::function<Status(Standal
     limits.spec = spec.task.container;
     limits.limits = spec.task.limits.value_or(model::Resources());
     const Status done = co_await node_.runtime.update(std::move(limits));
-    // If the container has just ended, its next start has the new limits.
+    // `precondition` means that the container has just ended. That is no failure: it gets the new
+    // limits at its next start.
     if (!done && done.error().kind != ErrorKind::precondition) {
       enter_or_warn(record().stage);  // stores the old spec again
       co_return done;
@@ -297,7 +301,8 @@ asio::awaitable<Status> StandaloneContainer::set_networks(model::TaskSpec wanted
   const Status written = has_process() && moved ? write_network_files() : Status();
   const bool connected = address.empty() || stored_.container.endpoints.size() > endpoints;
   if (written || connected) co_return written;
-  // Don't fail a disconnect, or a container could stay connected by making the write to /etc fail.
+  // This was a disconnect, and only rewriting the container's files in /etc has failed. Report
+  // success, or a container could prevent its disconnection by sabotaging that write.
   base::log_warning("agent", record().name + ": " + written.error().message);
   co_return Status();
 }
@@ -314,8 +319,8 @@ void StandaloneContainer::note_endpoints() {
   warn_on_error(write_network_files(), record().name);
 }
 
-// Rewrites the container's files in /etc, in place because they are mounted. A container's name
-// servers change only together with its address.
+// Rewrites the container's /etc/hosts, hostname and resolv.conf, in place because they are
+// bind-mounted. Needed only when its address changes: its name servers never change without that.
 Status StandaloneContainer::write_network_files() {
   const ContainerConfig config = standalone_config(record());
   const Endpoints& endpoints = stored_.container.endpoints;
@@ -362,7 +367,8 @@ asio::awaitable<Status> StandaloneContainer::start_for_user() {
   delay_ = std::chrono::milliseconds(0);
   const Status started = co_await launch();
   if (started) co_return started;
-  // The user gets the error, so the restart policy doesn't try again.
+  // The user asked for this start and sees its error. Mark the container as stopped by the user, so
+  // that the restart policy doesn't retry in the background.
   stored_.record.stopped_by_user = true;
   plan_next();
   warn_on_error(co_await settle(), record().name);
@@ -400,7 +406,7 @@ asio::awaitable<Status> StandaloneContainer::begin_process() {
   // Record the addresses and ports first: clients ask for them right after the "start" event.
   if (!record().port_numbers.empty()) SKEP_CO_TRY(save_container());
   node_.table.change(record().id, [this](Container& row) { complete_row(row); });
-  // The runtime has created the process, and the network is attached. Nothing runs yet.
+  // Only now let the process run. The runtime has already created it, and its network is attached.
   SKEP_CO_TRY(co_await container_.start());
   co_return Status();
 }

@@ -59,7 +59,8 @@ class StandaloneContainer final : private ContainerOwner {
   asio::awaitable<Status> restart(Stop how);
   asio::awaitable<Status> remove(Removal how);
   asio::awaitable<Status> set_paused(bool paused);
-  // `edit` may change the limits and the restart rule. Its error is returned.
+  // Implements `docker update`. Calls `edit` on the container's spec, to change the resource limits
+  // or the restart rule. If `edit` fails, returns its error.
   asio::awaitable<Status> update(std::function<Status(StandaloneSpec&)> edit);
   // Connects or disconnects the container. `edit` changes the list of networks, and is told whether
   // the container runs.
@@ -83,8 +84,9 @@ class StandaloneContainer final : private ContainerOwner {
   Status save_container() override;
   void complete_row(Container& row) const override;
 
-  // Takes the container's lock and calls settle(). With `kills`, first sends SIGKILL if the lock is
-  // held, so as not to wait for a slow stop.
+  // Takes the container's lock, then does pending work such as recording an exit (settle()). If
+  // `kills` is set and the lock is busy, first kills the container, so as not to wait for a slow
+  // stop.
   asio::awaitable<Result<Lock>> take_lock(bool kills = false);
 
   // All of the following require the lock.
@@ -95,7 +97,7 @@ class StandaloneContainer final : private ContainerOwner {
   asio::awaitable<Status> set_networks(model::TaskSpec wanted);
   // Starts the container, for a user or by its restart policy. After a failure, settle() cleans up.
   asio::awaitable<Status> launch();
-  // Reserves the endpoints, prepares, and starts the process.
+  // Reserves the container's endpoints, sets it up, publishes its ports and starts its process.
   asio::awaitable<Status> begin_process();
   // After each exit or failed start: releases the runtime's resources, the network and the ports.
   asio::awaitable<Status> release();

@@ -25,10 +25,11 @@ class StandaloneContainers {
   // Creates a container, but never pulls its image. Requires: the spec is valid. Errors: not_found
   // "No such image: X"; invalid or conflict for the name; any error of the container's setup.
   virtual boost::asio::awaitable<Result<CreatedStandalone>> create(StandaloneRequest request) = 0;
-  // Finds a standalone container by its full id. The pointer is valid for one call, which must be
-  // awaited at once. Errors: not_found.
+  // Finds a standalone container by its full id. Don't keep the pointer: call one method on it, and
+  // co_await that call at once. Errors: not_found.
   virtual Result<StandaloneContainer*> owner(const std::string& id) = 0;
-  // Errors: not_found; invalid or conflict for the name.
+  // Renames a container. Errors: not_found; invalid if `name` is malformed; conflict if it is
+  // taken.
   virtual Status rename(const std::string& id, std::string name) = 0;
 };
 

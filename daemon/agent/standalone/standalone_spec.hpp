@@ -51,8 +51,8 @@ struct StandaloneRequest {
   std::vector<uint16_t> console_size{};     // rows and columns, for its first start
 };
 
-// A standalone container's stage. It is stored before the work begins, so the next skepd can finish
-// the work.
+// Where a standalone container is in its life cycle. A stage such as `starting` is stored before
+// the operation begins, so that skepd can finish an interrupted operation after a restart.
 enum class StandaloneStage : uint8_t {
   creating,    // its client has no answer yet; the next skepd removes it
   idle,        // created or exited

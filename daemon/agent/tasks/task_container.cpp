@@ -81,9 +81,10 @@ constexpr SpecRewrite kSpecRewrites[] = {
     name_after_node,   name_generic_resources, check_grants,
 };
 
-// The functions for templates in secrets and configs. Both arguments must outlive the result, and
-// `files` must have all that `container` refers to. Each use copies a function, hence the shared
-// maps.
+// Returns the functions that a templated secret or config may call, such as `secret` and `env`.
+// Both arguments must outlive the result, and `files` must have every secret and config of
+// `container`. A function is copied each time a template uses it, so its lookup map is held by
+// shared_ptr.
 templates::Functions file_functions(const model::ContainerSpec& container,
                                     const AssignedFiles& files) {
   templates::Functions functions = templates::spec_functions();
@@ -162,7 +163,8 @@ StoredSandbox stored_sandbox_of(const StoredTask& stored) {
           stored.status.local_address, stored.status.host_ports};
 }
 
-// Data without templates is shared with the assignment, not copied.
+// Builds the task's config and secret files. A file that is no template shares its bytes with
+// `assigned`, to avoid a copy.
 Result<std::vector<SecretFile>> task_files(const AssignedTask& assigned,
                                            const model::ContainerSpec& container,
                                            const templates::Value& context) {

@@ -46,8 +46,9 @@ bool sends_logs(const model::TaskSpec& spec) {
   return settings && settings->server;
 }
 
-// Whether `other` is a task of a removed service with the same name, or one of the same slot that
-// is being stopped. Names are unique, so a service with this name and another id was removed.
+// Whether `task` replaces the container `other`. That is so if `other` is in the same slot and is
+// being stopped, or if it belongs to a removed service with the same name as the service of `task`.
+// Service names are unique, so the same name with another id means a removed service.
 bool is_predecessor(const Container& other, const model::Task& task, const OwnedContainers& owned) {
   const auto label = [&](const std::string& name) {
     const auto found = other.labels.find("com.docker.swarm." + name);
@@ -77,9 +78,9 @@ std::vector<std::string> kept_anonymous_volumes(const ContainerController& conta
   return names;
 }
 
-// Fails as busy while a task that this one replaces still runs and writes to the same mount: an old
-// database may still be saving its data. The managers don't wait for the old task if it was
-// rejected, its node was declared down, or its service was removed.
+// Fails as busy while a task that `task` replaces still runs and writes to the same mount: an old
+// database may still be saving its data. The node must check this itself, because the managers
+// don't wait for an old task that was rejected, or whose node was declared down or service removed.
 Status await_predecessor(const model::Task& task, const std::vector<model::Mount>& mounts,
                          const NodeContext& node) {
   const auto is_written = [](const model::Mount& mount) {
@@ -110,8 +111,8 @@ std::vector<std::string> nonlocal_volumes(const model::ContainerSpec& spec,
   return names;
 }
 
-// Returns the paths that are on a file system that several machines may share. A path that can't be
-// checked counts as local, which risks no data.
+// Returns those bind sources in `paths` that are on a shared file system, such as NFS. A path that
+// can't be checked counts as local, the safe guess: its data isn't assumed to exist on other nodes.
 asio::awaitable<std::vector<std::string>> shared_binds(std::vector<std::string> paths,
                                                        PathProbes& probes) {
   std::vector<std::string> shared;
@@ -136,8 +137,9 @@ asio::awaitable<Result<Listens>> listens_on_ports(NodeContext& node, const Assig
   for (const model::PortConfig& port : ports) {
     if (port.protocol == model::PortProtocol::tcp) targets.insert({port.target, port.protocol});
   }
-  // If the published ports aren't known yet, as after a restart of skepd, keep waiting. No manager
-  // would receive the result anyway.
+  // After a restart of skepd, the published ports are unknown until a manager sends them. Return
+  // `on_some` then, so that the caller keeps waiting. That delays nothing: without a manager, the
+  // task's status can't be reported anyway.
   if (targets.empty())
     co_return node.networks.cluster.awaits_ports() ? Listens::on_some : Listens::enough;
   SKEP_CO_TRY_ASSIGN(const auto open, co_await node.sandboxes.listening(sandbox, targets));
@@ -166,13 +168,16 @@ TaskController::TaskController(NodeContext& node, Report report, StoredTask stor
       stored_(std::move(stored)),
       usable_(std::move(container.usable)),
       container_(node_, *this, stored_.container, std::move(container.config)) {
-  // Reserve the ports now. The same update stops the old task, so they stay bound throughout.
+  // Reserve the task's host-mode ports at once. The message that assigns this task may also stop
+  // its predecessor, and no other process must be able to take the ports in between.
   if (!unwanted()) node_.sandboxes.ports().keep(sandbox_of(stored_.assigned));
   if (adopted) return;
-  // If our database was lost, the managers may know more. Start from their status and verify it.
+  // agent.db has no row for this task: either it is new, or the database was lost. So start from
+  // the status that the managers have, which is later checked against the real container.
   stored_.status = stored_.assigned.task.status;
   if (has_process(stored_.status) && !stored_.status.error.empty()) {
-    // The managers don't store the error's source. Guess it, so that the error is rechecked.
+    // A running task's error is cleared when its source, the health check or the log driver,
+    // recovers. The managers don't store the source, so guess it, or the error would stay.
     stored_.error_source =
         stored_.status.health_checked ? ErrorSource::health_check : ErrorSource::log_driver;
   }
@@ -247,7 +252,7 @@ Result<std::vector<SecretFile>> TaskController::secret_files() const {
 }
 
 Status TaskController::save_container() {
-  // Once the task's network is released, the managers may reuse its addresses.
+  // Once the container's endpoints are gone, tell the managers that they may reuse its addresses.
   if (stored_.container.endpoints.empty() &&
       std::exchange(stored_.status.reserves_addresses, false))
     publish_status();
@@ -520,8 +525,8 @@ asio::awaitable<Status> TaskController::drain_and_stop() {
     const Result<model::Nanoseconds> time = model::drain_time(stored_.assigned.service_labels);
     if (!time) warn(time.error());
     model::Nanoseconds wait = time.value_or(model::Nanoseconds(0));
-    // Cap the delay for an unhealthy task. A longer drain time is meant for proxies that poll the
-    // API, and they would still see this task as running.
+    // Don't drain an unhealthy task for longer than the default. A longer time is meant for proxies
+    // that poll the API. They see this task as running until it stops, so waiting wouldn't help.
     if (stored_.status.unhealthy) wait = std::min(wait, model::kDrainDefault);
     const auto end = base::mono_time() + wait;
     // Stop waiting if the service is removed, since no other task could take over the requests.
@@ -562,7 +567,8 @@ asio::awaitable<void> TaskController::ended_step() {
   const TaskState desired = stored_.assigned.task.desired;
   const bool releases = base::mono_time() >= release_at_;
   Status done = co_await container_.undo(releases ? Undo::release : Undo::disconnect);
-  // Remove a container that users can't see, or they couldn't tell what keeps its volumes in use.
+  // An ended task usually keeps its container. Remove it if `docker ps` doesn't list it, or if the
+  // task was rejected: it would keep volumes in use, and users couldn't see why.
   const bool rejected = stored_.status.state == TaskState::rejected;
   if (container_.is_hidden() || (rejected && stored_.container.intended)) {
     done = co_await container_.undo(Undo::remove);
@@ -598,7 +604,8 @@ asio::awaitable<Status> TaskController::erase_once() {
 
 void TaskController::advance(TaskState state, std::string_view message, std::string error) {
   if (state <= stored_.status.state) return;
-  // While reserves_addresses is set, all nodes keep the ended task's connections open.
+  // A backend's container has exited, but its network interfaces may still exist. Report that in
+  // `reserves_addresses`: while it is set, all nodes keep their connections to the task open.
   if (state > TaskState::running && container_.exit() &&
       node_.networks.cluster.is_backend(stored_.assigned.task))
     stored_.status.reserves_addresses = !stored_.container.endpoints.empty();

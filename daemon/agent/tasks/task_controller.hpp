@@ -53,8 +53,9 @@ class TaskController final : private ContainerOwner {
 
   void assign(const AssignedTask& assigned);  // new desired state
   void unlist();                              // no longer assigned
-  // Call when the runtime is back. Clears the reported error now, because the retry may take long:
-  // the runtime first rolls back a create that its outage interrupted.
+  // Call when the container runtime is back after an outage. Clears the outage's error from the
+  // task's status without waiting for the retry to succeed. That may take long, because the runtime
+  // first rolls back any container creation that the outage interrupted.
   void note_runtime_recovery();
 
   const StoredTask& stored() const { return stored_; }
@@ -83,8 +84,9 @@ class TaskController final : private ContainerOwner {
   void show_host_ports();
   asio::awaitable<Status> await_cluster_volumes();
   bool has_lost_a_volume() const;
-  // Whether the task is blocked, and has a volume that its predecessor may still need on another
-  // node. Such a task is READY once it has its image, and finishes its setup when told to run.
+  // Whether this blocked task must not mount its volumes yet, because the task that it replaces may
+  // still need one of them on another node. It then reports READY as soon as it has its image, and
+  // does the rest of its setup when told to run.
   bool must_leave_volumes_to_predecessor() const;
   // Waits until the task listens on its published ports. Returns a warning if it listens on none of
   // them in time.
@@ -96,7 +98,8 @@ class TaskController final : private ContainerOwner {
   // Shows in the status whether the task's lines reach its log server. A failing health check takes
   // precedence.
   void note_log_problem();
-  // Stores where status.error comes from, so that it can still be cleared after skepd restarts.
+  // Records in agent.db whether status.error came from the health check or the log driver, so that
+  // the error can be cleared when that source recovers, even after a restart of skepd.
   void set_error_source(ErrorSource source);
   asio::awaitable<Status> drain_and_stop();
   asio::awaitable<Status> erase_once();

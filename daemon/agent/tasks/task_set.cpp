@@ -84,7 +84,7 @@ asio::awaitable<void> TaskSet::adopt_existing() {
   std::vector<std::string> containers;
   for (const AssignedTask& task : first) containers.push_back(container_id_of(task.task.id));
   for (const auto& [id, container] : node_.owned) containers.push_back(id);
-  // From here on the drivers may remove anything that was not listed.
+  // End the driver restore. The drivers may now remove any object that we haven't told them about.
   const Status done = co_await node_.runtime.restore_done(std::move(containers));
   if (!done && done.error().kind != ErrorKind::unimplemented) {
     base::log_warning("agent",
@@ -99,7 +99,8 @@ asio::awaitable<void> TaskSet::adopt_existing() {
   adoption_pending_ = false;
   const AssignmentSet wanted = std::move(*first_wanted_);  // the latest: it may have changed
   first_wanted_.reset();
-  // An adopted task needs a controller to remove it, even if it is no longer assigned.
+  // Start a controller for each task whose existing sandbox was taken over above. Do so even if the
+  // task has been unassigned meanwhile, because only its controller can remove it.
   for (const AssignedTask& task : first) {
     if (node_.sandboxes.knows(sandbox_of(task).id)) start_task(task);
   }

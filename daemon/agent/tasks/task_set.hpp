@@ -12,15 +12,16 @@ class TaskSet {
  public:
   using Report = std::function<void(std::vector<TaskReport>)>;
 
-  // `node` must outlive this object. `on_adopted` is called when adoption_pending() has ended.
+  // `node` must outlive this object. If agent.db may have lost tasks, `on_adopted` is called once
+  // the agent knows again which tasks it has, that is, when adoption_pending() turns false.
   TaskSet(NodeContext& node, Report report, std::function<void()> on_adopted)
       : node_(node), report_(std::move(report)), on_adopted_(std::move(on_adopted)) {}
 
-  // Takes over the tasks of agent.db, which may have lost some unless `all_known`.
+  // Loads the tasks that agent.db has stored. `all_known` is false if it may have lost some.
   void load(const std::vector<StoredTask>& stored, bool all_known);
   // Runs the loaded tasks. Call once, after the drivers' state is restored.
   void begin();
-  // Sets the full desired state.
+  // Starts, updates and removes tasks to match `wanted`, which is all that this node is assigned.
   void assign(const AssignmentSet& wanted);
   // Waits until no task is left. Errors: unavailable at `deadline`.
   asio::awaitable<Status> all_removed(base::MonoTime deadline);
@@ -28,8 +29,8 @@ class TaskSet {
   const std::map<model::TaskId, std::unique_ptr<TaskController>>& all() const { return tasks_; }
   // The tasks that are meant to run, but have ended or are unhealthy.
   std::set<model::TaskId> lost_tasks() const;
-  // Whether the database may have lost tasks. The local state is then unknown until the first
-  // assignment has arrived and the agent has taken inventory.
+  // True while the agent doesn't know which tasks it has, because agent.db may have lost some. That
+  // lasts until the leader's first assignments have arrived and been matched with local containers.
   bool adoption_pending() const { return adoption_pending_; }
   // Whether a task that is no longer assigned is still being removed.
   bool is_removing() const { return !leaving_.empty(); }

@@ -28,7 +28,9 @@ class ArchiveProcess {
   Status start(std::vector<std::string> arguments);
   // For the `measure` and `pack` commands: passes the program's output to the callbacks of `copy`.
   asio::awaitable<Status> send_to(const VolumeCopy& copy);
-  // For `unpack` and `verify`: sends the archive, and returns once it is in the staging folder.
+  // For the `unpack` and `verify` commands: sends the archive from `source` to the process, and
+  // waits until the process has handled all of it. Unpacked files stay in a staging folder until
+  // commit().
   asio::awaitable<Status> stage(const drivers::Source& source);
   asio::awaitable<Status> commit();
   // Returns the next message of this kind.

@@ -50,7 +50,8 @@ VolumeQueues::Hooks ClusterVolumes::queue_hooks() {
 
 asio::awaitable<model::VolumeReport> ClusterVolumes::run_step(VolumeQueues::VolumeRow volume,
                                                               model::VolumeStep step) {
-  // Drop stale mounts first: the fence may also cover volumes that are no longer assigned here.
+  // Lifting this node's fence may also restore its access to volumes that are no longer assigned to
+  // it. Discard their leftover mounts first, so that they can't write stale data.
   if (step.action == VolumeAction::unfence) co_await unstage_orphans(VolumeAction::discard);
   const async::NameLocks::Guard lock = co_await table_.lock(volume->spec.name);
   const Result<model::VolumeReport> done = co_await perform(*volume, step);
@@ -68,8 +69,8 @@ asio::awaitable<Result<model::VolumeReport>> ClusterVolumes::perform(
   SKEP_CO_TRY(co_await drivers_.ready(**owner, name));
   const StoredVolume* stored = table_.find(name);
   const bool is_ours = stored && stored->cluster;
-  // Whether another volume here has this name. An unused one with the same driver doesn't count: it
-  // is this volume, from before the managers knew it.
+  // Whether a different volume on this node has the cluster volume's name. An unused volume with
+  // the same driver is taken to be the same one, recorded here before it became a cluster volume.
   const bool is_taken =
       stored && (stored->driver != (*owner)->named.name || (!is_ours && !stored->holders.empty()));
   const bool unstages =
@@ -105,9 +106,9 @@ asio::awaitable<Result<model::VolumeReport>> ClusterVolumes::perform(
   co_return report;
 }
 
-// A node that was frozen may not know that it was declared down and its volume went to another
-// node. But it would have lost its session. So after mounting we send a no-op report: if the leader
-// accepts it, that hasn't happened.
+// Mounts (stages) the volume, then confirms that this node may still use it. A node that was frozen
+// may have been declared down and lost the volume without knowing. It would then have lost its
+// session too, so the check is to send a no-op report and see whether the leader accepts it.
 asio::awaitable<Result<model::VolumeReport>> ClusterVolumes::stage_and_confirm(
     Driver& driver, const model::ClusterVolume& volume, model::VolumeStep step) {
   StoredVolume row = table_.at(volume.spec.name);

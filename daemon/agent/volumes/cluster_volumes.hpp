@@ -29,8 +29,10 @@ class ClusterVolumes {
   VolumeQueues& assigned() { return queues_; }
   // Unstages the unused cluster volumes that aren't assigned any more. `how` is unstage or discard.
   asio::awaitable<void> unstage_orphans(model::VolumeAction how);
-  // Mounts the volume on the node again, in case of a reboot, and returns its row. Requires: the
-  // volume's lock. Errors: busy unless the managers let `holder` use it; the driver's.
+  // Makes sure that the cluster volume is mounted on this node, and returns its row. Always repeats
+  // the driver's `stage` call, because a reboot may have undone it. Requires: the caller holds the
+  // volume's lock. Errors: busy unless the managers let `holder` use the volume; any from the
+  // driver.
   asio::awaitable<Result<StoredVolume>> ensure_staged(std::string name, std::string holder);
 
  private:
@@ -39,7 +41,7 @@ class ClusterVolumes {
   VolumeQueues::Hooks queue_hooks();
   asio::awaitable<model::VolumeReport> run_step(VolumeQueues::VolumeRow volume,
                                                 model::VolumeStep step);
-  // Errors: busy, unless the managers let `holder` mount this cluster volume now.
+  // Checks that the managers now allow `holder` to mount the cluster volume `name`. Errors: busy.
   Status check_holder(const std::string& name, const std::string& holder) const;
   // Makes the driver call for `step`, such as attach or stage. Requires: the volume's lock.
   asio::awaitable<Result<model::VolumeReport>> perform(const model::ClusterVolume& volume,

@@ -146,7 +146,7 @@ asio::awaitable<Result<NodeVolumes::Driver*>> NodeVolumes::choose(std::string na
     SKEP_CO_TRY_ASSIGN(Driver * chosen, drivers_.find(use_stored_driver ? stored->driver : wanted));
     SKEP_CO_TRY(co_await drivers_.ready(*chosen, name));
     stored = table_.find(name);
-    // Another driver may have claimed the volume meanwhile.
+    // While we waited, the volume may have been recorded under another driver. If so, choose again.
     const bool settled = !wanted.empty() || !stored || stored->driver == chosen->named.name;
     if (settled) co_return chosen;
   }
@@ -196,7 +196,9 @@ asio::awaitable<Status> NodeVolumes::make(std::string name, Driver& driver, Atte
   const Result<std::string> handle = co_await driver.named.driver->create(std::move(request));
   if (!handle) {
     const ErrorKind kind = handle.error().kind;
-    // Drop the row only if the volume can't exist. On a retry, only a permanent error proves that.
+    // Forget the volume only if the driver surely hasn't created it. On the first attempt, any
+    // definite failure shows that. On a retry, an earlier attempt may have created the volume, so
+    // only a permanent error does.
     const bool nothing_left =
         attempt == Attempt::first ? !outcome_unknown(kind) : !is_temporary(kind);
     if (nothing_left) SKEP_CO_TRY(table_.forget(name));
@@ -311,7 +313,8 @@ asio::awaitable<Result<PublishedVolume>> NodeVolumes::publish(std::string contai
   const Result<std::string> path = co_await owner->named.driver->publish(std::move(holding));
   const std::string where = "volume " + name + ": " + owner->title();
   if (!path && path.error().kind == ErrorKind::not_found) {
-    // First rule out that the driver restarted meanwhile and couldn't restore the volume.
+    // The driver doesn't know the volume. If that is because it has restarted and failed to restore
+    // the volume, ready() returns that error. Otherwise the data is really gone.
     SKEP_CO_TRY(co_await drivers_.ready(*owner, name));
     co_return fail(ErrorKind::not_found, where +
                                              " has lost its data; remove the volume to begin "
@@ -325,7 +328,9 @@ asio::awaitable<Result<PublishedVolume>> NodeVolumes::publish(std::string contai
   }
   if (row.cluster) {
     const Status whole = co_await recover_files(*path, container);
-    // On failure, allow only a new restore (a writable mount without a target), which repairs it.
+    // If an interrupted restore can't be completed or undone, the volume's data is inconsistent.
+    // Refuse the mount unless it is for a new restore (writable, no target), which repairs the
+    // data.
     if (!whole && (mount.read_only || !mount.target.empty()))
       co_return fail(whole.error().within("volume " + name));
     if (!whole) base::log_warning("agent", "volume " + name + ": " + whole.error().message);
@@ -373,7 +378,7 @@ asio::awaitable<Status> NodeVolumes::leave_all(std::string container, Leaving wh
             : holds && row.owner.empty() && !is_plain_folder(row.driver, row.options);
     if (affected) names.push_back(name);
   }
-  // Try every volume, so that an unavailable driver blocks only its own.
+  // Continue after an error, so that one unavailable driver doesn't hold up other drivers' volumes.
   Status released;
   for (const std::string& name : names) {
     const async::NameLocks::Guard lock = co_await table_.lock(name);
@@ -489,7 +494,8 @@ asio::awaitable<Status> NodeVolumes::admit(std::string holder, model::Mount moun
   co_return co_await relabel(name, volume->labels);
 }
 
-// This can't disturb a running restore: during one, the managers let nobody else mount the volume.
+// Completes or rolls back an interrupted restore of the cluster volume mounted at `path`. The
+// restore can't still be running: if it were, the managers wouldn't let `holder` mount the volume.
 asio::awaitable<Status> NodeVolumes::recover_files(std::string path, std::string holder) {
   if (options_.archive_program.empty()) co_return Status();
   ArchiveProcess process(loop_);
@@ -548,8 +554,8 @@ asio::awaitable<bool> NodeVolumes::sweep(std::function<std::set<std::string>()> 
     const async::NameLocks::Guard lock = co_await table_.lock(name);
     const StoredVolume* stored = table_.find(name);
     if (!stored) continue;
-    // Check again: a task may have returned during the other releases. It can't become a holder
-    // while we have the volume's lock.
+    // List the existing containers again: a task may have been assigned here anew while we released
+    // other volumes. From here on, the volume's lock keeps any task from mounting it.
     for (const std::string& container : gone_from(*stored, existing())) {
       base::log_info("agent", "container " + container + " is gone; releasing volume " + name);
       warn_on_error(co_await leave(name, container, Leaving::removed));

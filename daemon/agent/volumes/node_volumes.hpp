@@ -58,8 +58,9 @@ class NodeVolumes final : public Volumes {
   // Whether a mount's volume may be a disk that only one node can have at a time. That is any named
   // volume but a plain folder of the local driver.
   bool may_be_exclusive(const model::Mount& mount) const;
-  // Unpublishes a stopped container's volumes that may_be_exclusive(), so that another node can
-  // take them. They can't be removed until release(). Idempotent.
+  // Unmounts those of a stopped container's volumes that may be usable by only one node at a time,
+  // so that another node can take them. They still count as in use, and so can't be deleted, until
+  // release(). Idempotent.
   asio::awaitable<Status> unmount(std::string container);
   // Releases a removed container's volumes and removes those it owned. Idempotent.
   asio::awaitable<Status> release(std::string container);
@@ -72,8 +73,8 @@ class NodeVolumes final : public Volumes {
 
   // Finishes interrupted creations and removals of volumes. May take minutes.
   asio::awaitable<void> settle();
-  // Releases volumes used by containers that `existing` doesn't return. Returns false if it skipped
-  // a volume that was busy.
+  // Releases the volumes of containers that are gone. `existing` returns the ids of the containers
+  // that still exist. Returns false if a busy volume had to be left for the next call.
   asio::awaitable<bool> sweep(std::function<std::set<std::string>()> existing);
 
   // The name of a mount's volume: its source, or else a name derived from the container and the
@@ -90,8 +91,9 @@ class NodeVolumes final : public Volumes {
   // Whether an earlier create may have been attempted, with an unknown outcome.
   enum class Attempt : uint8_t { first, repeated };
 
-  // Fails if the volume is reserved for another holder. Also removes the labels that `volume move`
-  // has set, unless the mount is for a backup or restore, which has no target path.
+  // Checks that `holder` may mount the volume: fails if it is reserved for another's backup,
+  // restore or move. A container's mount also removes the marks left by `volume move`, such as
+  // "spare copy". A mount for a backup or restore (it has no target path) leaves them.
   asio::awaitable<Status> admit(std::string holder, model::Mount mount);
   // Completes or rolls back an interrupted restore in the cluster volume mounted at `path`. The
   // restore may have run on another node.
@@ -106,7 +108,8 @@ class NodeVolumes final : public Volumes {
   asio::awaitable<Status> destroy(std::string name, Driver& driver, bool force);
   enum class Leaving : uint8_t { stopped, removed };
   asio::awaitable<Status> leave(std::string name, std::string container, Leaving why);
-  // Calls leave() for each affected volume of the container, under that volume's lock.
+  // Calls leave() for each volume that the container gives up when it is stopped or removed
+  // (`why`), while holding that volume's lock.
   asio::awaitable<Status> leave_all(std::string container, Leaving why);
   asio::awaitable<Status> settle_one(std::string name);
 

@@ -160,9 +160,9 @@ Result<std::shared_ptr<PathProbes::Probe>> PathProbes::begin(const Query& query)
   return probe;
 }
 
-// Waits again after a spurious wake-up. Those occur because Asio reuses the internal state of a
-// closed descriptor, including queued events, and reaping the previous child queues an event on its
-// pidfd.
+// Waits in the background for the probe's child process to exit, and records its answer. The wait
+// on the pidfd can end too early, and is then repeated: reaping an earlier probe's child queues an
+// event, and Asio reuses a closed descriptor's internal state, including queued events.
 void PathProbes::watch(std::shared_ptr<State> state, std::shared_ptr<Probe> probe, Query query) {
   probe->process.async_wait(asio::posix::stream_descriptor::wait_read,
                             [state, probe, query](const boost::system::error_code& aborted) {

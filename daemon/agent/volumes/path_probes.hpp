@@ -33,8 +33,8 @@ enum class PathQuestion { kind, sharing };
 
 class PathProbes {
  public:
-  // Maximum concurrent checks. Tasks check sequentially, so more than a few means that servers are
-  // unresponsive.
+  // The most path checks that may run at once. A task checks its paths one at a time, so checks
+  // pile up only when file servers don't respond.
   static constexpr size_t kProbesMax = 16;
 
   explicit PathProbes(boost::asio::any_io_executor loop,
@@ -57,7 +57,7 @@ class PathProbes {
   using Query = std::pair<std::string, PathQuestion>;
   // Starts a child process that checks the path. Errors: unavailable.
   Result<std::shared_ptr<Probe>> begin(const Query& query);
-  // Reaps the process when it has ended, and passes its answer on.
+  // Reaps the child process that checks a path once it exits, and gives its result to the waiters.
   static void watch(std::shared_ptr<State> state, std::shared_ptr<Probe> probe, Query query);
 
   std::chrono::milliseconds limit_;

@@ -42,7 +42,8 @@ struct VolumeCopy {
   VolumeSpec volume;  // a restore creates it if it is missing
   std::string lease;  // for a cluster volume: the id of the volume lease that has attached it here
   VolumeUsers users = VolumeUsers::warn;
-  // Runs the part of the work that may be cancelled, and cancels it if the client leaves.
+  // The copy passes its cancellable work to this callback, which runs the work and cancels it if
+  // the API client disconnects.
   std::function<boost::asio::awaitable<Status>(boost::asio::awaitable<Status>)> while_wanted;
 
   // Output callbacks for Action::measure and Action::backup. Each returns false if the client left.
@@ -54,8 +55,9 @@ struct VolumeCopy {
   drivers::Source source;
   VolumeSize needs;      // the space that must be free in the volume
   bool replace = false;  // whether existing data may be replaced
-  // Set for `volume move`. The restored files are then verified, and may replace the leftover of an
-  // earlier move. The target gets the labels of `volume`, and must have the same options.
+  // Set for `volume move`. The restored files are then verified, and may replace the old copy that
+  // an earlier move left on this node. The target gets the labels of `volume`, and must have the
+  // same options as `volume`.
   bool is_move = false;
 };
 
@@ -67,7 +69,8 @@ class VolumeCopies {
   // cancelled. Errors: not_found; conflict if the volume is in use or has data; busy; exhausted;
   // invalid for a bad archive; deadline if the storage or the client hangs; the driver's.
   virtual boost::asio::awaitable<Status> run(VolumeCopy copy) = 0;
-  // Marks or unmarks a volume as a move's leftover. Errors: not_found; conflict if marked in use.
+  // Sets or clears the label that marks a volume as the old copy that `volume move` left behind.
+  // Errors: not_found; conflict if `spare` is true and the volume is in use.
   virtual boost::asio::awaitable<Status> set_spare(std::string volume, bool spare) = 0;
 };
 

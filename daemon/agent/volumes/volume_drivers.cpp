@@ -153,8 +153,9 @@ asio::awaitable<Status> VolumeDrivers::restore_first(Driver& driver) {
   co_return co_await driver.named.driver->restore_from(std::move(source));
 }
 
-// Retries the volumes whose restore failed, while the driver is serving. Doesn't list its volumes
-// again: a volume that is being removed could still appear and would be adopted as unknown.
+// Repeats the driver restore if it failed for some volumes, or sent outdated holders. Doesn't look
+// for unknown volumes to adopt: the driver is in use by now, so its list could include a volume
+// that is just being removed.
 asio::awaitable<Status> VolumeDrivers::restore_again(Driver& driver) {
   std::erase_if(driver.withheld, [this](const auto& one) {
     const StoredVolume* stored = table_.find(one.first);
@@ -178,7 +179,7 @@ VolumeHolders VolumeDrivers::holders_at(const Driver& driver) const {
   return holders;
 }
 
-// Adds a row for each of the driver's volumes that has none.
+// Lists the driver's volumes, and adds those that skep doesn't know to the node's volume table.
 asio::awaitable<Status> VolumeDrivers::adopt(Driver& driver) {
   std::string token;
   for (size_t pages = 0; pages < kPagesMax; ++pages) {
@@ -240,7 +241,9 @@ drivers::RestorePlan VolumeDrivers::plan(Driver& driver) const {
     plan.objects.push_back(drivers::restored_volume(name, row.handle, holders));
   }
   plan.ids = std::move(ids);
-  // Handles each volume's result. Guarded below, since it may run after this object is destroyed.
+  // Called with the result of restoring each volume. A volume that failed temporarily is recorded
+  // in `withheld`. The call may come after this object is destroyed, hence background_.guard()
+  // below.
   const auto told = [&driver, staged](const std::string& name, const Status& back) {
     const auto at = driver.withheld.find(name);
     const std::string before = at == driver.withheld.end() ? "" : at->second;
@@ -250,7 +253,8 @@ drivers::RestorePlan VolumeDrivers::plan(Driver& driver) const {
     } else {
       driver.withheld.erase(name);
     }
-    // Keep the row. It is up to the operator to decide what to do about the lost data.
+    // If the driver couldn't restore the volume, only log a warning, and not the same one twice in
+    // a row. The volume stays in the database: the operator decides what to do about lost data.
     if (back || back.error().message == before) return;
     if (back.error().kind == ErrorKind::not_found && staged.contains(name)) return;  // a reboot
     base::log_warning("agent", "volume " + name + " of driver " + driver.named.name +

@@ -62,16 +62,20 @@ class VolumeDrivers {
     for (const auto& driver : drivers_) driver->named.driver->forget_source();
   }
 
-  // Reads from agent.db which drivers have had their volumes imported. Errors: the database's.
+  // Reads from agent.db which drivers have already listed their existing volumes, so that the
+  // database has rows for them. Fails if the database can't be read.
   Status load();
   // Restores every driver's volumes in the background, retrying until that succeeds, and again
-  // after each driver restart. `found` lists holders known to exist in addition to the stored ones.
-  // A user that was released since load() doesn't count. Call once, after load().
+  // after each driver restart. `found` lists existing containers that use volumes. They are added
+  // to the holders in the database, unless they released their volumes since load(). Call once,
+  // after load().
   void begin_restore(VolumeHolders found);
-  // Adds a driver and restores it like the others.
+  // Adds a driver, and tells it which volumes exist, as begin_restore() does for the initial
+  // drivers.
   void add(NamedVolumeDriver driver);
-  // Whether some driver hasn't listed its volumes since agent.db was created. If so, their holders
-  // can only be learned from the containers.
+  // Whether agent.db may be missing volumes, because some driver hasn't listed its existing volumes
+  // since the database was created. The holders of such volumes can only be learned from the
+  // containers.
   bool inventory_incomplete() const;
   // Records why begin_restore() is delayed. Callers that need a volume get this reason.
   void set_wait_reason(const std::string& why);

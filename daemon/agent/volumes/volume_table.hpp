@@ -51,7 +51,8 @@ class VolumeTable {
     if (on_kept) on_kept(name);
     return {};
   }
-  // Updates the row unconditionally. If the write fails, retry_writes() repeats it.
+  // Stores the row. Unlike keep(), updates it in memory even if the database write fails;
+  // retry_writes() then repeats the write.
   void correct(StoredVolume row) {
     rows_.insert_or_assign(row.name, row);
     const Status kept = keep(row);

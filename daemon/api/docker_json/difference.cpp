@@ -16,8 +16,9 @@ std::string below(const std::string& path, const std::string& key) {
   return path.empty() ? key : path + "." + key;
 }
 
-// Whether a field with this value means the same as an absent field. An empty string doesn't: empty
-// string fields are never printed, so it must be the value of a label, and that label exists.
+// Whether a field with this value is equivalent to an absent field. That is never so for a string.
+// skep omits ordinary fields that are "", so an empty string here is a label's value, and an empty
+// label differs from no label.
 bool means_nothing(const Json& member) {
   if (member.is_string()) return false;
   return member.is_object() ? std::ranges::all_of(member, means_nothing) : is_empty_value(member);
@@ -50,10 +51,10 @@ Json normalised(model::ServiceSpec spec) {
   spec.as_given.clear();
   spec = with_defaults(std::move(spec));
   if (!spec.task.placement) spec.task.placement.emplace();
-  // Clients abbreviate image names differently, and may send back a name that another client
-  // stored.
+  // Compare images by their full names, because clients abbreviate them differently: "nginx" and
+  // "docker.io/library/nginx" are the same image.
   spec.task.container.image = model::full_image_name(spec.task.container.image);
-  // Docker's CLI sorts the mounts on every service update.
+  // Ignore the order of mounts, because Docker's CLI reorders them on every service update.
   std::ranges::sort(spec.task.container.mounts, {}, &model::Mount::target);
   for (const model::FileKind* kind : model::kFileKinds) {  // clients list files in any order
     std::ranges::sort(spec.task.container.*kind->references, {}, &model::FileReference::target);

@@ -150,8 +150,8 @@ using Json = nlohmann::ordered_json;
 struct Path {
   const Path* parent = nullptr;
   std::string_view name;
-  // If set, note_given() records here the empty fields that the client sent below this position, so
-  // that they can be printed back.
+  // If set, note_given() collects here the fields under this JSON path that the client sent with an
+  // empty value, so that responses can show them as they were sent.
   std::map<std::string, std::string>* given = nullptr;
 
   std::string text() const {
@@ -513,7 +513,8 @@ struct Codec<std::map<std::string, V>> {
 Json parse_in_linear_time(std::string_view text, const JsonBounds& bounds = {});
 // Parses untrusted text. Malformed or too deeply nested input is `invalid`.
 Result<Json> parse_document(std::string_view text);
-// Replaces invalid UTF-8 (in a log message or a container's environment) instead of throwing.
+// Serializes `json`. Invalid UTF-8, as a log message or a container's environment may contain, is
+// replaced instead of causing an exception.
 std::string document_text(const Json& json);
 
 // Parses one field of `object`, whose path is `path`. If the field is absent, `out` is unchanged.

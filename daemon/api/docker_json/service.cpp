@@ -185,13 +185,15 @@ model::ServiceSpec with_defaults(model::ServiceSpec spec) {
   if (!spec.task.container.stop_grace_period) {
     spec.task.container.stop_grace_period = std::chrono::seconds(10);
   }
-  // A job gets no default update settings: clients send this spec back, and it would be refused.
+  // Show no default update or rollback settings for a job. Clients send this spec back when they
+  // update the service, and a job with such settings is refused.
   if (!model::is_job(spec.mode)) {
     if (!spec.update) spec.update.emplace();
     if (!spec.rollback) spec.rollback.emplace();
   }
   if (!spec.endpoint) spec.endpoint.emplace();
-  // Forget that the client sent no Monitor, or an empty one, so that the default is printed.
+  // `as_given` makes absent or empty fields print as the client sent them. Drop its entries for the
+  // field Monitor, so that the default value is printed instead.
   std::erase_if(spec.as_given, [](const auto& entry) { return entry.first.ends_with("/Monitor"); });
   return spec;
 }

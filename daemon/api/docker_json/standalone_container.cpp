@@ -396,8 +396,8 @@ Status apply_security_option(const std::string& text, model::Privileges& privile
   return {};
 }
 
-// Collects the container's networks under the names that the client used. A network may end up in
-// the list twice.
+// Adds the networks of NetworkMode and EndpointsConfig to `asked`, without resolving their names or
+// ids. A network that both fields name may be added twice.
 Status apply_network(const Json& json, AskedContainer& asked) {
   std::vector<model::NetworkAttachment>& networks = asked.spec.task.networks;
   const std::string mode = asked.network_disabled ? model::kNoNetwork : asked.network;

@@ -121,7 +121,6 @@ struct Indexed {
 
 // The JSON fields that every stored object has after its id, as rows for its field table.
 // clang-format off
-// clang-format off
 #define SKEP_META_ROWS(meta)                   \
   {"Version", SKEP_AS(Indexed, meta.version)}, \
   {"CreatedAt", SKEP_AT(meta.created_at)},     \
@@ -131,11 +130,11 @@ struct Indexed {
 // Reads Docker's ClusterVolumeSpec. Fields that `json` lacks stay unchanged in `spec`.
 Status parse_cluster_spec(const Json& json, model::ClusterVolumeSpec& spec, const Path& path);
 
-// The table row for a container's "Configs" or "Secrets".
+// Describes how a container's JSON field "Configs" or "Secrets" is parsed and printed.
 template <class File>
 Field<model::ContainerSpec> references_row();
 
-// Reads a container's settings for one network, which may be null. Defined in network.cpp.
+// Parses a container's settings for one network. `json` may be null. Defined in network.cpp.
 Status parse_endpoint_config(const Json& json, model::NetworkAttachment& network, const Path& path);
 // Reads the field Links (`--link`) of `object`, if it has one, into the options of `network`.
 Status parse_links(const Json& object, model::NetworkAttachment& network, const Path& path);

@@ -36,8 +36,9 @@ class BlobUse {
     int64_t rest = image.size;
     if (found) {
       for (const drivers::Blob& blob : found->blobs) {
-        // If a layer occurs twice in one image, image.size counts it twice. The total must do so
-        // too, because clients subtract image.size from it. So the duplicate is left in `rest`.
+        // If a layer occurs twice in one image, image.size counts it twice. Our total must match,
+        // because clients subtract image.size from the total. So the second copy's bytes stay in
+        // `rest`, which is added below as an extra blob.
         if (sizes.emplace(blob.digest, blob.size).second) rest -= blob.size;
       }
     }
@@ -155,7 +156,8 @@ Answer prune_images(Context& context, const Request& request, Exchange&) {
         containers_of(image, context.containers.list()) > 0) {
       continue;
     }
-    // Keep an image whose labels are unknown: it may have a label that `label!` exempts.
+    // The filter `label!=X` protects images with the label X from pruning. An image whose labels
+    // are unknown may be one of them, so keep it.
     if (filters.has("label!") && has_unknown_labels(image)) continue;
     if (filters.has("label!") && image.config_json == "{}") {  // a list may leave out huge labels
       const Result<agent::Image> whole = co_await context.images.find(image.id);

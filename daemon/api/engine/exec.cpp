@@ -84,7 +84,8 @@ Answer start(Context& context, const Request& request, Exchange& exchange) {
     SKEP_CO_TRY(co_await context.containers.exec_start(id));
     co_return Response::empty(200);
   }
-  // This request selects the stream format, regardless of how the exec was created.
+  // The start request's Tty field selects the stream format, whatever Tty the exec was created
+  // with.
   const bool raw = asked.tty;
   // As in Docker, the process starts after the headers are sent, because docker-py loses output
   // that arrives together with them. A failed start is therefore reported in the stream.

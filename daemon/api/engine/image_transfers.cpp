@@ -72,7 +72,7 @@ Answer load_images(Context& context, const Request& request, Exchange& exchange)
   co_return Response::json(std::move(lines));
 }
 
-// As in Docker, a repository without a tag stands for all its tags.
+// Handles `docker save`. As in Docker, a repository without a tag stands for all its tags.
 Answer save_images(Context& context, const Request& request, Exchange& exchange) {
   SKEP_CO_TRY(refuse_platform(request));
   std::vector<std::string> given = request.query_values("names");
@@ -132,7 +132,8 @@ asio::awaitable<Status> push_tag(Context& context, const std::string& full,
                                  ProgressLines& lines) {
   SKEP_CO_TRY_ASSIGN(model::ImageReference name, model::parse_image_reference(full));
   const std::function<void(drivers::PullProgress)> note = [&lines](drivers::PullProgress item) {
-    // Without a terminal, the client prints only the lines that have no progress bar.
+    // Give only "Pushing" lines a total, and thus a progress bar. Without a terminal, Docker's CLI
+    // hides lines that have a bar, and the other statuses should still be printed.
     const int64_t total = item.status == "Pushing" ? item.total : 0;
     lines.note({item.layer.substr(item.layer.find(':') + 1, 12), item.status, item.current, total});
   };

@@ -273,8 +273,8 @@ Answer remove_network(Context& context, const Request& request, Exchange&) {
   co_return Response::empty(204);
 }
 
-// The networks that seem unused and that match the request's filters. Cluster networks are included
-// only on a manager.
+// The candidates for `network prune`: the networks that match the request's filters and aren't
+// known to be in use. The removal checks that again. Only a manager includes cluster networks.
 asio::awaitable<Result<std::vector<NetworkView>>> prunable_networks(Context& context,
                                                                     const Request& request) {
   SKEP_CO_TRY_ASSIGN(const Filters filters, Filters::parse(request, {"label", "label!", "until"}));

@@ -99,7 +99,8 @@ asio::awaitable<Result<store::Row<ClusterVolume>>> carry_out(Context& context,
       SKEP_CO_TRY(co_await context.control.write(undoing(*volume, change)));
       co_return fail(ErrorKind::invalid, text);
     }
-    // Wait for a second failure, because another node may make the second attempt and succeed.
+    // Don't report the driver call's first failure yet: the retry may run on another node and
+    // succeed.
     if (errors->failures > 1 || base::mono_time() >= end)
       co_return fail(ErrorKind::unavailable, text + " (the cluster keeps trying)");
   }

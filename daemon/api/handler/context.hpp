@@ -51,8 +51,8 @@ struct Context {
   Page& page;
   ImageLookups image_lookups{};
   std::weak_ptr<ClusterFeed> feed{};  // its watchers own it
-  // Reads cgroups and /proc. It has two threads, so that one slow `ps` doesn't hold up the
-  // statistics.
+  // The threads that read cgroups and /proc. There are two, so that one slow `ps` (for `docker
+  // top`) doesn't hold up `docker stats`.
   async::BlockingWork kernel_reads{2};
   Records records{loop.get_executor()};
   async::NameLocks role_locks{loop.get_executor()};  // see wait_for_role_lock() in routing.cpp
@@ -141,9 +141,10 @@ Result<const store::View*> need_store(const Context& context);
 asio::awaitable<Status> resolve_standalone_networks(
     Context& context, std::vector<model::NetworkAttachment>& networks);
 
-// Finds the standalone container named by `reference`, or by the path's {id} if that is empty.
-// Checks that the user's role could create such a container. Use the pointer for one call, with no
-// other co_await before it. Errors: not_found; conflict for a task's container; denied.
+// Finds the standalone container named by `reference`, or by the URL's {id} if `reference` is
+// empty. The container may be destroyed during any co_await, so use the pointer at once, for one
+// call. Errors: not_found; conflict for a task's container; denied if the user's role wouldn't be
+// allowed to create such a container.
 Result<agent::StandaloneContainer*> standalone_owner(Context& context, const Request& request,
                                                      const std::string& reference = "");
 

@@ -11,8 +11,8 @@
 namespace skep::api {
 namespace {
 
-// How long a failed lookup is remembered. The client's update follows at once, but may have to wait
-// for an election.
+// How long a client's failed lookup of an image in its registry is remembered. The service update
+// that the client sends next needs to know of it, and may be delayed by a leader election.
 constexpr std::chrono::seconds kFailureLifetime{30};
 constexpr size_t kFailuresMax = 256;
 
@@ -29,10 +29,12 @@ void set_platforms(model::TaskSpec& task, std::vector<model::Platform> platforms
   if (task.placement) task.placement->platforms = std::move(platforms);
 }
 
-// Corrects the task's platforms after an update in which the client skipped the image lookup.
-// `docker stack deploy` then omits the platforms, which would replace every task, so they are
-// restored if the image is unchanged. `docker service update` sends the old image's platforms (also
-// if its lookup found none), so they are cleared if the image has changed.
+// Corrects the placement platforms in an updated spec. Clients get them by looking the image up in
+// its registry, and send wrong ones if they skip that lookup:
+// - `docker stack deploy` sends none, a change that would replace every task. So if the image is
+//   unchanged, the old platforms are put back.
+// - `docker service update` sends the old image's, as it also does if the lookup found none. So if
+//   the image has changed, they are cleared.
 void follow_digest(const model::TaskSpec& before, const std::deque<std::string>& without_platforms,
                    model::TaskSpec& task) {
   if (!is_pinned(before)) return;

@@ -82,7 +82,7 @@ class LargeRead {
   // The snapshot, for a caller that keeps it longer. Requires: store() succeeds.
   std::shared_ptr<const store::View> shared_store() const { return *snapshot_; }
 
-  // Runs `work` on a worker thread, releases the permit, and returns the result.
+  // Runs `work` on a worker thread and returns its result. Then a waiting LargeRead may begin.
   asio::awaitable<Status> run(std::function<Status()> work);
   // Responds with the list that `select` returns, or with its error. A long list is streamed
   // through `exchange`; if that can't be finished, the connection is closed.

@@ -17,8 +17,8 @@
 namespace skep::api {
 namespace {
 
-// Bounds the count of ambiguous matches: an id prefix of one letter matches one in sixteen of all
-// tasks.
+// When an id prefix is ambiguous, stop counting its matches at this number. There can be very many:
+// a one-letter prefix matches a sixteenth of all tasks.
 constexpr size_t kMatchesCountedMax = 100;
 
 template <class T>

@@ -102,7 +102,8 @@ std::string inherited_login(const model::TaskSpec& stored, const std::string& im
   const auto registry_of = [](const std::string& name) {
     return model::parse_image_reference(name).value_or(model::ImageReference()).registry;
   };
-  // A login that names its registry is safe to keep: nodes send it to no other registry.
+  // If the stored login names its registry, keep it even if the new image is from another one:
+  // nodes send such a login only to the registry that it names.
   const std::optional<agent::RegistryAuth> login = agent::registry_auth(stored.registry_auth);
   if (login && !login->server_address.empty()) return stored.registry_auth;
   return registry_of(stored.container.image) == registry_of(image) ? stored.registry_auth : "";
@@ -143,8 +144,8 @@ Status settle_spec(model::ServiceSpec& spec, const model::ServiceSpec* before,
                    const model::ClusterSpec& cluster, std::vector<std::string>& warnings) {
   SKEP_TRY(agent::check_log_patterns("TaskTemplate.LogDriver", model::log_driver_of(spec.task)));
   if (before) keep_template(before->task, spec);
-  // keep_template() may have restored the old template, including the access to the node that the
-  // old labels granted. So derive that access again from the new labels.
+  // Some fields of the task template grant access to the host and are derived from the service's
+  // labels. Derive them again, because keep_template() may have put the old template back.
   SKEP_TRY(model::apply_host_labels(spec.labels, spec.task.container));
   spec.task.binds_host_paths = model::wants_host_paths(spec);
   spec.task.reads_api_only = model::wants_read_api(spec);

@@ -17,9 +17,9 @@ namespace skep::api {
 // An unparseable login is accepted, because some clients send arbitrary data.
 Status login_is_usable(const std::string& registry_auth);
 
-// The registry login that a service keeps if it is updated to `image` without a new login. That is
-// the login in `stored`, or "" if that login names no registry and `image` is in a different
-// registry than the stored image.
+// Returns the registry login for a service that is updated to `image` without a new login: normally
+// the one in `stored`. Returns "" if the image moves to another registry and the stored login
+// doesn't say which registry it is for, so that it isn't sent to the wrong one.
 std::string inherited_login(const model::TaskSpec& stored, const std::string& image);
 
 // Checks that the user may change a service that has this service's current spec. While the last

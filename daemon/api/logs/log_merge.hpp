@@ -35,8 +35,8 @@ class LogFeed {
   // Adds any new log sources to `merge`. Called at the start, twice a second, and when the last
   // source has ended. Returns whether more may come; if not, the stream ends with its last source.
   virtual asio::awaitable<bool> add_sources(LogMerge& merge) = 0;
-  // Formats `line` and appends it to `bytes`. After the last line that was logged in the past, it
-  // is also called once with a marker of Kind::history_end that has no time.
+  // Formats `line` and appends it to `bytes`. Also called once where the existing log ends and live
+  // output begins; `line` is then a marker of Kind::history_end, without a timestamp.
   virtual void print(TaskLine line, std::string* bytes) = 0;
   // Returns the bytes to send after the last log line, such as an error message.
   virtual std::string ending() = 0;
@@ -48,7 +48,8 @@ class LogMerge {
   class Queue {
    public:
     explicit Queue(LogMerge& merge) : emptied_(merge.loop_), merge_(merge) {}
-    // Adds a line, waiting while the queue is full. Its capacity shrinks as sources are added.
+    // Adds a line, waiting while the queue is full. The queues of all log sources share one memory
+    // limit, so each holds less as sources are added.
     asio::awaitable<void> push(TaskLine line);
     void go_live();
 
@@ -70,8 +71,9 @@ class LogMerge {
   // stopped when this returns. Requires: begin_stream() was called, and this call isn't cancelled.
   static asio::awaitable<void> send(LogFeed& feed, Exchange& exchange);
 
-  // Starts `source`. If it fails, its error is queued as a line of Kind::problem for `task` and
-  // `node`. The merge never waits for a source that is added after all past lines were sent.
+  // Starts reading the log `source`. If it fails, its error is queued as a line of Kind::problem
+  // for `task` and `node`. If the merge is already following live output, it doesn't hold back the
+  // other sources to sort this source's older lines in.
   void add(model::TaskId task, model::NodeId node, Source source);
 
  private:

@@ -192,7 +192,8 @@ asio::awaitable<bool> ServiceLogFeed::add_sources(LogMerge& merge) {
     progress.window_bytes = offered_bytes / survey_.nodes.size();
     spare_window_bytes_ -= progress.window_bytes;
     progress.checksum = tasks.checksum;
-    // Follow only if a task runs there: the log of a container that never started would never end.
+    // Ask the node to follow its logs only if one of the tasks is running on it. Following a
+    // container that never started would never end.
     progress.query.follow = query_.follow && tasks.some_run;
     merge.add(tasks.any, node,
               [this, asked = node](LogMerge::Queue& queue) { return ask(asked, queue); });

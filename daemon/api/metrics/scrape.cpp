@@ -88,7 +88,8 @@ const Routes kMetricsRoutes = {
     {"GET", "/metrics/cadvisor", &scrape_containers, Role::read},
 };
 
-// As in `df`, the blocks that are reserved for root are neither used nor free.
+// Measures the used and free space of the node's disks. As in `df`, the blocks that are reserved
+// for root count as neither.
 asio::awaitable<Disks> measure_disks(Context& context) {
   constexpr std::chrono::seconds kRuntimeWaitMax{1};
   Disks disks;

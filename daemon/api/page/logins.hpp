@@ -60,7 +60,8 @@ class Logins {
   // Whether any unexpired code, token or ticket is tied to a user account of the cluster.
   bool names_users(model::WallTime now) const;
 
-  // Serializes the logins as JSON. Omits codes and tickets, so a restart can't revive a used one.
+  // Serializes the logins as JSON. Omits the single-use secrets (login codes and WebSocket
+  // tickets), so that one that was used can't become valid again after a restart.
   std::string text() const;
   // Parses the JSON that text() has written. Errors: invalid.
   static Result<Logins> parse(std::string_view text);

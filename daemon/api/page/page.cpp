@@ -27,8 +27,9 @@ constexpr std::chrono::seconds kPageStrangerMax{20};  // to load the files and l
 constexpr transport::SlotLimits kPageStrangerSlots{128, 64, 8, std::chrono::milliseconds(2000)};
 constexpr transport::SlotLimits kPageLoginSlots{512, 256, 16, std::nullopt};
 
-// The key under which a login counts toward the connection limit. It includes the role: if a user
-// shares a login URL with a lower role, its logins bear that user's name but need their own limit.
+// The key under which a login's connections are counted for the limit: user name plus role. An
+// admin can give someone a read-only login URL, whose logins bear the admin's name. With the role
+// in the key, those logins can't use up the admin's own connections.
 std::string quota_of(const model::Principal& who) {
   return who.name + " " + std::string(model::role_name(who.role));
 }

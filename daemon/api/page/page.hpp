@@ -56,8 +56,9 @@ class Page {
 
   // Call commit() after adding or ending a login.
   Logins& logins() { return logins_; }
-  // Closes the connections of ended logins, and saves the other logins to disk. If the disk is
-  // full, they last only until skepd restarts. Fails if an ended login may still be on disk.
+  // Puts changes to the web page's logins into effect: closes the connections of ended logins, and
+  // saves the valid logins to a file. If saving fails, the file is removed instead, so the valid
+  // logins last only until skepd restarts. Fails if an ended login may still be on disk.
   asio::awaitable<Status> commit();
 
   // Catches up with the leader, so that this manager knows of every removed user.

@@ -20,7 +20,8 @@ namespace skep::api {
 namespace {
 
 constexpr size_t kIdPrefixMin = 6;
-// Limits the JSON of a node's `inspect` response to twice the values allowed in a task assignment.
+// The most JSON values that a manager parses in an untrusted node's `inspect` response. It is twice
+// what a task's assignment may contain, so an honest response fits.
 constexpr JsonBounds kInspectBounds{.values = 400'000};
 
 bool may_be_container_id(std::string_view reference) {
@@ -66,9 +67,10 @@ Status check_answered_names(const model::Task& task, AnswerAbout about, std::str
   return faulty_answer(task.node);
 }
 
-// Replaces the ids in a node's description of an exec by ids that this manager has confirmed. An
-// unknown container isn't an error: its task may just have been removed, and the client still needs
-// the exit code.
+// Rewrites a node's answer to inspecting an exec. A worker may lie, so ID and ContainerID are
+// replaced by values that this manager has verified. If no task of that node has the container,
+// ContainerID is left empty: the task may just have been removed, and the client still needs the
+// exit code.
 Result<std::string> with_confirmed_ids(const store::View& store, const std::string& exec,
                                        std::string_view body) {
   const model::NodeId node = agent::node_of_exec(exec);
@@ -158,8 +160,8 @@ asio::awaitable<Result<store::Row<model::Task>>> locate_container(Context& conte
   co_return task;
 }
 
-// Refuses a name that fits both a container and a task. Otherwise the role deploy could name a
-// standalone container "web.1", and get the execs that are meant for the task.
+// Fails if the standalone container's name also refers to a task. Otherwise a user with the
+// `deploy` role could name a container "web.1", and receive the execs meant for that task.
 asio::awaitable<Status> check_no_task_has_name(Context& context, const store::View& rows,
                                                const agent::Container& standalone) {
   store::Row<model::Task> task;

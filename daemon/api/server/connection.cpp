@@ -51,7 +51,8 @@ class Parser final : public http::request_parser<http::string_body> {
   std::optional<std::string> registry_auth;
 
  private:
-  // Beast would reserve memory for the announced length, even of a body that is read in pieces.
+  // Does nothing, on purpose. Beast's version reserves memory for the whole Content-Length, even if
+  // we read the body in pieces.
   void on_body_init_impl(const boost::optional<uint64_t>&, error_code&) override {}
   void on_field_impl(http::field name, beast::string_view name_text, beast::string_view value,
                      error_code&) override {
@@ -153,7 +154,7 @@ class HttpConnection final : public Connection, public StreamExchange {
   bool hijacked_ = false;
 };
 
-// Adds the headers of every response, and prints the status line and all headers.
+// Adds the headers that all responses share, and returns the status line and headers as text.
 std::string HttpConnection::head_text(http::response<http::empty_body>& message) const {
   message.set("Api-Version", kApiVersion);
   message.set("Docker-Experimental", "false");

@@ -317,8 +317,9 @@ Result<const Route*> Dispatcher::admit(Request& request, std::string_view target
     if (!plain) return fail(ErrorKind::invalid, "the path is badly escaped");
     segments.push_back(std::move(*plain));
   }
-  // HEAD is handled as GET, and the connection omits the body. Docker supports it on only two
-  // endpoints, and a stream can't respond without a body.
+  // Handle HEAD as GET; the connection then omits the body. As in Docker, that works only for
+  // `_ping` and `archive`. It can't work for every route, since a streaming one always sends a
+  // body.
   const bool bodiless = request.method == "HEAD" && !segments.empty() &&
                         (segments.back() == "_ping" || segments.back() == "archive");
   const Pattern* pattern = match(bodiless ? "GET" : request.method, segments, request);

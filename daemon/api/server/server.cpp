@@ -67,7 +67,8 @@ class TunnelStream final : public Stream {
 using Protocol = asio::local::stream_protocol;
 using boost::system::error_code;
 
-// The limit per Unix socket, so that tasks using one socket can't lock an admin out of the other.
+// The most connections per Unix socket. Each socket is counted separately, so that tasks which fill
+// one API socket can't lock an administrator out of another.
 constexpr size_t kConnectionsMax = 1024;
 
 // "uid:1000": the account of the process that connected.

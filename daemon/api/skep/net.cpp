@@ -141,8 +141,8 @@ asio::awaitable<void> repair_view(ClusterCheck& check, NodeCheck& node) {
   if (!done) note_unchecked(node.report, "it can't be repaired: " + done.error().message);
 }
 
-// Adds a finding wherever the node's copy of the network state differs from the store. Compares
-// what it must know: the list of nodes and networks, the ingress network, and its tasks' networks.
+// Adds a finding for each topic of which the node's copy differs from the store. Checks only the
+// topics that the node needs: the directory, the ingress network, and the networks of its tasks.
 void compare_views(const store::View& store, const netcheck::StoreDigests& digests,
                    NodeCheck& node) {
   const std::set<endpoints::Topic> own_now = topics_of_tasks(store, node.report.node);
@@ -233,8 +233,9 @@ asio::awaitable<Result<netcheck::Reports>> check_nodes(Context& context, const R
   const auto repair_one = [&](size_t at) { return repair_view(check, *wrong[at]); };
   co_await for_many_nodes(context, wrong.size(), repair_one);
   netcheck::Reports reports;
-  // Drop failed probes of a peer that didn't answer this manager either: it is down, so the network
-  // isn't at fault. `skep net trace`, which sets `nodes`, keeps them: its connection fails anyway.
+  // Drop the findings about a peer that didn't answer this manager either: that node is down, so
+  // the network isn't at fault. Keep them for `skep net trace` (`nodes` isn't empty), because the
+  // traced connection fails whatever the cause.
   const auto is_off = [&](const Finding& one) {
     return nodes.empty() && one.peer && !check.answered.contains(one.peer);
   };

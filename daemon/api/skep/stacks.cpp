@@ -136,7 +136,8 @@ bool has_same_data(const model::ServiceSpec& one, const model::ServiceSpec& othe
 }
 
 // Completes `spec` with what a Compose file can't know about the running service, such as its
-// replica count. Keeps the stored spec if the new one means the same.
+// replica count. `before` is the stored spec, or null. If the two are then equivalent, sets `spec`
+// to `*before`, so that the deploy leaves the service unchanged.
 Status settle_in_stack(const store::View& store, const docker_json::StackDeploy& deploy,
                        const model::ServiceSpec* before, model::ServiceSpec& spec,
                        std::vector<std::string>& warnings) {

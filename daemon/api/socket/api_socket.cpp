@@ -24,10 +24,11 @@ namespace skep::api {
 namespace {
 
 constexpr int kKeeperWaitSeconds = 2;
-// skep-socket first reads the mounts of all containers, which takes long on a busy node.
+// How long a starting skepd waits for skep-socket to hand over the API socket. It is long because
+// skep-socket first reads the mounts of all containers, which is slow on a busy node.
 constexpr int kHandoverWaitSeconds = 20;
-// The handover is retried, because skep-socket may be exiting, or may refuse a connection before it
-// has seen the request.
+// How many times skepd tries to take the API socket over from the helper process skep-socket. A try
+// can fail because the helper is exiting, or turns us away before our handover request arrives.
 constexpr int kHandoverAttempts = 3;
 constexpr std::chrono::seconds kKeeperCheckPeriod{1};
 

@@ -28,7 +28,8 @@ class ApiSocket {
   };
 
   explicit ApiSocket(Settings settings) : settings_(std::move(settings)) {}
-  // Removes the socket file unless it is mounted. Waits up to 2 s for skep-socket to decide that.
+  // Removes the socket file, unless a container has it mounted. The helper process skep-socket
+  // checks that; this waits up to 2 s for it.
   ~ApiSocket();
   ApiSocket(const ApiSocket&) = delete;
   ApiSocket& operator=(const ApiSocket&) = delete;

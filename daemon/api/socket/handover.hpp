@@ -16,7 +16,8 @@
 
 namespace skep::api {
 
-// Asks skep-socket for the listening socket. It is valid HTTP, so a running skepd just refuses it.
+// A starting skepd sends this to the API socket, to get the listening socket from skep-socket. If
+// another skepd is still serving there, it sees a valid HTTP request, and just refuses it.
 inline constexpr std::string_view kHandoverRequest = "POST /skep/v1/socket HTTP/1.0\r\n\r\n";
 
 // The pid, uid and gid of the peer of a Unix socket.

@@ -45,10 +45,12 @@ std::string as_in_mountinfo(const std::string& path) {
   return text;
 }
 
-// Whether any process has a file of this name mounted. Only the name is compared, because a stat()
-// inside a container could hang. Another file of that name merely keeps this process alive.
+// Whether any process has `file` mounted. Only the file name is compared, because a stat() inside a
+// container could hang. A false match is harmless: it only keeps skep-socket from exiting.
 bool is_mounted(const fs::path& file) {
-  // Search mountinfo for "/NAME /": only a mount's source is followed by an absolute path.
+  // In a line of mountinfo, the mounted file's path is followed by a space and the mount point,
+  // which is absolute. So "/NAME /" matches a mount of a file NAME, but not a mount point of that
+  // name.
   const std::string source = "/" + as_in_mountinfo(file.filename()) + " /";
   std::set<fs::path> namespaces;
   std::error_code error;

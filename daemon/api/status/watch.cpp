@@ -82,8 +82,8 @@ Answer own_node_health(Context& context, const Request&, Exchange&) {
 }
 
 // Asks the ready nodes for their health, for 20 s at most. In a large cluster it asks only the
-// managers, and without a leader no node. With a `role` above `read` it may use the API tunnels
-// reserved for such roles. Fails if this node isn't a manager. The caller must not cancel it.
+// managers; without a leader it asks nobody. `role` is the user's: some API tunnels are reserved
+// for roles above `read`. Fails if this node isn't a manager. The caller must not cancel it.
 asio::awaitable<Result<HealthByNode>> gather_node_health(Context& context, Role role) {
   HealthByNode all;
   std::vector<model::NodeId> nodes;
@@ -120,8 +120,8 @@ struct ClusterFeed {
   std::deque<std::string> lines;  // the last differences, which lead to `snapshot`
   uint64_t lines_made = 0;
   HealthByNode node_health;
-  // The store's index and the leader at the last snapshot. The next snapshot is due when either
-  // changes, or at `due_at`.
+  // The store's applied index and the leader's id when `snapshot` was taken. A new snapshot is
+  // taken when either changes, or at `due_at`.
   std::pair<uint64_t, model::NodeId> pictured;
   base::MonoTime due_at;
 };
@@ -132,7 +132,8 @@ constexpr long kWatchersMax = 64;  // each may buffer a whole snapshot as text
 constexpr size_t kFeedLinesKept = 16;
 constexpr model::Nanoseconds kFeedRestMin = std::chrono::milliseconds(100);
 constexpr int kFeedRestFactor = 4;
-// A snapshot is retaken this often even if the store is unchanged: problems can still appear.
+// The cluster status for watching clients is recomputed at least this often, because a problem can
+// appear without any change to the store.
 constexpr std::chrono::seconds kSnapshotAgeMax{10};
 constexpr std::chrono::seconds kWatchSilenceMax{5};
 // The pause between two rounds of asking for node health. It grows with the cluster, because each
@@ -234,8 +235,9 @@ asio::awaitable<Status> send_feed(Context& context, ClusterFeed& feed, Exchange&
 
 Answer watch_cluster(Context& context, const Request& request, Exchange& exchange) {
   SKEP_CO_TRY(need_store(context));
-  // The role `read` may fill only 2/4 of the client limit, or 3/4 from the web UI. So tasks can't
-  // lock out the web UI, and read-only users can't lock out an administrator.
+  // Keep room for more important watchers. A client with the role `read`, such as a task with API
+  // access, is refused once half of kWatchersMax is in use, or 3/4 if it is a web UI login. So
+  // tasks can't lock out the web UI, and read-only users can't lock out an administrator.
   const long quarters = request.principal.role != Role::read ? 4 : request.login.empty() ? 2 : 3;
   if (context.feed.use_count() >= kWatchersMax / 4 * quarters)
     co_return fail(ErrorKind::unavailable, "too many clients are watching this manager");

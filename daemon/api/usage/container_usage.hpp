@@ -3,7 +3,7 @@
 // The cgroup is found through the container's main process, and is used only if its path contains
 // the container's id, in case the pid was reused. The runtime driver's `stats` call isn't used,
 // because it lacks values that Docker's clients need: page cache, memory limit and network traffic.
-// All functions block. [any thread]
+// All functions block. [any-thread]
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

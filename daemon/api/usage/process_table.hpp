@@ -1,7 +1,7 @@
 // The table of `docker top`: the output of the node's `ps`, filtered to a container's processes.
 //
 // It runs `ps` instead of reading /proc, because the user chooses ps's options, and because reading
-// a process's command line can hang forever if a file server is down. [any thread]
+// a process's command line can hang forever if a file server is down. [any-thread]
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

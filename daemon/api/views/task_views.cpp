@@ -55,7 +55,8 @@ std::map<model::Port, std::string> warnings_by_port(const store::View& store) {
 // Appends a warning to `error` for each local volume that stayed on the slot's previous node.
 void add_move_warnings(const store::View& store, const model::Task& task, std::string& error) {
   for (const store::Row<model::VolumeClaim>& claim : store::slot_claims(store, task)) {
-    // No warning if the node rejoined under the same host name: it reports a missing volume itself.
+    // An unchanged host name means that the machine has rejoined as a new node, and probably still
+    // has the volume. Don't warn then: if the volume is missing, the node itself reports that.
     if (claim->moved_task == task.id && claim->former_hostname != claim->hostname)
       model::append_item(error, "; ", model::move_warning(*claim));
   }

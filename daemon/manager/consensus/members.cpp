@@ -26,7 +26,8 @@ constexpr std::chrono::seconds kJoinLimit{120};
 // Added to kJoinLimit per task row that the joining manager must download. It allows for 1 MB/s.
 constexpr std::chrono::microseconds kJoinLimitPerTask{500};
 constexpr std::chrono::milliseconds kAfterFailure{200};
-// The minimum time between leadership transfers for a full disk, in case all disks are full.
+// A leader whose disk is full transfers its leadership, but at most once in this time. Otherwise
+// the leadership would circle without pause if all managers' disks are full.
 constexpr std::chrono::seconds kHandOverPause{60};
 
 void drop(std::vector<RaftId>& from, RaftId id) {
@@ -257,8 +258,8 @@ asio::awaitable<bool> Members::Loop::submit(Queue::Request request, std::string 
   co_return done.has_value();
 }
 
-// A learner isn't reported as reachable, because users count reachable managers to see how many
-// failures are tolerable.
+// Records in each manager's row whether the leader can reach it. A learner never counts as
+// reachable: it can't vote, and users count reachable managers to see how many may fail.
 asio::awaitable<bool> Members::Loop::note_reachability() {
   const raft::Configuration group = queue_.member().raft().configuration();
   std::map<model::NodeId, Reachability> changes;

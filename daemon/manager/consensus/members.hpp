@@ -29,8 +29,9 @@ struct Reach {
   std::function<void(raft::RaftId)> probe;
 };
 
-// How long learners wait for other joining nodes. In a large cluster a promoted node may take ten
-// seconds to ask for its new certificate.
+// If making new managers voters would give an even number of voters, the leader waits this long for
+// another manager that is still joining. In a large cluster a promoted node may take ten seconds
+// just to ask for its new certificate.
 inline constexpr std::chrono::seconds kJoinerWait{12};
 
 class Members {
@@ -42,7 +43,8 @@ class Members {
   Members(const Members&) = delete;
   Members& operator=(const Members&) = delete;
 
-  // Signals that relevant state may have changed. Cheap; call it often.
+  // Makes the loop compare raft's membership with the node rows again. Cheap, so call it whenever
+  // either may have changed.
   void recheck();
   void stop();
 

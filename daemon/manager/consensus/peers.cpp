@@ -31,7 +31,8 @@ using transport::Method;
 
 constexpr size_t kQueueMessagesMax = 1024;
 constexpr size_t kQueueBytesMax = 16 << 20;
-// Stays below the 4 MiB frame limit, even with the largest single message.
+// The size limit for a batch of raft messages to one peer, well below the transport's frame limit
+// of 4 MiB. A larger message is sent alone, and also fits a frame.
 constexpr size_t kBatchBytesMax = 2 << 20;
 constexpr milliseconds kConnectTimeout{1'000};
 // Redial a peer that accepts nothing for this long.
@@ -39,12 +40,13 @@ constexpr milliseconds kCallDeadline{2'000};
 // While there is traffic, request an acknowledgement at this interval or after this many bytes.
 constexpr milliseconds kAskPeriod{100};
 constexpr size_t kAskBytes = 256 << 10;
-// Limit on unacknowledged bytes. It is below the point where a connection closes
-// (Connection::kQueueBytesMax).
+// Sending to a peer pauses while this many bytes are unacknowledged. That keeps the connection's
+// send queue below Connection::kQueueBytesMax, at which the connection would be closed.
 constexpr size_t kUnansweredBytesMax = 4 << 20;
 constexpr milliseconds kPauseMin{50};
 constexpr milliseconds kPauseMax{500};
-// The leader sends a heartbeat every 100 ms, so a response this old is stale.
+// A member counts as reachable for this long after its last response. That spans many heartbeats,
+// which the leader sends every 100 ms.
 constexpr milliseconds kReachableFor{2'000};
 // Limits on addresses learnt from messages, whose senders choose both the id and the address.
 constexpr size_t kLearntMax = 64;
@@ -183,7 +185,8 @@ asio::awaitable<Status> Peers::Lane::dial() {
   co_return Status{};
 }
 
-// Sends the next batch. Snapshot chunks go one at a time: each fills a batch, and none is urgent.
+// Sends the next batch of raft messages to the member. A snapshot chunk fills a whole batch and
+// isn't urgent, so for a chunk this waits for the reply before anything more is sent.
 asio::awaitable<Status> Peers::Lane::deliver() {
   std::string batch = take_batch();
   const auto client = client_;
@@ -222,7 +225,8 @@ asio::awaitable<void> Peers::Lane::ask(std::shared_ptr<transport::RpcClient> cli
   wake_.notify();
 }
 
-// Passes a reply's generation to generation_seen. The call is posted, as it may destroy `this`.
+// Reports the raft group's generation, as a peer's reply states it, to the callback
+// generation_seen. The callback is posted to the event loop, because it may destroy this object.
 void Peers::Lane::note_generation(const std::string& answer) {
   rpc::RaftReply reply;
   if (!reply.ParseFromString(answer) || reply.generation() == 0) return;

@@ -47,17 +47,20 @@ class Peers {
   Peers(const Peers&) = delete;
   Peers& operator=(const Peers&) = delete;
 
-  // Sets the complete member list from the rows. If a member's row has changed, it replaces the
-  // address from learn().
+  // Sets all members and their addresses, as recorded in the store's node rows. If a member's
+  // recorded address has changed, it replaces any address that learn() took from the member's
+  // messages.
   void set_addresses(std::map<raft::RaftId, PeerAddress> places);
-  // Records the reply address from a member's message, in case the rows don't have it yet: a member
-  // that has moved may be needed to commit its own new address. If the member was unreachable, it
-  // is redialled immediately. Requires: if the member has a row, the message came from that node.
+  // Records the address that `member` gave in a raft message. The store may still have its old
+  // address, and committing the new one may need that member's acknowledgement. If the member was
+  // unreachable, it is redialled at once. Requires: if the store says which node the member is, the
+  // message came from that node.
   void learn(raft::RaftId member, const std::string& address);
 
   // Sends on a best-effort basis. Drops the message if the member has no address.
   void send(const raft::Message& message);
-  // Checks whether the member responds, even with no messages to send.
+  // Contacts the member even if raft has no message for it, so that reachable() learns whether it
+  // responds.
   void probe(raft::RaftId member);
   // Whether the member acknowledged its last batch, at most a few seconds ago.
   bool reachable(raft::RaftId member) const;

@@ -20,8 +20,8 @@ namespace {
 // A flush that takes longer than this is reported.
 constexpr std::chrono::seconds kSilenceLimit{2};
 constexpr const char* kSilent = "the disk of this manager does not answer";
-// Committed entries are applied in batches of about this size. Even with the smallest changes (row
-// deletions), that is only 3 000 rows.
+// Committed entries are applied in batches of about this size, so as not to stall the event loop. A
+// batch changes at most about 3 000 rows, even if it has only deletions, the smallest changes.
 constexpr size_t kBatchBytes = 64 << 10;
 // The pause between two batches of applied entries. Receiving one message takes many iterations of
 // the event loop, and without a pause each iteration would wait for a batch.
@@ -165,7 +165,8 @@ bool RaftMember::follower_catching_up() const {
   });
 }
 
-// Posted, so that the caller doesn't resume in the middle of a step.
+// Posts `answer` to the loop, so that the waiting coroutine doesn't resume while this object is
+// still processing a raft event.
 void RaftMember::answer(Answer answer, Status status) {
   asio::post(loop_, [answer = std::move(answer), status = std::move(status)]() mutable {
     answer(std::move(status));
@@ -181,7 +182,8 @@ void RaftMember::take_snapshot(raft::Index applied, uint64_t keep_entries,
   const auto saved = [this, at, keep_entries](Status status) {
     saving_ = false;
     if (!status) return base::log_error("manager", "saving a snapshot: " + status.error().message);
-    // This copy keeps the compacted entries alive, so that discard() frees them off the loop.
+    // step() drops the log entries that the snapshot covers. Hold them in a copy of the log, so
+    // that discard() can free them on another thread instead of the event loop.
     raft::Log before = raft_.log();
     step(raft::SnapshotTaken{at.index, keep_entries});
     discard(std::move(before));
@@ -285,7 +287,8 @@ void RaftMember::persist(raft::Persist persist) {
 void RaftMember::expect_disk() {
   silence_timer_.expires_after(kSilenceLimit);
   silence_timer_.async_wait(background_.guard([this](const boost::system::error_code& error) {
-    // The disk may have answered in the same iteration, too late to cancel this wait.
+    // Check the expiry too: if the write finished just as the timer fired, heard_disk() has reset
+    // the timer, but too late to cancel this callback.
     if (error || silence_timer_.expiry() > base::mono_time()) return;
     disk_silent_ = true;
     base::log_warning("manager", kSilent);

@@ -42,9 +42,10 @@ class RaftMember {
     // Applies an entry. Called once per entry, in order. Errors: the entry is unreadable. No later
     // entry is then delivered, and the member stops participating, as after a disk failure.
     std::function<Status(const raft::Committed&)> committed;
-    // Replaces the state machine with this snapshot. Called on a separate thread, so that a large
-    // state doesn't block the loop. The returned function runs on the loop and is then destroyed on
-    // that thread, along with the state it replaced. Errors: the snapshot is unreadable.
+    // Decodes a snapshot, and returns a function that installs it as the state machine's state.
+    // `load` runs on a background thread, so that a large state doesn't block the loop. The
+    // returned function runs on the loop, but is destroyed on the background thread, so that the
+    // replaced state is freed there. Errors: the snapshot is unreadable.
     std::function<Result<std::function<void()>>(raft::Index, const std::string& state)> load;
     std::function<void(const raft::Dropped&)> dropped;
     std::function<void(const raft::RoleChange&)> role;
@@ -65,8 +66,9 @@ class RaftMember {
   RaftMember(const RaftMember&) = delete;
   RaftMember& operator=(const RaftMember&) = delete;
 
-  // Starts the member and delivers the stored entries in one batch, so that the caller never acts
-  // on an older state than it has seen before. Call once.
+  // Starts the member. The committed entries of the stored log are all delivered in one batch, so
+  // that a restarted manager never acts on a half-replayed state, older than the one it had before
+  // the restart. Call once.
   void start();
   // Stops all events and disk writes. Waiting reads and changes fail with `cancelled`.
   void stop();
@@ -98,7 +100,8 @@ class RaftMember {
     asio::post(reader_, [gone = std::move(state)] {});
   }
 
-  // Sets or removes the key that locks the log on disk (see Persister). Fails on disk errors.
+  // Sets or removes the unlock key of the log on disk, which also rotates the log's data key.
+  // Returns true if some data is still encrypted with an older data key. Fails on disk errors.
   asio::awaitable<Result<bool>> set_unlock_key(std::optional<storage::UnlockKey> key);
 
   // Set while the disk is nearly full and nothing should be added.

@@ -218,8 +218,9 @@ bool AssignmentFeed::add_pages(rpc::AssignmentsItem& item, size_t bytes) {
     out->set_digest(endpoints.digest(topic));
     return true;
   };
-  // Finish a partly sent topic in an item of its own. A node handles an item's unsubscriptions
-  // before its data, so one item must not have both for the same topic.
+  // If a topic was only partly sent, send more of it now, and skip choose_topics() for this
+  // message. That call might unsubscribe the node from the topic, and the node would apply the
+  // unsubscription before the data in the same message.
   if (unfinished_) {
     catch_up(*unfinished_, topics_.at(*unfinished_));
     return false;

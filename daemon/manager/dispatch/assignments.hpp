@@ -58,8 +58,8 @@ class AssignmentFeed {
   // Call it for every change of the node's row, tasks and cluster volumes. When the feed is new,
   // also pass each of the node's cluster volumes as if it had just been created.
   bool follow(const store::RowChange& change);
-  // Keeps back the unsent changes of a task, and any further ones, until release(). A task that
-  // this stream hasn't sent yet is never kept back, or the full state would lack it.
+  // Delays sending this task's changes to the node until release(). Does nothing if the node hasn't
+  // been sent the task at all yet, because the node's initial list of tasks must be complete.
   void defer(model::TaskId task) {
     if (dirty_.at(task)) deferred_.insert(dirty_.extract(task));
   }
@@ -67,7 +67,7 @@ class AssignmentFeed {
 
   // The next serialised AssignmentsItem, or nullopt if the node is up to date.
   std::optional<std::string> next();
-  // Whether the last item announced that another item follows.
+  // Whether the item that next() last returned tells the node that another item follows.
   bool more() const { return more_; }
 
  private:
@@ -111,7 +111,7 @@ class AssignmentFeed {
   std::set<std::string> dirty_files_;
   std::set<model::VolumeId> dirty_volumes_;
   std::map<endpoints::Topic, Subscription> topics_;
-  // A topic whose full state is partly sent; it goes first.
+  // The topic whose full state is only partly sent, if any. Its rest is sent before other topics.
   std::optional<endpoints::Topic> unfinished_;
   // Networks that the node subscribes to besides those of its tasks.
   endpoints::Topic ingress_;

@@ -45,7 +45,8 @@ namespace skep::manager {
 
 class AssignmentStreams : public std::enable_shared_from_this<AssignmentStreams> {
  public:
-  // Begins to read the rows. `view` must outlive the result, and follow() must get all its changes.
+  // Creates the object, which begins to read the store `view` in batches on `loop`. `view` must
+  // outlive the result, and the caller must pass every later change of `view` to follow().
   static std::shared_ptr<AssignmentStreams> start(boost::asio::io_context& loop,
                                                   const store::View& view);
 
@@ -236,7 +237,8 @@ asio::awaitable<Status> Dispatcher::admit(std::shared_ptr<Session> session,
     address = local_.advertise_address.substr(0, local_.advertise_address.rfind(':'));
   }
   Queue::Request report_in = [=](store::Draft& draft) -> Status {
-    // Record the node's key if it is newer than the row, as after a restore from a snapshot.
+    // The node's certificate may have a newer key than the store knows, for example if the store
+    // was restored from a snapshot taken before a renewal. Record the newer key.
     const pki::PeerIdentity& shown = *caller.identity;
     const store::Row<model::Node> row = draft.node(node);
     if (row && row->trust.key_digest != shown.key_digest &&
@@ -303,7 +305,8 @@ asio::awaitable<Result<std::string>> Dispatcher::heartbeat(transport::Caller cal
                                                            std::string payload) {
   SKEP_CO_TRY_ASSIGN(const auto request, parse_request<rpc::HeartbeatRequest>(payload));
   SKEP_CO_TRY_ASSIGN(const std::shared_ptr<Session> session, session_of(caller, request.session()));
-  // A session's first heartbeat shows that a restart is over, so drop any extended lease.
+  // A node that announces a restart gets a longer lease. The first heartbeat of a new session shows
+  // that the node is back, so replace any such lease with a normal one.
   if (!std::exchange(session->has_lease, true)) detector_.forget(session->node);
   detector_.renew(session->node);
   if (request.has_trust()) {
@@ -339,7 +342,8 @@ asio::awaitable<Status> Dispatcher::pace(model::NodeId node, size_t bytes) {
 asio::awaitable<Result<std::string>> Dispatcher::overlay_endpoints(transport::Caller caller,
                                                                    std::string payload) {
   const model::NodeId node = caller.identity->node;
-  // The rate limit also counts a node description, because the node's whole row is written again.
+  // This call rewrites the node's whole row, including its description. So charge the node's rate
+  // limit for the largest possible description, on top of the payload.
   SKEP_CO_TRY(co_await pace(node, payload.size() + kDescriptionBytesMax));
   rpc::OverlayEndpointsRequest request;
   SKEP_CO_TRY(transport::parse_bounded(payload, request));
@@ -388,7 +392,9 @@ asio::awaitable<Result<std::string>> Dispatcher::status(transport::Caller caller
     if (volume) requests::report_volume(draft, node, *volume, queue_.now());
     return description ? requests::node_describes(draft, node, *description) : Status();
   };
-  // A node description uses the same lane as new sessions, so it can't overwrite a newer one.
+  // A new session also stores the node's description, through the queue's `nodes` lane. Use that
+  // lane here too, so that the writes stay in order and an old description can't replace a newer
+  // one.
   const Queue::Lane lane = description ? Queue::Lane::nodes : Queue::Lane::reports;
   SKEP_CO_TRY(co_await queue_.submit(std::move(report), lane, reads));
   co_return std::string();
@@ -404,7 +410,8 @@ asio::awaitable<Result<std::string>> Dispatcher::away(transport::Caller caller,
   SKEP_CO_TRY(limits_.admit(node, NodeLimits::Call::row_update));
   session->has_lease = true;
   detector_.renew(node, keep);
-  // Store the downtime for the next leader, since the daemon that stops may be this leader.
+  // The node has announced that its daemon will be away for `keep`. Record that in the store too:
+  // the node may be this leader, and the next leader must know how long to wait for it.
   Queue::Request note = [this, node, keep](store::Draft& draft) {
     requests::node_away(draft, node, queue_.now() + keep);
     return Status{};

@@ -37,7 +37,8 @@ class Dispatcher {
   Dispatcher(const Dispatcher&) = delete;
   Dispatcher& operator=(const Dispatcher&) = delete;
 
-  // Replaces the node's session, marks the node ready, and streams its row.
+  // Starts a session for the calling node, replacing any that it had. Marks the node ready, and
+  // streams the node's own row from the store to it.
   asio::awaitable<Status> session(transport::Caller caller, std::string payload,
                                   transport::ItemSink& sink);
   // Streams the node's tasks and endpoints: the full state, then differences.

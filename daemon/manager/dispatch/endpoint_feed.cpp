@@ -33,7 +33,8 @@ void EndpointFeed::put(Log& log, model::IdBits key, const endpoints::Entry* entr
   Record& record = at->second;
   std::string bytes = entry ? transport::encode_entry(*entry) : transport::encode_removal(key);
   if (bytes == record.bytes) return;
-  // std::hash may differ between managers. That is harmless: a node then gets the full state.
+  // The records' hashes add up to the topic's digest, by which a reconnecting node says what it
+  // has. If std::hash differs between managers, the node merely gets the whole topic again.
   const auto hash = [&record] { return record.live ? std::hash<std::string>()(record.bytes) : 0; };
   const uint64_t position = log.end();
   last_position_ = std::max(last_position_, position + 1);
@@ -54,7 +55,8 @@ const EndpointFeed::Log& EndpointFeed::log_of(endpoints::Topic topic) const {
   return found == logs_.end() ? empty_ : found->second;
 }
 
-// Resumes at the oldest matching digest, so that a crafted digest collision can't hide changes.
+// Finds where in the topic's change log a node with this `digest` has stopped. If several positions
+// match, takes the oldest, so that a crafted hash collision can't make the node skip changes.
 EndpointFeed::Cursor EndpointFeed::resume(endpoints::Topic topic, uint64_t digest) const {
   const Log& log = log_of(topic);
   const auto at = std::ranges::find(log.changes, digest, &Logged::digest_before);

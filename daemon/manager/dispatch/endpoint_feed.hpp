@@ -48,14 +48,14 @@ class EndpointFeed {
 
   // The digest of the topic's present entries. Never 0.
   uint64_t digest(endpoints::Topic topic) const { return log_of(topic).digest(); }
-  // The cursor of a node whose copy has this digest. If the digest is unknown, the node gets the
-  // full state.
+  // Where to continue sending `topic` to a reconnected node whose cached copy has this digest. If
+  // the digest is unknown, the cursor makes read() send the full state.
   Cursor resume(endpoints::Topic topic, uint64_t digest) const;
   bool is_current(endpoints::Topic topic, const Cursor& cursor) const;
   // The next serialised rpc::TopicPage. It may exceed `bytes_max` by one entry.
   std::string read(endpoints::Topic topic, Cursor& cursor, size_t bytes_max) const;
 
-  // The streams to wake when a topic changes.
+  // Adds `stream` to readers(topic), the streams that must be woken when the topic changes.
   void subscribe(endpoints::Topic topic, StreamId stream) { readers_[topic].insert(stream); }
   void unsubscribe(endpoints::Topic topic, StreamId stream);
   std::deque<StreamId> readers(endpoints::Topic topic) const;

@@ -22,11 +22,14 @@ FailureDetector::FailureDetector(asio::io_context& loop, Queue& queue, OnExpired
 
 void FailureDetector::note_leader() {
   const std::chrono::nanoseconds now = base::mono_now();
-  // A manager that starts and finds a leader, or that founds the cluster, knows of no outage.
+  // Decide whether the cluster was leaderless for so long that nodes may have failed to announce
+  // their restarts. If this is the first leader since this manager started (outage_from_ is unset),
+  // assume so only if it is itself the leader, and isn't just founding the cluster.
   const bool was_outage =
       outage_from_ ? *outage_from_ <= now : queue_.leading() && queue_.store().cluster();
-  // A restarted voter briefly assumes unannounced restarts anyway: the leader that it finds may
-  // have just ended an outage, and may hand over before it can announce its own restart.
+  // Nodes can't announce their restarts while there is no leader. A voter that has just restarted
+  // and finds a leader can't know whether such an outage has only just ended, and that leader may
+  // hand over to it at once. So for a short time it assumes that any node may be restarting.
   const raft::Raft& raft = queue_.member().raft();
   const bool has_restarted = !outage_from_ && raft.configuration().is_voter(raft.self());
   if (has_restarted && !queue_.leading()) restarts_until_ = now + dispatcher::kLeaderlessMax;
@@ -34,8 +37,9 @@ void FailureDetector::note_leader() {
   outage_from_ = std::chrono::nanoseconds::max();
 }
 
-// Also true while a manager is restarting: it may have granted extended leases that this leader
-// doesn't know of, and other nodes tend to restart along with it.
+// Restarts may have been missed shortly after a time without a leader, and also while a manager is
+// restarting. That manager may have granted extended leases that this leader doesn't know of, and
+// other nodes tend to restart along with it.
 bool FailureDetector::may_have_missed_restarts() const {
   bool missed = base::mono_now() < restarts_until_;
   queue_.store().each_manager([&](const store::Row<model::Node>& node) {
@@ -47,8 +51,9 @@ bool FailureDetector::may_have_missed_restarts() const {
 void FailureDetector::start() {
   update_timing();
   note_leader();
-  // Every ready node gets a lease long enough to find this leader. A restarting node gets the full
-  // restart lease again, because its `away_until` came from another machine's clock.
+  // Give every ready node a lease long enough to find this new leader. A node that has announced a
+  // restart gets a whole kRestartLease from now: its stored deadline, `away_until`, came from
+  // another machine's clock and may be off.
   const std::chrono::nanoseconds first = timing_of(queue_.store()).first_lease();
   const auto restart = std::max<std::chrono::nanoseconds>(first, dispatcher::kRestartLease);
   const bool any_may_restart = may_have_missed_restarts();
@@ -79,7 +84,8 @@ void FailureDetector::renew(model::NodeId node, std::chrono::nanoseconds keep) {
 }
 
 asio::awaitable<Status> FailureDetector::submit_for(model::NodeId node, Queue::Request request) {
-  // Resumes the node's lease on every exit, even if the coroutine is cancelled.
+  // The node's lease is suspended below, so that it can't expire while the node waits for the
+  // answer. This guard resumes the lease on every exit, even if the coroutine is cancelled.
   struct Regrant {
     FailureDetector& detector;
     Alive alive;
@@ -126,7 +132,8 @@ void FailureDetector::expire_leases() {
       requests::node_silent(draft, node, queue.now(), away_until);
       return Status{};
     });
-    // Keep checking the node until its down state is committed.
+    // The write above may fail. Renew the lease, so that it expires again and we then retry the
+    // write.
     leases_.renew(node, base::mono_now());
   }
   arm_timer();

@@ -28,10 +28,11 @@ class FailureDetector {
   // `queue` must stay valid until `alive` expires.
   FailureDetector(asio::io_context& loop, Queue& queue, OnExpired on_expired, Alive alive);
 
-  // Call when this manager becomes the leader.
+  // Grants each ready node a lease, and starts watching for expiries. Call it when this manager
+  // becomes the leader.
   void start();
-  // Drops all leases. Call whenever this manager finds or loses a leader other than itself, or
-  // stops leading.
+  // Drops the leases of all nodes. Call when this manager stops leading and, while it is a
+  // follower, each time that it learns of a leader or loses its leader.
   void stop();
 
   // Extends the node's lease by the normal length, or by `keep` if that is longer.
@@ -41,7 +42,8 @@ class FailureDetector {
   // Fails unless a majority confirms this leader, even if the request changes nothing: a deposed
   // leader would send the node stale assignments.
   asio::awaitable<Status> submit_for(model::NodeId node, Queue::Request request);
-  // Call when a node may have been turned away because too many dial at once.
+  // Call when so many nodes dial at once that some may be turned away. It delays the expiry of
+  // leases, because a silent node may only be waiting for its turn.
   void note_crowd();
   void forget(model::NodeId node) { leases_.forget(node); }
   // Call when the cluster's row or the number of nodes may have changed.
@@ -53,7 +55,9 @@ class FailureDetector {
  private:
   // Records that there is a leader again: this manager or another.
   void note_leader();
-  // Whether a node may have begun a restart while there was no leader to announce it to.
+  // A node announces its restart to the leader to get a longer lease. Returns whether this leader
+  // may have missed such an announcement, for example because the cluster had no leader at the
+  // time.
   bool may_have_missed_restarts() const;
   void arm_timer();
   void expire_leases();
@@ -62,10 +66,11 @@ class FailureDetector {
   OnExpired on_expired_;
   dispatcher::Leases leases_;
   asio::steady_timer timer_;
-  // The monotonic time from which the lack of a leader counts as an outage. Nullopt until this
-  // manager has known a leader, and the maximum while there is one.
+  // The monotonic time from which the lack of a leader counts as an outage. It is
+  // nanoseconds::max() while there is a leader, and nullopt until this manager has known one.
   std::optional<std::chrono::nanoseconds> outage_from_;
-  // When the nodes that began a restart during the last leaderless period should be back.
+  // A node can't announce its restart while there is no leader. Until this monotonic time, a silent
+  // node may therefore just be restarting.
   std::chrono::nanoseconds restarts_until_{};
   uint64_t renewals_ = 0;
   uint64_t expiries_ = 0;

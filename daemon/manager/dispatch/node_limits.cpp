@@ -5,14 +5,18 @@
 namespace skep::manager {
 namespace {
 
-// An agent retries at least once a second, so a refused agent gets in before its 3 s lease expires.
+// A node's rate limit for each kind of call, such as opening a session. A refused agent retries at
+// least once a second, so at this rate it is admitted before its 3 s lease expires.
 constexpr transport::Rate kNodeCallRate{.per_second = 2, .burst = 20};
-// An agent renews its certificate once per change of role or root, and backs off after a failure.
+// The rate limit on a node's certificate renewals. It can be low, because an agent renews once per
+// change of its role or of the root CA, and backs off after a failure.
 constexpr transport::Rate kNodeRenewalRate{.per_second = 0.5, .burst = 10};
-// A status call costs one permit, and one more for each kStatusPermitBytes: 800 KiB a second.
+// The rate limit on each node's status reports, in permits. A report costs one permit, plus one for
+// each kStatusPermitBytes of its size, so a node can send about 800 KiB a second.
 constexpr transport::Rate kStatusRate{.per_second = 100, .burst = 600};
 constexpr size_t kStatusPermitBytes = 8 * 1024;
-// The longest delay of a status call: enough for 4 MiB, and below the agent's deadline of 10 s.
+// A status call over the rate limit is delayed by up to this long, and otherwise refused. That lets
+// a call of 4 MiB pass at kStatusRate, and is below the agent's deadline of 10 s.
 constexpr std::chrono::seconds kStatusDelayMax{6};
 
 tl::unexpected<Error> over_rate_limit() {

@@ -27,11 +27,13 @@ namespace skep::manager {
 
 class Pacer {
  public:
-  // The work limit per queue (Lane) in one run_batch(): a few milliseconds, including the sending.
+  // Limits on the work that one run_batch() does for each queue of streams (Lane). They amount to a
+  // few milliseconds, including the time to send the items.
   static constexpr size_t kBatchItems = 64;
   static constexpr size_t kBatchBytes = 128 << 10;
   static constexpr size_t kBatchVisits = 2'000;
-  // No message is built while this many bytes wait to be sent. A stream buffers at most one.
+  // No new message is built while the unsent messages of all streams add up to this many bytes.
+  // Each stream has at most one unsent message.
   static constexpr size_t kUnsentBytesMax = 128 << 20;
   // While this many streams are partway through sending a large state, new streams start slowly. If
   // they saturated the network, heartbeats would time out, and every stream would have to restart.
@@ -39,7 +41,8 @@ class Pacer {
   // The time between two calls of run_batch() while all pending work is waiting for a rate limit.
   static constexpr std::chrono::milliseconds kPause{10};
 
-  // `view` must outlive the pacer. `wake` asks for a run_batch(), which it must not run itself.
+  // `view` must outlive the pacer. The pacer calls `wake` when it has work to do. `wake` must
+  // schedule a run_batch() for later, not call it directly.
   Pacer(const store::View& view, std::function<void()> wake);
 
   // Opens a node's stream, and closes its previous one. `notify` is called when take() has an item
@@ -48,7 +51,8 @@ class Pacer {
   bool is_open(StreamId id) const { return streams_.contains(id); }
   // Returns the stream's next message, if any. No other is built until sent(). Requires: is_open().
   std::optional<std::string> take(StreamId id);
-  // sent() reports that the message from take() has gone out. Both methods ignore a closed stream.
+  // Call sent() once the message from take() has gone out. sent() and close() do nothing if the
+  // stream is already closed.
   void sent(StreamId id);
   void close(StreamId id);
 

@@ -15,7 +15,8 @@
 namespace skep::manager {
 namespace {
 
-// In a root rotation, certificate renewals are spread over this time per node, up to the maximum.
+// When the root CA is rotated, all nodes must renew their certificates. The renewals are spread
+// over kRenewalSpread times the number of connected nodes, but at most kRenewalSpreadMax.
 constexpr std::chrono::milliseconds kRenewalSpread{10};
 constexpr std::chrono::milliseconds kRenewalSpreadMax{120'000};
 
@@ -36,7 +37,8 @@ std::string SessionItems::next(Session& session, size_t session_count) {
   }
   const dispatcher::Timing timing = timing_of(queue_.store());
   item.set_spread_ms(static_cast<uint32_t>(timing.spread.count()));
-  // Send the heartbeat period only once. Changes go in heartbeat replies, with a matching lease.
+  // Only the session's first message has the heartbeat period. A changed period is sent in a
+  // heartbeat reply instead, so that the node's lease is renewed for that period at the same time.
   if (std::exchange(session.first_item, false)) {
     item.set_heartbeat_ms(static_cast<uint32_t>(timing.beat / std::chrono::milliseconds(1)));
   }
@@ -69,8 +71,9 @@ void SessionItems::add_managers(rpc::SessionItem* item, model::NodeId node) cons
   }
 }
 
-// Adds the root certificates if they have changed. All nodes learn of a new root at once, so their
-// renewals are spread out, or handshakes and signing would stall everything else.
+// Adds the root certificates to `item` if they have changed since this session last got them. A new
+// root makes every node renew its certificate. So the item also has a period over which the nodes
+// spread their renewals, which would otherwise overload the leader.
 void SessionItems::add_trust(rpc::SessionItem* item, Session& session, size_t session_count) {
   const store::Row<model::Cluster> cluster = queue_.store().cluster();
   if (!cluster) return;

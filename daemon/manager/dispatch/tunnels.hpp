@@ -25,8 +25,8 @@ class Tunnels {
   static constexpr size_t kTunnelsMax = 2048;  // each buffers one or two windows of data
   static constexpr size_t kPerNodeMax = 200;   // below the calls that one connection may have
 
-  // The references must outlive this object. Its coroutines don't use the object after their first
-  // wait.
+  // The references must outlive this object. It may be destroyed while its coroutines are
+  // suspended, because they don't touch it after their first suspension.
   Tunnels(asio::any_io_executor loop, const Queue& queue, Dispatcher& dispatcher,
           LeaderClient& leader, model::IdSource& ids, model::NodeId self)
       : loop_(std::move(loop)),
@@ -39,7 +39,8 @@ class Tunnels {
   // Opens a connection to the Engine API of `node`. Errors: as for Control::open_tunnel().
   asio::awaitable<Result<transport::OwnedTunnel>> open(model::NodeId node,
                                                        model::Principal principal);
-  // The RPC method Tunnel: a node presents its ticket, and gets this end's messages.
+  // Handles the RPC by which a node connects to an API tunnel that open() has asked for. The node
+  // presents the tunnel's one-time ticket, and then receives the manager's data through `sink`.
   asio::awaitable<Status> attach(transport::Caller caller, std::string payload,
                                  transport::ItemSink& sink);
   // The RPC method TunnelData: receives a message from the node's end.

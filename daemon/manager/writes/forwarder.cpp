@@ -19,7 +19,8 @@ struct Forwarder::Dial {
   Dial(asio::any_io_executor loop, std::string to)
       : address(std::move(to)), finished(std::move(loop)) {}
 
-  // Sets the outcome once. Later results are dropped.
+  // Records the result of this connection attempt and wakes its waiters. Only the first call
+  // counts.
   void end(Result<std::shared_ptr<transport::RpcClient>> with) {
     if (outcome) return;
     outcome = std::move(with);

@@ -61,13 +61,14 @@ asio::awaitable<Result<std::string>> LeaderClient::write(Write write, model::Req
     if (outcome) co_return outcome;
     if (alive.expired() && outcome.error().kind == ErrorKind::unknown_outcome) co_return outcome;
     if (alive.expired()) break;
-    // An election takes a second or two. If no leader is seen for longer, this manager is
-    // partitioned.
+    // Note when a leader was last known. The retries end after kLeaderLimit without one: an
+    // election takes only a second or two, so this manager is then cut off from the others.
     if (queue_.leading() || !address.empty()) led = base::mono_now();
     const ErrorKind kind = outcome.error().kind;
     // Only these errors are worth retrying with another leader. The request id makes retries safe.
     if (kind != ErrorKind::unavailable && kind != ErrorKind::unknown_outcome) {
-      // These errors don't tell whether an earlier attempt took effect, so that stays unknown.
+      // If an earlier attempt ended in `unknown_outcome`, the write may have been applied. A retry
+      // that fails as `exhausted` or `internal` doesn't rule that out, so return the earlier error.
       const bool unjudged = kind == ErrorKind::exhausted || kind == ErrorKind::internal;
       if (unjudged && last.kind == ErrorKind::unknown_outcome) co_return fail(last);
       co_return outcome;
@@ -96,8 +97,9 @@ asio::awaitable<Status> LeaderClient::fresh() {
 }
 
 asio::awaitable<void> LeaderClient::finish_election() {
-  // We are elected but don't yet know what was committed earlier. That takes one flush, so waiting
-  // is cheaper than redirecting the caller.
+  // A newly elected leader can't serve until it knows what earlier leaders have committed. That
+  // takes only one disk flush, so wait for it here instead of sending the caller to another
+  // manager.
   const auto end = base::mono_now() + kLeaderLimit;
   const Alive alive = alive_;
   while (queue_.member().raft().is_leader() && !queue_.leading() && base::mono_now() < end) {
@@ -108,7 +110,8 @@ asio::awaitable<void> LeaderClient::finish_election() {
 
 asio::awaitable<Result<std::string>> LeaderClient::perform_here(Write write, model::RequestId id,
                                                                 uint64_t not_through) {
-  // A completed request gets its recorded outcome, even if writes are impossible now.
+  // If this is a retry of a request that has already completed, return its recorded outcome. Check
+  // that first, so that it works even if the disk is now full.
   if (const auto before = queue_.store().answered(id)) co_return before->outcome;
   const std::optional<Error>& full = queue_.member().read_only();
   if (full && needs_disk_space(write, queue_.store())) {
@@ -138,7 +141,9 @@ asio::awaitable<Result<std::string>> LeaderClient::perform_there(const std::stri
                                                                  model::RequestId id,
                                                                  uint64_t not_through) {
   if (!readable_by_all(write, queue_.store())) {
-    // Catch up and check again: the last manager with an old version may just have been upgraded.
+    // The write needs a higher feature level than this manager's store shows. The level may just
+    // have risen, with the upgrade of the last old manager, so catch up with the leader and check
+    // again.
     const Alive alive = alive_;
     SKEP_CO_TRY(co_await fresh());
     if (alive.expired()) co_return manager_stopping();
@@ -168,8 +173,8 @@ asio::awaitable<Result<std::string>> LeaderClient::forward(Method method, std::s
   co_return co_await forwarder->call(address, method, std::move(payload), deadline);
 }
 
-// Abandons calls to a previous leader, which never responds if it is partitioned. While no leader
-// is known, the last one may still respond.
+// Once a new leader is known, abandons the calls forwarded to the previous one, which may be
+// partitioned and never respond. During an election they keep waiting, since it may still respond.
 void LeaderClient::note_leader() {
   const raft::Raft& raft = queue_.member().raft();
   const std::pair present(raft.term(), raft.leader());

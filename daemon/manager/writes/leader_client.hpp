@@ -39,8 +39,10 @@ class LeaderClient {
 
   // If this manager was just elected, waits a bounded time until its queue accepts writes.
   asio::awaitable<void> finish_election();
-  // One attempt at a write on this manager. Errors: as write(); unavailable on a follower.
-  // Requires: no attempt of the write is in the log up to the index `not_through`.
+  // Makes one attempt at a write on this manager. The caller guarantees that no earlier attempt is
+  // in the raft log up to index `not_through`. If the store has forgotten request ids after that
+  // index, the write is refused, since it might run twice. Errors: as write(); unavailable on a
+  // follower.
   asio::awaitable<Result<std::string>> perform_here(Write write, model::RequestId id,
                                                     uint64_t not_through);
   // One call to the leader. Errors: unavailable if no other manager is known to lead;
@@ -50,9 +52,9 @@ class LeaderClient {
 
   // Call when raft's leader may have changed: pending requests are retried at once.
   void note_leader();
-  // Applies to new connections.
+  // Sets the TLS credentials for future connections to the leader. Open connections are unaffected.
   void set_credentials(pki::NodeCredentials credentials);
-  // Ends all pending requests. Requires: `alive` has expired.
+  // Ends all pending requests. Requires: the `alive` token given to the constructor has expired.
   void stop();
 
  private:

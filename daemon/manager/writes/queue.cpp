@@ -41,7 +41,8 @@ Status acceptable(const std::vector<store::Part>& parts) {
                           total, raft::kUncommittedBytesMax));
 }
 
-// The leader's clock may differ from the cluster's time by this much before stored times shift.
+// If the leader's clock differs from the cluster's time by more than this, the cluster's time is
+// set to that clock, and the timestamps in the store are shifted to match.
 constexpr model::Nanoseconds kClockTolerance = std::chrono::seconds(5);
 // 2026-01-01. An earlier clock counts as never set, as on a board that boots without a battery.
 constexpr model::WallTime kEarliestSetClock{1'767'225'600'000'000'000};
@@ -61,8 +62,8 @@ size_t weight_of(const store::RowChange& change, const store::View& store) {
     return kOtherRow * store.weight_of(service->row());
   const auto* node = std::get_if<store::Replaced<model::Node>>(&change);
   if (node == nullptr) return kOtherRow;
-  // A node may get a task of each global service, and each of its tasks may be stopped and
-  // replaced.
+  // Estimate the work that a node's change can cause: one new task per global service, and for each
+  // of the node's live tasks, a stop and a replacement.
   size_t weight = kOtherRow + store.totals().global_services;
   if (!node->before) return weight;
   store.each_task_of_node(node->before->id, [&](const auto& task) {
@@ -177,8 +178,8 @@ void Queue::learn_time(const raft::Message& message, model::WallTime time, raft:
   time_index_ = index.value;
 }
 
-// Continues the cluster's time from the store's last entry. `mono` is when the store's time was
-// read.
+// Sets the cluster's clock to the timestamp of the last applied entry, taken to be the time at the
+// monotonic instant `mono`. Does nothing if learn_time() has a reading that is at least as recent.
 void Queue::continue_from_store(std::chrono::nanoseconds mono) {
   if (time_index_ >= store_.applied_index()) return;
   last_time_ = store_.last_time();
@@ -272,7 +273,7 @@ void Queue::enqueue(Waiting waiting) {
   schedule_pump();
 }
 
-// Posted, so that all requests from one loop iteration share a draft.
+// Processes the queue later, not now, so that all requests of one loop iteration share a draft.
 void Queue::schedule_pump() {
   if (pump_scheduled_ || in_flight_ || stopped_) return;
   pump_scheduled_ = true;
@@ -317,7 +318,9 @@ void Queue::pump() {
   if (planner_due_ || !waiting_.empty()) schedule_pump();
 }
 
-// Runs waiting requests, up to kLaneWeightMax per lane, or singly after a batch failed planning.
+// Runs a batch of waiting requests on `draft` and returns them. Each Lane (class of requests) may
+// add up to kLaneWeightMax of work. After the planner has failed on a batch, requests run one per
+// batch for a while (`alone_`), so that a bad request doesn't fail the others.
 std::vector<Queue::Waiting> Queue::run_batch(store::Draft& draft) {
   std::vector<Waiting> batch;
   std::array<size_t, 3> weights{};
@@ -355,8 +358,9 @@ void Queue::drop(std::vector<Waiting> batch, const Error& why) {
     planner_due_ = true;  // independently due work must still be planned
     schedule_pump();
   } else if (batch.empty()) {
-    // No request is at fault. Planning is retried with the next request, which then fails, but
-    // leadership and running tasks are unaffected.
+    // The planner failed on its own work, so there is no request to reject. Only log it: this
+    // manager stays the leader, and tasks keep running. The next request triggers planning again,
+    // and is refused if the failure repeats.
     base::log_error("manager", why.message);
   } else {
     alone_ = batch.size();
@@ -450,7 +454,8 @@ void Queue::note_broken() {
 // Starts leading once the whole log is applied: a newly elected manager's store may still lag.
 void Queue::maybe_lead() {
   if (leading_ || !member_->delivered_all() || !raft().leader_is_ready()) return;
-  // If no manager told us the time, all may have been stopped; the wall clock tells for how long.
+  // Managers learn the cluster's time from each other. If this one hasn't since it started, all
+  // managers may have been down. Advance to the wall clock then, to account for the downtime.
   if (!time_index_) last_time_ = std::max(now(), base::wall_now());
   time_index_ = store_.applied_index();
   leading_ = true;

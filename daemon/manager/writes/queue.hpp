@@ -46,9 +46,10 @@ namespace skep::manager {
 
 namespace asio = boost::asio;
 
-// Callers beyond this limit are rejected, since something downstream is stuck.
+// The most requests that may wait in the queue. More are rejected, as commits must be stuck then.
 inline constexpr size_t kWaitingMax = 50'000;
-// The work that one batch takes from each Queue::Lane, in changed tasks; other rows weigh more.
+// Limits the changes that each source of requests (Queue::Lane) may add to one batch. A typical
+// changed task counts as 1; other rows count for more.
 inline constexpr size_t kLaneWeightMax = 1000;
 
 class Queue {
@@ -83,8 +84,8 @@ class Queue {
                                              std::unique_ptr<storage::LogStore> log,
                                              const storage::Loaded& loaded, model::IdSource& ids,
                                              planner::Planner planner, Events events);
-  // Applies the log's entries and fires their events synchronously, so listeners must already hold
-  // this queue. Call once.
+  // Applies the stored log's entries. Their Events callbacks run before this returns, so a callback
+  // that uses the queue must already have a pointer to it. Call once.
   void start();
   ~Queue();
   Queue(const Queue&) = delete;
@@ -94,23 +95,25 @@ class Queue {
   // may or may not have been committed. unavailable: there is no leader. If the request reads many
   // rows, pass their count as `reads`, so that they count towards the batch's size limit.
   asio::awaitable<Status> submit(Request request, Lane lane = Lane::nodes, size_t reads = 0);
-  // Like submit(), for a request with a non-empty id. Returns the request's result, at most
-  // store::kAnswerBytesMax bytes. A completed request gets its recorded result, even on a follower.
-  // A duplicate of a request in progress waits for the original.
+  // Like submit(), but runs the request at most once for `id`, which must not be empty. Returns its
+  // result, at most store::kAnswerBytesMax bytes. A retry of a completed request gets the recorded
+  // result, even on a follower. A retry of a request in progress waits for the original.
   using Asked = std::function<Result<std::string>(store::Draft&)>;
   asio::awaitable<Result<std::string>> submit_once(model::RequestId id, Asked request);
-  // Like submit(), but without a response, for requests that are repeated until they take effect.
-  // Exempt from the queue limit.
+  // Like submit(), but reports no result, and is exempt from the queue limit. For callers that post
+  // the request again anyway until it has taken effect.
   void post(Request request);
 
   // The cluster's time, used in rows and for deadlines. When the machine's clock jumps, this time
   // follows only once the leader has committed the jump (core/store/clock_step.hpp). So read it
   // inside the request that stores it.
   model::WallTime now();
-  // The machine's clock. If that was never set, the cluster's time instead.
+  // The machine's wall clock. If its date is so early that the clock can't have been set, returns
+  // the cluster's time instead.
   model::WallTime date() const;
-  // The time to send to other managers: now(), and the log index up to which it includes committed
-  // clock jumps. Zero until this manager has led or has learnt the time.
+  // The cluster's time, now(), for sending to other managers. Jumps of the leader's clock are
+  // committed to the raft log, and the index says up to which entry this time reflects them. Zero
+  // until this manager has been the leader or has learnt the time from another manager.
   std::pair<model::WallTime, raft::Index> known_time();
   // Adopts the cluster time (known_time()) that came with `message`, so that this manager knows it
   // as the next leader even if its own clock is wrong.
@@ -138,7 +141,8 @@ class Queue {
     size_t reads = 0;
     Result<std::string> verdict{};  // the request's result, once it has run
   };
-  // A caller that receives `result` once it is committed.
+  // A request that has run on the draft. Once the draft is committed, `answer` is called with
+  // `result`.
   struct Settled {
     Answer answer;
     std::string result;
@@ -183,7 +187,8 @@ class Queue {
   std::list<Waiting> waiting_;
   size_t alone_ = 0;  // requests left to plan one by one
   std::optional<InFlight> in_flight_;
-  // Waiting or in-flight requests that have an id, and the callers that retried them.
+  // For each waiting or in-flight request that has an id: the callbacks of any retries with that
+  // id. A retry doesn't run again, but gets the original request's outcome.
   std::map<model::RequestId, std::vector<Answer>> once_;
   asio::steady_timer deadline_timer_;
   base::Durations planning_times_;
@@ -192,7 +197,8 @@ class Queue {
   std::chrono::nanoseconds last_mono_{};  // the monotonic time of last_time_
   std::optional<uint64_t> time_index_;    // the entry at which the time was last learnt
   async::CoroutineGroup background_{loop_.get_executor()};  // guards the callbacks until stop()
-  // Set by snapshot_soon(): the log index that the snapshot must cover. It keeps no old entries.
+  // Set while a snapshot_soon() is pending: the log index that the snapshot must reach. Unlike
+  // after a routine snapshot, all log entries that it covers are then discarded.
   std::optional<raft::Index> snapshot_due_;
   uint64_t bytes_since_snapshot_ = 0;  // of applied entries
   bool pump_scheduled_ = false;

@@ -13,7 +13,8 @@ namespace skep::manager {
 
 using codec::Is, codec::kReads, codec::OrNone, codec::put;
 
-// Wraps a member of a model:: type, whose field list is private to core/; codec.hpp converts it.
+// Wraps a field whose type is from model::, so that codec::encode() and codec::decode() convert it
+// as a whole. It can't be visited field by field here: those field lists are private to core/.
 template <class T>
 struct FromModel {
   T& value;
@@ -31,8 +32,9 @@ void fields(auto& visit, FromModel<T> part) {
   }
 }
 
-// Converts a write that reuses the protobuf message of a stored row. `members` and `places` are
-// matching tuples of references into the write and into `row`. The row's other fields are ignored.
+// Encodes or decodes a write request that borrows a row's protobuf message, as UpdateCluster
+// borrows Cluster's. `members` is a std::tie of the request's fields, and `places` of the fields of
+// the temporary `row` that carry them. The row's other fields are ignored.
 void fields_in_row(auto& visit, auto& row, auto field, auto members, auto places) {
   if constexpr (!kReads<decltype(visit)>) places = members;
   visit(FromModel{row}, field);

@@ -102,7 +102,8 @@ struct Performer {
     }
     const bool promoted =
         node && node->spec.role == NodeRole::worker && write.spec.role == NodeRole::manager;
-    // Check the feature level. A node that hasn't reported one is checked when it joins the group.
+    // Refuse to promote a node whose skepd is too old for the cluster's feature level. A node that
+    // hasn't described itself yet (no host name) is checked later, when it joins the raft group.
     if (promoted && !node->description.hostname.empty()) {
       SKEP_TRY(
           requests::can_manage(draft, node->description.feature_level, requests::described(*node)));

@@ -19,8 +19,8 @@
 namespace skep::forward {
 namespace {
 
-// The timeout for connecting and for an answer. A server that accepts no data for this long is
-// reported.
+// The timeout for connecting to the log server, and for each send and receive. A send that times
+// out doesn't fail; it only reports that the server has stalled.
 constexpr timeval kTimeout{.tv_sec = 3, .tv_usec = 0};
 // After this long without a TCP acknowledgement the connection fails, and the server's name is
 // resolved again.

@@ -33,7 +33,8 @@ using std::chrono::milliseconds;
 constexpr size_t kPieceBytes = (16 << 10) - 4;  // skep-log's longest record, less a character
 // After this much silence an unfinished line is sent as a piece.
 constexpr int kSilenceMs = 1000;
-// An error is cleared only after this long without a new one, since UDP errors arrive late.
+// A reported send error is cleared only after this long without a new one. One successful send
+// proves nothing, because over UDP the error arrives later.
 constexpr milliseconds kRecovery{1000};
 
 Settings read_settings() {
@@ -55,7 +56,9 @@ timespec time_of(const std::string& text) {
   return {.tv_sec = timegm(&parts), .tv_nsec = rest ? std::strtol(rest, nullptr, 10) : 0};
 }
 
-// Lets this process outlive skep-log, if it gets the returned lock, by which the driver finds it.
+// Lets this process keep sending lines after its parent, skep-log, has exited. First locks a file,
+// through which the driver can find and kill this process later. Returns the locked file; on
+// failure returns none, and the process still dies with its parent.
 Descriptor outlive_logger() {
   Descriptor file(open("lock", O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK, 0600));
   if (lockf(file.get(), F_TLOCK, 0) != 0 || prctl(PR_SET_PDEATHSIG, 0) != 0) file.reset();
@@ -172,8 +175,9 @@ class Forwarder {
     report(error_);
   }
 
-  // Writes the file "problem". `error` is empty if the server works. If the file can't be written,
-  // the next call tries again.
+  // Records why sending to the log server fails (`error`; empty if it works), and any loss of
+  // lines, in the file "problem". Removes the file if all is well. If that fails, the next call
+  // tries again.
   void report(std::string error) {
     error_ = std::move(error);
     std::string text = loss_;

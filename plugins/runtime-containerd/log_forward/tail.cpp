@@ -13,7 +13,8 @@ namespace {
 constexpr int kFilesMax = 1000;              // skep-log's limit
 constexpr size_t kMarkedBytesMax = 1 << 20;  // no record is longer; a power loss can damage a mark
 
-// Identifies the last record sent, by offset, size and hash. An inode number could be reused.
+// Identifies the last log record sent, so that forwarding can resume there after a restart. Its
+// file is recognised by the record's hash, not by the inode number, which a new file could reuse.
 struct Mark {
   off_t begin = 0;
   size_t size = 0;
@@ -45,7 +46,8 @@ Descriptor Tail::open_next() {
       Descriptor next = open_at(number - 1);
       return is_at(number) ? std::move(next) : Descriptor();
     }
-    // Unless our file was deleted just now, another program has renamed it.
+    // Our open file has none of the names that skep-log's rotation gives. If it still exists,
+    // another program, such as logrotate, has renamed it, so go on with the current log file.
     if (fstat(file_.get(), &about) == 0 && about.st_nlink > 0) return open_at(0);
   }
   overtaken_ = static_cast<bool>(file_);
@@ -55,7 +57,8 @@ Descriptor Tail::open_next() {
   return Descriptor();
 }
 
-// Finds our position again. logrotate's copytruncate may have moved unsent lines to an older file.
+// Called when the log file was truncated. Looks for the last line that was sent, which logrotate's
+// copytruncate may have moved to a rotated file. If it isn't found, reads the file from its start.
 void Tail::go_on_after_truncation() {
   bytes_.clear();
   truncation_ = {};
@@ -74,7 +77,8 @@ bool Tail::read_more() {
       continue;
     }
     if (got <= 0 && file_ && is_at(0)) return false;
-    // Read once more: the file may have grown between the read above and its rotation.
+    // At the end of a rotated file, read once more before going on to the next file. Lines may have
+    // been appended after the read above, and before the rotation.
     if (got <= 0) got = read(file_.get(), chunk, sizeof chunk);
     if (got > 0) {
       bytes_.append(chunk, static_cast<size_t>(got));
@@ -112,7 +116,7 @@ void Tail::mark(const std::string& record) const {
   const Mark sent{.begin = lseek(file_.get(), 0, SEEK_CUR) - static_cast<off_t>(read_since),
                   .size = record.size(),
                   .hash = std::hash<std::string>()(record)};
-  // If this write fails the older mark stays, and the next forwarder sends some lines twice.
+  // Save how far the log was sent. A failure only means that some lines are resent after a restart.
   [[maybe_unused]] const ssize_t written = pwrite(mark_.get(), &sent, sizeof sent, 0);
 }
 

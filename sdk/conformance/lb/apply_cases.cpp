@@ -65,8 +65,8 @@ Status full_replaces(Run& run) {
   return balancer.check_in_force(5, json::array());
 }
 
-// Sends a full state in several pages. All but the last page hold only unchanged services, because
-// a driver may apply their entries immediately.
+// Tests a full state that is split over several `apply` calls (pages). A driver may apply a page at
+// once or wait for the last. So that both pass, only the last page changes any service.
 Status full_in_pages(Run& run) {
   SKEP_TRY_ASSIGN(Balancer balancer, Balancer::start(run));
   const auto page = [&](int64_t generation, const json& upsert) {

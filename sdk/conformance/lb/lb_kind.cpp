@@ -63,7 +63,8 @@ class LbKind : public Kind {
     return {{"scope", object.id}, {"endpoint", "e1"}, {"addresses", {"10.253.0.9/24"}}};
   }
 
-  // Finds the test's scopes by calling `dump` on each possible id. One exists after an `apply`.
+  // Lists the test's scopes that exist in the driver, by calling `dump` for each id that the test
+  // may use. A scope exists once `apply` has been called for it.
   Result<std::vector<std::string>> existing(Run& run, Driver& driver) const override {
     std::vector<std::string> ids;
     for (int i = 0; i < kScopesMax; ++i) {

@@ -23,7 +23,8 @@ namespace {
 // For the test of even balancing. The tolerance is six standard deviations of a random choice.
 constexpr int kSpreadFlows = 300;
 constexpr int kSpreadTolerance = 50;
-// With this many flows, one of three backends is missed once in ten million runs.
+// Enough flows to reach each of three backends: random balancing misses a given backend only once
+// in ten million runs.
 constexpr int kSampleFlows = 40;
 // Generous timeouts: speed isn't tested, and an `apply` may load kernel modules on an emulated CPU.
 constexpr int64_t kTrafficApplyMs = 30'000;
@@ -197,8 +198,8 @@ class TrafficRun {
  private:
   json& backends() { return bed_.service["backends"]; }
 
-  // Removes the first backend from the service and its flows from `held_`. Returns one flow per
-  // protocol.
+  // Removes the first backend from the service, and that backend's flows from `held_`. Returns one
+  // of the removed flows for each protocol.
   std::map<std::string, Conversation> take_first_backend() {
     backends().erase(0);
     std::map<std::string, Conversation> taken;

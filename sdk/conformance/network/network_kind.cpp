@@ -39,7 +39,8 @@ std::string host_cidr(const json& create, size_t host) {
   return host_address(create, host) + subnet.substr(subnet.find('/'));
 }
 
-// The extra lifecycle steps of an overlay: each *_apply operation sends a full set of one entry.
+// The lifecycle steps that only an overlay has: its *_apply operations. Each request is a full
+// state (not a delta) that contains a single entry.
 std::vector<Step> global_steps() {
   const auto full_set = [](const Object& object, json entry, size_t host) {
     entry["address"] = host_address(object.memory.at("create"), host);
@@ -173,7 +174,8 @@ class NetworkKind : public Kind {
     return wrong;
   }
 
-  // A restored network is recreated if the kernel no longer has it, for example after a reboot.
+  // After a network driver restarts, skep repeats all setup operations. That recreates networks
+  // that the kernel no longer has, for example after a reboot.
   bool replayed_after_restart() const override { return true; }
 
   std::vector<Case> cases() const override {

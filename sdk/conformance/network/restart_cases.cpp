@@ -44,7 +44,8 @@ Status keeps_addresses(Run& run, Driver& driver, const Net& net) {
   return take_away(run, driver, net, {one, two});
 }
 
-// After a restart, an endpoint that wasn't restored is intact or removed. Others are unaffected.
+// Restarts the driver and restores only one of two endpoints. That one must be unaffected. The
+// driver may keep or remove the other, but must list it exactly if its interface is still intact.
 Status forgotten_endpoint(Run& run, Driver& driver, const Net& net) {
   SKEP_TRY_ASSIGN(const Endpoint one, attach(run, driver, net, "one"));
   SKEP_TRY_ASSIGN(const Endpoint two, attach(run, driver, net, "two"));
@@ -61,7 +62,8 @@ Status forgotten_endpoint(Run& run, Driver& driver, const Net& net) {
   return take_away(run, driver, net, {one, two});
 }
 
-// After a restart, a network that wasn't restored is still listed, or its interfaces are removed.
+// Restarts the driver and leaves one network out of the driver restore. The driver must either keep
+// that network and list it, or forget it and remove its interfaces.
 Status forgotten_network(Run& run, Driver& driver, const Net& kept) {
   const size_t with_one = interfaces_here().size();
   SKEP_TRY_ASSIGN(const Net gone, make_network(run, driver, 1));

@@ -70,8 +70,8 @@ Result<Station> connect_neighbour(const Run& run) {
   return Station{netns, kNeighbourAddress};
 }
 
-// A wrapper program is needed, because one thread starts all helpers (sdk/host/spawner.hpp), and
-// that thread stays in the node's namespace.
+// Writes a script that runs the plugin host in `netns`. Entering the namespace on this thread
+// wouldn't work: all helper processes are forked by one other thread (sdk/host/spawner.hpp).
 Result<std::string> host_program_in(Run& run, const std::string& netns) {
   std::string path = netns + "-host";
   std::ofstream(path) << fmt::format("#!/bin/sh\nexec nsenter --net={} {} \"$@\"\n",

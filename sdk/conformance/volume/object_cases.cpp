@@ -98,7 +98,8 @@ Status pages(Run& run) {
     for (const json& one : volumes) ++seen[one.at("volume").get<std::string>()];
     if (listed.text("next").empty()) break;
     request["token"] = listed.text("next");
-    // Add names before and after the current position, then remove more than were added.
+    // Change the list between pages, to catch a driver that then skips or repeats volumes. After
+    // even pages, add a volume at each end of the sort order; after odd pages, remove some.
     if (page % 2 == 0) {
       SKEP_TRY(make(name("a-come", page)));
       SKEP_TRY(make(name("z-come", page)));

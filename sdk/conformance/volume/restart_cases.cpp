@@ -58,7 +58,8 @@ Status data_stays_until_removed(Run& run) {
                   "it has the data of the one that was removed", empty);
 }
 
-// A volume in use isn't removed, even if the driver knows the holder only from restore.
+// Checks that a restarted driver refuses to remove a volume that is in use, although it has learnt
+// of the volume's holder only from the `restore` call.
 Status restored_holders(Run& run) {
   SKEP_TRY_ASSIGN(VolumeUse use, VolumeUse::create(run));
   SKEP_TRY(use.check_folder(use.publish("c1", {})));
@@ -69,7 +70,8 @@ Status restored_holders(Run& run) {
   return run.ok(use.remove());
 }
 
-// A volume restored without holders can be removed, even if the driver remembers a holder.
+// Checks that a restarted driver believes `restore` rather than its own records: if `restore` lists
+// no holder, the volume can be removed, although it was still mounted for one before the restart.
 Status restored_without_holders(Run& run) {
   SKEP_TRY_ASSIGN(VolumeUse use, VolumeUse::create(run));
   SKEP_TRY(use.check_folder(use.publish("c1", {})));

@@ -173,8 +173,8 @@ class VolumeKind : public Kind {
     return found;
   }
 
-  // A published volume's directory exists, is mounted at most once, and holds the data written to
-  // it.
+  // Checks that a published volume's directory exists, is mounted at most once, and holds the data
+  // written to it. Returns the problems found.
   std::vector<std::string> wrong_with(Run& run, Driver&, const Object& object,
                                       const std::vector<std::string>& done) const override {
     if (std::ranges::find(done, "publish") == done.end()) return {};

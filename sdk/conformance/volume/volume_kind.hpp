@@ -50,7 +50,8 @@ class VolumeUse {
 
   // Calls an operation with the volume's name and handle, and the fields of `more`.
   Outcome call(std::string_view operation, const json& more = json::object());
-  // Increments the epoch. Returns it and this node's name, as fields for `attach` or `fence`.
+  // The fields "node" and "epoch" for an `attach` or `fence` request. Each call raises the epoch,
+  // so that the request counts as newer than all earlier ones.
   json next_epoch();
   // Attaches a cluster volume if needed, and stages it. Returns the call that failed, if any.
   std::optional<Outcome> bring();

@@ -19,7 +19,7 @@
 
 namespace skep::host {
 
-// Forwards the driver's callbacks to the parent process. Never destroyed. [any thread]
+// Forwards the driver's callbacks to the parent process. Never destroyed. [any-thread]
 class HostLink : public Listener {
  public:
   HostLink(Output& output, int32_t level) : output_(output), log_level_(level) {}

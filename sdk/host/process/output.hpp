@@ -22,7 +22,7 @@
 
 namespace skep::host {
 
-// Writes frames to the parent process, and exits if that is gone. Never destroyed. [any thread]
+// Writes frames to the parent process, and exits if that is gone. Never destroyed. [any-thread]
 class Output {
  public:
   explicit Output(int socket) : socket_(socket) {}

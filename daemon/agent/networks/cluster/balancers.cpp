@@ -46,7 +46,9 @@ asio::awaitable<void> Balancers::choose(BalancerDriver* driver) {
 }
 
 asio::awaitable<void> Balancers::activate(Member& member) {
-  // Write the marker file. A failure is only logged, because traffic must not depend on the disk.
+  // Create a file that marks this balancer as active, so that a restarted skepd knows that it may
+  // have state in the kernel. A failure is only logged, because traffic must not depend on the
+  // disk.
   if (!base::make_folder(directory_, base::FolderMode::closed) ||
       !os::write_file(directory_ / member.name, "")) {
     base::log_warning("agent", "can't create " + (directory_ / member.name).string());
@@ -80,7 +82,8 @@ asio::awaitable<Status> Balancers::retire(Member& member) {
     SKEP_CO_TRY(co_await member.driver->release(scope));
     member.scopes.erase(scope);
   }
-  // An empty list makes the driver also remove the networks that it got before skepd restarted.
+  // The driver may still have scopes from before skepd restarted, which `member.scopes` lacks.
+  // restore_done() removes all but the listed ones, so an empty list removes them all.
   const Status swept = co_await member.driver->restore_done(std::vector<std::string>());
   if (!swept && swept.error().kind != ErrorKind::unimplemented) co_return swept;
   member.driver->forget_source();

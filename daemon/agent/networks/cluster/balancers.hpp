@@ -29,10 +29,12 @@ class Balancers final : public drivers::BalancerDriver {
   boost::asio::awaitable<void> choose(BalancerDriver* driver);
   // The driver of the chosen balancer; null before the first choose().
   BalancerDriver* chosen() const { return chosen_ ? chosen_->driver : nullptr; }
-  // Whether another balancer may still have state in the kernel.
+  // Whether a balancer that was in use before the chosen one may still have state in the kernel.
   bool has_previous() const;
-  // Removes the other balancers from the kernel, if `complete` is still the chosen one. Errors: the
-  // driver's; that driver then keeps receiving changes.
+  // Finishes a swap of balancers by removing the previous ones' state from the kernel. `complete`
+  // is the new balancer, which the caller has given the full state; nothing is removed if another
+  // has been chosen meanwhile. If a removal fails, returns the error, and that balancer keeps
+  // receiving changes.
   Reply<void> release_previous(const BalancerDriver* complete);
 
   // All of these require chosen().
@@ -70,7 +72,8 @@ class Balancers final : public drivers::BalancerDriver {
   Member* chosen_ = nullptr;
   std::filesystem::path directory_;
   drivers::RestoreSource plan_;
-  // One lock per balancer, so that no call reaches a previous one during or after its release.
+  // One lock per balancer driver. When the node switches balancers, the lock keeps calls from
+  // reaching the old one while or after its state is removed from the kernel.
   async::NameLocks locks_;
 };
 

@@ -94,8 +94,9 @@ void ClusterNetworks::store_directory() {
   if (model::is_remote_unicast(plane_.own_address())) {
     for (const auto* node : directory.all<NodeEntry>()) page += transport::encode_entry(*node);
     for (const auto* one : directory.all<NetworkEntry>()) {
-      // Beyond this size, store only the name from each network's spec. The exception is the
-      // ingress network, the only one that is ever set up from this stored list.
+      // To keep the stored directory small, once `page` exceeds this size, further networks keep
+      // only the name from their spec. Ingress keeps all: it alone is ever set up from the stored
+      // directory.
       constexpr size_t kDetailedBytesMax = 512 << 10;
       NetworkEntry brief = *one;
       if (!brief.ingress && page.size() > kDetailedBytesMax) brief.spec = {.name = one->spec.name};
@@ -262,7 +263,8 @@ asio::awaitable<void> ClusterNetworks::run(model::NetworkId id) {
   const bool was_ingress = networks_.at(id).is_ingress();
   networks_.erase(id);
   if (ingress_ == id) ingress_ = {};
-  // Ingress networks share their balancer state, so removing an old one wiped the current one's.
+  // All ingress networks use the same balancer scope. If the network just removed was replaced by a
+  // new ingress network, the removal has wiped the new network's services too, so resend them.
   if (was_ingress && ingress_) networks_.at(ingress_).resend();
   removed_.notify();
 }

@@ -37,7 +37,8 @@ class ClusterNetworks {
   // Restores the drivers from agent.db and starts reconciling. Call once, after the stored
   // sandboxes have been registered as users of their networks. Errors: the database's.
   asio::awaitable<Status> start();
-  // Lets the drivers remove orphans. Needed if the list of endpoints was incomplete at start().
+  // Tells the drivers that all endpoints have been restored, so that they may remove any others as
+  // orphans. Call it if some endpoints weren't known yet at start().
   asio::awaitable<void> end_restore();
 
   // Resends every network to the drivers in full and waits for completion. One call at a time.
@@ -83,7 +84,7 @@ class ClusterNetworks {
   // Waits while a large change of the published ports is being applied. Errors: unavailable, after
   // 10 s.
   asio::awaitable<Status> await_ingress_ports();
-  // A caller that changes the host-mode ports must notify the ingress network.
+  // This node's host-mode ports. After changing them, notify ingress(), which publishes them.
   HostPorts& host_ports() { return host_ports_; }
   // The ingress network; null until the managers have sent its state.
   NetworkReconciler* ingress() { return ingress_ ? &networks_.at(ingress_) : nullptr; }
@@ -91,7 +92,8 @@ class ClusterNetworks {
     if (ingress_) ingress()->wake();
   }
 
-  // Waits until no network but `kept` is left here. Errors: unavailable after `limit`.
+  // Waits until all cluster networks except `kept` have been removed from this node. Errors:
+  // unavailable if that takes longer than `limit`.
   asio::awaitable<Status> all_removed(std::chrono::nanoseconds limit, model::NetworkId kept);
 
   bool alone = false;  // the node is known to be in no cluster

@@ -24,7 +24,8 @@ DataPlane::DataPlane(asio::any_io_executor loop, NetworkDrivers drivers, AgentDb
             const model::Ipv4 address = node.id == self_ ? local_ : node.address;
             drivers::ClusterNode entry{
                 node.id.str(), address.str(), {tunnel_ports_.begin(), tunnel_ports_.end()}};
-            // A node outside a cluster has the address 127.0.0.1, and doesn't claim the UDP port.
+            // `shared_port` is a second UDP port for the ingress tunnel's packets. A node outside a
+            // cluster, whose address is 127.0.0.1, leaves that port free.
             if (model::is_remote_unicast(node.address)) entry.shared_port = shared_port_;
             entry.public_key = node.public_key;
             if (node.inner_address) entry.inner_address = node.inner_address.str();
@@ -57,7 +58,8 @@ asio::awaitable<Status> DataPlane::prepare() {
 
 asio::awaitable<Status> DataPlane::guard_tunnels() {
   const async::NameLocks::Guard lock = co_await locks_.hold("nodes");
-  // After a start, keep the kernel's list of nodes until the managers have answered.
+  // After skepd starts, the directory is empty until the managers send it. Don't pass that to the
+  // driver, or it would erase the list of nodes that is still in the kernel.
   if (!configured() || directory_.empty()) co_return Status();
   if (std::exchange(key_due_, false)) co_await ask_for_key();
   SKEP_CO_TRY(co_await nodes_.send());
@@ -140,7 +142,8 @@ bool DataPlane::follow_address() {
   const model::Ipv4 listed = node ? node->address : model::Ipv4();
   model::Ipv4 local = listed && find_local_ ? find_local_(listed) : listed;
   if (!local) local = listed == listed_ ? local_ : listed;  // an interface is down for now
-  // Also check the address that the leader sees: a node behind NAT may advertise its private one.
+  // The node is behind NAT if its address in the directory isn't a local one. It may advertise its
+  // private address, though, so also test the address from which the leader sees it connect.
   const bool behind_nat = local != listed || (find_local_ && model::is_remote_unicast(seen_) &&
                                               find_local_(seen_) != seen_);
   const bool changed = listed != listed_ || local != local_ || behind_nat != behind_nat_;

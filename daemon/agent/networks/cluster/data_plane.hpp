@@ -37,10 +37,10 @@ class DataPlane {
   // needs them even without a network, to stop containers from sending to those ports. Does nothing
   // while no nodes are known, or without an overlay driver. Errors: the driver's.
   asio::awaitable<Status> guard_tunnels();
-  // Whether guard_tunnels() has sent the nodes since startup.
+  // Whether guard_tunnels() has given the overlay driver the list of nodes since skepd started.
   bool guarded() const { return guarded_; }
-  // Removes the rules of guard_tunnels(), if the node is known to be in no cluster. Call it when no
-  // task is left. A failure is logged.
+  // Removes the firewall rules that protect the tunnels' UDP ports (see guard_tunnels()), if the
+  // node is known to be in no cluster. Call it when no task is left. A failure is logged.
   asio::awaitable<void> end_guard();
 
   // Require: configured().
@@ -56,12 +56,13 @@ class DataPlane {
     nodes_.mark_all();
     mark_key();
   }
-  // Makes the next guard_tunnels() ask the driver for the WireGuard key, and if it can encrypt.
+  // Makes the next guard_tunnels() ask the overlay driver again for this node's WireGuard key, and
+  // whether it supports encryption.
   void mark_key() { key_due_ = true; }
   // This node's WireGuard public key as the driver last reported it; empty before the first report.
   const drivers::NodeKey& key() const { return key_; }
-  // Adds the public key to the description. If the node can't encrypt although the ingress network
-  // is encrypted, adds the reason instead.
+  // Adds this node's WireGuard public key to `node`. If the ingress network is encrypted but this
+  // node can't encrypt, adds the reason why it can't instead.
   void describe_key(model::NodeDescription& node) const;
   // This node's address in encrypted networks. Unset until the managers have accepted its key.
   model::Ipv4 inner_address() const;
@@ -79,8 +80,9 @@ class DataPlane {
   // Updates own_address(); call it after take(). Returns true if the local address, the advertised
   // address or the presence of NAT has changed. The drivers then need their whole state again.
   bool follow_address();
-  // Behind NAT, replaces the node address of local backends with own_address(). Drops the backends
-  // of any other node that advertises that address, since the balancer would treat them as local.
+  // Adapts `service` for a node behind NAT, whose local address (own_address()) differs from its
+  // advertised one. Backends on this node get the local address. If another node advertises that
+  // same local address, its backends are dropped: the balancer would take them for this node's.
   std::optional<drivers::LbService> localized(std::optional<drivers::LbService> service) const;
 
  private:

@@ -31,8 +31,8 @@ class HostPorts {
   // The ports that claim() might give for `wanted`.
   static std::set<model::Port> candidates(const List& wanted);
 
-  // Notes that the sandbox will call claim(). This keeps the balancer set up while a port passes
-  // from one sandbox to the next.
+  // Registers a sandbox that is about to claim() ports, so that empty() stays false. Otherwise the
+  // balancer might be torn down between one sandbox releasing a port and the next claiming it.
   void expect(SandboxId sandbox) { sandboxes_.try_emplace(sandbox); }
   // Assigns the `wanted` ports to the sandbox at `address`, and returns them with any missing
   // numbers chosen. Idempotent. `listening` are the ports that other processes use, and `published`
@@ -63,12 +63,14 @@ class HostPorts {
   SandboxId owner_of(model::Port port) const;
   // All host-mode ports that the balancer serves here, including those of exited containers.
   std::set<model::Port> ports() const;
-  // Like ports(), with the address and the allowed clients for each port's socket. If a running and
-  // an exited container share a port, the running one's settings win.
+  // All host-mode ports of this node, each with the address and allowed clients for the socket that
+  // reserves it. If a running and an exited container share a port, the running one's settings win.
   ports::WantedPorts to_reserve() const;
-  // The ports that were passed to keep(), for all sandboxes.
+  // The ports of all sandboxes that stay bound even while their container is down, as set by
+  // keep().
   ports::WantedPorts kept() const;
-  // A balancer service for each host-mode port not `in_use` by a process. `node` is this node's IP.
+  // Returns a balancer service for each host-mode port, except the ports in `in_use`, which another
+  // process on the node has taken. `node` is this node's IP address.
   std::vector<drivers::LbService> services(model::Ipv4 node,
                                            const std::set<model::Port>& in_use) const;
 

@@ -224,7 +224,8 @@ void NetworkReconciler::close() {
   if (std::exchange(feed_, Feed::closed) != Feed::closed) wake();
 }
 
-// Sets present_, because if agent.db was lost, nothing else shows that the drivers may have state.
+// Records that `sandbox` uses this network. Also assumes that the network exists in the drivers
+// (present_), so that it is removed from them in the end even if agent.db has lost its record.
 void NetworkReconciler::add_user(SandboxId sandbox) {
   users_.insert(sandbox);
   present_ = true;
@@ -352,7 +353,8 @@ asio::awaitable<Status> NetworkReconciler::create() {
     ports_due_ = true;
   }
   present_ = true;
-  // An already stored network needs no write, so it keeps working when the disk is full.
+  // Record a new network in agent.db before the driver creates it. Skip that write for a network
+  // that is already recorded, so that it can still be set up when the disk is full.
   if (stored_.handle.empty()) SKEP_CO_TRY(context_.db.put(stored_));
   SKEP_CO_TRY_ASSIGN(const drivers::CreatedNetwork made,
                      co_await context_.plane.overlay().create(std::move(request)));
@@ -373,7 +375,9 @@ asio::awaitable<Status> NetworkReconciler::create() {
 
 asio::awaitable<Status> NetworkReconciler::send() {
   const uint64_t wakes = wakes_;
-  // Copy the set: tasks removed during this call are still backends, so the next call handles them.
+  // The connections of removed tasks (gone_) are cut below, once the balancer has dropped them.
+  // Copy the set now: a task removed while we await may still be a backend, and is left to the next
+  // call.
   const std::set<model::TaskId> gone = gone_;
   if (!is_ingress()) {
     SKEP_CO_TRY(co_await peers_.send());

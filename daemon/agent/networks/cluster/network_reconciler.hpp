@@ -69,9 +69,9 @@ class NetworkReconciler {
   // Triggers a reconciliation that sends the network's full state to the drivers again.
   void resend();
 
-  // Waits until all changes so far have reached the drivers. Requires: the caller's sandbox uses
-  // the network. Errors: unavailable, with the reason; precondition if it is encrypted and this
-  // node can't encrypt.
+  // Waits until all changes to this network so far have reached the drivers. Requires: the caller's
+  // sandbox uses the network. Errors: unavailable, with the reason; precondition if the network is
+  // encrypted and this node can't encrypt.
   asio::awaitable<Status> ready();
 
   // Whether the managers have described the network since startup.

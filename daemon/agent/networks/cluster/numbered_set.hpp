@@ -27,7 +27,7 @@ template <class Source, class Entry>
 class NumberedSet {
  public:
   using Change = drivers::NumberedChange<Entry>;
-  // nullopt: the driver should have no entry for this source.
+  // Converts an entry from the managers into the driver's form; nullopt if the driver needs none.
   using Translate = std::function<std::optional<Entry>(const Source&)>;
   using Apply = std::function<boost::asio::awaitable<Result<int64_t>>(Change)>;
 

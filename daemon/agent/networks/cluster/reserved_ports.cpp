@@ -35,7 +35,8 @@ boost::asio::awaitable<bool> ReservedPorts::reserve(ports::WantedPorts wanted) {
   co_return before.yielded != reserved_.yielded;
 }
 
-// Leaves out the ports that another process had first, so that it can bind them after a reboot too.
+// Returns the ports to reserve at the next boot. Leaves out any port that another program had bound
+// before skep, so that the program can bind it again after the reboot.
 model::Labels ReservedPorts::to_store() const {
   model::Labels stored;
   if (!wanted_) return stored;

@@ -26,16 +26,17 @@ class ReservedPorts {
   // `sockets` must outlive this object. It may be null if reserve() is never called.
   explicit ReservedPorts(ports::Reservations* sockets) : sockets_(sockets) {}
 
-  // Reserves exactly these ports; returns at once if there is nothing to do. Returns true if
-  // yielded(), the ports left to other processes, has changed. A failure is logged, and clears
-  // settled().
+  // Reserves exactly the `wanted` ports; returns at once if there is nothing to do. Returns true if
+  // the set of ports left to other processes, yielded(), has changed. A failure is logged and makes
+  // settled() false, which tells the caller to retry.
   boost::asio::awaitable<bool> reserve(ports::WantedPorts wanted);
-  // The ports to store for the next boot, each with its address: those of the last reserve() that
-  // no other process has on any address.
+  // The ports to reserve again after a reboot, each with its address. These are the ports of the
+  // last reserve(), except those that another process had first: it must be able to bind them
+  // again.
   model::Labels to_store() const;
   // Reserves what to_store() returned before a reboot. These ports admit no IPv6 client.
   boost::asio::awaitable<void> restore(model::Labels stored);
-  // Stops including the ports from restore() in each reserve().
+  // Forgets the ports saved before the reboot. Until this call, reserve() keeps them reserved too.
   void end_restore() { restored_.clear(); }
   // Makes the next reserve() do its work even if the ports are unchanged.
   void forget() { wanted_.reset(); }
@@ -44,7 +45,8 @@ class ReservedPorts {
 
   // The ports that another process has on all addresses, or on `address`.
   std::set<model::Port> closed(model::Ipv4 address = {}) const;
-  // Adds to each port of the service the addresses on which another process has that port.
+  // If another process has bound one of the service's published ports on some addresses, adds these
+  // to the port's `except` list, so that the balancer leaves that traffic alone.
   void add_exceptions(drivers::LbService& service) const;
   const ports::Taken& yielded() const { return reserved_.yielded; }
   ports::Reservations& sockets() const { return *sockets_; }

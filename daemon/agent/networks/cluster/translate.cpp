@@ -34,7 +34,8 @@ dns::Record service_record(const ServiceEntry& service, const endpoints::Table& 
   return record;
 }
 
-// A task's DNS record. `service` is null if removed, or off this network and without a virtual IP.
+// Builds a task's DNS record. `service` is null if the task's service was removed, or has left this
+// network and has no virtual IP in it.
 dns::Record task_record(const TaskEntry& task, const ServiceEntry* service) {
   dns::Record record{task.id.str(), task.address, {}, service ? service->stack : "", !task.serves};
   // The managers list a standalone container as a task whose service id equals its own id.
@@ -80,8 +81,9 @@ class Targets {
     }
   }
 
-  // The container port to which this spec maps the published `port`. Falls back to port.target if
-  // the spec uses that for another published port; otherwise 0.
+  // The container port on which tasks of this spec version serve the published `port`, or 0 if they
+  // don't serve it. If an update changed only the published number (8080:80 to 9090:80), the old
+  // version doesn't know 9090. Its tasks still listen on 80, so port.target is returned.
   uint16_t of(const model::PortConfig& port) const {
     const auto same = by_published_.find(published_as(port));
     if (same != by_published_.end()) return same->second;
@@ -106,8 +108,9 @@ void add_own_targets(const ServiceEntry& service, const std::vector<model::PortC
                      std::vector<drivers::LbBackend>& backends) {
   if (std::ranges::none_of(tasks, [](const auto* task) { return task->own_ports.has_value(); }))
     return;
-  // A service too large for one message to the balancer would block all other services. So beyond
-  // these limits, all backends use the target ports of the newest spec.
+  // Per-backend target ports could make the service too large for one message to the balancer,
+  // which would block updates of all other services. So stop adding them at these limits. Backends
+  // then use the target ports of the service's newest spec.
   constexpr size_t kPairsMax = 250'000;
   constexpr size_t kPartsMax = 16'000;  // ports and targets; a backend is as long as three
   if (ports.size() * tasks.size() > kPairsMax) return;
@@ -172,7 +175,8 @@ std::vector<model::PortConfig> published_ports(const ServiceEntry& service,
   taken(service.ports);
   if (removed.empty()) return service.ports;
   for (const ServiceEntry* any : table.all<ServiceEntry>()) taken(any->ports);
-  // Old tasks of two services may have had the same port. The lower id keeps it.
+  // A port that an update has removed stays published while the service's old tasks have it. If old
+  // tasks of two services have the same port, the service with the lower id gets it.
   for (const auto& [id, tasks] : table.by_service()) {
     if (id == service.id) break;
     for (const auto& [port, count] : tasks.own_ports) removed.erase(published_as(port));

@@ -28,8 +28,8 @@ std::optional<drivers::Peer> peer_of(const endpoints::TaskEntry& task, model::No
 
 std::optional<drivers::VirtualIp> virtual_ip_of(const endpoints::ServiceEntry& service);
 
-// The service's ports, and those that an update has removed but its old tasks still serve. Another
-// service that publishes such a port takes it at once.
+// Returns the service's published ports, plus ports that an update has removed but that the
+// service's old tasks still serve. A removed port is left out once another service publishes it.
 std::vector<model::PortConfig> published_ports(const endpoints::ServiceEntry& service,
                                                const endpoints::Table& table);
 

@@ -21,7 +21,8 @@ constexpr uint32_t kFailedProbeCallsMax = 3;
 // The most unreachable or low-MTU nodes that a `net check` report lists for each tunnel.
 constexpr size_t kFaultsListedMax = 20;
 
-// A network without the MTU option needs the largest packets that the probes try.
+// The packet size that probes must get through for this network to work: its MTU option. Without
+// that option returns UINT32_MAX, which stands for the largest size that the probes try.
 uint32_t mtu_needed_by(const model::NetworkSpec& network) {
   const auto option = network.options.find(std::string(model::kMtuOption));
   if (option == network.options.end()) return UINT32_MAX;
@@ -191,8 +192,8 @@ void TunnelProbes::conclude(Lane& lane, const Status& called) {
   const TunnelState before = lane.state;
   lane.state = able ? TunnelState::probed : TunnelState::unprobed;
   if (able != was_able) follow_directory(lane);
-  // `unavailable` means that the driver is down or the node has lost its IP address. After other
-  // errors only the probes fail, and the overlays may still work.
+  // If the driver's probe calls keep failing, report the tunnel as cut off only for `unavailable`:
+  // the driver is down or the node has lost its IP address. With other errors, overlays may work.
   const bool no_tunnel = !able && lane.wanted && lane.failure.kind == ErrorKind::unavailable;
   if (no_tunnel || lane.survey.cut_off()) lane.state = TunnelState::cut_off;
 
@@ -220,7 +221,8 @@ void TunnelProbes::conclude(Lane& lane, const Status& called) {
   advanced_.notify();
 }
 
-// The tunnel's faults, except for a small path MTU that every network's MTU option fits into.
+// The faults that probes have found in a tunnel. A reduced path MTU doesn't count if it is still
+// large enough for every network that uses the tunnel.
 std::vector<probes::Fault> TunnelProbes::faults_of(const Lane& lane) const {
   std::vector<probes::Fault> faults = lane.survey.faults();
   std::erase_if(faults, [&lane](const probes::Fault& one) { return one.mtu >= lane.mtu_needed; });

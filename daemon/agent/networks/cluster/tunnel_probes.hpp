@@ -35,14 +35,16 @@ class TunnelProbes {
   TunnelProbes(const NetworkContext& context,
                std::map<model::NetworkId, NetworkReconciler>& networks);
 
-  // Requires: an overlay driver. This object must outlive the coroutines of `background`.
+  // Starts probing other nodes, in coroutines of `background`, which this object must outlive.
+  // Requires: the node has an overlay driver.
   void start(async::CoroutineGroup& background);
-  // `lost` returns this node's tasks that have ended or are unhealthy.
+  // Sets the callback that returns this node's ended or unhealthy tasks. Replies to probes carry
+  // that list to the other nodes.
   void watch_tasks(std::function<std::set<model::TaskId>()> lost) { lost_ = std::move(lost); }
   // Call with each change to the list of nodes and networks, and with null when this node's address
   // has changed.
   void take_directory(const endpoints::Change* change = nullptr);
-  // Whether this node has a session with a leader.
+  // Tells the probes whether this node now has a session with the leader.
   void set_managed(bool managed);
 
   // Probes `nodes` now, or a sample of up to 128 nodes if it is empty. Returns the faults, or the

@@ -36,11 +36,11 @@ class NetworkNamespaces {
 
   std::string path(std::string_view name) const;
   enum class Kind : uint8_t { own, node };  // `node`: another name for skepd's namespace
-  // Errors: denied without CAP_SYS_ADMIN, internal with the system's reason.
+  // Creates a network namespace at path(name). Errors: denied without CAP_SYS_ADMIN, else internal.
   boost::asio::awaitable<Status> create(std::string name, Kind kind = Kind::own);
   boost::asio::awaitable<Status> remove(std::string name);
   // The IPv4 address of an interface in the namespace. Errors: not_found if the namespace, the
-  // interface or the address is missing; denied and internal as above.
+  // interface or the address is missing; denied without CAP_SYS_ADMIN; internal.
   boost::asio::awaitable<Result<InterfaceAddress>> address(std::string name, std::string interface);
   // The subset of `ports` that have a listener in the namespace. Errors: as address().
   boost::asio::awaitable<Result<std::set<model::Port>>> listening(std::string name,

@@ -16,8 +16,8 @@ namespace {
 // still be in flight, and the leader reuses a freed address only after 100 ms. A late grant arrives
 // as an update of this node's row.
 constexpr std::chrono::seconds kFreedAddressWaitMax{1};
-// How long to wait for a new session. A session also ends when nothing is wrong, as when the node's
-// role changes.
+// How long a request for overlay addresses waits for the node to reconnect to the leader before it
+// fails. Short gaps between sessions are normal, as when the node's role changes.
 constexpr std::chrono::seconds kNextSessionWaitMax{5};
 
 // The entry for the same container and network. Null if it is missing, or has other names or
@@ -75,7 +75,8 @@ asio::awaitable<void> OverlayAddresses::ask() {
 }
 
 asio::awaitable<Result<model::Cidr>> OverlayAddresses::claim(model::OverlayEndpoint endpoint) {
-  // Check the names and the count here, because the leader would refuse the node's whole list.
+  // Validate before asking the leader. It gets all of this node's endpoints as one list, and would
+  // refuse the whole list because of one bad name or one endpoint too many.
   SKEP_CO_TRY(model::validate_overlay_endpoint_names(endpoint.names));
   const Key key(endpoint.container, endpoint.network);
   if (!wanted_.contains(key) && wanted_.size() >= model::kOverlayEndpointsMax) {

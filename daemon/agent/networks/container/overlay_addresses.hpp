@@ -24,15 +24,16 @@ namespace skep::agent {
 
 class OverlayAddresses {
  public:
-  // `options` must outlive this object. `lost` is called when the leader has refused an address
-  // that a container may have.
+  // `options` must outlive this object. `lost` is called when the leader refuses an address that
+  // one of this node's containers may already be using.
   OverlayAddresses(asio::any_io_executor loop, const AgentOptions& options,
                    std::function<void()> lost);
 
   // Keeps the leader's list of this node's overlay endpoints up to date. Runs until cancelled.
   asio::awaitable<void> run();
 
-  // Adds the endpoint to the list for the leader, or changes its names. Doesn't wait.
+  // Adds `endpoint` to the overlay endpoints that this node reports to the leader. If it is already
+  // among them, updates its DNS names. Doesn't wait for the leader.
   void keep(model::OverlayEndpoint endpoint);
   // Like keep(), but waits for the endpoint's address and returns it. The caller must drop() the
   // endpoint afterwards, even on error, but not during this call. Errors: not_found (the network),
@@ -47,7 +48,8 @@ class OverlayAddresses {
  private:
   using Key = std::pair<std::string, model::NetworkId>;
 
-  // Waits until the leader has the wanted list. Without a session, waits a few seconds for one.
+  // Has this node's overlay endpoints (`wanted_`) sent to the leader, and waits for the result in
+  // `outcome_`. After a temporary error, such as a lost session, waits a few seconds for a retry.
   asio::awaitable<void> ask();
   asio::awaitable<Status> send();
   void wake();
@@ -57,7 +59,8 @@ class OverlayAddresses {
   std::map<Key, model::OverlayEndpoint> wanted_;
   std::set<Key> claimed_;  // claim() waits for these, and reports their refusal itself
   std::vector<model::OverlayEndpoint> stored_;
-  // `stored_` as of the last sync with the leader. seen() may since have set it to an older list.
+  // A copy of `stored_` from the end of the last sync with the leader. claim() reads this copy,
+  // because seen() may overwrite `stored_` with an older list that arrives late.
   std::vector<model::OverlayEndpoint> answered_;
   uint64_t wakes_ = 0;
   uint64_t wakes_served_ = 0;  // wakes before the start of the last finished round

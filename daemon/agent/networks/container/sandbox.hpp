@@ -63,8 +63,8 @@ struct SandboxState : Sandbox {
 inline model::Ipv4 bridge_address(const Endpoints& endpoints) {
   return endpoints.empty() ? model::Ipv4() : endpoints.front().cidr().address;
 }
-// The address of a container's host name; empty without a network. Programs advertise it
-// to their peers, so it is on the first network that the user chose.
+// The IP address that a container's own host name resolves to; empty without a network. Programs
+// advertise this address to their peers, so it is taken from the first network that the user chose.
 std::string own_address(const model::TaskSpec& spec, const Endpoints& endpoints);
 
 }  // namespace skep::agent

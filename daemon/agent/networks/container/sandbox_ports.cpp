@@ -142,7 +142,8 @@ void SandboxPorts::describe(model::NodeDescription& node) const {
   const auto published = owned.empty() ? owned : cluster_.ingress_ports();
   for (const model::Port port : owned) {
     if (published.contains(port)) in_use.insert(port);
-    // Skip auto-assigned ports: they change often, and each change is a write on every manager.
+    // Report the port to the managers, unless it is in the range of automatically assigned ports.
+    // Those change often, and each change to the list is a disk write on every manager.
     const bool chosen =
         port.number >= model::kHostPortChosenMin && port.number <= model::kHostPortChosenMax;
     if (!chosen && node.standalone_ports.size() < kStandalonePortsListedMax)

@@ -25,22 +25,26 @@ class SandboxPorts {
   // May be called before Sandboxes::reserve().
   void keep(const Sandbox& sandbox);
   void free(SandboxId id);
-  // These four call the HostPorts methods of the same names, and notify the ingress network.
+  // HostPorts tracks each sandbox's host-mode ports. These four call its methods of the same names,
+  // and then tell the ingress network that the sandbox's ports have changed.
   void expect(SandboxId id);
   void restore(const StoredSandbox& stored);
   void close(SandboxId id);
   void remove(SandboxId id);
 
-  // Sets `ports_in_use` and `standalone_ports`.
+  // Adds this node's occupied ports to its description: `ports_in_use` and `standalone_ports`.
   void describe(model::NodeDescription& node) const;
-  // Outside a cluster, creates or removes a local ingress network by faking an update from the
-  // managers. Call it when lone_network() may have changed.
+  // A node outside a cluster still needs an ingress network to publish standalone containers'
+  // ports. This creates or removes that network by faking an update from the managers; in a cluster
+  // it does nothing. Call it when lone_network() may have changed.
   void serve_alone();
-  // The ingress network that this node needs outside a cluster; unset if it needs none.
+  // The id of the ingress network that publishes standalone containers' ports while this node is in
+  // no cluster. Unset if no standalone container publishes or reserves a port.
   model::NetworkId lone_network() const;
 
  private:
-  // Fails if one of the sandbox's ports is taken, unless a task can wait for another task's port.
+  // Fails if a host-mode port of the sandbox is already in use. It is no error if a task needs a
+  // port that another task has: it can wait until the port is free.
   asio::awaitable<Status> check_ports(SandboxId id, ports::Taken taken);
   // For each of `ports` that was given as a range (`-p 8000-8010:80`), picks the first free number.
   Status choose_in_ranges(const PortRanges& ranges, std::set<model::Port> listening,

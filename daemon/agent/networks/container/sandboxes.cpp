@@ -89,7 +89,8 @@ void Sandboxes::adopt_ports(const StoredSandbox& lost) {
   if (std::filesystem::exists(namespace_path(lost.id), missing)) ports_.restore(lost);
 }
 
-// Runs before any task starts, so that a new task can't get an address that is in use.
+// Reads the bridge address of each sandbox in `lost` from its network namespace, and reserves it
+// again. Runs before any task starts, so that a new task can't get an address that is in use.
 asio::awaitable<void> Sandboxes::adopt_existing(std::vector<StoredSandbox> lost) {
   std::vector<std::string> kept;
   for (const StoredSandbox& sandbox : lost) {
@@ -114,7 +115,8 @@ asio::awaitable<void> Sandboxes::adopt_existing(std::vector<StoredSandbox> lost)
                                   " could not be adopted: " + adopted.error().message);
     }
   }
-  // Also keep the endpoints of standalone containers, which may have started meanwhile.
+  // end_restore() lets the driver remove every endpoint that isn't in `kept`. So add the other
+  // known endpoints: standalone containers may have started during the waits above.
   const LocalNetwork::KnownEndpoints known = endpoints_at(Driver::bridge);
   for (const StoredEndpoint& endpoint : known.endpoints) {
     if (std::ranges::count(kept, endpoint.endpoint) == 0) kept.push_back(endpoint.endpoint);
@@ -287,7 +289,8 @@ asio::awaitable<Status> Sandboxes::release(SandboxId id) {
   co_return Status();
 }
 
-// The address is released last, so that no two interfaces ever have it.
+// Removes one of the sandbox's endpoints. Releases its address only after its interface is gone, or
+// another container could get the address while it is still in use.
 asio::awaitable<Status> Sandboxes::drop_endpoint(SandboxId id, size_t number) {
   SandboxState& sandbox = sandboxes_.at(id);
   const StoredEndpoint endpoint = sandbox.endpoints[number];
@@ -314,7 +317,8 @@ asio::awaitable<Status> Sandboxes::drop_endpoint(SandboxId id, size_t number) {
 }
 
 asio::awaitable<Result<bool>> Sandboxes::is_sending(SandboxId id) {
-  // No need to wait on the host network: the node's namespace outlives the container.
+  // Callers ask so that they don't destroy a namespace with unsent data. A container on the host
+  // network uses the node's namespace, which is never destroyed, so they needn't wait.
   if (knows(id) && sandboxes_.at(id).on_host()) co_return false;
   const Result<bool> sending = co_await namespaces_.is_sending(id.str());
   if (!sending && sending.error().kind == ErrorKind::not_found) co_return false;
@@ -573,7 +577,8 @@ asio::awaitable<Status> Sandboxes::reshape(SandboxId id,
   describe(sandbox);
   const drivers::JoinEndpoint join = bridge_join(sandbox);
   if (join != before) {
-    // Rejoin the bridge with the same address, which published ports and open connections use.
+    // The settings of the bridge interface have changed, so detach it and attach it again. Keep its
+    // address, because published ports and open connections use it.
     StoredEndpoint& own = sandbox.endpoints.front();
     SKEP_CO_TRY(co_await bridge_.detach(own, sandbox.client.netns));
     own.mac = model::chosen_mac(*sandbox.spec, model::kBridgeNetwork);

@@ -31,15 +31,18 @@ class Sandboxes {
         locks_(loop),
         changed_(loop) {}
 
-  // Takes over the sandboxes of agent.db. Unless `all_known`, the database may have lost some, and
-  // nothing is removed before adopt_existing().
+  // At startup, takes over the sandboxes recorded in agent.db. `all_known` is false if the database
+  // may have lost some. Sandboxes in use could then look like orphans, so no orphan is removed
+  // until adopt_existing() is called.
   void load(const std::vector<StoredSandbox>& stored, bool all_known);
-  // Keeps the host-mode ports of a sandbox that agent.db has lost open until adopt_existing().
+  // For a sandbox whose row in agent.db was lost: keeps its host-mode ports open until
+  // adopt_existing() has checked whether the sandbox still exists.
   void adopt_ports(const StoredSandbox& lost);
-  // Adopts the sandboxes that agent.db has `lost`, if they exist, then lets drivers remove orphans.
+  // `lost` lists sandboxes that are missing from agent.db. Takes over those whose interface still
+  // exists, and then lets the network drivers remove all unknown endpoints as orphans.
   asio::awaitable<void> adopt_existing(std::vector<StoredSandbox> lost);
-  // Attaches all sandboxes again after each reattach(), until it is cancelled. Requires:
-  // has_resolver().
+  // A background loop that runs until cancelled. Each reattach() makes it connect all sandboxes to
+  // their networks again, retrying until that succeeds. Requires: has_resolver().
   asio::awaitable<void> keep_attached();
   void reattach();
   // Removes the namespaces and bridge endpoints that belong to no sandbox.
@@ -49,15 +52,15 @@ class Sandboxes {
   // Repairs drift by recreating the bridge and rejoining all sandboxes. Errors: the last driver
   // error.
   asio::awaitable<Status> repair_bridge();
-  // Repairs drift by reattaching the sandboxes of these overlays and user-defined bridges (ids).
-  // Errors: the last driver error.
+  // Repairs drift by reattaching the sandboxes on the given networks. `overlays` has the ids of
+  // both overlays and user-defined bridges. Errors: the last driver error.
   asio::awaitable<Status> rejoin(std::set<std::string> overlays);
 
   // Reserves the sandbox's endpoints, unless it already has some, and returns them. The caller
   // stores them before open() and must eventually call release().
   Endpoints reserve(const Sandbox& sandbox);
   // Makes attach() provide DNS at 127.0.0.11 even if the sandbox has no overlay. Requires:
-  // reserve(), and has_resolver() for such a sandbox. Errors: internal.
+  // reserve() was called; has_resolver() is true if the sandbox has no overlay. Errors: internal.
   Status use_resolver(SandboxId id);
   // Creates the namespace at namespace_path(). IP forwarding is off unless the spec enables it.
   asio::awaitable<Status> open(SandboxId id);
@@ -72,8 +75,8 @@ class Sandboxes {
   asio::awaitable<Result<Endpoints>> change_networks(SandboxId id, model::TaskSpec spec);
   // Changes a standalone container's name in DNS, if it has a sandbox now. Errors: invalid.
   Status rename(SandboxId id, const std::string& name);
-  // Called with the id of a standalone container whose endpoints have changed without a request.
-  // May be empty.
+  // Called with a standalone container's id when reattaching its sandbox has changed its endpoints,
+  // for example because it lost its overlay address. May be unset.
   std::function<void(const std::string&)> on_endpoints_changed;
 
   // The reserved sandboxes.
@@ -90,7 +93,8 @@ class Sandboxes {
   // Whether a TCP socket of the sandbox has data left for a peer that answers. The kernel goes on
   // sending it after the process has exited. Errors: internal.
   asio::awaitable<Result<bool>> is_sending(SandboxId id);
-  // The name of a user-defined bridge or an overlay, or else `network` itself.
+  // Returns the name of the user-defined bridge or overlay with the id `network`. Returns any other
+  // `network` unchanged.
   std::string network_name(const std::string& network) const;
   // The endpoints that a driver must restore.
   enum class Driver : uint8_t { bridge, overlay };
@@ -114,7 +118,7 @@ class Sandboxes {
   using Step = std::function<asio::awaitable<Status>(SandboxState&)>;
   asio::awaitable<Status> each_attached(Step step);
 
-  // The rest is for standalone containers.
+  // The methods below are used only for standalone containers.
 
   // Tells the resolver and the leader the names and addresses of the sandbox.
   void announce(const SandboxState& sandbox);

@@ -26,9 +26,9 @@ struct SubnetsInUse {
   std::vector<model::Cidr> routes;    // the machine's
 };
 
-// Chooses a new bridge's subnet. That is `asked` if set, which may lie within a wider route.
-// Otherwise it is the first free /20 of the pools, or all of a smaller pool. Pure. Errors:
-// exhausted; denied for an overlap, as in Docker.
+// Chooses a new bridge's subnet: `asked` if set, or else the first free /20 in `pools` (a smaller
+// pool is taken whole). Pure. Errors: exhausted; denied, as in Docker, if `asked` overlaps a
+// network or a route of the node. Routes that are wider than `asked` don't count as overlaps.
 Result<model::Cidr> choose_bridge_subnet(model::Cidr asked, const SubnetsInUse& used,
                                          const std::vector<model::Cidr>& pools);
 
@@ -58,7 +58,8 @@ class UserBridges {
   // Recreates any missing kernel state of the bridge. Errors: not_found; the driver's.
   asio::awaitable<Status> repair(std::string id);
 
-  // Creates the endpoint, with its address if it has one, and joins it. Errors: as repair().
+  // Creates the endpoint, reusing its stored address if it has one, and connects it to the
+  // container's namespace. Errors: as repair().
   asio::awaitable<Result<StoredEndpoint>> attach(StoredEndpoint endpoint,
                                                  drivers::JoinEndpoint join);
   // Checks the bridge for drift, and returns one message for each difference.

@@ -86,7 +86,9 @@ class BaseDriver : public Driver {
   virtual json capabilities_document() = 0;
   virtual void restore_object(const Fields& object) = 0;
 
-  // An optional operation's table entry: calls Wrapper if Own overrides Inherited, else is nullptr.
+  // The function table's entry for an optional operation. If the driver's method (Own) overrides
+  // the base class's (Inherited), the entry calls Wrapper. Otherwise it is nullptr: not
+  // implemented.
   template <auto Own, auto Inherited, auto Wrapper>
   static constexpr skep_call if_overridden() {
     return std::is_same_v<decltype(Own), decltype(Inherited)> ? nullptr : skep_call(op<Wrapper>);

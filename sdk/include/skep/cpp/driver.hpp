@@ -345,10 +345,11 @@ void run_plain(Call& call, skep_op* operation, Method&& method) noexcept {
   running_host = outer_host;
 }
 
-// Passes ownership of `call` to `method`. If `method` throws, the operation fails with the
-// exception's message. But if the Call was already finished or moved elsewhere, its owner reports
-// the outcome and the message is logged. If an exception destroyed the Call but was handled inside
-// `method`, the operation counts as dropped.
+// Runs a driver method that takes ownership of `call`, and handles its exceptions:
+// - If it throws and that destroys the unfinished Call, the operation fails with the message.
+// - If it throws after finishing the Call or moving it elsewhere, the message is only logged.
+// - If an exception destroys the Call but the method catches it, the operation fails with
+//   SKEP_E_INTERNAL, because nobody can finish it any more.
 template <class Method>
 void run_owned(Call call, skep_op* operation, Method&& method) noexcept {
   const skep_host* const host = call.host();

@@ -89,9 +89,10 @@ inline std::string interface_name(const char* mark, const std::string& id) {
   return name.data();
 }
 
-// The base class of network drivers. Override restore(), and skep/network.h's operations from
-// create to list. The rest are for overlay drivers; see Apply::step. Without reach(), which probes
-// other nodes, this node counts as neither reachable nor unreachable.
+// The base class of network drivers. Every driver overrides restore(), and the operations from
+// `create` to `list` in skep/network.h. Only overlay drivers need the others; Apply::step helps
+// them to handle numbered updates. reach(), which probes other nodes, is optional: without it, this
+// node counts as neither reachable nor unreachable.
 class NetworkDriver : public NetworkOperations {
  public:
   NetworkCapabilities capabilities() override { return {}; }

@@ -49,8 +49,8 @@ class Pages {
  public:
   static constexpr size_t entries_max = 1'000'000;  // per set
 
-  // Parses a request, using `read` for each entry. Calls `apply` once the change is complete.
-  // Returns the reply.
+  // Parses one request, using `read` for each entry, and returns the reply. A change may be split
+  // over several requests; `apply` is called with the whole change when the last one arrives.
   template <class Read, class Act>
   json take(const std::string& scope, const Fields& members, Read read, Act apply) {
     constexpr int64_t most = std::numeric_limits<int64_t>::max();
