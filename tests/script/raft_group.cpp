@@ -10,7 +10,7 @@
 namespace skep::script {
 namespace {
 
-const model::ClusterId kCluster{{1, 1}};
+const model::ClusterId kGroupCluster{{1, 1}};
 // Small, so that even a short snapshot needs several chunks.
 constexpr size_t kChunkBytes = 16;
 
@@ -146,7 +146,7 @@ std::string RaftGroup::of_member(uint64_t id, std::istream& words) {
 
 std::string RaftGroup::start(uint64_t id) {
   Member& member = members_[id];
-  raft::Options options{{id}, kCluster, {1}, std::mt19937_64(id), {}};
+  raft::Options options{{id}, kGroupCluster, {1}, std::mt19937_64(id), {}};
   auto started = raft::Raft::start(std::move(options), member.disk, now_);
   if (!started) return "refused: " + started.error().message + "\n";
   member.raft.emplace(std::move(*started));
