@@ -81,5 +81,17 @@ TEST_CASE("the label skep.api changes the template, and has two values") {
         "400 Labels: label 'skep.api' is 'Docker'; expected host or read");
 }
 
+TEST_CASE("a split bind is a tmpfs with a bind for each entry, and stays read-only") {
+  model::Mount folder{model::MountType::bind, "/run", "/host"};
+  folder.read_only = true;
+  const std::vector<model::Mount> parts = model::split_bind(folder, {"lock"});
+  REQUIRE(parts.size() == 2);
+  CHECK(parts[0].type == model::MountType::tmpfs);
+  CHECK(parts[0].target == "/host");
+  CHECK(parts[1].source == "/run/lock");
+  CHECK(parts[1].target == "/host/lock");
+  for (const model::Mount& part : parts) CHECK(part.read_only);
+}
+
 }  // namespace
 }  // namespace skep::api::test

@@ -96,5 +96,14 @@ TEST_CASE("a log option's regular expression is checked at the command") {
              Catch::StartsWith("400 TaskTemplate.LogDriver.Options: env-regex is not a regular"));
 }
 
+TEST_CASE("fluentd's retry options are a duration and a count") {
+  const model::Labels options = {{"fluentd-retry-wait", "2s"}, {"fluentd-max-retries", "7"}};
+  const model::LogServer server = model::log_settings({"fluentd", options}).value().server.value();
+  CHECK(server.retry_ms == 2000);
+  CHECK(server.retries_max == 7);
+  for (const char* bad : {"0s", "25h", "soon"})
+    CHECK(log_refusal("fluentd", {{"fluentd-retry-wait", bad}}).ends_with("from 1ms to 24h"));
+}
+
 }  // namespace
 }  // namespace skep::api::test

@@ -4,6 +4,11 @@
 
 #include <catch2/catch.hpp>
 
+#include "core/model/feature_level.hpp"
+#include "core/rules/files.hpp"
+#include "core/rules/network_attachments.hpp"
+#include "core/rules/networks.hpp"
+#include "core/rules/roles.hpp"
 #include "core/rules/service_warnings.hpp"
 
 namespace skep::model {
@@ -239,6 +244,53 @@ TEST_CASE("image references are checked for syntax") {
     INFO(bad);
     CHECK_FALSE(validate_image_reference("Image", bad));
   }
+}
+
+TEST_CASE("start-first gets a warning if the tasks write to a local volume") {
+  ServiceSpec spec = good();
+  spec.update.emplace().order = UpdateOrder::start_first;
+  spec.task.container.mounts = {{MountType::volume, "data", "/data"}};
+  CHECK(service_warnings(spec).at(0).ends_with("a database needs stop-first"));
+  spec.task.container.mounts[0].read_only = true;
+  CHECK(service_warnings(spec).empty());
+}
+
+TEST_CASE("a secret can't be below a bind with shared propagation") {
+  ContainerSpec container;
+  container.mounts = {{MountType::bind, "/srv", "/shared"}};
+  container.mounts[0].bind.emplace().propagation = "rshared";
+  container.secrets.push_back({.id = "1", .name = "key", .target = "/shared-not/key"});
+  CHECK(validate_file_references(container));
+  container.secrets[0].target = "/shared/key";
+  CHECK_FALSE(validate_file_references(container));
+}
+
+TEST_CASE("a chosen MAC address is unicast, and outside the prefix of internal networks") {
+  const auto accepts = [](const char* mac) {
+    std::vector<NetworkAttachment> networks;
+    NetworkAttachment added{.target = kBridgeNetwork};
+    added.options[kMacOption] = mac;
+    return add_standalone_network(networks, added).has_value();
+  };
+  CHECK(accepts("02:00:00:00:00:0a"));
+  for (const char* bad : {"02:00", "02:00:00:00:00:0g", "03:00:00:00:00:01", "00:00:00:00:00:00",
+                          "02:43:00:00:00:01"}) {
+    INFO(bad);
+    CHECK_FALSE(accepts(bad));
+  }
+}
+
+TEST_CASE("a sysctl counts as host access unless it affects only the container") {
+  ContainerSpec container;
+  container.sysctls["net.core.somaxconn"] = "1024";
+  CHECK(host_access(container).empty());
+  container.sysctls["net.netfilter.nf_conntrack_max"] = "1";
+  CHECK(host_access(container) == "a sysctl that may be the node's");
+}
+
+TEST_CASE("a feature level names the first version that has it") {
+  CHECK(first_version(FeatureLevel::base) == "1.0");
+  CHECK(first_version(static_cast<FeatureLevel>(200)) == "(a newer version than this one)");
 }
 
 }  // namespace

@@ -150,5 +150,9 @@ TEST_CASE("templates that share a budget use it up together") {
   CHECK_FALSE(expand("{{.Name}}", sample(), {}, budget).has_value());
 }
 
+TEST_CASE("a list's JSON has commas and no spaces") {
+  CHECK(sample().find("Ports")->json() == "[80,443]");
+}
+
 }  // namespace
 }  // namespace skep::templates

@@ -328,4 +328,16 @@ TEST_CASE("truncated bytes are an error or a different value, never a crash") {
   CHECK(refused > static_cast<int>(bytes.size() / 2));
 }
 
+TEST_CASE("a volume report round-trips with all fields set") {
+  const model::VolumeStep step{{{1, 2}}, model::VolumeAction::stage, {{3, 4}}, 5, 6, {{7, 8}},
+                               "monday"};
+  proto::VolumeReport message;
+  codec::encode(model::VolumeReport{step, model::StepOutcome::refused, "fenced", 9, true},
+                &message);
+  every_field_is_set(message);
+  const model::VolumeReport back = codec::decode(message).value();
+  CHECK((back.step == step));
+  CHECK(to_bytes<proto::VolumeReport>(back) == message.SerializeAsString());
+}
+
 }  // namespace skep

@@ -5,5 +5,5 @@ skep_suite(planner_test addresses_test.cpp data_paths_test.cpp encryption_test.c
   recovery_test.cpp root_rotation_test.cpp stack_requests_test.cpp store_test.cpp scale_test.cpp
   tunnels_test.cpp batches_test.cpp user_requests_test.cpp volume_claims_test.cpp weights_test.cpp
   world.cpp ${CMAKE_SOURCE_DIR}/tests/fakes/next_level.cpp
-  LINK skep_planner
+  LINK skep_planner skep_status
   TEST unit.planner)

@@ -2,6 +2,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include <catch2/catch.hpp>
 
+#include "core/planner/data_paths.hpp"
 #include "core/rules/networks.hpp"
 #include "tests/unit/planner/world.hpp"
 
@@ -66,4 +67,15 @@ TEST_CASE_METHOD(Claimants, "a refused claim is granted when its holder moves or
   }
   CHECK(tunnel_of(2) == "192.0.2.1");
   CHECK(tunnel_of(1) != "192.0.2.1");
+}
+
+TEST_CASE_METHOD(Claimants, "an address that a node claims or connects from is not free") {
+  connect(1, "192.0.2.1");
+  const auto is_free = [&](const char* address) {
+    return planner::data_path_is_free(world.store(), model::Ipv4::parse(address).value())
+        .has_value();
+  };
+  CHECK_FALSE(is_free("192.0.2.1"));
+  CHECK_FALSE(is_free("10.0.0.1"));
+  CHECK(is_free("192.0.2.99"));
 }

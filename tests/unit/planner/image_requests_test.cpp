@@ -122,3 +122,14 @@ TEST_CASE_METHOD(ImageDraft, "the number of stored images is limited") {
   }
   CHECK(push("app:more", 'a').starts_with("the managers can store 256 images at most"));
 }
+
+TEST_CASE_METHOD(ImageDraft, "an image that a stack's revision needs is removed only by force") {
+  REQUIRE(push("app:1", 'a') == "");
+  model::StackRevision revision;
+  revision.id = {{6, 1}};
+  revision.services.push_back(test::World::spec("web", 1));
+  revision.services[0].task.container.image = "app:1";
+  draft.put(revision);
+  CHECK(remove("app:1").starts_with("a rollback of service web needs image app:1"));
+  CHECK(remove("app:1", requests::ImageUse::present) == "");
+}

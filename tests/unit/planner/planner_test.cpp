@@ -5,6 +5,7 @@
 #include <limits>
 #include <set>
 
+#include "core/status/services.hpp"
 #include "tests/unit/planner/world.hpp"
 
 using namespace skep;
@@ -604,4 +605,49 @@ TEST_CASE("a restarted planner resumes pending work") {
   CHECK(wanted_in_slot(world, web, 1)->desired == TaskState::ready);
   world.pass(6s);
   CHECK(wanted_in_slot(world, web, 1)->desired == TaskState::running);
+}
+
+TEST_CASE("services without a name get different generated names") {
+  World world(1);
+  std::set<std::string> names;
+  for (int i = 0; i < 20; ++i) names.insert(world.store().service(world.create("", 0))->name);
+  CHECK(names.size() == 20);
+  CHECK_FALSE(names.contains(""));
+}
+
+TEST_CASE("tasks go only to a node with their platform and their grants") {
+  World world(3);
+  world.edit(world.node(1), [](model::Node& node) {
+    node.description.platform = {"aarch64", "linux"};
+  });
+  world.edit(world.node(2), [](model::Node& node) {
+    node.description.plugins.push_back({"Grant", "privileged"});
+  });
+  model::ServiceSpec arm = World::spec("arm", 3);
+  arm.task.placement.emplace().platforms.push_back({"arm64", "linux"});
+  CHECK(world.spread(world.create(arm)) == Spread{{1, 3}});
+  model::ServiceSpec privileged = World::spec("privileged", 3);
+  privileged.task.container.privileged = true;
+  CHECK(world.spread(world.create(privileged)) == Spread{{2, 3}});
+}
+
+TEST_CASE("a service's problem names the setting behind its task's error") {
+  World world(1);
+  model::ServiceSpec spec = World::spec("web", 1);
+  spec.task.limits.emplace().memory_bytes = 1536 << 20;
+  spec.task.container.health_check.emplace().test = {"CMD", "ping", "db"};
+  const model::ServiceId id = world.start(spec);
+  model::Task task = *world.tasks(id).at(0);
+  task.status.state = TaskState::failed;
+  task.gave_up = true;
+  task.status.error = "failed";
+  const auto why = [&] {
+    store::Draft draft(world.store());
+    draft.put(task);
+    return skep::status::problems_of(draft, *draft.service(id), {}, world.now()).at(0).why;
+  };
+  task.status.causes.out_of_memory = true;
+  CHECK(why() == "failed; the limit is 1536 MiB");
+  task.status.unhealthy = true;
+  CHECK(why() == "failed; the check is: ping db");
 }

@@ -5,6 +5,7 @@
 
 #include <catch2/catch.hpp>
 
+#include "core/requests/volume_requests.hpp"
 #include "tests/unit/planner/world.hpp"
 
 namespace skep::test {
@@ -103,6 +104,29 @@ TEST_CASE_METHOD(ClaimsWorld, "only the oldest unused claims are dropped") {
   planner::Batch batch;
   claims_module->decide(draft, now(), batch);
   CHECK(claims(draft) == Names{"used@node2", "b@node2", "c@node2"});
+}
+
+TEST_CASE_METHOD(ClaimsWorld, "a volume can be claimed by host name, for one machine only") {
+  store::Draft draft(store());
+  const auto claim_on = [&](const char* hostname) {
+    return message_of(requests::claim_volume(
+        draft, {.service = "db", .slot = 1, .volume = "data", .hostname = hostname}));
+  };
+  CHECK(claim_on("").ends_with("need 1 to 255 characters each"));
+  CHECK(claim_on("node2") == "");
+  CHECK(claim_on("node2") == "");
+  CHECK(claim_on("node1") == "volume data is on node2");
+  CHECK(claims(draft) == Names{"db@node2"});
+}
+
+TEST_CASE_METHOD(ClaimsWorld, "a cluster volume can't be removed during its backup") {
+  store::Draft draft(store());
+  const model::VolumeId id{{1, 1}};
+  draft.put(model::ClusterVolume{.id = id, .state = model::StorageState::ready});
+  draft.put(model::VolumeLease{.id = {{2, 1}}, .purpose = "a backup", .cluster_volume = id});
+  const model::VolumeChange removal{.kind = model::VolumeChange::Kind::remove, .volume = id};
+  CHECK_THAT(message_of(requests::change_volume(draft, removal, ids(), now())),
+             Catch::EndsWith("it is in use by a backup"));
 }
 
 }  // namespace

@@ -300,5 +300,15 @@ TEST_CASE("a note stays within the contract's size") {
   CHECK(cluster.surveys[0].note().size() <= 4096);
 }
 
+TEST_CASE("adding nodes one by one gives the same sweep as setting them all") {
+  ProbingCluster cluster(50);
+  Survey grown;
+  grown.set_nodes(node_at(0), {});
+  for (size_t at = 1; at < 50; ++at) grown.add_node(node_at(at));
+  grown.add_node(node_at(1));  // a repeat changes nothing
+  for (int round = 0; round < 50; ++round)
+    CHECK((grown.begin_round() == cluster.surveys[0].begin_round()));
+}
+
 }  // namespace
 }  // namespace skep::probes
