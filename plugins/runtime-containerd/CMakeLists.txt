@@ -5,7 +5,12 @@
 # messages register nothing globally, so that two copies of the driver may live in one process. The
 # protos come from Debian's golang-github-containerd-containerd-dev, which `./dev` unpacks. Options
 # that protoc 3.21 cannot read are stripped on the way, which does not change the wire.
-pkg_check_modules(SKEP_GRPC REQUIRED IMPORTED_TARGET grpc++)
+# pkg_check_modules() would run pkg-config twenty times, and each run takes seconds for gRPC's dependencies.
+if(NOT SKEP_GRPC)
+  execute_process(COMMAND ${PKG_CONFIG_EXECUTABLE} --libs grpc++ OUTPUT_VARIABLE libraries COMMAND_ERROR_IS_FATAL ANY)
+  separate_arguments(libraries UNIX_COMMAND ${libraries})
+  set(SKEP_GRPC ${libraries} CACHE INTERNAL "the linker's arguments for gRPC")
+endif()
 pkg_check_modules(SKEP_CRYPTO REQUIRED IMPORTED_TARGET libcrypto)
 find_package(CURL 7.85 REQUIRED)  # thread-safe initialisation, curl_easy_header, CURLOPT_PROTOCOLS_STR
 find_package(LibArchive REQUIRED)
@@ -77,7 +82,7 @@ skep_add_plugin(runtime-containerd
   blobs.cpp image_archive.cpp image_documents.cpp transfers.cpp)
 skep_warnings(runtime-containerd)
 target_include_directories(runtime-containerd PRIVATE ${CMAKE_SOURCE_DIR} ${CMAKE_CURRENT_SOURCE_DIR}/..)
-target_link_libraries(runtime-containerd PRIVATE skep_containerd_messages PkgConfig::SKEP_GRPC
+target_link_libraries(runtime-containerd PRIVATE skep_containerd_messages ${SKEP_GRPC}
   PkgConfig::SKEP_CRYPTO CURL::libcurl LibArchive::LibArchive Threads::Threads ${CMAKE_DL_LIBS})
 
 # One instance runs for each container's lifetime, so it is a static C program of a few hundred KiB.

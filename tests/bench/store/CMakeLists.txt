@@ -1,5 +1,4 @@
 # Durable writes and linearizable reads on three members, against etcd. Run by bench_store.py.
-pkg_check_modules(SKEP_GRPC REQUIRED IMPORTED_TARGET grpc++)
 find_program(SKEP_PROTOC protoc REQUIRED)
 set(generated ${CMAKE_CURRENT_BINARY_DIR}/etcd.pb.cc ${CMAKE_CURRENT_BINARY_DIR}/etcd.pb.h)
 add_custom_command(OUTPUT ${generated}
@@ -9,7 +8,7 @@ add_executable(bench_store_etcd etcd_load.cpp ${generated})
 find_package(CLI11 REQUIRED)
 target_include_directories(bench_store_etcd PRIVATE ${CMAKE_SOURCE_DIR})
 target_include_directories(bench_store_etcd SYSTEM PRIVATE ${CMAKE_CURRENT_BINARY_DIR})
-target_link_libraries(bench_store_etcd PRIVATE PkgConfig::SKEP_GRPC protobuf CLI11::CLI11)
+target_link_libraries(bench_store_etcd PRIVATE ${SKEP_GRPC} protobuf CLI11::CLI11)
 
 add_executable(bench_store_skep skep_load.cpp)
 target_include_directories(bench_store_skep PRIVATE ${CMAKE_SOURCE_DIR})

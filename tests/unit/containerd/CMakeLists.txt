@@ -1,6 +1,5 @@
 # The containerd driver's parts that need no containerd: unanswered calls, throwing callbacks and
 # volume population. Compiled from the driver's sources, because a driver exports only one symbol.
-pkg_check_modules(SKEP_GRPC REQUIRED IMPORTED_TARGET grpc++)
 skep_suite(containerd_test rpc_test.cpp populate_test.cpp registry_hosts_test.cpp seccomp_test.cpp
   orphans_test.cpp user_test.cpp
   ${CMAKE_SOURCE_DIR}/plugins/runtime-containerd/populate.cpp
@@ -15,7 +14,7 @@ skep_suite(containerd_test rpc_test.cpp populate_test.cpp registry_hosts_test.cp
   ${CMAKE_SOURCE_DIR}/plugins/runtime-containerd/text.cpp
   ${CMAKE_SOURCE_DIR}/plugins/runtime-containerd/user.cpp
   ${CMAKE_SOURCE_DIR}/sdk/archive/sandbox.cpp
-  LINK skep_os skep_model skep::sdk skep_containerd_messages PkgConfig::SKEP_GRPC Threads::Threads
+  LINK skep_os skep_model skep::sdk skep_containerd_messages ${SKEP_GRPC} Threads::Threads
   DEFINE SKEP_TEST_ARCHIVE="$<TARGET_FILE:skep-archive>"
   NEEDS skep-archive)
 target_include_directories(containerd_test PRIVATE ${CMAKE_SOURCE_DIR}/plugins)
