@@ -2,8 +2,8 @@
 #
 # A module sets its kind in SKEP_HEADERS (the nearest enclosing CMakeLists.txt wins), and skep_warnings() does the rest.
 # The kinds respect the layers: they contain nothing that the module may not include. Sources still include what they
-# use; the g++ build has no precompiled headers and catches missing includes. Only system headers are listed, since
-# changing one of ours would rebuild every module. Headers whose inclusion requires linking a library, such as
+# use; the g++ build has no precompiled headers and catches missing includes. Of our own headers only the store's are
+# listed, for modules that nearly all include them anyway. Headers whose inclusion requires linking a library, such as
 # boost/asio/ssl, are left out.
 #
 # A precompiled header works only for files with the same visibility, optimisation (none, speed or size) and kind of position
@@ -15,6 +15,7 @@ set(CMAKE_CXX_COMPILE_OPTIONS_PIE -fPIC)
 set(skep_std_headers algorithm array charconv chrono coroutine cstdint cstring deque exception
   functional map memory optional set sstream string string_view system_error tuple unordered_map
   utility variant vector fmt/core.h)
+set(skep_store_headers ${skep_std_headers} core/store/draft.hpp core/store/store.hpp)
 set(skep_system_headers ${skep_std_headers} atomic condition_variable filesystem fstream mutex
   thread)
 set(skep_json_headers ${skep_system_headers} nlohmann/json.hpp)
@@ -28,7 +29,7 @@ set(skep_daemon_headers ${skep_json_headers} ${skep_proto_headers} boost/asio/an
   boost/asio/co_spawn.hpp boost/asio/experimental/awaitable_operators.hpp
   boost/asio/io_context.hpp boost/asio/ip/tcp.hpp boost/asio/local/stream_protocol.hpp
   boost/asio/post.hpp boost/asio/redirect_error.hpp boost/asio/steady_timer.hpp
-  boost/asio/this_coro.hpp boost/asio/use_awaitable.hpp boost/asio/write.hpp)
+  boost/asio/this_coro.hpp boost/asio/use_awaitable.hpp boost/asio/write.hpp ${skep_store_headers})
 # The same for the code through which a leader serves its nodes. It keeps -O2.
 set(skep_leader_headers ${skep_daemon_headers})
 list(REMOVE_ITEM skep_leader_headers nlohmann/json.hpp)
@@ -44,6 +45,9 @@ set(skep_test_options -O0)
 # skep_headers(target): makes a C++ target use the precompiled headers for SKEP_HEADERS.
 function(skep_headers target)
   get_target_property(sources ${target} SOURCES)
+  if(SKEP_HEADERS STREQUAL leader AND NOT SKEP_OPTIMIZE)
+    set(SKEP_HEADERS daemon)  # they differ only in the optimiser
+  endif()
   if(CMAKE_CXX_COMPILER_ID STREQUAL "Clang" AND sources MATCHES "\\.(cpp|cc)")
     target_precompile_headers(${target} REUSE_FROM skep_headers_${SKEP_HEADERS})
     target_compile_options(${target} PRIVATE ${skep_${SKEP_HEADERS}_options})
@@ -65,10 +69,11 @@ if(CMAKE_CXX_COMPILER_ID STREQUAL "Clang")
     libstdc++-*-dev libboost*-dev libfmt-dev libprotobuf-dev nlohmann-json3-dev catch2
     OUTPUT_VARIABLE packages ERROR_QUIET)
   skep_write(packages.hpp "${packages}")
-  foreach(kind std json proto plugin daemon leader test)
+  foreach(kind std store json proto plugin daemon leader test)
     list(REMOVE_DUPLICATES skep_${kind}_headers)
     list(TRANSFORM skep_${kind}_headers REPLACE "(.+)" "<\\1>")
     add_library(skep_headers_${kind} OBJECT EXCLUDE_FROM_ALL ${CMAKE_BINARY_DIR}/headers/empty.cpp)
+    target_include_directories(skep_headers_${kind} PRIVATE ${CMAKE_SOURCE_DIR})
     target_precompile_headers(skep_headers_${kind} PRIVATE ${skep_${kind}_headers}
       ${CMAKE_BINARY_DIR}/headers/packages.hpp)
     if(skep_${kind}_headers MATCHES nlohmann)

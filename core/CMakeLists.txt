@@ -17,7 +17,10 @@ skep_library(skep_model
     rules/task_templates.cpp rules/validate.cpp rules/volume_steps.cpp
   LINK skep_feature_level)
 
-foreach(module model/codec raft store allocator orchestrator scheduler dispatcher identity update endpoints probes health images status)
+add_subdirectory(model/codec)
+add_subdirectory(raft)
+set(SKEP_HEADERS store)
+foreach(module store allocator orchestrator scheduler dispatcher identity update endpoints probes health images status)
   add_subdirectory(${module})
 endforeach()
 
