@@ -26,8 +26,7 @@ lint() {
   return $status
 }
 
-# What the unit tests and the transcripts reach in core/. Only core/ is instrumented, so an inline function that only
-# the daemon calls counts as not reached.
+# What the unit tests and the transcripts reach in core/.
 coverage() {
   local folder=$PWD/out/coverage program objects=()
   install_missing "$build_packages$unit_test_packages
