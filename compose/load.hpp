@@ -26,7 +26,7 @@ class Disk {
   };
 
   virtual ~Disk() = default;
-  // The errors of inspect() and read() name the path.
+  // Describes the file or folder at `path`. An error's message, here and in read(), has the path.
   virtual Result<Entry> inspect(const std::string& path) const = 0;
   // Reads a whole file. A file over kFileBytesMax is the error too_large.
   virtual Result<std::string> read(const std::string& path) const = 0;

@@ -53,7 +53,8 @@ Status translate_network_attachments(ServiceDraft& service);
 Status translate_ports(ServiceDraft& service);
 Status translate_files(Translator& stack);
 Status translate_mounts(ServiceDraft& service);
-// Sets the volume placement label of services with local volumes. Requires: all are translated.
+// Sets the volume placement label of services with local volumes. Call it after all services have
+// been translated.
 void place_with_volumes(Translator& stack);
 
 }  // namespace skep::compose

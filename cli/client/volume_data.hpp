@@ -74,8 +74,8 @@ class VolumeLease {
   // Ends the volume lease. If `moved_to` is a node's id, the tasks that were stopped for the lease
   // restart on that node. Fails if the lease was already lost.
   Status end(const std::string& moved_to = "") const;
-  // Calls `write`, which may block on a slow reader. If it blocks for two minutes, the volume lease
-  // is allowed to expire, so that a stuck reader doesn't keep the volumes reserved forever.
+  // Calls `write`, which outputs backup data and may block, as on a full pipe. If it blocks for two
+  // minutes, the lease is left to expire, so that the volumes don't stay reserved forever.
   Status during(const std::function<Status()>& write) const;
 
  private:

@@ -97,7 +97,7 @@ void add_file_remove(const Command& group, const model::FileKind& kind, const Da
   command.run([&](const Strings& names) { return remove_each(daemon, files_path(kind), names); });
 }
 
-// "0444" is octal and "292" decimal, as for docker.
+// Parses a file mode as docker does: octal with a leading zero ("0444"), otherwise decimal ("292").
 Result<uint32_t> parse_file_mode(const std::string& text) {
   if (const auto mode = model::parse_number<uint32_t>(text, text.starts_with('0') ? 8 : 10))
     return *mode;

@@ -21,7 +21,7 @@ Result<std::string> node_id(const Daemon& daemon, const std::string& name) {
   if (name != "self") return name;
   SKEP_TRY_ASSIGN(const Json info, daemon.get("/info"));
   const std::string id = text_at(info, "/Swarm/NodeID");
-  // A node without an id is in no cluster. This request gets the daemon's error that says so.
+  // A node without an id is in no cluster. GET /nodes then fails with a message that says so.
   if (id.empty()) SKEP_TRY(daemon.get("/nodes"));
   return id;
 }

@@ -308,7 +308,7 @@ constexpr OptionRow kCreateOnlyOptions[] = {
      &parse_mode},
 };
 
-// These paths are relative to /TaskTemplate/ContainerSpec.
+// The options that only `service update` has. Paths are relative to /TaskTemplate/ContainerSpec.
 constexpr OptionRow kUpdateOnlyOptions[] = {
     {"--image", Takes::text, "/Image", "Service image tag", "string", &parse_image},
     {"--args", Takes::text, "/Args", "Service command args", "command", &parse_command_line},

@@ -26,7 +26,7 @@ class ServiceOptions {
   // The spec for `create`. `arguments`: IMAGE [COMMAND] [ARG...]. Errors: invalid; not_found for an
   // --env-file.
   Result<Json> make_spec(const Strings& arguments) const;
-  // Changes the spec for `update`. Errors: invalid.
+  // Applies the options of `service update` to the service's current `spec`. Errors: invalid.
   Status edit_spec(Json& spec) const;
   bool sets_image() const { return values_.sets("/TaskTemplate/ContainerSpec/Image"); }
 

@@ -55,7 +55,7 @@ struct OptionPair {
   std::string value;
 };
 
-// Splits a CSV record of "key=value" fields. Errors: invalid, for a bad quote or any other field.
+// Splits a CSV record into pairs. Errors: invalid, for bad quoting or a field that isn't key=value.
 Result<std::vector<OptionPair>> pairs_of(const std::string& text);
 
 }  // namespace skep::cli

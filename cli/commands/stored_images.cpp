@@ -47,7 +47,8 @@ Result<Json> push_from_engine(const Daemon& daemon, const std::string& path,
   return pushed;
 }
 
-// `name` must have a tag. Otherwise Docker would save all images of the repository.
+// Stores the image `name` on the managers. `name` must have a tag: asked to export a name without
+// one, Docker would export every image of the repository.
 Result<Json> push_to_managers(const Daemon& daemon, const ImagePushOptions& options,
                               const std::string& name) {
   const std::string path = std::string(kStoredImagesPath) + "/" + url_escape(name);

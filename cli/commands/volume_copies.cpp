@@ -209,7 +209,8 @@ Result<std::vector<MovingVolume>> check_move(const Daemon& daemon, const VolumeL
     all.files += size.files;
     to.name = name;
     volumes.push_back({from, to, size.bytes});
-    // A volume with a quota must fit into its own space. Other volumes share the target's disk.
+    // Check that the target has room. A volume with a quota has its own space, so only its size
+    // counts. Other volumes share the target's disk, so ask for the total of all volumes so far.
     const VolumeRead& needs = from.has_quota ? size : all;
     const std::string amounts = fmt::format("&bytes={}&files={}", needs.bytes, needs.files);
     const Result<Json> fits = to.daemon.post(to.path("check" + volumes.back().query()) + amounts);

@@ -246,8 +246,9 @@ class Import {
     return spec;
   }
 
-  // Records the swarm's machines as the labels of a skep config. A repeated import keeps machines
-  // that have since left, and the availability first recorded: the user may have paused a node.
+  // Records each machine of the Docker swarm as a label of a skep config. If the import is run
+  // again, machines that have left the swarm stay recorded. Each machine also keeps the
+  // availability from the first run, because the user may have paused it since.
   Status store_machines() {
     SKEP_TRY_ASSIGN(const Json record, machine_record(skep_));
     Json spec = value_at(record, "/Spec");

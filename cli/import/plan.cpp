@@ -43,7 +43,8 @@ void confine(Json& spec, const std::string& value) {
   spec["TaskTemplate"]["Placement"]["Constraints"] = constraints;
 }
 
-// For each slot of `service`, returns the newest task for which a container was created.
+// For each slot of `service`, picks a task that has a container and isn't being removed. Prefers a
+// task whose desired state is "running", and then the newest.
 std::map<std::pair<int64_t, std::string>, const Json*> last_tasks(const Json& service,
                                                                   const Json& tasks) {
   const auto rank = [](const Json& task) {

@@ -75,7 +75,8 @@ class TakeOver {
       if (text_at(before, "/Role") == "worker" && text_at(spec, "/Role") != "worker")
         say(host_ + " was a worker; `skep node demote " + host_ + "` makes it one again.");
     }
-    // Start nothing while a skep node is also in the swarm: their published ports would conflict.
+    // Start no service while any machine is both a skep node and still in the Docker swarm: the
+    // swarm may hold the ports that skep would publish there.
     for (const std::string& other : joined_) {
       if (taken_.contains(other) || !machines_.contains(other)) continue;
       say("Nothing starts before " + other +

@@ -47,7 +47,7 @@ class Interrupt {
     pthread_sigmask(SIG_SETMASK, &before_, nullptr);
   }
 
-  // True if the signal arrived before the timeout.
+  // Waits for Ctrl-C. Returns true if it came before the timeout.
   bool wait(int milliseconds) {
     pollfd one{.fd = file_, .events = POLLIN, .revents = 0};
     came_ = ::poll(&one, 1, milliseconds) > 0;

@@ -17,10 +17,10 @@ namespace skep::cli {
 
 class Format {
  public:
-  // As in docker, the two-character sequences `\t` and `\n` mean tab and newline.
+  // Parses a --format template. As in docker, a literal `\t` or `\n` means a tab or a newline.
   static Result<Format> parse(std::string_view text);
 
-  // Fails when a named field does not exist in an object.
+  // Renders the format template for `object`. Fails if the template names a missing field.
   Result<std::string> print(const Json& object) const;
 
   // The header line for "table TEMPLATE". Each field becomes its column name, or its own name in

@@ -51,7 +51,7 @@ std::string labels_text(const Json& labels);
 
 using TableRow = std::vector<std::string>;
 
-// One line per row, each ending in a newline. Rows may differ in length.
+// Formats `rows` as a table, with a newline after each row. Rows may differ in length.
 std::string format_table(const std::vector<TableRow>& rows);
 
 }  // namespace skep::cli

@@ -16,7 +16,7 @@
 namespace skep::cli {
 namespace {
 
-// Writeback is started after this many bytes, so that keep() has little left to wait for.
+// Writeback to the disk is started after this many bytes, so that the final fsync() is quick.
 constexpr size_t kFlushBytes = 8 << 20;
 
 }  // namespace

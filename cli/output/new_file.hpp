@@ -15,7 +15,7 @@ namespace skep::cli {
 
 class NewFile {
  public:
-  // Errors: invalid if `path` exists and is no regular file.
+  // Opens a file that keep() will put at `path`. Errors: invalid if a non-regular file is there.
   static Result<NewFile> create(const std::string& path);
   NewFile(NewFile&&) noexcept = default;
   // Deletes the file, unless keep() has succeeded.

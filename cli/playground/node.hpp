@@ -65,8 +65,9 @@ Result<int> run_in_node(const Layout& layout, const Node& node,
 // The kernel keeps a cgroup after its last process exits, so a crashed node leaves them behind. On
 // a real machine the reboot would clear them.
 
-// Removes /skep/NODE below every hierarchy (v1, unified, v2), and /skep when that leaves it empty.
-// The node's processes must have been killed; thaws them, and waits a few seconds for their end.
+// Removes the cgroup /skep/NODE in every hierarchy (v1, unified, v2), and /skep if it is then
+// empty. The caller must have killed the node's processes. This function thaws any that are frozen,
+// and waits a few seconds for them to exit.
 Status remove_node_cgroups(const std::string& node_name);
 
 // Thaws the node's frozen processes. runc briefly freezes containers. If it is killed at that

@@ -43,7 +43,7 @@ std::string hosts_toml(const Layout& layout) {
          "\"]\n  capabilities = [\"pull\", \"resolve\"]\n";
 }
 
-// Finds a plugin's installed file by kind and name, with or without a "lib" prefix.
+// Returns the path of an installed plugin: libNAME.so if that exists, otherwise NAME.so.
 fs::path plugin_file(const Layout& layout, const std::string& name) {
   const fs::path with_lib = layout.plugin_dir() / ("lib" + name + ".so");
   std::error_code error;

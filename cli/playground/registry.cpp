@@ -296,7 +296,7 @@ std::vector<std::string> registry_arguments(const Layout& layout) {
 }
 
 std::string registry_config(const Layout& layout) {
-  // No health check and no upload purging: both only wake the process up.
+  // Turn off the registry's health check and upload purging, which would wake it up for nothing.
   return "version: 0.1\n"
          "log:\n  level: warn\n  accesslog:\n    disabled: true\n"
          "storage:\n"

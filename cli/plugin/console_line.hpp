@@ -34,8 +34,8 @@ struct Nothing {};  // an empty line or a comment
 
 using ConsoleLine = std::variant<Nothing, ConsoleCommand, ConsoleCall>;
 
-// `interfaces` are the ids that the plugin declares. Errors: invalid, for an unknown command
-// (suggesting the closest one) or a request that is not a JSON object.
+// Parses a line typed at the console. `interfaces` are the plugin's interface ids. Errors: invalid,
+// for an unknown command (suggesting the closest one) or a request that is not a JSON object.
 Result<ConsoleLine> parse_console_line(std::string_view line,
                                        const std::vector<std::string>& interfaces);
 

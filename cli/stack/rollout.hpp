@@ -50,9 +50,9 @@ class Rollout {
   model::WallTime deadline_;
   std::map<std::string, Watched> watched_;  // by name
   std::set<std::string> old_failures_;      // ids of the tasks that had failed before the deploy
-  // The highest task version before the deploy: a failed task up to this version isn't the deploy's
-  // fault. old_failures_ can miss such tasks, because the daemon's task list has only one of
-  // several similar slots.
+  // The highest Version.Index of any task before the deploy. A failed task with no higher version
+  // had failed earlier, so it isn't the deploy's fault. old_failures_ can miss such a task: of
+  // several slots whose tasks are alike, the daemon lists only one.
   int64_t old_version_ = 0;
   bool drops_unchanged_ = false;  // the next poll stops watching unchanged services that aren't up
   std::string culprit_;

@@ -52,7 +52,7 @@ Status check_capacity(const store::View& view, const model::ServiceSpec* before,
                                         " too many tasks would share local volumes; use fewer "
                                         "replicas, or the label skep.volumes=pin");
   }
-  // Global services are limited because the planner checks a changed node against all at once.
+  // When a node changes, the planner checks it against all global services at once, so limit them.
   constexpr uint64_t kGlobalServicesMax = 4096;
   if (asked.global_services > std::max(kGlobalServicesMax, view.totals().global_services)) {
     return fail(ErrorKind::invalid,

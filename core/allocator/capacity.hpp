@@ -26,8 +26,8 @@ Status check_capacity(const store::View& view, const model::ServiceSpec* before,
                       const model::ServiceSpec& after);
 
 // Whether a request stores more data or replaces a spec. A replacement adds bytes too, because
-// tasks and revisions keep the old spec. It is allowed up to twice the byte limit, so that a full
-// cluster still accepts new images and rollbacks.
+// tasks and revisions keep the old spec. But replacements may fill the store to twice its byte
+// limit, so that a service in a full cluster can still change its image or roll back.
 enum class Storing : uint8_t { more, replacement };
 
 // Fails if Totals::stored_bytes is over its limit. Errors: invalid, with the limit.

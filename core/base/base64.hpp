@@ -10,8 +10,8 @@
 namespace skep::model {
 
 std::string to_base64(std::string_view bytes);
-// Returns nullopt for an impossible length, or a character in neither the standard nor the URL
-// alphabet.
+// Decodes base64. Returns nullopt for an impossible length, or a character in neither the standard
+// nor the URL alphabet.
 std::optional<std::string> from_base64(std::string_view text);
 
 }  // namespace skep::model

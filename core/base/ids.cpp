@@ -21,7 +21,7 @@ int digit_value(char c) {
 
 std::string id_text(IdBits bits) {
   std::string text(kIdLength, '0');
-  // Dividing 128 bits is slow, so it is done once for twelve digits, which fit 64 bits.
+  // 128-bit division is slow, so split off twelve base-36 digits at a time; those fit in 64 bits.
   constexpr uint64_t kTwelveDigits = 4'738'381'338'321'616'896;
   size_t end = kIdLength;
   for (uint128 rest = as_number(bits); rest != 0; rest /= kTwelveDigits, end -= 12) {

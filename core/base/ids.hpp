@@ -26,7 +26,7 @@ struct IdBits {
 
 inline constexpr size_t kIdLength = 25;
 
-// 25 characters of [0-9a-z].
+// Formats an id as 25 characters of [0-9a-z].
 std::string id_text(IdBits bits);
 // The lowest value whose text begins with `prefix`; nullopt if there is none.
 std::optional<IdBits> first_with_prefix(std::string_view prefix);

@@ -15,7 +15,7 @@ namespace skep::model {
 
 // "2026-08-04T10:00:00.123Z"; "0001-01-01T00:00:00Z" for the zero time.
 std::string time_text(WallTime time);
-// Always nine decimals: "2026-08-04T10:00:00.123000000Z".
+// Formats `time` as RFC 3339, always with nine decimals: "2026-08-04T10:00:00.123000000Z".
 std::string time_text_nine(WallTime time);
 // Returns nullopt unless the text is RFC 3339 with a year from 1678 to 2261, or year 1 (the zero
 // time).

@@ -14,13 +14,13 @@
 
 namespace skep::model {
 
-// Returns `invalid` for malformed text and for values that overflow 64 bits of nanoseconds (292
-// years).
+// Parses a duration such as "1m30s". Returns `invalid` for malformed text and for values that
+// overflow 64 bits of nanoseconds (292 years).
 Result<Nanoseconds> parse_duration(std::string_view text);
-// Go's format: largest unit first, no leading zero units, "0s" for zero.
+// Formats a duration as Go does, such as "1m30s": no leading zero units, and "0s" for zero.
 std::string format_duration(Nanoseconds length);
 
-// Returns bytes, or `invalid` for malformed text. Units are powers of 1024 however they are spelt.
+// Parses a size such as "512m" into bytes. All units are powers of 1024. Errors: invalid.
 Result<int64_t> parse_size(std::string_view text);
 
 }  // namespace skep::model

@@ -62,9 +62,9 @@ void Leases::forget(model::NodeId node) {
   extended_.erase(node);
 }
 
-// A node's last heartbeat is inferred from when its lease expires. That doesn't work for nodes
-// whose lease was extended, as for a restart. They aren't sending heartbeats, so they always count
-// as silent.
+// Counts the silent nodes by inferring each node's last heartbeat from its lease's expiry time.
+// That doesn't work for a node whose lease was extended, as for an announced restart. Such a node
+// isn't sending heartbeats, so it always counts as silent.
 bool Leases::most_are_silent(Instant time, std::chrono::nanoseconds silence) const {
   const Instant fresh = time + timing_.lease();
   size_t count = extended_.size();

@@ -39,7 +39,8 @@ inline constexpr int kChecksPerBeat = 10;
 inline constexpr int kBeatsOfSuspicion = 10;
 // A heartbeat counts as late once this percentage of the heartbeat period has passed.
 inline constexpr int kLateBeatPercent = 125;
-// After most nodes' heartbeats were late, nodes get this many heartbeat periods to reconnect.
+// If most nodes' heartbeats are late at once, the expiry of leases is put off by this many
+// heartbeat periods, so that the nodes can reconnect.
 inline constexpr int kBeatsToReconnect = 2;
 // An outage is *wide* if at least this many nodes, and more than this share of all, are silent.
 inline constexpr size_t kWideOutageNodesMin = 10;
@@ -76,9 +77,9 @@ class Leases {
   void set_timing(Timing timing) { timing_ = timing; }
 
   // Call suspend() before handling a node's request for a session, and resume() after: the node
-  // sends no heartbeats meanwhile, so its lease must not expire. After the last resume() the lease
-  // has its normal length. If it expired later than that before suspend(), it keeps that expiry,
-  // because the node may never receive the answer.
+  // sends no heartbeats meanwhile, so its lease must not expire. Calls may nest, and the last
+  // resume() renews the lease. That doesn't shorten a longer lease from before suspend(), because
+  // the node may never receive the answer to its request.
   void suspend(model::NodeId node, Instant now);
   void resume(model::NodeId node, Instant now);
   // Records that a node has connected; a burst of connections delays lease expiry. resume() calls
@@ -103,11 +104,11 @@ class Leases {
 
   // Returns `now` minus all the time that the leader has been stalled. Expiry times use this clock.
   Instant attentive_time(Instant now);
-  // When the earliest lease ends, including any delay for a burst of new sessions. Requires: there
-  // is a lease.
+  // When the earliest lease ends. While the leader is busy with a burst of new sessions (a
+  // "crowd"), that end is postponed by a limited time. Requires: there is a lease.
   Instant end_after_crowd() const;
-  // When the earliest lease expires. That is end_after_crowd(), unless its node is given extra time
-  // to reconnect after most nodes were silent together.
+  // When the earliest lease expires, with all delays: the one for a burst of new sessions, and the
+  // time that nodes get to reconnect after most of them fell silent at once.
   Instant next_expiry() const;
   // Whether most nodes, and at least two, have sent no heartbeat for this long.
   bool most_are_silent(Instant time, std::chrono::nanoseconds silence) const;

@@ -40,7 +40,7 @@ model::Ipv4 live_address(const store::Row<model::Node>& node) {
   return tunnel_address(*node);
 }
 
-// Whether the task gets new connections, and its service's names lead to it.
+// Whether the task gets new connections, and appears in DNS answers for its service.
 bool is_backend(const model::Task& task) {
   return task.status.state == model::TaskState::running && task.wanted() && !task.status.unhealthy;
 }

@@ -87,7 +87,7 @@ class Index {
   std::map<model::IdBits, std::vector<Topic>> topics_of_;
   std::map<model::ServiceId, Tally> tallies_;
 
-  // The remaining work.
+  // The services, nodes and tasks that the index has yet to read, kStepRows rows at a time.
   std::set<model::ServiceId> due_services_;
   std::map<model::NodeId, bool> due_nodes_;                // true: also refresh the node's tasks
   std::optional<model::TaskId> unread_ = model::TaskId();  // the first task that isn't counted yet

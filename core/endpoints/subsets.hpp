@@ -52,7 +52,8 @@ class Subsets {
     Subset subset;
   };
 
-  // Updates the task's position in `ranked`. Returns whether its service's subset may change.
+  // Updates the task's position in Service::ranked. Returns whether that may change the subset of
+  // the service's tasks that this node's balancer uses as backends.
   bool place(const Table& table, const TaskEntry& task);
   void choose(const Table& table, Service& service) const;
 

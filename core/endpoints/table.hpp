@@ -28,7 +28,8 @@ struct ServiceTasks {
 // A node's copy of the entries of one topic. Returned pointers are valid until the next apply().
 class Table {
  public:
-  // Returns the new values of added or changed entries and the old values of removed ones.
+  // Applies `change`. Returns the entries that it added or changed, with their new values, and
+  // those that it removed.
   std::vector<Entry> apply(const Change& change);
 
   // Null if there is no entry of this kind with this key.
@@ -50,7 +51,7 @@ class Table {
   size_t count() const {
     return (std::get<Map<Kind>>(entries_).size() + ...);
   }
-  // In order of id.
+  // Returns the service's tasks, sorted by id.
   std::vector<const TaskEntry*> tasks_of(model::ServiceId service) const;
   // The task totals of each service that has tasks in this table, even if its ServiceEntry is gone.
   const std::map<model::ServiceId, ServiceTasks>& by_service() const { return by_service_; }

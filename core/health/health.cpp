@@ -50,7 +50,8 @@ std::optional<HealthCheck> effective_check(const std::optional<HealthCheck>& own
   fill(&HealthCheck::interval, kIntervalDefault);
   fill(&HealthCheck::timeout, kTimeoutDefault);
   fill(&HealthCheck::start_period, Nanoseconds(0));
-  // The default is capped at `interval`, so that setting a start period never slows the check down.
+  // `start_interval` is the time between checks during the start period. Its default is capped at
+  // `interval`, so that setting a start period never makes checks less frequent.
   fill(&HealthCheck::start_interval, std::min(kStartIntervalDefault, check.interval));
   if (check.retries <= 0)
     check.retries = inherited.retries > 0 ? inherited.retries : kRetriesDefault;

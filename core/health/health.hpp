@@ -30,7 +30,7 @@ inline constexpr const char* kFailureBegins = "the health check ";
 
 enum class Condition : uint8_t { starting, healthy, unhealthy };
 
-// "starting", "healthy", "unhealthy".
+// Returns "starting", "healthy" or "unhealthy".
 std::string_view condition_name(Condition condition);
 
 struct Probe {

@@ -57,7 +57,7 @@ struct MethodInfo {
   uint32_t response_max;  // payload bytes, per response or per item
 };
 
-// Null: no such method.
+// Looks up an RPC method by its number. Returns null if there is no such method.
 const MethodInfo* find_method(uint16_t number);
 const MethodInfo& info(Method method);
 const std::vector<MethodInfo>& all_methods();

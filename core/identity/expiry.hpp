@@ -24,8 +24,8 @@ namespace skep::identity {
 bool is_replaced(const model::Node& node, const std::string& key_digest,
                  model::WallTime expires_at);
 
-// What the leader knows of a node that asks to renew an expired certificate. It must be the node's
-// latest certificate; see is_replaced().
+// What the leader knows of a node that asks to renew an expired certificate. That certificate must
+// be the latest one issued to the node; see is_replaced().
 struct ExpiredCaller {
   std::string key_digest;
   model::Nanoseconds expired_for{};

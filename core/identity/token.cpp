@@ -33,7 +33,7 @@ std::string to_base36(std::span<uint8_t> bytes, size_t length) {
   return text;
 }
 
-// False if a character is not a base 36 digit or the number doesn't fit.
+// Parses base 36 `text` into `bytes`. Returns false for a bad digit, or if the number doesn't fit.
 bool from_base36(std::string_view text, std::span<uint8_t> bytes) {
   for (uint8_t& byte : bytes) byte = 0;
   for (char c : text) {

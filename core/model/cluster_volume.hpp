@@ -148,8 +148,9 @@ struct ClusterVolume {
   // The node that makes driver calls such as create and attach on the managers' behalf. None: no
   // call is pending, or no node can make it.
   NodeId controller{};
-  // Grows with each state change of an attachment, so that the storage can refuse a stale call. It
-  // is at least the time in microseconds, so it keeps growing after a restore from a backup.
+  // Grows with each state change of an attachment, so that the storage can refuse a stale call.
+  // Each new value is at least the current time in microseconds, so the epoch keeps growing even if
+  // the cluster's state is restored from a backup.
   uint64_t epoch = 0;
   std::vector<VolumeAttachment> attachments{};
   std::vector<VolumeSnapshot> snapshots{};

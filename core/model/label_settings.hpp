@@ -21,7 +21,8 @@ inline constexpr Nanoseconds kProgressDeadlineDefault = std::chrono::minutes(10)
 // Service label: how long before its stop signal a task stops getting new connections.
 inline constexpr std::string_view kDrainLabel = "skep.drain";
 inline constexpr Nanoseconds kDrainDefault = std::chrono::milliseconds(250);
-// The drain time behind Traefik, which polls the tasks every 15 s and may take 2 s more to react.
+// The drain time for a service behind the Traefik proxy. Traefik polls the list of tasks every 15
+// s, and may take 2 s more to stop sending connections to a task.
 inline constexpr Nanoseconds kDrainBehindTraefik = std::chrono::seconds(20);
 // Service label: how long after its node is declared down a task is replaced. The default applies
 // to tasks that keep data on the node; others are replaced at once.

@@ -478,7 +478,7 @@ struct Replicated {
   bool operator==(const Replicated&) const = default;
 };
 
-// A task that keeps running on every node that meets the constraints.
+// The mode of a service that keeps one task running on every node that meets its constraints.
 struct Global {
   bool operator==(const Global&) const = default;
 };
@@ -495,8 +495,8 @@ struct GlobalJob {
   bool operator==(const GlobalJob&) const = default;
 };
 
-// Decides which slots a service has (core/orchestrator/modes.hpp). An update may change the counts,
-// but not the mode.
+// A service's mode, which decides its slots (core/orchestrator/modes.hpp). An update may change a
+// mode's numbers, such as the replica count, but not switch to another mode.
 using Mode = std::variant<Replicated, Global, ReplicatedJob, GlobalJob>;
 
 struct ServiceSpec {
@@ -528,8 +528,8 @@ struct Service {
   std::string name;                    // copied from the spec, so name lookups need no spec row
   uint64_t spec_version = 1;           // incremented on each spec change
   uint64_t previous_spec_version = 0;  // what a rollback returns to; 0: none
-  // The last rollout. Absent if the last spec change replaced no task and had no rollout to
-  // continue.
+  // The current or most recent rollout. A spec change that replaces no task clears it, unless there
+  // is an earlier rollout to continue.
   std::optional<Rollout> rollout;
   // What the leader has allocated: a port number for each ingress port, and a virtual IP on each
   // overlay unless the endpoint mode is dnsrr.
@@ -608,12 +608,13 @@ struct TaskStatus {
   bool unhealthy = false;
   // The task's host-mode ports, with their actual port numbers. Stale once the task has ended.
   std::vector<PortConfig> host_ports = {};
-  // The task's volumes and binds whose data, as its node found, is not stored on the node
-  // (local_volumes.hpp). For a volume that already existed, the spec doesn't tell.
+  // The task's volumes and binds whose data is stored outside its node (local_volumes.hpp). The
+  // node reports them, because the spec doesn't show where an existing volume keeps its data.
   std::vector<std::string> nonlocal_volumes = {};
   // The names of the task's local anonymous volumes, if its service keeps them (local_volumes.hpp).
   std::vector<std::string> anonymous_volumes = {};
-  // The task's error says that no node passes the scheduler's filters, not that it merely waits.
+  // True if the task is pending because no node passes the scheduler's filters. False if it waits
+  // for something else, such as its volume node.
   bool fits_no_node = false;
   ErrorCauses causes{};
   bool operator==(const TaskStatus&) const = default;
@@ -685,7 +686,7 @@ struct Task {
   TaskId start_after;
   MadeFor made_for;
   StopsFor stops_for;
-  // One per overlay, in spec order. Set before placement and kept until they are freed.
+  // The task's address in each overlay, in spec order. Set before placement; removed once freed.
   std::vector<NetworkAddress> addresses;
   std::vector<GenericResource> generic_resources{};  // its node's units, assigned at placement
   std::vector<TaskVolume> volumes{};                 // its cluster volumes; set at placement

@@ -17,8 +17,8 @@
 namespace skep::orchestrator {
 
 // Reconciles a service's tasks with one version of its spec, and records whether a job has failed.
-// A removed service loses all its tasks. It reads each slot once and, in a global mode, each node.
-// After that a change costs only its own slot.
+// A removed service loses all its tasks. The reconciler first reads every slot and, in a global
+// mode, every node. After that it rereads only the slots that have changed.
 class Reconciler {
  public:
   // Call when a task of the slot is added or removed, has ended, or gets another desired state.

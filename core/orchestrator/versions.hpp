@@ -14,8 +14,8 @@
 
 namespace skep::orchestrator {
 
-// The version for a task that replaces `before` in `slot`, or fills the slot if `before` is null.
-// Nullopt: nothing may start there yet.
+// Returns the spec version for a new task in `slot`. `before` is the task that it replaces, or
+// null. Returns nullopt if no task may start there yet, as while the service awaits a dependency.
 std::optional<uint64_t> version_for(const store::View& view, const model::Service& service,
                                     model::Slot slot, const model::Task* before);
 

@@ -210,8 +210,8 @@ class Addresses final : public Module {
   }
 
   // An ended task keeps its addresses until its node releases them, so a hostile worker could use
-  // up a subnet. If a network is full, this frees them anyway for each worker's oldest ended tasks,
-  // leaving it Pool::ended_max. It waits until then because an honest worker may just be slow.
+  // up a subnet. This frees the addresses of each worker's ended tasks, except for the newest
+  // Pool::ended_max tasks. It acts only on full networks, since an honest worker may just be slow.
   void take_back(store::Draft& draft, Batch& batch) {
     for (const auto& [network, node_id] : over_limit_) {
       const Pool& pool = *pool_of(network);
@@ -331,7 +331,8 @@ class Addresses final : public Module {
     if (served) draft.put(std::move(node));
   }
 
-  // Whether the network has a free address. If not, the claim is queued for one.
+  // Whether the network has a free address. If not, queues `claim`, the request of a task or
+  // service, until an address is freed.
   bool available(model::NetworkId network, Claim claim) {
     Pool* pool = pool_of(network);
     if (pool == nullptr) return false;
@@ -350,7 +351,7 @@ class Addresses final : public Module {
     return {network, host};
   }
 
-  // Null for a network that was removed.
+  // Returns the network's address pool, or null if the network was removed.
   Pool* pool_of(model::NetworkId network) {
     const auto found = pools_.find(network);
     return found == pools_.end() ? nullptr : &found->second;

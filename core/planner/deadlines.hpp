@@ -22,14 +22,14 @@ class Deadlines {
   void set(model::TaskId task, std::optional<model::WallTime> when, model::TaskId other = {});
   void erase(model::TaskId task);
 
-  // Marks the tasks waiting for `other` as due, because it has terminated or is about to.
+  // Call it when the task `other` ends or is told to stop. Makes the tasks that wait for it due.
   void over(model::TaskId other);
-  // Returns the due tasks in id order. A task stays due until it is erased or set again, but tasks
-  // made due by over() are returned only once. `allowed` limits how many expired deadlines are
-  // returned: each reduces it by the task's weight, which is 1 unless the spec is large.
+  // Returns the due tasks in id order. A task whose deadline has passed is returned by every call
+  // until erase() or set(); it costs its weight from the budget `allowed`, and is left out once
+  // that is spent. A task that is due because its awaited task ended (over()) is returned once.
   std::set<model::TaskId> due(const store::View& view, model::WallTime now, size_t& allowed);
-  // The earliest deadline of any task. A task that is due early, because the task that it waited
-  // for has ended (over()), doesn't make this time earlier.
+  // The earliest `when` that is set for any task. A call of over() can make a task due before its
+  // `when`, but that doesn't affect the result.
   std::optional<model::WallTime> next() const;
 
  private:

@@ -85,7 +85,7 @@ class Dependencies final : public Module {
     }
   }
 
-  // The waiting services, under each of their dependencies' names in lower case.
+  // Maps a service's name, in lower case, to the waiting services that depend on it.
   std::map<std::string, std::set<model::ServiceId>> waiting_;
   update::AwaitedServices awaited_;
   DueSet<model::ServiceId> due_;

@@ -70,9 +70,9 @@ std::vector<store::Row<Task>> others_wanted(const store::View& view, const Task&
   return others;
 }
 
-// Whether `next` has replaced `lost`, a task on a node that went down, for good: even if that node
-// returns. If the task has data, that is so as soon as `next` is told to run, because it may write
-// before its start is reported.
+// Whether `next` has permanently replaced `lost`, a task whose node went down, even if that node
+// returns. If `lost` was running and stores data, this is true as soon as `next` is told to run,
+// because `next` may write data before its start is reported.
 bool has_taken_over(const store::View& view, const Task& next, const Task& lost) {
   if (!next.node || next.desired != TaskState::running) return false;
   if (lost.status.state != TaskState::running || keeps_data(lost, *view.spec_of(lost))) return true;

@@ -60,7 +60,7 @@ inline constexpr model::Nanoseconds kAddressReuseDelay = std::chrono::millisecon
 // time that this many new claims have been added.
 inline constexpr size_t kUnusedClaimsKept = 10'000;
 
-// Factories for the planner modules; each module's source file explains it. `ids` must outlive it.
+// These create the planner modules (see each one's source file). `ids` must outlive the module.
 std::unique_ptr<Module> make_addresses();
 std::unique_ptr<Module> make_volume_attachments(model::IdSource& ids);
 std::unique_ptr<Module> make_data_paths();

@@ -22,7 +22,8 @@
 
 namespace skep::planner {
 
-// The most times that one run() calls each module. More means that two undo each other's work.
+// run() calls all modules repeatedly until none changes the draft, but at most this many times.
+// Reaching the limit means that modules keep undoing each other's changes.
 inline constexpr int kRoundsMax = 1000;
 
 using Modules = std::vector<std::unique_ptr<Module>>;
@@ -42,8 +43,8 @@ class Planner {
   // before the first run(), and after a draft is dropped.
   void reset(const store::View& view);
   // Like reset(), but in steps: after invalidate(), call load() until it returns true. `view` must
-  // not change between those calls. invalidate() returns the old modules, if any, since freeing
-  // them takes long.
+  // not change between those calls. Freeing the planner's old modules is slow, so invalidate()
+  // returns them for the caller to free on another thread.
   Modules invalidate();
   bool load(const store::View& view);
 
@@ -63,7 +64,7 @@ class Planner {
   bool notify_modules(store::Draft& draft);
 
   struct Loading {
-    // The first claim and the first task that the next load() reads; nullopt: all were read.
+    // The volume claim and the task at which the next load() resumes; nullopt once all are read.
     std::optional<model::VolumeClaimId> claim = model::VolumeClaimId();
     std::optional<model::TaskId> task = model::TaskId();
   };

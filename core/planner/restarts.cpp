@@ -109,8 +109,8 @@ class Restarts final : public Module {
     if (task.wanted()) {
       if (!task.ended()) return;
       if (task.start_at > now) {
-        // The task failed while preparing, before its start time. Wait out the delay first, or
-        // successors would fail in a tight loop (for example on a missing image).
+        // The task failed while preparing, before its restart delay was over. Replace it only at
+        // `start_at`, or its successors would fail in a tight loop (say, on a missing image).
         waiting_.set(task.id, task.start_at);
       } else {
         orchestrator::restart(draft, task, orchestrator::RestartCause::ended, now, ids_);

@@ -84,7 +84,7 @@ class Services final : public Module {
  private:
   model::IdSource& ids_;
   std::set<model::ServiceId> global_;  // the global services and global jobs
-  // A reconciler for each service that is due, and for each job.
+  // The reconcilers of the services queued in due_. A job keeps its reconciler afterwards too.
   std::map<model::ServiceId, orchestrator::Reconciler> reconcilers_;
   DueSet<model::ServiceId> due_;
   std::set<model::NodeId> changed_nodes_;

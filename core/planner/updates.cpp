@@ -47,9 +47,9 @@ class Updates final : public Module {
       wake(before->id);
   }
 
-  // When a node becomes usable again, has the updaters recheck the slots of its tasks. A task there
-  // may be outdated, because updates skip nodes that are paused or don't meet the constraints. Or a
-  // drain or a constraint may have begun to move it to another node.
+  // When a node's fitness for tasks changes, tells the services' updaters to recheck their slots on
+  // that node. Its tasks may be outdated, because updates skip nodes that are paused or don't meet
+  // the constraints. Or a drain or a constraint may have begun to move a task to another node.
   void on_node(const store::View& view, const Change<model::Node>& change) override {
     const auto& [before, after] = change;
     if (!before || (after && !model::fit_may_differ(*before, *after))) return;

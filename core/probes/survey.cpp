@@ -213,9 +213,9 @@ bool Survey::cut_off() const {
 
 Losses Survey::losses() const {
   Losses all;
-  // A silent peer normally counts as lost only while no manager is reachable (withdraws_). A fault
-  // that was seen while a manager was reachable (`lasting`) always counts, because managers can't
-  // detect a blocked tunnel between two live nodes.
+  // A peer that doesn't answer probes counts as lost in two cases. Either this node can't reach a
+  // manager (`withdraws_`), or the peer was silent even while a manager was reachable (`lasting`).
+  // The second case covers a blocked tunnel between two live nodes, which managers can't detect.
   for (const auto& [id, peer] : peers_) {
     if (peer.faulty() && peer.silent() && (withdraws_ || peer.lasting)) all.silent.insert(id);
     if (managed_ && peer.lasting && peer.silent() && peer.changes_until <= round_)

@@ -79,7 +79,7 @@ class Survey {
   // Adds one node to the nodes that answer probes, or removes it.
   void add_node(model::NodeId id);
   void remove_node(model::NodeId id);
-  // Whether this node has a session with a leader. At first it is taken to have one.
+  // Records whether this node has a session with the leader. The initial value is true.
   void set_managed(bool managed);
   // Sets which of this node's tasks have ended or are unhealthy. Other nodes learn of them from the
   // answers to their probes, and so can avoid these tasks even without a manager.
@@ -88,7 +88,7 @@ class Survey {
   // nodes with known faults, and fills up with those whose routine probe is due next.
   void examine(const std::set<model::NodeId>& nodes);
 
-  // Returns the nodes to probe.
+  // Starts a round of tunnel probes, and returns the nodes to probe in it.
   std::set<model::NodeId> begin_round();
   // Records a round's results. `probed` is empty if the probes couldn't be sent. Answers from nodes
   // that aren't in `probed` are ignored.
@@ -102,11 +102,12 @@ class Survey {
   bool examining() const;
   // The confirmed faults, in order of id.
   std::vector<Fault> faults() const;
-  // Whether no node answers this node's probes, and a fault was seen while a manager was reachable.
+  // Whether this node's tunnel is cut off: for several rounds no node has answered a probe, and at
+  // least one node was silent even while this node could reach a manager.
   bool cut_off() const;
-  // The nodes and tasks that should get no new connections. While a manager is reachable, it
-  // reports failed tasks itself. The result then has only the nodes that answer no probes although
-  // this node's own network works (Fault::lasting).
+  // Returns the nodes and tasks that should get no new connections. While a manager is reachable,
+  // failed tasks are left out, because the manager announces them. The result then has only nodes
+  // that answer no probes although this node's own network works (Fault::lasting).
   Losses losses() const;
 
  private:

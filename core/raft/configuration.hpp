@@ -66,8 +66,9 @@ struct Configuration {
 // The most members that a valid Configuration may have.
 inline constexpr size_t kMembersMax = 1000;
 
-// Checks that a configuration may be stored in an entry: sorted, unique, disjoint, bounded, at
-// least one voter, disks for members only. Error: invalid.
+// Checks that a configuration may be stored in the log: each list of ids is strictly ascending,
+// there is a voter, no learner is also a voter, there are at most kMembersMax members, and `disks`
+// names only members. Error: invalid.
 Status check(const Configuration& configuration);
 
 std::string encode(const Configuration& configuration);
@@ -93,7 +94,7 @@ class ConfigurationHistory {
   // Older configurations count too: a voter whose removal isn't committed yet is missing from the
   // latest one, and could otherwise be elected with a wiped disk.
   Incarnation disk_of(RaftId id) const;
-  // Requires: index is above all earlier ones.
+  // Records the configuration in log entry `index`. Requires: `index` exceeds all recorded ones.
   void append(Index index, Configuration configuration);
   // Forgets the configurations in log entries from index `first` on. The configuration that came
   // from the snapshot is always kept.

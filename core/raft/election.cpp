@@ -73,8 +73,8 @@ void Raft::election_timeout(Tick now, Output& out) {
   out.role_changes.push_back({RoleName::candidate, hard_state_.term, {}, "no leader is known"});
 }
 
-// Starts an election in a new term. A lone voter comes here without a pre-vote: it would always
-// win.
+// Starts an election in a new term. If this member is the only voter, no pre-vote precedes this
+// call, because the pre-vote would always succeed.
 void Raft::campaign(bool transfer, Tick now, Output& out) {
   const char* reason = "no leader is known";
   if (transfer) reason = "the leader is handing over";
@@ -107,8 +107,8 @@ void Raft::ask_for_votes(Tick now, Output& out) {
   }
 }
 
-// Runs at the end of every step. Sends a vote that has become durable, counts the votes including
-// its own, and asks the members that have not replied.
+// Runs at the end of every step(). If this member has granted a vote, sends it once it is on disk.
+// If this member is a candidate, counts its votes, and asks the members that haven't replied.
 void Raft::advance_election(Tick now, Output& out) {
   const bool vote_is_durable =
       durable_hard_state_.term == hard_state_.term && durable_hard_state_.vote == hard_state_.vote;

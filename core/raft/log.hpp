@@ -26,13 +26,13 @@ inline constexpr size_t kKeptBytesMax = 16 << 20;
 
 class Log {
  public:
-  // Returns ErrorKind::internal if the entries have a gap, are out of order or don't reach the
-  // snapshot, which means that data on disk was lost.
+  // Rebuilds the log from what was read from disk. Fails with `internal` if the entries have a gap,
+  // are out of order or don't reach the snapshot: data on disk was then lost.
   static Result<Log> restore(SnapshotPointer snapshot, std::vector<Entry> entries);
 
   Index last_index() const { return {base_.value + entries_.size()}; }
   Term last_term() const;
-  // nullopt if `index` is compacted or past the end. Index 0 has term 0.
+  // The term of the entry at `index` (0 for index 0); nullopt if it is compacted or past the end.
   std::optional<Term> term_at(Index index) const;
   // Whether entries from `first` on can be sent: they and the preceding term are in memory.
   bool reaches_back_to(Index first) const;

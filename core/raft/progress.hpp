@@ -36,7 +36,7 @@ struct Transfer {
 
 class Progress {
  public:
-  // `last` is the end of the leader's log, where an up-to-date member would be.
+  // Starts by assuming that the member is up to date. `last` is the leader's last log index.
   Progress(Index last, Tick now) : next_(last.next()), heard_at_(now) {}
 
   ProgressState state() const { return state_; }
@@ -63,7 +63,7 @@ class Progress {
   void probe_from_match();
   void begin_snapshot(const SnapshotPointer& at);
   void give_up();
-  // Requires: state() is snapshot.
+  // The progress of sending a snapshot to this member. Requires: state() is snapshot.
   Transfer& transfer() { return *transfer_; }
 
   Index commit_sent;              // the commit index last sent to it

@@ -215,8 +215,8 @@ Status Raft::admit(const Message& message) {
                                        " came back with another disk; it has to join again, under "
                                        "an id of its own");
   }
-  // Keep the logged disk id in memory too. A removed member keeps sending for a while, and its
-  // messages must still be checked after the log has dropped its disk id.
+  // Copy the sender's disk id from the raft log into incarnations_. The log forgets it when the
+  // member is removed, but the member keeps sending for a while, and the check above needs the id.
   if (heard == incarnations_.end() && incarnations_.size() < kIncarnationsMax) {
     incarnations_.emplace(message.from, logged);
   }

@@ -192,7 +192,7 @@ class Raft {
   Tick persist_asked_at_;
   std::optional<RaftId> granted_to_;  // a vote whose reply waits for the disk
   std::optional<Arrival> arrival_;
-  // The disk ids (incarnations) seen in members' messages; used if the log records none.
+  // Each member's disk id (incarnation), as seen in its messages. Used if the log lacks that id.
   std::map<RaftId, Incarnation> incarnations_;
   // The id for read requests to the leader. It starts at a random value, so a reply meant for an
   // earlier run of this process can't match a request from this run.

@@ -49,7 +49,7 @@ void Raft::receive(const Sender& from, ReadIndexRequest& request, Tick, Output& 
   const auto same = [&](const Leader::Read& read) {
     return read.from == from.id && read.read == request.read;
   };
-  // A retry after a slow reply: the original request is still queued.
+  // Ignore the request if it is already queued: a follower repeats it when the reply is slow.
   if (std::ranges::any_of(leader->reads, same)) return;
   if (std::ranges::any_of(leader->reads_to_start, same)) return;
   leader->reads_to_start.push_back({from.id, request.read, {}, 0});
@@ -90,7 +90,8 @@ void Raft::serve_reads(Output& out) {
   }
 }
 
-// On a follower, asks the leader for the queued reads' index. Runs at the end of every step.
+// On a follower, asks the leader which log index must be applied before the queued reads may be
+// answered (raft's ReadIndex). Runs at the end of every step().
 void Raft::ask_leader(Tick now, Output& out) {
   Follower* follower = std::get_if<Follower>(&role_);
   if (follower == nullptr || !follower->leader) return;

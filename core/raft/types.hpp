@@ -92,15 +92,16 @@ struct SnapshotPointer {
 // The state read from disk at startup.
 struct Restored {
   HardState hard_state;
-  // In a new group: index 0 and the first configuration. On a joiner that has received nothing yet:
-  // index 0 and a configuration without voters.
+  // The latest snapshot. If there is none yet, the index is 0, and the configuration is a new
+  // group's first one or, on a joining member that has received nothing, one without voters.
   SnapshotPointer snapshot;
   std::vector<Entry> entries;  // in order, without gaps; may begin before the snapshot's end
 };
 
 // --- messages between members --------------------------------------------------------------
 
-// Message::term is the candidate's term or, in a pre-vote, the term it would campaign in.
+// A candidate's request for a vote. The enclosing Message's `term` is the candidate's term or, in a
+// pre-vote, the term that it would campaign in.
 struct VoteRequest {
   bool pre_vote = false;  // changes no member's term or vote
   bool transfer = false;  // the old leader asked for it: vote even though it's alive
@@ -111,7 +112,7 @@ struct VoteReply {
   bool pre_vote = false;
   bool granted = false;
 };
-// Without entries, it is a heartbeat or a probe for where the logs diverge.
+// Raft's AppendEntries. Without entries, it is a heartbeat or a probe for where the logs diverge.
 struct AppendRequest {
   Index previous_index;
   Term previous_term;
@@ -281,7 +282,7 @@ struct RefusedMessage {
   Error why;
 };
 
-// Read at most kSnapshotChunkBytes of the snapshot on disk, and respond with ChunkRead.
+// Asks the caller to read up to kSnapshotChunkBytes of the snapshot, and to answer with ChunkRead.
 struct ReadChunk {
   RaftId to;
   SnapshotPointer at;

@@ -17,7 +17,8 @@ namespace skep::requests {
 // The size limit for a config's or secret's row: data plus labels must fit a raft entry (1 MiB).
 inline constexpr size_t kFileRowBytesMax = model::kConfigs.data_bytes_max + 16 * 1024;
 
-// Errors: conflict (the name is taken), invalid or too_large (the spec can't be stored).
+// Creates a config or a secret, and returns its id. Errors: conflict if the name is taken; invalid
+// or too_large if the spec can't be stored.
 template <class File>
 Result<store::IdOf<File>> create_file(store::Draft& draft, model::FileSpec spec,
                                       model::IdSource& ids);
@@ -29,8 +30,8 @@ template <class File>
 Status update_file(store::Draft& draft, store::IdOf<File> id, uint64_t version,
                    model::FileSpec spec);
 
-// Doesn't wait for tasks that are being stopped. Errors: not_found; invalid, naming the services,
-// if one of them may still start a task with the file.
+// Removes a config or secret, even if tasks that are being stopped still use it. Errors: not_found;
+// invalid if a service may still start a task that uses it (the message names such services).
 template <class File>
 Status remove_file(store::Draft& draft, store::IdOf<File> id);
 

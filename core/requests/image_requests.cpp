@@ -122,8 +122,8 @@ Status remove_stored_image(store::Draft& draft, const std::string& reference, Im
     for (const auto& [image, service] : used_images(draft, use)) {
       const bool loses_build =
           find_stored_image(before->images, image) && !find_stored_image(cluster.images, image);
-      // The name that a service uses must stay too. Otherwise its next deploy would ask a registry,
-      // even if the same build is still stored under another name.
+      // Also refuse to remove the name by which a service refers to the image, even if the image
+      // stays stored under another name. The service's next deploy would otherwise ask a registry.
       const bool loses_name =
           has_under_its_name(before->images, image) && !has_under_its_name(cluster.images, image);
       if (!loses_build && !loses_name) continue;

@@ -26,7 +26,8 @@ const model::StoredImage* find_stored_image(const std::vector<model::StoredImage
 // Whether one of the node's tasks has the stored image with this digest.
 bool has_task_with_image(const store::View& view, model::NodeId node, const std::string& digest);
 
-// Adds an image, and marks any older build of the same name as replaced. Errors: exhausted.
+// Adds an image, and marks any older build of the same name as replaced. Fails with `exhausted` if
+// the managers already store kStoredImagesMax images.
 Status add_stored_image(store::Draft& draft, const model::StoredImage& image);
 
 // Whose use of an image prevents its removal.

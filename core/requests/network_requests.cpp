@@ -18,9 +18,11 @@
 namespace skep::requests {
 namespace {
 
-// Kept small: a network's row is sent to every node, and rewritten for each allocated address.
+// The size limit of a network's row. It is small because the row is sent to every node, and
+// rewritten for each allocated address.
 constexpr size_t kNetworkRowBytesMax = 64 * 1024;
-// Limited because every node receives all networks, and a new subnet is compared with all others.
+// The most subnets in a cluster. There is a limit because every node receives all networks, and a
+// new subnet is compared with all others.
 constexpr uint64_t kClusterSubnetsMax = 16'384;
 constexpr size_t kContainerIdBytes = 64;
 

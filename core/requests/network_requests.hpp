@@ -20,9 +20,9 @@ enum class NetworkRole : uint8_t { overlay, ingress };
 // can't encrypt.
 Status settle_encryption(const store::View& view, model::ClusterSpec& spec);
 
-// Errors: invalid (the spec, or a subnet that overlaps a network or a node's route), denied (a
-// predefined name), conflict (the name is taken; a second ingress network), not_found (the driver),
-// exhausted (the pools).
+// Adds a network to the draft. Errors: invalid (a bad spec, or a subnet that overlaps a network or
+// a node's route), denied (a predefined name), conflict (the name is taken; a second ingress
+// network), not_found (an unknown driver), exhausted (the pools are used up).
 Result<model::NetworkId> create_network(store::Draft& draft, model::NetworkSpec spec,
                                         model::IdSource& ids,
                                         NetworkRole role = NetworkRole::overlay);

@@ -118,8 +118,8 @@ store::Row<model::Node> storage_name_owner(const store::View& view, const model:
   return nullptr;
 }
 
-// Sets the node's host name, and clears all refusals of names from its status message. Those that
-// still apply come back when the node next sends its description.
+// Sets the node's host name. Also resets its status message, which may say that a name it asked for
+// was refused. A refusal that still applies returns with the node's next description.
 void give_hostname(model::Node& node, const std::string& name) {
   node.description.hostname = name;
   if (node.is_ready()) node.status.message = node.description.error;

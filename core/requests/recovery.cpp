@@ -21,9 +21,9 @@ Status recover_as_sole_manager(store::Draft& draft, model::Node survivor) {
       cluster.last_raft_id = std::max(cluster.last_raft_id, node->manager->raft_id);
     const bool was_manager =
         node->manager || node->spec.role == NodeRole::manager || node->role == NodeRole::manager;
-    // A node may have renewed its certificate since this row was written. The new one is rejected
-    // as superseded if it expires before the recorded one, which can happen if a clock was wrong or
-    // the certificate lifetime was shortened. Forget the recorded key then, so that it is accepted.
+    // A node may have renewed its certificate since this row was written. Managers reject a
+    // certificate that expires before the recorded one. So if the recorded expiry is too late (a
+    // wrong clock, or a lifetime shortened since), forget the recorded key to let the node back in.
     const bool hides_renewals =
         node->certificate_expires_at > node->meta.updated_at + cluster.spec.node_cert_expiry;
     if (node->id == survivor.id || !(was_manager || hides_renewals)) return;

@@ -12,8 +12,8 @@
 
 namespace skep::requests {
 
-// Makes `survivor` the only manager and unblocks its certificate. Raft ids up to its own are never
-// assigned again. Errors: precondition if there is no cluster.
+// Makes `survivor` the only manager. If it had been removed, its certificate is accepted again. No
+// raft id up to the survivor's is ever reused. Errors: precondition if there is no cluster.
 Status recover_as_sole_manager(store::Draft& draft, model::Node survivor);
 
 }  // namespace skep::requests

@@ -69,7 +69,7 @@ Status fits_an_entry(store::Change change, std::string_view what) {
               fmt::format("{} of {} bytes is over the limit of {}", what, size, kRowBytesMax));
 }
 
-// Validates a client's spec, and fills in the members that follow from the others.
+// Validates a client's spec, and fills in the fields that are derived from its ports and labels.
 Status accept_spec(model::ServiceSpec& spec) {
   // Copy the host-mode ports into the task template, which is all that the node uses to publish
   // them. An invalid address label is rejected below.
@@ -291,8 +291,8 @@ void begin_update(model::Service& service, const model::ServiceSpec& before,
   // existing target is kept (decisions/0017).
   if (model::has_reached_spec(service)) service.previous_spec_version = service.spec_version;
   const auto last = std::exchange(service.rollout, std::nullopt);
-  // If the last rollout hasn't succeeded, some slots may still have older tasks. It then continues
-  // with the new spec's settings, even if this change alone would replace no task.
+  // If the last rollout hasn't succeeded, some slots may still have outdated tasks. So start a new
+  // rollout to finish its work, even if this spec change alone would replace no task.
   const bool goes_on = last && !(last->reached && last->completed_at);
   if (update::replaces_tasks(before.task, after.task)) {
     begin_wait(service, after);

@@ -35,8 +35,8 @@ struct StatusReport {
 void bootstrap_cluster(store::Draft& draft, model::Cluster cluster, model::Node first_manager,
                        model::NetworkId ingress);
 
-// Generates a name if it is empty. Returns a conflict if the name is taken. Here and in an update,
-// networks are stored by id (resolve_networks) and ports are allocated (allocate_ports).
+// Creates a service, with a generated name if the spec has none. Like an update, it replaces
+// network names with ids, and allocates published ports. Errors: conflict if the name is taken.
 Result<model::ServiceId> create_service(store::Draft& draft, model::ServiceSpec spec,
                                         model::IdSource& ids);
 // Stores the new spec. A rolling update then replaces the tasks, and starts over if one is in
@@ -53,7 +53,8 @@ Status spec_is_readable(const store::View& view, const model::ServiceSpec& spec)
 Status rollback_service(store::Draft& draft, model::ServiceId id, uint64_t version);
 Status remove_service(store::Draft& draft, model::ServiceId id);
 
-// Refuses to demote the last manager. Doesn't check whether the others would keep a quorum.
+// Replaces a node's spec. Refuses to demote the last manager, but doesn't check that a demotion
+// leaves a quorum.
 Status update_node(store::Draft& draft, model::NodeId id, uint64_t version, model::NodeSpec spec);
 // Demotes a manager that is leaving permanently. No-op for a worker.
 Status demote_node(store::Draft& draft, model::NodeId id);
@@ -94,8 +95,8 @@ Status node_trusts(store::Draft& draft, model::NodeId id, const model::NodeTrust
 // stays blocked until that expiry. Errors: not_found if it was removed during the renewal.
 Status node_renewed(store::Draft& draft, model::NodeId id, model::WallTime certificate_expires_at,
                     std::string key_digest = {});
-// Records a clean daemon shutdown: any leader keeps the node's lease until `until`. No-op for an
-// unknown node.
+// Records that the node's skepd has shut down cleanly, so that this leader and any later leader
+// count the node as alive until `until`. Does nothing for an unknown node.
 void node_away(store::Draft& draft, model::NodeId id, model::WallTime until);
 // Marks the node DOWN because its lease ran out at `now`. The node may still be running its tasks,
 // so tasks with data are evicted only after a grace period. If `away_until` is set, no task is

@@ -52,7 +52,7 @@ Status begin_canary(store::Draft& draft, model::ServiceId id, uint64_t version,
   const bool had_canary = model::has_canary(service);
   SKEP_TRY(update_service(draft, id, version, std::move(spec)));
   service = *draft.service(id);
-  // If the update has reverted to the old task template, it has ended the canary: don't start one.
+  // An update back to the old task template ends the canary in progress. Don't start a new one.
   if (had_canary && !model::has_canary(service)) return {};
   service.rollout->canary = slots;
   draft.put(std::move(service));

@@ -40,7 +40,7 @@ struct Stack {
   uint64_t newest() const { return revisions.empty() ? 0 : revisions.back()->number; }
 };
 
-// Empty if there is no such stack.
+// Returns the stack's services and revisions. Both are empty if there is no such stack.
 Stack read_stack(const store::View& view, const std::string& name);
 
 // Checks the name and the numbers of objects, before any work is done. Errors: invalid, too_large.

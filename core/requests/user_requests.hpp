@@ -22,11 +22,11 @@ struct NewUser {
   std::string root_key_pem;  // only if that root is new; secret
 };
 
-// Errors: invalid (the name), conflict (the name is taken, or the root has changed since the
-// certificate was signed), exhausted.
+// Adds a user to the cluster. Errors: invalid (a bad name), conflict (the name is taken, or the
+// users' root CA has changed since the user's certificate was signed), exhausted (too many users).
 Status add_user(store::Draft& draft, const NewUser& added);
 
-// Errors: not_found.
+// Removes the user `name` from the cluster. Errors: not_found.
 Status remove_user(store::Draft& draft, const std::string& name);
 
 }  // namespace skep::requests

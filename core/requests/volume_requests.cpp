@@ -123,8 +123,8 @@ std::string bystander_on(const store::View& view, model::NodeId node) {
   return service;
 }
 
-// Takes the volume from its nodes at the operator's request. The fence is skipped only if the
-// driver has none, or if fencing has failed.
+// Takes the volume from its nodes at the operator's request. A node loses it without being fenced
+// only if the driver can't fence, if fencing has failed, or if the volume is already detaching.
 Status release_volume(const store::View& view, ClusterVolume& volume, model::WallTime now) {
   const uint64_t before = volume.epoch;
   std::string refusal = "no node has it";

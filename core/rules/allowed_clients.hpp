@@ -18,7 +18,8 @@ namespace skep::model {
 
 inline constexpr std::string_view kAllowLabel = "skep.publish.allow";
 
-// The label's ranges as "ADDRESS/PREFIX", sorted. Errors: invalid.
+// Parses the label skep.publish.allow into sorted address ranges ("ADDRESS/PREFIX"). Returns an
+// empty list if the label is absent, and an `invalid` error if it is malformed.
 Result<std::vector<std::string>> allowed_clients(const Labels& labels);
 
 // Validates the label skep.publish.allow, if present. Rejects it for a task on the host network,

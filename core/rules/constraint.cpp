@@ -117,8 +117,9 @@ std::string_view host_of(std::string_view address) {
   return one_colon ? address.substr(0, colon) : address;
 }
 
-// The keys other than labels. A new key needs a line here, one in docs/semantics.md and a case in
-// constraint_test.cpp. Values are compared as text; for an exception, see node.ip in same().
+// A node property, other than a label, that a placement constraint can test. Values are compared as
+// text, except that node.ip is matched against a subnet. A new key needs a line in kPlainKeys, one
+// in docs/semantics.md and a case in constraint_test.cpp.
 struct ConstraintKey {
   std::string_view name;
   std::string (*read)(const Node&);

@@ -25,11 +25,11 @@ struct Constraint {
   bool operator==(const Constraint&) const = default;
 };
 
-// Returns `invalid`, quoting the text, for an unknown key, a missing operator, an empty value, or a
-// node.ip that is not an address.
+// Parses a placement constraint such as "node.role==manager". Returns `invalid`, quoting the text,
+// for an unknown key, a missing operator, an empty value, or a node.ip that is not an address.
 Result<Constraint> parse_constraint(std::string_view text);
 
-// Returns the first error, which names the constraint: "constraint 'x'...".
+// Parses all of `texts`. Fails at the first invalid constraint, and quotes it in the error.
 Result<std::vector<Constraint>> parse_constraints(const std::vector<std::string>& texts);
 
 // The node's value for the key "node.labels.NAME" or "engine.labels.NAME"; empty for other keys.

@@ -70,7 +70,8 @@ std::vector<Mount> node_mounts(const TaskSpec& task, const NodePaths& paths) {
     }
     for (const Counterpart& one : kCounterparts) {
       if (!is_within(one.dockers, path)) continue;
-      // Insert at the front, so that a user's mount at the same target wins.
+      // A bind of /var/lib/docker becomes one mount for each subfolder that skep has an equivalent
+      // of. Insert it at the front, so that a user's mount at the same target overrides it.
       Mount& part = *mounts.insert(mounts.begin(), mount);
       part.source = paths.*one.ours;
       part.target += one.dockers.substr(path.size());

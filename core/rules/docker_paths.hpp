@@ -24,9 +24,9 @@ struct NodePaths {
   std::string volumes;
 };
 
-// Whether binds of Docker's socket or data folder get those very paths instead of skep's
-// equivalents: the spec has the label skep.api=host and such a bind. The result is stored in the
-// task spec. It is false without such a bind, so that adding only the label restarts no task.
+// Computes TaskSpec::binds_host_paths. skep normally redirects a bind of Docker's socket or data
+// folder to its own equivalent, and the label skep.api=host turns that off. True only if the spec
+// has both the label and such a bind, so that adding a label without effect restarts no task.
 bool wants_host_paths(const ServiceSpec& spec);
 
 // Computes TaskSpec::reads_api_only: whether the spec has the label skep.api=read.
@@ -44,7 +44,8 @@ const Mount* bind_around_socket(const std::vector<Mount>& mounts, const NodePath
 // in it one bind for each of the folder's entries, `names`.
 std::vector<Mount> split_bind(const Mount& folder, const std::vector<std::string>& names);
 
-// A warning about a bind whose contents differ from what Docker provides; empty if there is none.
+// Returns a warning if the task bind-mounts Docker's whole data folder, or a part of it for which
+// skep has no equivalent (anything but logs and volumes). Otherwise returns "".
 std::string docker_paths_warning(const TaskSpec& task);
 
 }  // namespace skep::model

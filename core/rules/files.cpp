@@ -11,7 +11,7 @@
 namespace skep::model {
 namespace {
 
-// Why the reference can't work; empty if it can.
+// Why a container's reference to a config or secret is invalid; empty if it is valid.
 std::string flaw_of(const FileKind& kind, const FileReference& reference) {
   if (reference.target.empty()) return "needs a file name";
   if (reference.target.find('\0') != std::string::npos || target_path(kind, reference) == "/") {

@@ -21,8 +21,8 @@ namespace skep::model {
 
 using GenericResources = std::vector<GenericResource>;
 
-// Reads a node's "KIND=VALUE" entries. As in Docker, a number is a count if it is its kind's only
-// value, and a name otherwise. Errors: invalid.
+// Parses a node's "KIND=VALUE" entries. As in Docker, "gpu=2" alone means two units, but "gpu=2"
+// together with "gpu=3" means units named "2" and "3". Errors: invalid.
 Result<GenericResources> parse_node_resources(const std::vector<std::string>& entries);
 
 // Checks that each reservation asks for a number of units ("gpu=2") rather than a named unit, and

@@ -23,7 +23,7 @@ Device device_of(std::string_view text) {
   return device;
 }
 
-// Whether the label has the value `on`.
+// Parses the label `name`: true if it equals `on`, false if `off` or absent, else an error.
 Result<bool> switch_label(const Labels& labels, std::string_view name, const std::string& on,
                           const std::string& off) {
   const auto label = labels.find(std::string(name));

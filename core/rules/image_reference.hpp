@@ -27,8 +27,8 @@ struct ImageReference {
   std::string familiar() const;
 };
 
-// Errors: invalid "invalid reference format" (with a reason where Docker has one), also for an
-// image id of full length.
+// Parses a reference such as "httpd:2.4". Errors: invalid ("invalid reference format", plus
+// Docker's reason if it has one) for malformed text, and also for a full-length image id.
 Result<ImageReference> parse_image_reference(std::string_view text);
 
 // Whether the text names an image by its id: 12 to 64 hex digits, with or without "sha256:". A

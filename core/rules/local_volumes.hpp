@@ -38,7 +38,7 @@ inline bool names_a_bind(std::string_view volume) {
 }
 
 // Expands the template in `text`, a field of one of the task's mounts. `node` is null if the task
-// has none yet; the result is then empty if it depends on the task or the node.
+// isn't placed yet; a template that depends on the task's id or on the node then yields "".
 std::string mount_text(const std::string& text, const Task& task, const ServiceSpec& spec,
                        const Node* node);
 
@@ -71,13 +71,13 @@ bool shares_volumes(const ServiceSpec& spec);
 // it: those that it mounts, that may be local, and whose names contain no template.
 std::vector<std::string> shareable_volumes(const ServiceSpec& spec);
 
-// Anonymous volumes that pass from a task to the next one of its slot, as they do under Compose.
+// The declarations below let a slot's anonymous volumes pass to its next task, as under Compose.
 //
 // A mount without a source, or a VOLUME line of an image, normally gets a volume that is removed
-// with its task. In a service that *keeps* them, the node names each after the slot and the path,
-// such as "shop_db.1.anon-var-lib-mysql-1a2b3c4d". From then on it is a local volume like any other
-// (local_volumes.hpp). Only the node reads the image, so it reports these names in the task's
-// status. Pure; any thread.
+// with its task. If the service *keeps* such volumes, the node names each after the slot and the
+// path, such as "shop_db.1.anon-var-lib-mysql-1a2b3c4d". From then on it is an ordinary local
+// volume. The managers don't read the image, so the node reports these names in the task's status.
+// Pure; any thread.
 //
 // The rules: docs/semantics.md#anonymous-volumes
 

@@ -280,7 +280,8 @@ Result<std::string> expand_log_tag(const std::string& tag, const LogTagFacts& fa
   using templates::Object;
   using templates::Value;
   const std::string digest = facts.image_id.substr(facts.image_id.find(':') + 1);
-  // A missing label is no error, because a tag is validated before the image's labels are known.
+  // With loose_map, the log tag's template may refer to a missing label. That is needed because the
+  // template is validated before the image's labels are known.
   Object labels{Object::Kind::loose_map, {facts.labels.begin(), facts.labels.end()}};
   Object all;
   all.members = {{"ID", facts.id.substr(0, 12)},

@@ -68,7 +68,8 @@ struct LogTagFacts {
   std::vector<std::string> env;
 };
 
-// Errors: invalid, from the template.
+// Expands the template in the log option `tag`, such as "{{.Name}}", with a container's `facts`.
+// Errors: invalid, if the template can't be parsed or evaluated.
 Result<std::string> expand_log_tag(const std::string& tag, const LogTagFacts& facts);
 
 }  // namespace skep::model

@@ -15,9 +15,9 @@
 
 namespace skep::model {
 
-// Global or GlobalJob.
+// Whether the mode runs one task per node, that is, Global or GlobalJob.
 bool is_global(const Mode& mode);
-// ReplicatedJob or GlobalJob.
+// Whether the mode is ReplicatedJob or GlobalJob.
 bool is_job(const Mode& mode);
 // "replicated", "global", "replicated-job" or "global-job".
 std::string_view mode_name(const Mode& mode);

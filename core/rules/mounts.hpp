@@ -26,7 +26,7 @@ inline constexpr std::string_view kLocalVolumePlugin = "volume-local";
 // Other names are unchanged.
 std::string volume_driver_name(std::string_view name);
 
-// Two to 128 letters, digits, '_', '.' and '-', the first a letter or digit.
+// Checks that `name` has 2 to 128 letters, digits, '_', '.' and '-', the first a letter or digit.
 Status validate_volume_name(std::string_view name);
 
 Status validate_mounts(const std::vector<Mount>& mounts);

@@ -42,8 +42,8 @@ bool is_confined(const TaskSpec& task);
 // means no network. Each other entry stores its interface's name as an option, so that the names
 // stay the same when another network is removed.
 
-// The name of a container's interface on the node's bridge, if the bridge isn't in its list of
-// networks or eth0 is taken.
+// The name of a container's interface on the node's bridge. It replaces "eth0" if the container
+// doesn't list the bridge among its networks, or if another interface is named eth0.
 inline constexpr const char* kGatewayInterface = "gw0";
 
 // The attachment option that stores `docker run --link`, as "NAME:ALIAS,NAME:ALIAS". The aliases
@@ -69,7 +69,7 @@ std::vector<std::string> user_networks_of(const TaskSpec& container);
 // its interface on the node's bridge.
 TaskInterface standalone_interface(const TaskSpec& container, const std::string& target);
 
-// "80/tcp", "53/udp" or "80". Errors: invalid; unimplemented for SCTP.
+// Parses a port such as "80/tcp", "53/udp" or "80". Errors: invalid; unimplemented for SCTP.
 Result<Port> parse_port_text(std::string_view text);
 
 }  // namespace skep::model

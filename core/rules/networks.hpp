@@ -54,7 +54,7 @@ std::vector<Subnet> subnets_of(const Network& network);
 // The VXLAN id that the options ask for; 0 if none. Errors: invalid.
 Result<uint32_t> asked_vxlan_id(const NetworkSpec& spec);
 
-// The overlay's option that `key` seems to be a misspelling of, if any.
+// If `key` looks like a misspelt option of overlay networks, returns the correct name.
 std::optional<std::string> intended_option(std::string_view key);
 
 // Checks each subnet with its IP range, gateway and auxiliary addresses, that no two overlap, and
@@ -94,7 +94,7 @@ std::vector<PortConfig> host_ports_of(const ServiceSpec& spec);
 NetworkId network_of(const NetworkAttachment& attachment);
 // Whether the task has exactly one address for each overlay of `spec`.
 bool has_addresses_for(const Task& task, const TaskSpec& spec);
-// Null if none of `addresses` is on that network.
+// Returns the entry of `addresses` that is on `network`, or null if there is none.
 const NetworkAddress* address_on(const std::vector<NetworkAddress>& addresses, NetworkId network);
 
 // This label binds a service's host-mode ports to one node address, which Docker's API can't do.

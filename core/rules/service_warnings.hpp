@@ -12,7 +12,8 @@
 
 namespace skep::model {
 
-// Returns one sentence for each warning. `spec` is as it will be stored.
+// Returns a warning for each setting that is valid but probably won't do what the user expects.
+// Pass `spec` in the final form in which it will be stored.
 std::vector<std::string> service_warnings(const ServiceSpec& spec);
 
 // The warning for a service or standalone container whose label skep.router has no effect, or "".

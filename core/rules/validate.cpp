@@ -466,11 +466,11 @@ Status validate_container_spec(const ContainerSpec& container) {
 
 Status validate_standalone_task(const TaskSpec& task) {
   const ContainerSpec& container = task.container;
-  // Validate it as a service's task, without `--link` and MACs: add_standalone_network() checks
-  // those.
+  // This copy is validated like a service's task, after `--link` and `--mac-address` have been
+  // removed from it below. add_standalone_network() checks those two options.
   TaskSpec as_service = task;
-  // The standalone container is validated below as if it were a service's. Drop these two labels
-  // first: it may have them, but a service must have them on itself and not on its container.
+  // A standalone container may have these two labels. Drop them from the copy, because the checks
+  // below are written for services, where they are valid only as service labels.
   for (const std::string_view own : {kRouterLabel, kAllowLabel})
     as_service.container.labels.erase(std::string(own));
   SKEP_TRY(validate_allowed_clients(container.labels, task));

@@ -33,7 +33,8 @@ inline constexpr std::string_view kTaskLabelPrefix = "com.docker.swarm.";
 // over a year ago (core/identity/expiry.hpp). Its only value is "true".
 inline constexpr char kRenewalLabel[] = "skep.renew";
 
-// Letters and digits, with '-', '_' and '.' inside, up to 63 characters. Errors start with `field`.
+// Checks that `name` has 1 to 63 letters, digits, '-', '_' and '.', begins and ends with a letter
+// or digit, and has no "..". An error's message starts with `field`.
 Status validate_name(std::string_view field, std::string_view name);
 
 // Checks only the syntax of an image reference, such as "httpd", "example.org:5000/team/httpd:2.4"
@@ -48,14 +49,14 @@ Status validate_container_spec(const ContainerSpec& container);
 // Validates a standalone container's spec. Errors start with the field's name, without prefixes
 // such as "TaskTemplate.".
 Status validate_standalone_task(const TaskSpec& task);
-// An empty name is accepted: the manager generates one.
+// Validates a service's spec. An empty name is accepted, because the manager then generates one.
 Status validate_service_spec(const ServiceSpec& spec);
 // Parses the spec's `skep.*` labels into settings. The service's mode may affect the result.
 Result<LabelSettings> parse_label_settings(const ServiceSpec& spec);
 // Whether the labels have Traefik send requests straight to the tasks, and not to the virtual IP.
 bool traefik_routes_to_tasks(const Labels& service_labels);
-// The value of the label skep.drain ("2s"), or the default for these labels. `invalid` unless it is
-// a non-negative duration.
+// Parses the label skep.drain, such as "2s". Its default is longer if the labels make Traefik route
+// straight to the tasks. Errors: invalid, unless the value is a non-negative duration.
 Result<Nanoseconds> drain_time(const Labels& service_labels);
 
 // Validates a network's spec, but doesn't check that the driver it names exists.

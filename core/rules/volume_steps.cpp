@@ -44,9 +44,9 @@ void note_failure(VolumeFailure& failure, const VolumeReport& report) {
 void report_to_attachment(ClusterVolume& volume, const VolumeReport& report, WallTime now) {
   const VolumeStep& step = report.step;
   VolumeAttachment& attachment = *attachment_of(volume, step.node);
-  // The storage refuses the node, so a fence is still in place: a fence call arrived late, or one
-  // is left from the node's earlier membership. The only safe way to lift it is a whole fencing
-  // cycle.
+  // The storage refused the node's `stage` call, so the node is still fenced: a fence call arrived
+  // late, or a fence remains from before the node rejoined the cluster. The only safe way to lift
+  // the fence is to take the attachment through all states of fencing again.
   if (report.outcome == StepOutcome::refused && step.action == VolumeAction::stage &&
       attachment.driver.fence != VolumeFence::none) {
     ++attachment.refusals;
@@ -179,8 +179,8 @@ void enter(ClusterVolume& volume, VolumeAttachment& attachment, AttachmentState 
   attachment.epoch = volume.epoch;
   attachment.state = state;
   attachment.failure = {};
-  // If the storage keeps refusing the node, its fence apparently can't be lifted. Record the
-  // refusals as failures, so that the retries of `stage` back off.
+  // `refusals` counts how often `stage` found the node unexpectedly fenced. If that recurs, the
+  // fence apparently can't be lifted. Count the refusals as failures, so that retries back off.
   if (state == AttachmentState::staging && attachment.refusals > 1)
     attachment.failure = {"the storage refuses this node", attachment.refusals};
 }

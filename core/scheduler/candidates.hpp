@@ -31,8 +31,8 @@ inline constexpr size_t kNodesPerRead = 8;
 // count until they terminate. A task that an update will stop and its waiting successor count once.
 size_t copies_on(const store::View& view, const Demand& demand, model::NodeId node,
                  model::TaskId without = {});
-// Builds the scheduler filters' input for one node. Reads the node's tasks only while an update is
-// replacing a task of the service.
+// Builds the scheduler filters' input for one node. Usually cheap: it scans the node's tasks only
+// while an update is replacing one of the service's tasks there.
 Offer offer_of(const store::View& view, const NodeLoads& loads, const Demand& demand,
                const NodeLoad& load);
 
@@ -77,7 +77,7 @@ class Candidates {
   model::NodeId best();
   // Call after placing a task on best() and updating the loads.
   void placed();
-  // How many nodes were looked at.
+  // How many nodes this search has examined. The scheduler charges that work to its budget.
   size_t looked_at() const { return looked_at_; }
 
  private:

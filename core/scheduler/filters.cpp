@@ -50,7 +50,8 @@ bool has_plugin(const Offer& offer, const model::EnginePlugin& plugin) {
   return std::ranges::count(description_of(offer).plugins, plugin) > 0;
 }
 
-// "nfs" matches the plugin "nfs" or, in Docker's naming of managed plugins, "nfs:latest".
+// Whether the node has all volume drivers that the task needs. The driver name "nfs" matches the
+// plugin "nfs" or, in Docker's naming of managed plugins, "nfs:latest".
 bool has_volume_drivers(const Demand& demand, const Offer& offer) {
   return std::ranges::all_of(demand.volume_drivers,
                              [&](const std::string& name) {

@@ -69,7 +69,7 @@ struct Footprint {
   std::map<int32_t, size_t> nodes_by_active;
 };
 
-// The loads of all nodes. The order of the unordered maps must never affect a decision.
+// The loads of all nodes. Scheduling must never depend on the iteration order of the hash maps.
 class NodeLoads {
  public:
   // Apply a row change. Specs are read from `view`. A node must be added before its tasks.
@@ -81,8 +81,8 @@ class NodeLoads {
   const Footprint& footprint(model::ServiceId service) const;
   Presence presence(model::ServiceId service, model::NodeId node) const;
 
-  // The nodes whose row or number of active tasks has changed since forget_changes(), oldest first.
-  // It stops growing at kChangesMax.
+  // changes() lists the nodes whose row or number of active tasks has changed since
+  // forget_changes(), oldest change first. The list stops growing at kChangesMax entries.
   static constexpr size_t kChangesMax = 1 << 17;
   const std::vector<model::NodeId>& changes() const { return changes_; }
   void forget_changes() { changes_.clear(); }

@@ -44,9 +44,9 @@ struct ExpectedVolumes {
   std::vector<std::string> names;
   bool are_awaited = false;
 
-  // Adds the claim's volume to `names`. Requires: the claim is for `volume_node.node`, or for a
-  // node that left and whose host name that node has taken. In the second case the new machine may
-  // lack the data, so a pinned task waits for the volume instead of starting with an empty one.
+  // Adds the claim's volume to `names`. Requires: `volume_node.node` is `claim.node`, or has taken
+  // over its host name after it left. Such a replacement machine may lack the data, so with the
+  // policy `pin` the task waits for the volume instead of starting with an empty one.
   void add(const model::VolumeClaim& claim, const VolumeNode& volume_node) {
     if (std::ranges::count(names, claim.volume) == 0) names.push_back(claim.volume);
     are_awaited |= volume_node.policy == model::VolumePolicy::pin && claim.node &&
@@ -236,8 +236,8 @@ class GroupPass {
     return true;
   }
 
-  // Places the first task of the services that share volumes, which decides the node for them all.
-  // Returns whether the task was placed.
+  // Places the first task of a group of services that share volumes. The node chosen here becomes
+  // the node of the whole group. Returns whether the task was placed.
   bool place_first_of_group(const store::Row<Task>& task, const VolumeGroup& group) {
     if (!to_avoid_) to_avoid_ = nodes_to_avoid(draft_, group, loads_, demand_, unsuitable_);
     const Result<std::set<model::NodeId>>& nodes = *to_avoid_;

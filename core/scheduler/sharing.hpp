@@ -26,7 +26,7 @@ struct VolumeGroup {
   std::vector<std::string> volumes;  // those that were asked for come first
   std::set<model::ServiceId> services;
   // The node that has the data of the volumes passed to group_of(). If they have no node yet, the
-  // node of another volume in the group. The volume claims in it have an empty `service` field.
+  // node of another volume in the group. This VolumeNode's claims have an empty `service` field.
   std::optional<VolumeNode> volume_node;
   // By volume name: a volume claim, of any slot, which shows that the volume has data on
   // `volume_node`. Covers only the volumes that were passed to SharedVolumes::group_of().

@@ -159,8 +159,8 @@ bool has_live_owner(const store::View& view, const ClusterVolume& volume) {
   return found;
 }
 
-// Records that a slot's mount (`owner`) uses this volume. Removes it from the other volumes of the
-// volume group, so that the slot never goes back to older data.
+// Records that a slot's mount (`owner`) uses this volume. Removes `owner` from the other volumes of
+// the volume group, so that the slot never goes back to older data.
 void set_owner(store::Draft& draft, ClusterVolume& volume, const std::string& owner) {
   if (std::ranges::count(volume.owners, owner) > 0) return;
   std::vector<ClusterVolume> former;
@@ -174,8 +174,9 @@ void set_owner(store::Draft& draft, ClusterVolume& volume, const std::string& ow
   volume.owners.push_back(owner);
 }
 
-// Picks a volume from a volume group. A slot waits for its previous volume, unless that is drained.
-// A new slot prefers the least used volume, and then one without another slot's data.
+// Picks a volume from `group` for the task. If its slot has used one before, the task gets that
+// volume or waits for it, unless the volume is drained. Otherwise it prefers the volume with the
+// fewest users and, among equals, one without another slot's data.
 Result<VolumeFit> with_group(const store::View& view, const Task& task, uint32_t mount,
                              const std::string& group, const VolumeFit& fit) {
   const std::string owner = owner_text(view, task, mount);
@@ -203,8 +204,8 @@ Result<VolumeFit> with_group(const store::View& view, const Task& task, uint32_t
   return fail(ErrorKind::busy, "no volume of group " + group + " is free" + example);
 }
 
-// Fails if the service had a local volume of this name. Otherwise, changing only the volume's
-// driver in a stack file would start the service on an empty disk.
+// Fails if the task's service has had a local volume called `name`. Without this check, changing
+// only the volume's driver in a stack file would start the service on an empty cluster volume.
 Status check_no_local_data(const store::View& view, const Task& task, const std::string& name) {
   store::Row<model::VolumeClaim> found;
   view.each<model::VolumeClaim>([&](const store::Row<model::VolumeClaim>& claim) {
@@ -216,9 +217,9 @@ Status check_no_local_data(const store::View& view, const Task& task, const std:
                                 "give the new volume another name, and restore a backup into it");
 }
 
-// Adds to `fit.barred` each node on which a volume lease reserves a local volume that the task
-// mounts. If there is such a lease, also returns an error, which makes the task wait for its end. A
-// task that is tied to another node, by its data or as a global task, needn't wait.
+// If a volume lease reserves one of the task's local volumes on some node, adds that node to
+// `fit.barred` and returns an error, so that the task waits until the lease ends. There is no error
+// if the task must run on a different node anyway, because its data or its global slot is there.
 Status heed_leases(const store::View& view, const Task& task, VolumeFit& fit) {
   Status free;
   view.each<model::VolumeLease>([&](const store::Row<model::VolumeLease>& lease) {

@@ -35,8 +35,8 @@ class VolumeChooser {
  public:
   VolumeChooser(store::Draft& draft, model::WallTime now) : draft_(draft), now_(now) {}
 
-  // Chooses the task's cluster volumes. Creates a missing volume if its driver's volumes are for
-  // one node at a time. Errors: why the task must wait.
+  // Chooses the task's cluster volumes. Creates a missing volume if its driver attaches a volume to
+  // only one node at a time. An error means that the task must wait, and says why.
   Result<VolumeFit> fit(const model::Task& task);
 
  private:

@@ -209,7 +209,7 @@ bool fits_any_node(const store::View& view, const model::ServiceSpec& spec) {
   return view.first<model::Node>(fits) != nullptr;
 }
 
-// Counts the tasks of one service, in any order.
+// Counts the tasks of one service. They may be passed to add() in any order.
 struct Tally {
   void add(const store::View& view, const std::set<model::NodeId>& down, const Task& task) {
     if (!model::of_current_run(*service, task)) return;

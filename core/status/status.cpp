@@ -20,9 +20,9 @@ constexpr int64_t kDiskWarningPercent = 90;
 constexpr int64_t kDiskCriticalPercent = 97;
 // Warn in the last 1/N of a certificate's lifetime. A node normally renews it long before.
 constexpr int kCertificateLastPart = 10;
-// Warn at most this long before a certificate expires. The warning period is a share of the
-// configured lifetime, so raising that would otherwise warn too early about older, shorter-lived
-// certificates.
+// Warn at most this long before a certificate expires. Warnings normally begin a tenth of the
+// configured lifetime before the expiry. Without this cap, raising that setting would cause early
+// warnings about the shorter-lived certificates that were issued before the change.
 constexpr model::Nanoseconds kCertificateNoticeMax = std::chrono::days(9);
 
 std::string share(size_t some, size_t all, const std::string& what) {
@@ -79,7 +79,7 @@ class Assessment {
         {level, check, {"node", node.id.str(), name_of(node)}, name_of(node) + " " + what, why});
   }
 
-  // Null if the node wasn't asked, or gave no answer.
+  // Returns the node's health report, or null if the node wasn't asked or gave no answer.
   const NodeHealth* node_health_of(const model::Node& node) const {
     const auto found = facts_.node_health.find(node.id);
     return found != facts_.node_health.end() && found->second.error.empty() ? &found->second

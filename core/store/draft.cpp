@@ -117,7 +117,7 @@ std::vector<Change> Draft::changes() const {
         if constexpr (std::is_same_v<T, model::Task>) bring({row->service, row->spec_version});
         out.emplace_back(Upsert<T>{row});
       } else if (base_.get(id)) {
-        // A row created and erased within the draft never existed in the base.
+        // Only a row that the base has needs an erase, not one that this draft also created.
         gone.emplace_back(store::erase(ObjectType<T>::kKind, id));
       }
     }

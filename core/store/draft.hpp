@@ -73,13 +73,13 @@ class Draft final : public View, private DraftOfObjectTypes {
   explicit Draft(const View& base)
       : DraftOfObjectTypes(base), base_(base), totals_(base.totals()) {}
 
-  // A no-op if the row equals the existing one.
+  // Adds the row, or replaces the row with the same id. Does nothing if the two are equal.
   template <class T>
   void put(T row);
   void put(model::Cluster row);  // replaces the single cluster row
   // Adds a spec version. Call it before put() of the service that refers to it.
   void put_spec(const model::SpecKey& key, model::ServiceSpec spec);
-  // A no-op if the row doesn't exist.
+  // Erases the row with this id, if it exists.
   template <class Id>
   void erase(Id id);
 

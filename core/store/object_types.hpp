@@ -142,8 +142,8 @@ struct ObjectType<model::RemovedNode> : StoredAs<Kind::removed_node, proto::Remo
 template <class... T>
 struct ObjectTypeList {};
 
-// In the order in which a transaction puts rows: a type comes after those it refers to. Rows are
-// erased in reverse order.
+// All object types, in the order in which a transaction writes their rows: a type comes after the
+// types that it refers to. Rows are erased in reverse order.
 using ObjectTypes =
     ObjectTypeList<model::Cluster, model::Network, model::Config, model::Secret, model::Node,
                    model::RemovedNode, model::Service, model::StackRevision, model::VolumeClaim,

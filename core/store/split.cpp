@@ -52,8 +52,8 @@ std::vector<Unit> units_of(const Draft& draft, std::vector<Change> changes) {
   return units;
 }
 
-// A request's outcome, and its place in a draft that is split into several transactions. It must
-// not be committed before the first `after` Units (groups of changes), which write its rows.
+// A request's recorded outcome, in a draft that is split into several transactions. The request's
+// rows are in the first `after` Units (groups of changes), so the outcome must not precede those.
 struct DueAnswer {
   size_t after = 0;
   Row<AnsweredRequest> request;

@@ -21,7 +21,8 @@ namespace skep::store {
 // Incremented when older binaries could no longer read the format.
 inline constexpr uint32_t kStateFormat = 3;
 
-// Streams the encoding in pieces of about kStatePieceBytes. Stops if the sink returns an error.
+// encode() serializes `state`, and passes it to `sink` in pieces of about this size. It stops if
+// `sink` returns an error.
 inline constexpr size_t kStatePieceBytes = 256 << 10;
 using Sink = std::function<Status(std::string_view)>;
 Status encode(const State& state, const Sink& sink);
@@ -29,7 +30,7 @@ Status encode(const State& state, const Sink& sink);
 // Returns the whole encoding as one string.
 std::string encode(const State& state);
 
-// Errors: `invalid` for truncated or malformed data, `unimplemented` for data from another version.
+// Reverses encode(). Errors: invalid (truncated or malformed), unimplemented (another version).
 Result<State> decode_state(std::string_view bytes);
 
 }  // namespace skep::store

@@ -26,7 +26,8 @@ Row<T> stamped(const Row<T>& row, const Row<T>& before, uint64_t index, model::W
 template <class T, class... Types>
 constexpr bool kIsOneOf = (std::is_same_v<T, Types> || ...);
 
-// Updates Totals::stored_bytes. Other row types aren't counted, because their number is limited.
+// Updates `total` (Totals::stored_bytes) when a row changes. Only the types listed below count; the
+// other types have a limited number of rows.
 template <class T>
 void count_bytes(uint64_t& total, const Row<T>& before, const Row<T>& after) {
   if constexpr (kIsOneOf<T, model::Service, model::ServiceSpec, model::Config, model::Secret,

@@ -90,8 +90,8 @@ class Table {
     return true;
   }
 
-  // visit(key, value) from the first key that is not less than `from`, in order, until it returns
-  // false.
+  // Calls visit(key, value) for each key that is not less than `from`, in order, until `visit`
+  // returns false.
   template <class Visit>
   void walk(const Key& from, Visit&& visit) const {
     for (size_t number = page_of(from); number < pages_.size(); ++number) {
@@ -155,8 +155,8 @@ class Table {
     return *page;
   }
 
-  // Moves the items from `keep` on to a new page after this one. If `keep` covers all items, the
-  // new page is empty until its first row is inserted.
+  // Splits page `number`: its first `keep` items stay, and the rest move to a new page after it. If
+  // all items stay, the new page is empty until its first row is inserted.
   void split(size_t number, size_t keep) {
     std::shared_ptr<Page> behind = new_page();
     std::vector<Item>& items = pages_[number].page->items;

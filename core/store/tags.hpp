@@ -23,7 +23,7 @@ inline constexpr std::string_view kManagerTag = "manager";
 inline constexpr std::string_view kCutOffTag = "cut off";
 // The ingress network.
 inline constexpr std::string_view kIngressTag = "ingress";
-// Services with a host-mode port whose number the nodes choose.
+// The tag of services that have a host-mode port whose number is left for each node to choose.
 inline constexpr std::string_view kNodeChoosesPortTag = "node chooses port";
 // The tag for lookups by name, ignoring case. A node has one for its name and one for its host
 // name.

@@ -61,7 +61,7 @@ struct Totals {
   uint64_t shared_mounts = 0;    // of local volumes, in all slots of services that share them
   uint64_t subnets = 0;  // each KiB of a network's labels, options and addresses counts as one more
   // The memory used by the objects whose number isn't limited: services with all their specs,
-  // configs, secrets, stack revisions and cluster volumes. A draft doesn't add its own rows.
+  // configs, secrets, stack revisions and cluster volumes. Uncommitted rows aren't counted.
   uint64_t stored_bytes = 0;
 
   // Adds a service to the totals with weight `by`; a negative `by` subtracts it. Ignores null.
@@ -103,7 +103,7 @@ class View : public OfEachObjectType<AllTables, RowsOf> {
   Row<ObjectTypeOf<Id>> get(Id id) const {
     return rows<ObjectTypeOf<Id>>().find(id);
   }
-  // Names are DNS labels, and case-insensitive as in Docker. Null if there is no match.
+  // Finds a row by name, or returns null. Names are DNS labels, so case is ignored, as in Docker.
   template <Named T>
   Row<T> by_name(std::string_view name) const {
     // Prefer the newest row. If a change spans several transactions, a row that is about to be
@@ -160,7 +160,7 @@ class View : public OfEachObjectType<AllTables, RowsOf> {
   virtual std::vector<Row<model::ServiceSpec>> specs_of(model::ServiceId id) const = 0;
   // What a task of this spec costs the managers; a typical task is 1 (codec/spec_weight.hpp).
   virtual size_t weight(const model::SpecKey& key) const = 0;
-  // The highest weight among specs_of().
+  // The highest weight() among the spec versions that the service or its tasks refer to.
   virtual size_t weight_max(model::ServiceId id) const = 0;
   // The recorded answer to a client request, if there is one and it has not expired.
   virtual Row<AnsweredRequest> answered(model::RequestId id) const = 0;

@@ -29,7 +29,7 @@ std::vector<Row<model::VolumeClaim>> slot_claims(const View& view, const model::
 // anonymous volumes that earlier tasks of its slot have left to it. Walks the slot's claims.
 std::vector<std::string> slot_volumes(const View& view, const model::Task& task);
 
-// Whether the task mounts a volume of this name, or will as far as is known.
+// Whether the task's spec, or the volumes chosen for the task so far, include the volume `name`.
 bool mounts_volume(const View& view, const model::Task& task, std::string_view name);
 bool mounts_any_volume(const View& view, const model::Task& task,
                        const std::vector<std::string>& names);

@@ -23,8 +23,9 @@ using Functions = std::map<std::string, Function>;
 // refused.
 Function text_function(std::function<Result<std::string>(const std::string&)> function);
 
-// not, eq, ne, lt, le, gt, ge, len, index, slice, print, println, printf, html, js, urlquery.
-// printf knows the verbs v, s, q, d, x, f and t, the flags - and 0, a width and a precision.
+// Returns the functions that all templates have: not, eq, ne, lt, le, gt, ge, len, index, slice,
+// print, println, printf, html, js, urlquery. printf knows the verbs v, s, q, d, x, f and t, the
+// flags - and 0, a width and a precision.
 const Functions& built_in_functions();
 
 // For --format and log tags: json, upper, lower, title, `split TEXT SEPARATOR`,

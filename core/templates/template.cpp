@@ -33,7 +33,7 @@ Status spend_steps(Budget& budget, size_t bytes) {
   return {};
 }
 
-// About the length of the value as text.
+// Estimates the value's length in bytes when it is printed as text.
 size_t shown_bytes(const Value& value) {
   size_t bytes = value.size();
   if (const List* list = value.list()) {

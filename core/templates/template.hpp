@@ -39,7 +39,8 @@ class Template {
   // the functions that the text uses.
   static Result<Template> parse(std::string_view text, const Functions& functions = {});
 
-  // Fails on an unknown field, on a function's error, and when the budget is used up.
+  // Renders the template with `data`. Fails on an unknown field, on a function's error, and when
+  // `budget` is used up.
   Result<std::string> print(const Value& data, Budget& budget) const;
 
   // Renders the template as a table's heading. Keeps literal text, replaces a field such as

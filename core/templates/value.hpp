@@ -31,7 +31,7 @@ class Value {
   explicit Value(List list);
   explicit Value(Object object);
 
-  // Each accessor returns null if the value has another type, and lives as long as the value.
+  // These return null if the Value has another type. The pointers are valid while the Value lives.
   const std::string* text() const { return std::get_if<std::string>(&held_); }
   const bool* flag() const { return std::get_if<bool>(&held_); }
   const int64_t* integer() const { return std::get_if<int64_t>(&held_); }

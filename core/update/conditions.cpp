@@ -41,8 +41,8 @@ bool task_meets(const store::View& view, const model::Task& task, SlotState slot
          (status.state == TaskState::starting && status.health_checked);
 }
 
-// How many slots the service has once they are all created, not counting the nodes that get no new
-// tasks.
+// How many slots the service has once they are all created. For a global service, that is the
+// number of nodes on which it may start a new task.
 uint64_t slots_asked_for(const store::View& view, const model::ServiceSpec& spec) {
   store::Totals asked;
   asked.count(&spec, 1);

@@ -142,8 +142,9 @@ bool Updater::Pass::swap_slots() {
   return slots_.to_swap.empty();
 }
 
-// The slots that still need a new task. A canary update returns only enough to reach the requested
-// number of canaries. A failed canary counts as one, or a bad version would spread to all slots.
+// The slots that still need a new task. In a canary update, returns only enough to reach the
+// requested number of canaries. Failed canaries count toward that number, because otherwise a bad
+// version would spread to all slots.
 const Updater::SlotSet& Updater::Pass::due_slots() {
   const SlotSet& due = with(Mark::due);
   if (!model::has_canary(*pass_.service)) return due;
@@ -176,9 +177,9 @@ bool Updater::Pass::adopt_slots() {
   Rollout& rollout = *pass_.rollout;
   rollout.slots = !last && !due_slots().empty() ? due_slots().size() : slots_.count;
   if (rollout.canary != 0) rollout.slots = std::min(rollout.slots, rollout.canary);
-  // The cached state of the slots is dropped when the rollout differs from its copy in basis_. If
-  // no slot was adopted, the cache is still right, so update that copy to avoid rereading all
-  // slots.
+  // Changing rollout.slots makes the rollout differ from its copy in basis_, which would discard
+  // the cached state of all slots. If the loop above took over no slot, that cache is still valid,
+  // so keep it by changing the copy too.
   if (!last) updater_.basis_.rollout->slots = rollout.slots;
   return true;
 }
@@ -272,8 +273,9 @@ bool Updater::Pass::has_watched_for(model::Nanoseconds period) {
   return end <= pass_.now;
 }
 
-// Completes the rollout after the monitoring period. If slots keep their old task because the new
-// one keeps failing, it completes after the progress deadline, and reports them.
+// Marks the rollout completed once the monitoring period has passed. If some slots are down or
+// still have their old task, waits for the progress deadline instead. Records the number of slots
+// with an old task in `slots_missing`.
 void Updater::Pass::finish() {
   const size_t stuck = with(Mark::has_old).size();
   model::Nanoseconds period = pass_.config.monitor;

@@ -99,9 +99,9 @@ void SlotUpdate::update_in_place(TaskRow& task) {
     change(task, [&](Task& changed) {
       changed.spec_version = pass_.service->spec_version;
       if (nowhere) changed.status.set_pending_error();  // the error referred to the old spec
-      // If the task is waiting for its volume node, mark it so that its failure counts against the
-      // rollout. Even if it waits until the update is over, it may be the first task to run the new
-      // spec.
+      // If this unplaced task must run on its volume node, mark it so that its failure counts
+      // against the rollout. It may be the first task to run the new spec, even if that node takes
+      // it only after the update has ended.
       changed.made_for.rollout |= follows && pass_.is_active() &&
                                   is_alone_in_slot(draft_, changed) &&
                                   scheduler::volume_node_of(draft_, changed);
@@ -169,8 +169,8 @@ void SlotUpdate::prepare_in_place(const Task& old, const Task& next) {
                            " has no room for two tasks, so the old one is stopped first");
 }
 
-// Stops an old task. If it still waited in READY it never ran, and is removed so that it doesn't
-// crowd out real history.
+// Stops an old task. A task whose desired state is still READY has never run, so it is removed
+// instead, or it would push tasks that did run out of the slot's limited history.
 void SlotUpdate::dismiss(const Task& old) {
   if (old.desired == TaskState::ready) {
     orchestrator::remove_task(draft_, old);
@@ -199,8 +199,8 @@ void SlotUpdate::keep_one() {
   old_.resize(1);
 }
 
-// Under stop-first, makes the retry of a failed new task wait for the old task to stop. So after a
-// switch from start-first, the retry gets the resources that the old task was holding.
+// If the update order is stop-first, makes the retry of a failed new task wait for the old task to
+// stop. So if a user changes the order from start-first, the retry gets the old task's resources.
 void SlotUpdate::hold_back() {
   const bool by_itself = next_->desired == TaskState::ready && !next_->start_after;
   if (pass_.config.order != UpdateOrder::stop_first || !by_itself) return;
@@ -296,8 +296,8 @@ void SlotUpdate::mark_down() {
   if (draft_.cluster()->spec.task_history_limit != 0 && std::ranges::none_of(all_, is_old)) return;
   if (next_->status.state >= TaskState::ready) return facts_.set(Mark::down);
   // The old task has stopped and the new one isn't ready, as when a second update has replaced the
-  // first update's ready task. The slot still counts as down. If the new task has no node, another
-  // slot may have taken its capacity, and will free some when its own old task has stopped.
+  // first update's ready task. That counts as down too. But if the new task has no node, it counts
+  // only while some task of the service is stopping, since that may make room for the new one.
   if (pass_.is_active() && (next_->made_for.rollout || adopted) && !is_overdue(*next_))
     facts_.set(waits_for_a_node(*next_) ? Mark::down_if_stopping : Mark::down);
 }
@@ -380,8 +380,8 @@ void SlotUpdate::begin() {
   // start-first it runs beside the new task, so it must count if there is a replica limit per node.
   const bool both_count = start_first && pass_.spec->task.placement &&
                           pass_.spec->task.placement->max_replicas_per_node > 0;
-  // `stops_for.successor` leaves the old task out of its node's load, so set it unless both tasks
-  // count. It may need clearing, if an earlier stop-first update has set it.
+  // Set `stops_for.successor` on the old task (`runs`), to leave it out of its node's load. If both
+  // the old and the new task must count, clear the flag: an earlier update may have set it.
   if (runs && runs->wanted() && runs->stops_for.successor == both_count)
     change(runs, [&](Task& old) { old.stops_for.successor = !both_count; });
   draft_.put(std::move(next));

@@ -335,8 +335,8 @@ class NodeAgent final : public Agent {
     }
     if (!tasks_.adoption_pending()) plan.ids = std::move(ids);
     plan.told = [](const std::string& id, const Status& back) {
-      // The container is gone or the runtime is unavailable. The task's coroutine detects and
-      // reports that.
+      // If the runtime driver couldn't restore a container, the container is gone or the runtime is
+      // unavailable. Only log it: the task's own coroutine detects and reports both cases.
       if (!back) base::log_info("agent", "container " + id + ": " + back.error().message);
     };
     return plan;
@@ -473,7 +473,8 @@ Result<std::unique_ptr<Agent>> Agent::open(asio::any_io_executor loop,
   return std::make_unique<NodeAgent>(std::move(node), std::move(report));
 }
 
-// The resources in the description are the whole machine's; a cgroup limit on skepd is ignored.
+// Describes this node for the managers. Reports the whole machine's CPUs and memory, even if a
+// cgroup limits skepd.
 model::NodeDescription describe_node(const std::string& hostname) {
   model::NodeDescription node;
   node.hostname = hostname;

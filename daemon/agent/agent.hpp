@@ -72,8 +72,8 @@ class Agent {
   virtual asio::awaitable<netcheck::Traffic> traffic() = 0;
   // Why the tunnels fail, such as "node1 can't reach node2 on UDP 4789"; empty if they work.
   virtual std::string tunnel_error() const = 0;
-  // Sets whether this node has a session with a leader. Without a session, the node itself stops
-  // the traffic to tasks and nodes that have died.
+  // Sets whether this node has a session with a leader. Without one, no manager tells it which
+  // tasks and nodes have died, so it detects that itself and stops sending traffic to them.
   virtual void set_managed(bool managed) = 0;
   // Moves traffic to the balancer that NetworkDrivers::balancer now returns, and releases the
   // previous one. Errors: conflict if only the release failed; any other error means the new

@@ -182,9 +182,9 @@ Result<StoredStandalone> read_standalone(const Statement& row) {
   return standalone;
 }
 
-// Whether the network's row needs a backup file. If the ingress row were lost, skepd would close
-// the published ports at startup, until a manager answers. Overlays are found through their
-// containers.
+// Whether the network's row needs a backup file. Bridges do. So does ingress: without its row, a
+// starting skepd would close the published ports until a manager answers. Other overlays don't,
+// because they can be found again through the containers that use them.
 bool needs_copy(const StoredNetwork& network) {
   return network.user_defined || network.name == model::kBridgeNetwork ||
          network.name == drivers::kIngressScope;
@@ -275,7 +275,8 @@ Status AgentDb::check_all_rows() {
   return {};
 }
 
-// Syncs standalone containers' rows with their backup files, which hold JSON, "\n" and the spec.
+// Each standalone container is stored as a row and in a backup file. This overwrites the older of
+// the two with the newer. A backup file holds one line of JSON, followed by the spec.
 Status AgentDb::merge_standalone_copies() {
   SKEP_TRY_ASSIGN(auto copies, standalone_copies_.load());
   for (const auto& [id, copy] : copies) {

@@ -44,7 +44,7 @@ struct StoredEndpoint {
 
   // The id of the endpoint's overlay; nullopt on a bridge, whose id has another form.
   std::optional<model::NetworkId> overlay() const { return model::NetworkId::parse(network); }
-  // Unset until the endpoint has an address.
+  // Returns the endpoint's address and prefix length, or an unset Cidr if it has no address yet.
   model::Cidr cidr() const { return model::Cidr::parse(address).value_or(model::Cidr()); }
   bool operator==(const StoredEndpoint&) const = default;
 };
@@ -144,13 +144,14 @@ class AgentDb {
   // unreadable row causes an error that names the task, network or volume.
   static Result<std::unique_ptr<AgentDb>> open(const std::string& path);
   // Like open(), but renames a damaged file to PATH.damaged and creates a new one. Then restores
-  // missing rows from their backup files (RowCopies), and vice versa. Reads the whole file.
+  // missing rows from their backup files (RowCopies), and missing backup files from their rows.
+  // Reads the whole database.
   static Result<std::unique_ptr<AgentDb>> open_and_repair(const std::string& path);
   AgentDb(const AgentDb&) = delete;
   AgentDb& operator=(const AgentDb&) = delete;
 
-  // Checkpoints the write-ahead log into the database file and waits for the disk. Uses its own
-  // connection on a thread of `disk`, because the other calls never wait. A failure is logged.
+  // Checkpoints the write-ahead log into the database file and syncs it; a failure is logged. Uses
+  // a separate connection on a thread of `disk`, so that AgentDb's other methods needn't wait.
   boost::asio::awaitable<void> checkpoint(async::BlockingWork& disk) const;
 
   Result<std::vector<StoredTask>> tasks();

@@ -30,7 +30,7 @@ class NodeEvents {
  public:
   explicit NodeEvents(std::function<model::WallTime()> clock) : clock_(std::move(clock)) {}
 
-  // Returns the number to pass to unsubscribe().
+  // Calls `sink` for every event published from now on. Returns an id to pass to unsubscribe().
   uint64_t subscribe(std::function<void(const NodeEvent&)> sink) {
     sinks_.emplace(next_sink_, std::move(sink));
     return next_sink_++;
@@ -38,7 +38,7 @@ class NodeEvents {
 
   void unsubscribe(uint64_t subscription) { sinks_.erase(subscription); }
 
-  // An event without a time gets the current time.
+  // Sends `event` to all subscribers. If its time is unset, sets it to the current time.
   void publish(NodeEvent event) {
     if (!event.time) event.time = clock_();
     // Iterate over a copy of the ids: a sink may unsubscribe itself or others.

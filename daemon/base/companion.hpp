@@ -14,7 +14,8 @@
 
 namespace skep::base {
 
-// The descriptor numbers under which a companion inherits its sockets.
+// The descriptors that a companion process (skep-socket, skep-ports or skep-dns) inherits from
+// skepd: its listening socket, and an optional connection to skepd.
 inline constexpr int kCompanionListener = 3;
 inline constexpr int kCompanionLink = 4;
 

@@ -67,14 +67,15 @@ struct Config {
   images::DiskLimits disk_limits;
   UiSection ui;
 
-  // The path of the socket that serves the API to tasks with the `read` role, alone in its folder.
+  // The path of the read-only API socket for tasks. It is the only file in its folder.
   std::string read_api_socket() const { return run_dir + "/api/read.sock"; }
 };
 
 // The configuration of a fresh installation: containerd and the node-local bridge.
 Config default_config();
 
-// If `path` is empty, uses /etc/skep/skepd.toml if it exists, or else the defaults.
+// Reads the configuration file `path`. If `path` is empty, reads /etc/skep/skepd.toml, or returns
+// the defaults if that file doesn't exist.
 Result<Config> load_config(const std::string& path);
 // Parses configuration text. `origin` is the file name used in error messages.
 Result<Config> parse_config(std::string_view text, std::string_view origin);

@@ -20,10 +20,11 @@ struct LinkMessage {
 
 inline constexpr int kLinkTimeoutMs = 5000;
 
-// Sending and receiving block until the timeout at most, and a failure leaves `link` unusable.
-// `socket` is a descriptor to attach, or negative for none; the caller still owns it. [any-thread]
+// Sends `text` to the process at the other end of the Unix socket `link`. `socket` is a descriptor
+// to attach, or negative for none; the caller still owns it. Sending and receiving block until the
+// timeout at most, and a failure leaves `link` unusable. [any-thread]
 bool send_on_link(int link, std::string text, int socket = -1);
-// A negative timeout waits forever.
+// Receives one message, or returns nullopt on failure or timeout. A negative timeout waits forever.
 std::optional<LinkMessage> receive_on_link(int link, int timeout_ms = kLinkTimeoutMs);
 
 }  // namespace skep::base

@@ -82,7 +82,8 @@ std::vector<sock_filter> call_filter() {
                                    number};
   for (const uint32_t call : kAllowedCalls) code.insert(code.end(), {skip_unless(call, 1), allow});
   for (const NarrowCall& call : kNarrowCalls) {
-    // Loads the lower 32 bits, which are all that the kernel reads of these arguments.
+    // This system call is allowed only if one argument has a given value. Comparing the lower 32
+    // bits is enough, because the kernel ignores the rest of that argument.
     const sock_filter argument =
         load_word(offsetof(seccomp_data, args) + call.argument * sizeof(uint64_t));
     code.insert(code.end(),

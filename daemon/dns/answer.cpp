@@ -65,8 +65,8 @@ std::string wire_words(std::initializer_list<size_t> numbers) {
   return bytes;
 }
 
-// Parses a query with one question and at most one more record. The first name of a message is
-// never compressed. Requires: the message has a header.
+// Parses a query with one question and at most one more record. DNS name compression isn't handled,
+// because a message's first name is never compressed. Requires: the message has a header.
 std::optional<Query> parse_query(std::string_view message) {
   if (message.size() > kQueryBytesMax || message.substr(kCountsAt, 6) != wire_words({1, 0, 0}))
     return std::nullopt;
@@ -177,8 +177,8 @@ Decision forward_or(Decision fallback, const Client& client) {
   return fallback;
 }
 
-// Handles a cluster name that has no record of the queried type. A name with a dot may also be a
-// public domain, so the query is forwarded unless it asks for an address.
+// Handles a query for a name that exists in the cluster but has no record of the queried type. A
+// name with a dot may also be a public domain, so its non-address queries are forwarded upstream.
 Decision reply_without_records(const Query& query, size_t code, const Client& client) {
   Decision own = reply_with(query, kAuthoritative | code);
   if (query.name.find('.') == std::string::npos ||
@@ -192,7 +192,7 @@ Decision reply_without_records(const Query& query, size_t code, const Client& cl
 
 Decision decide(std::string_view message, Transport transport, const NameTable& names,
                 const Client& client, std::minstd_rand& random) {
-  // Answering a response could start a loop between two servers.
+  // Ignore a short header, or a response: answering one could start a loop between two servers.
   if (message.size() < kHeaderBytes || (word_at(message, kFlagsAt) & kResponse) != 0) return {};
   if ((word_at(message, kFlagsAt) & kOpcodeBits) != 0) return reject(message, kNotImplemented);
   const std::optional<Query> parsed = parse_query(message);

@@ -23,7 +23,7 @@ namespace skep::dns {
 
 // The largest query accepted. Its question takes up to 271 bytes; the rest is for EDNS and padding.
 inline constexpr size_t kQueryBytesMax = 1024;
-// How long a client may cache the address of a removed task.
+// The TTL of DNS answers. It limits how long a client may cache the address of a removed task.
 inline constexpr uint32_t kTtlSeconds = 1;
 
 enum class Transport : uint8_t { udp, tcp };

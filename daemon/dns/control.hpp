@@ -41,7 +41,8 @@ struct CheckNames {
 using Command =
     std::variant<ZoneChange, RemoveZone, Client, Detach, KeepOnly, CheckTask, CheckNames>;
 
-// The encoded forms end in a newline. Errors of decoding: invalid.
+// Convert commands to skep-dns, and its replies, to and from one line of JSON that ends in a
+// newline. Decoding a malformed line fails with `invalid`.
 std::string encode_command(const Command& command);
 Result<Command> decode_command(std::string_view line);
 std::string encode_status(const Status& status);

@@ -23,7 +23,7 @@ namespace skep::dns {
 
 class NameTable {
  public:
-  // Takes time in proportion to the change, not to the zone.
+  // Updates a zone's records. The time taken depends on the size of `change`, not of the zone.
   void apply(const ZoneChange& change);
   void remove_zone(const std::string& zone) { zones_.erase(zone); }
   // Removes all zones but `zones`.

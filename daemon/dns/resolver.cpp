@@ -47,7 +47,8 @@ namespace {
 // Commands can be sent without waiting for the process to be ready. All calls run on the loop.
 // Commands are pipelined, and their answers come back in order.
 
-// A connection to skep-dns. Pending I/O holds a shared_ptr to it, so its creator must call close().
+// A connection to skep-dns. Call close() to end it: dropping the pointer isn't enough, because
+// pending I/O keeps the object alive.
 class ProcessLink : public std::enable_shared_from_this<ProcessLink> {
  public:
   enum class Loss : uint8_t { closed, stalled };
@@ -63,9 +64,9 @@ class ProcessLink : public std::enable_shared_from_this<ProcessLink> {
   Status connect(const std::string& path);
   // Starts a new skep-dns process on a fresh socket at `path`, and connects to it.
   Status launch(const std::string& program, const std::string& path);
-  // `done` is called with the answer, unless the link is closed first.
+  // Sends `command` to skep-dns. Calls `done` with the answer, unless the connection closes first.
   void send(Command command, Done done);
-  // No callbacks run afterwards. The process keeps running.
+  // Closes the connection to skep-dns without stopping that process. No callbacks run afterwards.
   void close();
 
   // The file_identity() of skep-dns's executable. Known once Events::idle has been called.
@@ -94,7 +95,8 @@ class ProcessLink : public std::enable_shared_from_this<ProcessLink> {
 namespace asio = boost::asio;
 using Local = asio::local::stream_protocol;
 
-// skep-dns is abandoned if it doesn't answer within this time. That also bounds the command queue.
+// If skep-dns doesn't answer within this time, skepd disconnects and starts a new skep-dns. So
+// unanswered commands can't pile up without limit.
 constexpr std::chrono::seconds kStallLimit{10};
 // Commands are encoded about this many bytes at a time, so a large zone doesn't block the loop.
 constexpr size_t kBytesPerWrite = 64 << 10;
@@ -207,7 +209,7 @@ constexpr std::chrono::seconds kCheckLimit{2};
 // The delay before restarting skep-dns. Doubles each time it fails before it has the whole state.
 constexpr std::chrono::milliseconds kRestartDelayMin{10};
 constexpr std::chrono::milliseconds kRestartDelayMax{5000};
-// Zones are sent in parts of this size, because skep-dns answers no query while it applies a part.
+// The most DNS records per command to skep-dns. It answers no queries while it applies a command.
 constexpr ptrdiff_t kRecordsPerLine = 500;
 
 // A call of attach() or check() that waits for its answer.
@@ -333,7 +335,7 @@ class ProcessResolver final : public Resolver {
     if (!status) base::log_warning("dns", status.error().message);
   }
 
-  // Drops the command while disconnected, because the next connection gets the whole state anyway.
+  // Sends a command to skep-dns. If disconnected, drops it: reconnecting resends the whole state.
   void send(Command command) {
     if (link_) link_->send(std::move(command), log_failure);
   }

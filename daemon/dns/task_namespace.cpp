@@ -23,8 +23,9 @@
 namespace skep::dns {
 namespace {
 
-// Redirects DNS: {0} is the resolver's address, {1} and {2} its real UDP and TCP ports. Replies are
-// matched by address alone, so those of a skep-dns that is being replaced still arrive.
+// The nftables rules that redirect port 53 of the resolver's address {0} to its real UDP port {1}
+// and TCP port {2}. Replies get source port 53 whichever port they come from, so that those of an
+// old skep-dns process still reach the task while that process is being replaced.
 constexpr std::string_view kRules = R"(
 add table ip skep-dns
 add chain ip skep-dns output {{ type filter hook output priority raw; }}

@@ -47,7 +47,8 @@ class TaskServer : public std::enable_shared_from_this<TaskServer> {
   Result<ResolverPorts> open_sockets();
   void spawn(boost::asio::awaitable<void> work);
   Upstreams upstreams() const;
-  // Waits until the task's rate limit allows, calls decide(), and charges the task for the time.
+  // Waits until the task is within its rate limit, then calls decide() to work out how to answer
+  // `query`. The time spent in decide() counts against that limit.
   boost::asio::awaitable<Decision> decide_in_turn(std::string_view query, Transport transport);
   void send_datagram(const std::string& reply, const boost::asio::ip::udp::endpoint& peer);
 

@@ -55,7 +55,7 @@ asio::awaitable<Message> ask_over_udp(const std::string& query, asio::ip::addres
   auto token = asio::redirect_error(asio::use_awaitable, error);
   co_await socket.async_send(asio::buffer(query), token);
   for (int count = 0; count < kMessagesMax && !error; ++count) {
-    // Peeking for the size spares each waiting query a buffer of 64 KiB.
+    // Peek at the reply's size first, so that a waiting query needn't hold a 64 KiB buffer.
     std::string reply(1, '\0');
     const size_t size =
         co_await socket.async_receive(asio::buffer(reply), MSG_PEEK | MSG_TRUNC, token);

@@ -24,7 +24,8 @@ namespace {
 namespace asio = boost::asio;
 
 constexpr int64_t kStopExtraMs = 15'000;  // added to the grace, for the kill and cleanup
-// The most bytes of entries in one request. The rest is left for the request's other fields.
+// A long list goes to a driver in several requests, each with at most this many bytes of entries.
+// That leaves 1 KiB for the request's other fields.
 constexpr size_t kPageBytesMax = SKEP_REQUEST_MAX - 1024;
 // Serialization yields to the event loop after this much JSON, which takes a few milliseconds.
 constexpr size_t kBytesPerBatch = 64 << 10;
@@ -39,7 +40,7 @@ json from_text(const std::string& text) {
   return value.is_discarded() ? json() : value;
 }
 
-// Calls with the same key run in order. An empty key imposes no order.
+// Returns a driver call's ordering key. Calls with the same key run in order, unless it is empty.
 std::string key_of(const host::Operation& operation, const json& request) {
   const std::string key = request.value(std::string(operation.key), "");
   // For networks and balancers, even read-only calls get a key, and so wait for earlier changes.

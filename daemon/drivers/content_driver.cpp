@@ -90,7 +90,7 @@ asio::awaitable<Status> empty_fifo(TransferFifo& fifo, const Sink& sink) {
   }
 }
 
-// Starts a call, given the path of its FIFO.
+// A function that starts a driver call whose data passes through the FIFO at the path `fifo`.
 template <class T>
 using FifoCall = std::function<Client::Reply<T>(const std::string& fifo)>;
 

@@ -71,7 +71,7 @@ class DriverProcess final : public Callee,
   void drop();
 
   bool is_lost() const { return lost_; }
-  // The human-readable cause of the loss: "killed by signal 9 (Killed)".
+  // Why the driver's process ended, for messages: "killed by signal 9 (Killed)".
   const std::string& how() const { return how_; }
   pid_t pid() const;
   base::MonoTime begun() const { return begun_; }

@@ -88,7 +88,8 @@ struct DriverSet::Member : std::enable_shared_from_this<DriverSet::Member> {
                                std::function<void()> changed);
   asio::awaitable<void> begin(PluginConfig config, PluginEnvironment place,
                               std::function<void()> changed);
-  // Waits until the driver is accepted or rejected, and starts its probe in `probes`.
+  // Waits for the driver's first start. Then spawns probe() in `probes`, or on failure rejects the
+  // driver.
   asio::awaitable<void> await_start(std::optional<base::MonoTime> until,
                                     async::CoroutineGroup& probes);
   asio::awaitable<void> probe();
@@ -158,7 +159,7 @@ asio::awaitable<void> DriverSet::Member::probe() {
   const std::shared_ptr<Member> self = shared_from_this();
   if (!plugin) co_return;
   const RunReport report = plugin->report();
-  // An unavailable driver is probed once it recovers. Its run state has the reason.
+  // Don't probe a driver until it is serving. Its RunReport already tells users why it isn't.
   if (report.state != RunState::serving) {
     state.probe = ProbeState::unknown;
     state.reason.clear();
@@ -242,7 +243,7 @@ asio::awaitable<void> DriverSet::await_start() {
   co_await others.done_by(until);
 }
 
-// Logs in configuration order, not completion order.
+// Logs each driver's state, in the order of the configuration, whichever driver started first.
 void DriverSet::log_drivers() const {
   for (const auto& member : members_) {
     const DriverState& state = member->state;

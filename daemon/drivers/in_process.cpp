@@ -103,7 +103,7 @@ void InProcess::stop() {
   }
   table_->log.line(0, SKEP_LOG_ERROR,
                    "does not finish its calls; its instance stays until the process ends");
-  // Leaked on purpose: a thread inside the driver still uses them.
+  // Leak the instance and its workers on purpose: a thread inside the driver still uses them.
   static_cast<void>(instance_.release());
   static_cast<void>(workers_.release());
 }

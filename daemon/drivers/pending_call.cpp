@@ -174,7 +174,7 @@ bool CallTable::emit(uint64_t number, std::string_view item) {
       const std::lock_guard inner(call->mutex);
       --call->items_queued;
     }
-    // Deliver the item only while the caller still waits for the call. Only then is `alarm` set.
+    // Drop the streamed item unless the caller still waits. `alarm` is non-null only while it does.
     if (call->alarm != nullptr && !call->outcome) call->on_item(copy);
   });
   return call->items_queued > kItemsQueuedMax;

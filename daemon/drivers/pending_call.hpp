@@ -48,7 +48,7 @@ struct CallOptions {
 
 // A call in flight.
 struct PendingCall {
-  // Set once, before the call is shared.
+  // The fields up to `begun` are set before other threads see the call, and never change.
   uint64_t number = 0;
   const host::Operation* operation = nullptr;
   int64_t deadline_ms = kNoDeadline;  // CLOCK_MONOTONIC
@@ -58,13 +58,13 @@ struct PendingCall {
 
   std::atomic<bool> cancelled = false;
 
-  // Guarded by `mutex`.
+  // `mutex` guards the three fields after it.
   std::mutex mutex;
   boost::asio::any_io_executor executor;          // empty without a waiter
   std::function<void(std::string_view)> on_item;  // called on the loop only
   size_t items_queued = 0;
 
-  // On the loop only.
+  // The fields below may be used only on the event loop's thread.
   boost::asio::steady_timer* alarm = nullptr;  // of the waiting coroutine
   std::optional<Result<std::string>> outcome;
 };

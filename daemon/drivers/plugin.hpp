@@ -83,8 +83,8 @@ class Plugin {
   boost::asio::awaitable<Status> restore_from(RestoreSource source) {
     return host_->restore_from(std::move(source));
   }
-  // Drops the callback given to restore_from(); call it before that callback becomes invalid. A
-  // driver that restarts afterwards restores nothing and may clean up nothing.
+  // Drops the callback given to restore_from(); call this before the callback becomes invalid. A
+  // driver that restarts afterwards isn't told which objects exist, so it must not remove any.
   void forget_source() { host_->forget_source(); }
   // Reloads the file and the configuration. ErrorKind::conflict means that skepd must be restarted.
   boost::asio::awaitable<Status> reload(PluginConfig fresh) {

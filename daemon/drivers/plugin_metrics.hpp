@@ -44,10 +44,10 @@ struct OperationMetrics {
 class CallMetrics {
  public:
   void begun(const host::Operation& operation);
-  // `kind` is nullptr on success.
+  // Records a finished driver call. `kind` is the kind of its error, or nullptr on success.
   void ended(const host::Operation& operation, const ErrorKind* kind,
              std::chrono::microseconds latency);
-  // Keys have the form "skep.volume/1 publish".
+  // The metrics of each operation, keyed by interface and name, as in "skep.volume/1 publish".
   const std::map<std::string, OperationMetrics>& operations() const { return operations_; }
 
  private:
@@ -62,6 +62,7 @@ class DriverMetrics {
     int64_t value = 0;
     bool gauge = false;
   };
+  // Sets the gauge `name` to `value` if `set`, and otherwise adds `value` to the counter `name`.
   // Returns false if the name is invalid or there are too many metrics.
   bool note(std::string_view name, int64_t value, bool set);
   std::map<std::string, Value> values() const;

@@ -81,7 +81,7 @@ class RuntimeDriver : public RuntimeClient {
  public:
   using RuntimeClient::RuntimeClient;
 
-  // Fails with unimplemented if the request needs a capability that the driver lacks.
+  // Creates a container. Errors: unimplemented if it needs a capability that the driver lacks.
   virtual Reply<CreatedContainer> create(ContainerRequest request);
   virtual Reply<ContainerState> inspect(std::string id);
   // The size in bytes of the files that the container has written; 0 if the driver can't measure

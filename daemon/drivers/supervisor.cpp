@@ -118,8 +118,8 @@ asio::awaitable<Status> Supervisor::restore(ProcessPtr process) {
   co_return Status();
 }
 
-// Wraps the callback `told` so that it runs only while `source_` still has version `number`. Once
-// the source is replaced or forgotten, what the callback refers to may be destroyed.
+// Wraps the driver restore's callback `told` so that it does nothing once the RestoreSource with
+// this `number` is replaced or forgotten. The objects that `told` uses may be destroyed by then.
 Supervisor::OnRestored Supervisor::while_source_current(uint64_t number, OnRestored told) {
   return [weak = weak_from_this(), number, told = std::move(told)](const std::string& id,
                                                                    const Status& outcome) {
@@ -168,7 +168,7 @@ asio::awaitable<bool> Supervisor::try_once() {
     co_return true;
   }
   if (up) (*up)->drop();
-  // A reload finished first or is in progress, so this attempt's outcome doesn't matter.
+  // Ignore this failed start of the driver if a reload is replacing it, or has already done so.
   if (reloading_ || process_) co_return true;
   if (!up && !settled_ && awaited_ && !is_loss(up.error())) {
     settle(up.error());
@@ -220,8 +220,8 @@ void Supervisor::serve(ProcessPtr process) {
   open_gate();
 }
 
-// Lets waiting calls through to the process, unless a reload or a restore is still running. Each of
-// those calls this again when it finishes.
+// Sends the queued calls to the driver's process, or kills it if it failed to restore its objects.
+// Does nothing during a reload or a driver restore; both call resume() when they finish.
 void Supervisor::resume() {
   if (!process_ || stopped_ || exchanging_ || restoring_ == process_) return;
   if (unrestored_.empty()) {

@@ -36,7 +36,7 @@ class ImageFolders {
  public:
   template <class T>
   using Reply = boost::asio::awaitable<Result<T>>;
-  // Gives all bytes of a blob to the sink.
+  // A callback that supplies a blob's content, by writing all of it to the given sink.
   using Fill = std::function<Reply<void>(drivers::Sink)>;
   // Whether find() only checks that a blob's file exists, or also verifies its digest.
   enum class Check : uint8_t { name, content };
@@ -63,7 +63,7 @@ class ImageFolders {
 
   Result<std::string> image_path(const std::string& image) const;
   Result<std::string> blob_path(const std::string& image, const std::string& blob) const;
-  // These two methods block on the disk.
+  // These create an image's folder, and hard-link a blob that another image has. Both block.
   Status make_image_folder(const std::string& path);
   Status link_from_another_image(const std::string& path);
 

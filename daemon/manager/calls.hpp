@@ -16,7 +16,7 @@ namespace skep::manager {
 // Expires when the manager stops.
 using Alive = std::weak_ptr<int>;
 
-// The error that a call returns if its Alive has expired.
+// The error for a call that finds its Alive pointer expired, meaning that the manager is stopping.
 inline tl::unexpected<Error> manager_stopping() {
   return fail(ErrorKind::cancelled, "this manager is stopping");
 }

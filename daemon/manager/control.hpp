@@ -105,8 +105,9 @@ struct InitRequest {
   std::vector<std::string> address_pools;  // empty: the default
   uint32_t subnet_size = 0;                // 0: the default
   uint32_t data_path_port = 0;             // 0: the default
-  // On a manager, restarts the group with this node as its only member and keeps all other state.
-  // Only this node's addresses can then be changed. Has no effect on other nodes.
+  // On a manager, restarts the raft group with this node as its only member, and keeps the
+  // cluster's state. Only this node's addresses are then taken from the request. The flag is
+  // ignored on a node that is in no cluster, and is an error on a worker.
   bool force_new_cluster = false;
 };
 
@@ -166,7 +167,7 @@ class Control {
   // The leader's node id, or none. Managers only.
   virtual model::NodeId leader() const = 0;
   virtual TrustInfo trust() const = 0;
-  // Cheap: it only copies counters.
+  // Returns this node's metrics. This is cheap, because it only copies counters.
   virtual NodeMetrics metrics() const = 0;
 
   // Forms a new cluster with this node as its manager; resolves when the node is leader and Ready.

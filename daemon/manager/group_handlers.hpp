@@ -30,7 +30,7 @@ class GroupHandlers {
         dispatcher_(dispatcher),
         alive_(std::move(alive)) {}
 
-  // The RPC methods Raft and Snapshot: passes a batch of messages to raft.
+  // Handles the RPCs `Raft` and `Snapshot`: passes another manager's batch of messages to raft.
   Result<std::string> take_messages(const transport::Caller& caller, const std::string& payload);
   // Handles a write that a follower has forwarded. It is never forwarded a second time, even if
   // this manager is no longer the leader.

@@ -361,9 +361,9 @@ void Manager::note_root() {
   if (!chosen) base::log_error("manager", "changing its certificate: " + chosen.error().message);
 }
 
-// Chooses this manager's TLS certificate. It prefers an authority certificate, which proves that it
-// has the root CA's key. While its store is catching up, that key may be missing or outdated. It
-// then uses its node certificate, which other managers accept as they know the node as a manager.
+// Chooses this manager's TLS certificate: preferably an authority certificate, which proves
+// possession of the root CA's key. While the store is catching up, that key may be missing or
+// outdated. The node certificate is used then; other managers accept it from a known manager.
 Status Manager::choose_credentials() {
   pki::NodeCredentials chosen = options_.credentials;
   if (const store::Row<model::Cluster> cluster = queue_->store().cluster()) {
@@ -386,7 +386,7 @@ asio::awaitable<Status> Manager::set_unlock_key(std::optional<storage::UnlockKey
   co_return Status{};
 }
 
-// Rereads the raft members and their addresses from the store's node rows, and passes them on.
+// Rereads the raft members and their addresses from the node rows, and tells peers_ and members_.
 void Manager::note_members() {
   roster_->refresh();
   peers_->set_addresses(roster_->peers());

@@ -74,8 +74,8 @@ struct OpenLog {
   storage::Loaded loaded;
 };
 
-// Tries each key on a locked log; does nothing to an unlocked one. Errors: denied if keys were
-// given and none matches. Without keys the log stays locked.
+// Unlocks the raft log, if it is locked, with the first of `keys` that fits. Errors: denied if keys
+// were given and none fits. Without keys the call succeeds, and the log stays locked.
 Status open_lock(storage::LogStore& log,
                  const std::vector<std::optional<storage::UnlockKey>>& keys);
 
@@ -132,7 +132,7 @@ class Manager {
   raft::Generation generation() const { return queue_->member().identity().generation; }
   // Transfers leadership to the best candidate. Does nothing on a non-leader.
   void hand_over() { queue_->member().transfer(raft::RaftId{}); }
-  // Takes the node's new certificate or roots. See RpcServer::set_credentials.
+  // Updates the manager's TLS credentials after the node's certificate or root CAs have changed.
   Status set_credentials(pki::NodeCredentials credentials);
   // The TLS credentials that this manager presents: an authority certificate, which proves that it
   // has the cluster's root key, or the ordinary node certificate until it has that key.

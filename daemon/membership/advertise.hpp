@@ -13,14 +13,15 @@
 
 namespace skep::membership {
 
+// Chooses the IP address that this node advertises to others, and returns it without a port.
 // `asked` is an address, address:port, an interface name, or empty. Empty selects the machine's
 // only global address. If there is none or more than one, fails with the message that Docker's
-// client recognizes: "could not choose an IP address to advertise ...". Returns the bare address.
+// client recognizes: "could not choose an IP address to advertise ...".
 Result<std::string> choose_advertise_address(const std::string& asked);
 
 // Chooses the address at which this node receives overlay traffic. `asked` is an IPv4 address, an
-// interface name, or empty. Empty selects the host of `advertised`, if another machine can send to
-// that. Errors: invalid.
+// interface name, or empty. If it is empty, returns the host part of `advertised`, or "" if other
+// machines can't send to that host. Errors: invalid.
 Result<std::string> choose_data_path_address(const std::string& asked,
                                              const std::string& advertised);
 

@@ -24,7 +24,7 @@ class Keyring {
         log_key_path_(data_dir / "raft.key"),
         outside_path_(data_dir / "no-cluster") {}
 
-  // Never empty; the newest key is last.
+  // The node's unlock keys, newest last. Never empty: a nullopt entry stands for "not locked".
   const std::vector<LockKey>& keys() const { return keys_; }
   bool has_only(const LockKey& key) const { return keys_.size() == 1 && keys_.front() == key; }
   // The newest key as text.

@@ -49,8 +49,8 @@ class Lifecycle {
  private:
   asio::awaitable<Result<model::NodeId>> create_cluster(manager::InitRequest request,
                                                         MembershipFile addresses);
-  // On a disconnected worker, tries to reach its cluster's managers at `remotes`. If that fails,
-  // goes back to the addresses it knew, and returns false.
+  // Makes a disconnected worker try to reach its managers at the addresses `remotes`. If that
+  // fails, the worker goes back to its previous manager addresses, and the result is false.
   asio::awaitable<bool> find_managers(std::vector<std::string> remotes);
   asio::awaitable<Status> wait_until_voter(std::chrono::seconds limit);
   Status may_leave(bool force) const;

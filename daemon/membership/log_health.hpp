@@ -27,11 +27,11 @@ namespace skep::membership {
 // Records a raft log failure and computes when ManagerHost should retry. Times are monotonic.
 class LogHealth {
  public:
-  // `node` is this node's id, for use in message().
+  // Records that the raft log has failed. `node` is this node's id, for use in message().
   void record_failure(model::NodeId node, const Error& why, std::chrono::nanoseconds now);
   // A retry succeeded. The backoff starts over once the log has worked for a minute.
   void record_recovery(std::chrono::nanoseconds now) { recovered_at_ = now; }
-  // Forgets the failure but keeps the backoff.
+  // Forgets the raft log's failure, but doesn't reset the growing delay between retries.
   void clear() { failure_.reset(); }
 
   bool failed() const { return failure_.has_value(); }
@@ -39,7 +39,7 @@ class LogHealth {
   bool damaged() const;
   // Whether the log is so damaged that no version of skep can read it.
   bool corrupt() const { return failed() && failure_->why.kind == ErrorKind::internal; }
-  // Requires: failed().
+  // Whether it is time to try reopening the failed raft log. Requires: failed().
   bool retry_due(std::chrono::nanoseconds now) const { return now >= failure_->retry_at; }
   // The failure and its remedy, for the operator. Requires: failed().
   std::string message() const;

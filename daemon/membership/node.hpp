@@ -50,7 +50,7 @@ class Node {
   // Stops everything except the containers, and tells the managers that this node will be back.
   asio::awaitable<void> stop();
 
-  // Requires: start() succeeded.
+  // These accessors may be called only after start() has succeeded.
   agent::NodeResources resources() { return host_.agent().resources(); }
   drivers::DriverSet& driver_set() { return host_.driver_set(); }
   const std::string& hostname() const { return host_.hostname(); }

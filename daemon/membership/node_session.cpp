@@ -259,7 +259,8 @@ Status NodeSession::generation_changed(raft::Generation generation) {
   return addresses_.commit(std::move(updated));
 }
 
-// Persist first, so that what we report to the managers still holds after a crash.
+// Switches to the credentials `fresh`. Saves them first, so that a crash can't lose credentials
+// that we have already reported to the managers.
 Status NodeSession::certificate_changed(const pki::NodeCredentials& fresh) {
   SKEP_TRY(keyring_.save_credentials(fresh));
   if (manager_.running()) SKEP_TRY(manager_->set_credentials(fresh));

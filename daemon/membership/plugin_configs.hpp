@@ -15,7 +15,8 @@ std::string sibling_program(const char* name);
 // The path of a program in the shipped plugins' folder, where programs that drivers run are kept.
 std::string program_among_plugins(const char* name);
 
-// A relative path in `section` names a shipped plugin.
+// Converts a plugin's section of the configuration file. A relative path in it is resolved against
+// the folder of the plugins that ship with skep.
 drivers::PluginConfig plugin_config(const base::PluginSection& section);
 
 // The configuration of the adapter driver for the Docker volume plugin `name`.

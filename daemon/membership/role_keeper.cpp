@@ -135,7 +135,8 @@ asio::awaitable<Status> RoleKeeper::join_group() {
   co_return fail(ErrorKind::unavailable, "waiting to be added to the group of managers");
 }
 
-// In a locked swarm, the new log is locked before anything is written to it.
+// Starts this node's manager with an empty raft log. If the cluster has an unlock key, the log is
+// locked with that key before anything is written to it.
 Status RoleKeeper::start_on_new_log(const Admission& admission) {
   keyring_.add_key(admission.unlock_key);
   SKEP_TRY(keyring_.save_credentials(state_.credentials()));

@@ -24,7 +24,7 @@ class RoleKeeper {
   RoleKeeper(asio::any_io_executor loop, State& state, AddressBook& addresses, Keyring& keyring,
              ManagerHost& manager, ReconcileLoop& reconciler);
 
-  // Runs until the ReconcileLoop is stopped.
+  // Starts and stops the Manager to match this node's role, until `reconciler` is stopped.
   asio::awaitable<void> run();
 
  private:

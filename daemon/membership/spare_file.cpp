@@ -14,7 +14,7 @@ namespace {
 
 constexpr const char* kSpareSuffix = ".spare";
 
-// The file's text up to its first zero byte. Empty if the file can't be read.
+// Reads the file up to its first zero byte, where a torn write stopped. "" if it is unreadable.
 std::string written_part_of(const std::string& path) {
   const std::string text = os::read_or_empty(path);
   return text.substr(0, text.find('\0'));

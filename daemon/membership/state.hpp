@@ -52,7 +52,7 @@ class State {
   Member* member() { return std::get_if<Member>(&current_); }
   const Member* member() const { return std::get_if<Member>(&current_); }
 
-  // Requires: member().
+  // This node's credentials and identity in its cluster. Requires: member() is not null.
   const pki::NodeCredentials& credentials() const;
   // The identity in this node's certificate. Requires: the node is in a cluster (it may be locked).
   const pki::PeerIdentity& identity() const;

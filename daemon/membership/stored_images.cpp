@@ -25,7 +25,8 @@ constexpr std::chrono::seconds kImageRetryDelay{5};
 // the whole image.
 constexpr std::chrono::minutes kDamageReportPause{5};
 
-// Checks that the caller is a manager by its row too: a demoted one may still have its certificate.
+// Checks that both the caller's certificate and its row in the store say that it is a manager. The
+// certificate isn't enough, because a demoted node may still have a manager's certificate.
 Status require_manager_row(const store::Store* rows, const transport::Caller& caller) {
   const store::Row<model::Node> node = rows ? rows->node(caller.identity->node) : nullptr;
   if (node && node->role == model::NodeRole::manager && caller.identity->role == node->role)
@@ -299,8 +300,8 @@ asio::awaitable<Status> StoredImages::fetch_missing() {
   co_return outcome;
 }
 
-// Whether an image's folder may be removed. Never while the cluster's list of images is unreadable,
-// because this manager is locked or its log has failed.
+// Whether a stored image's folder may be removed. Always false while this manager can't read the
+// cluster's list of images (when it is locked, or its raft log has failed).
 bool StoredImages::is_unwanted(const std::string& digest) const {
   const store::Store* rows = manager_.store();
   if (rows == nullptr && manager_.has_log()) return false;

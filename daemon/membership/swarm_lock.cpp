@@ -113,7 +113,7 @@ asio::awaitable<Status> SwarmLock::change_key(LockKey wanted) {
 
 asio::awaitable<void> SwarmLock::wait_until_in_sync() {
   const auto end = base::mono_now() + kLockWait;
-  // Catch up first: a follower applies the key change only after the leader has acknowledged it.
+  // Catch up with the leader first: a follower's store may not have the new unlock key yet.
   const Status seen = co_await manager_.fresh();
   while (seen && base::mono_now() < end && !loops_.lock.stopped()) {
     if (in_sync()) co_return;

@@ -31,7 +31,7 @@ class TaskHost {
     std::function<void()> description_changed;
     decltype(agent::AgentOptions::set_overlay_endpoints) set_overlay_endpoints{};
     decltype(agent::AgentOptions::report_volume) report_volume{};
-    // The status of these tasks has changed.
+    // Called with the new statuses of tasks whose status has changed.
     std::function<void(std::vector<agent::TaskReport>)> report;
     agent::PullFromManagers pull_from_managers;
     agent::WantedImages wanted_images;
@@ -43,7 +43,8 @@ class TaskHost {
   asio::awaitable<Status> start();
   // Probes the drivers and discovers volume plugins, in `group`, until stop_monitoring().
   void start_monitoring(async::CoroutineGroup& group);
-  // Also ends the description_changed events. The agent and the drivers keep running.
+  // Stops probing the drivers, discovering volume plugins and sending description_changed events.
+  // The agent and the drivers keep running.
   void stop_monitoring();
 
   agent::Agent& agent() { return *agent_; }

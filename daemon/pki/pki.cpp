@@ -33,7 +33,7 @@ struct Freed {
 void free_bio(BIO* bio) {
   BIO_free_all(bio);
 }
-// The stack doesn't own its certificates.
+// Frees an OpenSSL list of certificates, but not the certificates: the list doesn't own them.
 void free_stack(STACK_OF(X509) * stack) {
   sk_X509_free(stack);
 }
@@ -238,7 +238,8 @@ std::string_view unit_of(model::NodeRole role) {
   return role == model::NodeRole::manager ? kManagerUnit : kWorkerUnit;
 }
 
-// Restricts the key type, so that we never sign a weak key or spend minutes verifying one.
+// Checks a certificate request. Only some key types are accepted, so that we never certify a weak
+// key or spend minutes verifying a signature.
 Status check_request(X509_REQ* request) {
   EVP_PKEY* key = X509_REQ_get0_pubkey(request);
   char group[64] = {};

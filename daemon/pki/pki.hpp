@@ -81,11 +81,12 @@ struct CertificateOrder {
 Result<KeyAndCertificate> make_root();
 Result<KeyAndRequest> make_request();
 
-// Errors (invalid): the request is malformed, isn't signed by its own key, or its key isn't P-256.
+// Issues a certificate, signed by `root`, for the signing request `csr_pem`. Errors: invalid if the
+// request is malformed, isn't signed by its own key, or has a key that isn't P-256.
 Result<std::string> sign_request(const KeyAndCertificate& root, std::string_view csr_pem,
                                  const CertificateOrder& order, model::WallTime now);
 
-// Generates a key and a request and signs it, for a manager's own first certificate.
+// Generates a key, and a certificate for it signed by `root`: a manager's own first credentials.
 Result<NodeCredentials> make_credentials(const KeyAndCertificate& root,
                                          const CertificateOrder& order, model::WallTime now);
 

@@ -48,7 +48,8 @@ Status save_credentials(const std::filesystem::path& folder, const NodeCredentia
 // root don't match; precondition if the key is encrypted.
 Result<std::optional<NodeCredentials>> load_credentials(const std::filesystem::path& folder);
 
-// Returns nullopt if the node has no credentials or they aren't encrypted. Errors: unreadable.
+// Loads credentials whose key is encrypted, without decrypting it. Returns nullopt if the node has
+// no credentials or the key isn't encrypted. Fails if the files can't be read or parsed.
 Result<std::optional<SealedCredentials>> load_sealed_credentials(
     const std::filesystem::path& folder);
 

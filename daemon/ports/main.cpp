@@ -73,8 +73,8 @@ class PortKeeper {
     if (relay_.idle()) ::_exit(0);
   }
 
-  // Serves one skepd at a time: the last messages of a skepd that died must not overtake those of
-  // the next.
+  // Accepts connections from skepd and executes their commands, one connection at a time. So after
+  // a restart of skepd, all commands of the old process run before any of the new one.
   asio::awaitable<void> serve_daemons() {
     while (co_await ready(listener_, Watched::wait_read)) {
       Watched link = watch(loop_.get_executor(),
@@ -113,7 +113,8 @@ class PortKeeper {
     return true;
   }
 
-  // Parses "TARGET CIDR..." of a `hold` command, which skepd validated. A bad range admits nobody.
+  // Parses the arguments "TARGET CIDR..." of a `hold` command: the address to relay to, and the
+  // allowed clients. skepd has validated them, so parsing just stops at a malformed word.
   static Relay::Rule read_rule(std::istream& words) {
     Relay::Rule rule;
     boost::system::error_code error;

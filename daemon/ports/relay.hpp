@@ -24,7 +24,8 @@ namespace skep::ports {
 
 using Watched = boost::asio::posix::stream_descriptor;
 
-// Registers `socket` with the event loop. The result is closed on failure, or if `socket` is empty.
+// Registers `socket` with the event loop. If that fails, or `socket` is empty, the result's
+// is_open() is false.
 Watched watch(const boost::asio::any_io_executor& loop, Descriptor socket);
 // Waits for an event. False if the socket is closed. The socket must outlive the wait.
 boost::asio::awaitable<bool> ready(Watched& socket, Watched::wait_type event);

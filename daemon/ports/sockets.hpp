@@ -40,8 +40,8 @@ Result<std::set<Address>> interface_addresses();
 // listeners_on() first. Needs CAP_NET_ADMIN. Errors: conflict (another socket is in the way),
 // unimplemented (the kernel has no IPv6), internal.
 Result<Descriptor> reserving_socket(model::Port port, const Address& address);
-// The port and address of a reserving socket. Nullopt if it is no IP socket, or if `ss --kill` has
-// ended its listening.
+// Returns the port and address that `socket` reserves. Returns nullopt if it isn't an IP socket, or
+// if it no longer listens because someone has run `ss --kill` on it.
 std::optional<Binding> binding_of(const Descriptor& socket);
 
 }  // namespace skep::ports

@@ -201,7 +201,8 @@ Result<ArchiveWriter> ArchiveWriter::begin(const ArchiveManifest& manifest,
                                            Passphrase kind) {
   Lines head;
   head["key"] = passphrase ? "scrypt" : "none";
-  // The salt is used even without a passphrase, because it binds the chunks to this file.
+  // Add a salt even without a passphrase. It makes the header unique, and each chunk's
+  // authentication covers the header, so a chunk from another archive is rejected.
   SKEP_TRY_ASSIGN(const Secret salt, Secret::random());
   head["salt"] = model::to_hex(salt.bytes().data(), salt.bytes().size());
   if (passphrase) {

@@ -16,7 +16,7 @@ namespace skep::storage {
 
 struct SpaceLimits {
   uint64_t ballast_bytes = 64 << 20;  // zero: no ballast
-  // The log becomes read-only when free space falls below this, until it is 25% above it again.
+  // The raft log is read-only from when free space falls below this until it is 1.25 times this.
   uint64_t low_bytes = 128 << 20;
 };
 

@@ -24,7 +24,7 @@ class File {
   virtual Status write(uint64_t offset, std::string_view bytes) = 0;
   // Returns fewer than `size` bytes only at the end of the file.
   virtual Result<std::string> read(uint64_t offset, size_t size) = 0;
-  // After a failure, earlier writes may be lost even if sync is retried.
+  // Flushes the file to disk. After a failure, earlier writes may be lost even if a retry succeeds.
   virtual Status sync() = 0;
 };
 
@@ -43,13 +43,13 @@ class FileSystem {
   virtual Status rename(const std::string& from, const std::string& to) = 0;
   // A missing file is not an error.
   virtual Status remove(const std::string& path) = 0;
-  // Uses mode 0700. An existing folder is not an error.
+  // Creates a folder with mode 0700. An existing folder is not an error.
   virtual Status make_folder(const std::string& path) = 0;
   virtual Status sync_folder(const std::string& path) = 0;
   // Drops cached pages, so that the next read comes from the disk. After a failed sync, the cache
   // may hold data that is marked clean but was never written. A missing file is not an error.
   virtual Status forget_cached(const std::string& path) = 0;
-  // Returns base names in ascending order.
+  // Returns the names of the entries in `folder`, without their paths, in ascending order.
   virtual Result<std::vector<std::string>> list(const std::string& folder) = 0;
   // Creates a file with this many bytes actually allocated on disk.
   virtual Status allocate(const std::string& path, uint64_t bytes) = 0;

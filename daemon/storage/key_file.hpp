@@ -54,14 +54,14 @@ class KeyFile {
   bool locked() const { return !sealed_.empty(); }
   // The key needed to unlock the file after a restart, or nullopt if none is. Requires: not locked.
   const std::optional<UnlockKey>& unlock_key() const { return unlock_key_; }
-  // ErrorKind::conflict if it is not locked, denied if the key is wrong.
+  // Decrypts the file's keys. Errors: conflict if the file isn't locked, denied if `key` is wrong.
   Status unlock(const UnlockKey& key);
 
   // The remaining methods require: not locked. change() sets a new unlock key (nullopt removes the
   // lock) and switches to a new data key, which is never stored under the old unlock key. Old data
   // keys are kept until forget_before.
   Status change(std::optional<UnlockKey> key);
-  // Drops the keys with lower numbers. Does nothing if there are none.
+  // Drops the encryption keys that are older than key `number`. Does nothing if there are none.
   Status forget_before(uint32_t number);
   uint32_t number() const { return keys_.rbegin()->first; }
   bool has_old_keys() const { return keys_.size() > 1; }

@@ -84,8 +84,8 @@ class LogStore {
   // remain. ErrorKind::precondition if the snapshot does not cover them.
   virtual Result<bool> compact(raft::Index through) = 0;
 
-  // Read a snapshot chunk to send to a follower, and store one from the leader. Persister reports
-  // an error to raft only as "no bytes read" or "nothing received".
+  // read_chunk() reads a piece of a snapshot for a follower; store_chunk() stores one from the
+  // leader. Raft never sees their errors: Persister just tells it that nothing was read or stored.
   virtual Result<raft::ChunkRead> read_chunk(const raft::ReadChunk& read) = 0;
   virtual Result<raft::ChunkStored> store_chunk(const raft::StoreChunk& chunk) = 0;
 
@@ -98,7 +98,7 @@ class LogStore {
   // Whether the log still needs its unlock key. Until then, only unlock(), locked() and room() may
   // be called, and load() fails.
   virtual bool locked() const = 0;
-  // ErrorKind::denied if it is the wrong key, conflict if the store is not locked.
+  // Unlocks the encrypted log. Errors: denied for a wrong key, conflict if it isn't locked.
   virtual Status unlock(const UnlockKey& key) = 0;
   // Makes future starts require `key` (nullopt: no key), and encrypts new writes with a new data
   // key. Existing data keeps the old key until a snapshot replaces it.

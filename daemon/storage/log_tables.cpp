@@ -95,7 +95,8 @@ Result<LogTables> LogTables::open(const std::string& path, const std::string& vf
   // Do this first, so that SQLite doesn't delete the write-ahead log on close if a step below
   // fails. The next start would treat its absence as damage.
   SKEP_TRY(connection.take_over_checkpoints());
-  // Exclusive mode also keeps the WAL index in memory; a mapped file raises SIGBUS on a full disk.
+  // Exclusive locking also makes SQLite keep the WAL index on the heap. Otherwise the index is a
+  // memory-mapped file, and writing to it on a full disk raises SIGBUS.
   SKEP_TRY(connection.execute("PRAGMA locking_mode=EXCLUSIVE"));
   SKEP_TRY(connection.execute("PRAGMA journal_mode=WAL"));
   SKEP_TRY(connection.execute("PRAGMA synchronous=FULL"));

@@ -35,10 +35,10 @@ class LogTables {
 
   // `key_check` is an encrypted empty record, used to verify that the key file belongs to this log.
   Status put_identity(const Identity& identity, std::string_view key_check);
-  // Requires: there is an identity.
+  // Stores the raft group's generation. Requires: put_identity() has stored an identity.
   Status put_generation(raft::Generation generation);
   Status put_key_check(std::string_view key_check);
-  // `last` is the highest durable entry.
+  // Stores raft's term, vote and commit index, and `last`, the index of the last durable entry.
   Status put_hard_state(const raft::HardState& state, raft::Index last);
   Status put_snapshot(const SnapshotFile& snapshot);
   Status put_entry(const raft::Entry& entry, KeyFile& keys);

@@ -20,7 +20,7 @@ class NamelessFile {
 
   // Writes all bytes or fails; exhausted if the disk is full.
   Status append(std::string_view bytes);
-  // Returns fewer than `most` bytes only at the end of the file.
+  // Reads `most` bytes at `offset`, or fewer if the file ends first.
   Result<std::string> read(uint64_t offset, size_t most) const;
   uint64_t size() const { return size_; }
 

@@ -161,7 +161,8 @@ Result<bool> Persister::save_some(LogStore& store, Saving& saving) {
   return true;
 }
 
-// Stops and joins the thread that serialises the snapshot. It exits when it offers its next piece.
+// Cancels and joins the thread that serialises the snapshot. That thread notices the cancellation
+// when it next hands over data to be written.
 void Persister::end(Saving& saving) {
   {
     const std::lock_guard lock(mutex_);

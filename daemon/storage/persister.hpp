@@ -84,7 +84,7 @@ class Persister {
   static constexpr size_t kPiecesMax = 4;
   // The most queued jobs. Exceeding this means that a caller isn't waiting for completions.
   static constexpr size_t kJobsMax = 1024;
-  // How often to check whether other writers have filled the disk.
+  // How often to check the disk's free space, which can run out even while the raft log is idle.
   static constexpr std::chrono::seconds kSpaceCheckPeriod{5};
 
   void add(Step job);

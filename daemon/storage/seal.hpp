@@ -29,12 +29,12 @@ class Secret {
  public:
   static constexpr size_t kBytes = 32;
   Secret() = default;
-  // Requires: exactly kBytes.
+  // Copies `bytes`, which must be exactly kBytes long.
   explicit Secret(std::string_view bytes);
   Secret(const Secret&) = default;
   Secret& operator=(const Secret&) = default;
   ~Secret();
-  // From OpenSSL's generator, seeded by the kernel.
+  // Generates a secret with OpenSSL's random generator, which the kernel seeds.
   static Result<Secret> random();
   std::string_view bytes() const { return {bytes_.data(), bytes_.size()}; }
   bool operator==(const Secret&) const = default;
@@ -65,7 +65,8 @@ class Seal {
   static Result<Seal> with(const Secret& key);
 
   Result<std::string> close(std::string_view about, std::string_view plain);
-  // ErrorKind::internal if the bytes, the key or the associated data don't match.
+  // Decrypts the output of close(). Fails with ErrorKind::internal if `sealed` was altered, or if
+  // the key or the associated data (`about`) isn't the one that close() used.
   Result<std::string> open(std::string_view about, std::string_view sealed);
 
  private:

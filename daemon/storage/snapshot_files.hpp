@@ -41,7 +41,7 @@ class SnapshotWriter {
   SnapshotWriter& operator=(const SnapshotWriter&) = delete;
 
   Status begin();
-  // After an error, the writer must be discarded.
+  // Appends `bytes` to the snapshot. After an error, the writer must be discarded.
   Status append(std::string_view bytes);
   // Makes the file durable under its final name. No other calls are allowed afterwards.
   Result<SnapshotFile> finish();
@@ -84,7 +84,7 @@ class SnapshotReader {
 };
 
 std::string snapshot_path(const std::string& folder, const SnapshotFile& file);
-// Removes every file but `keep`.
+// Removes every file in `folder` except that of the snapshot `keep`.
 Status sweep_snapshots(FileSystem& files, const std::string& folder, const SnapshotFile& keep);
 
 }  // namespace skep::storage

@@ -446,7 +446,7 @@ void SqliteLogStore::forget_old_keys() {
   for (const SnapshotFile& file : received_) oldest = std::min(oldest, file.key);
   if (making_) oldest = std::min(oldest, making_->key());
   if (incoming_) oldest = std::min(oldest, incoming_->key());
-  // Checking the first entry is enough: later entries never use an older key.
+  // Keep the keys that raft log entries are encrypted with. The first entry has the oldest key.
   const Result<std::optional<uint32_t>> first = tables_->oldest_key();
   if (!first) return;
   if (*first) oldest = std::min(oldest, **first);
@@ -459,7 +459,7 @@ Status SqliteLogStore::move_log() {
   if (!moved && moved.error().kind == ErrorKind::exhausted && ballast_.give_up()) {
     moved = tables_->connection().checkpoint();
   }
-  // On a full disk the data stays in the write-ahead log, which keeps growing. Nothing is lost.
+  // Tolerate a checkpoint that fails on a full disk: the data stays safe in the write-ahead log.
   if (!moved && moved.error().kind != ErrorKind::exhausted) return latch(moved.error());
   return {};
 }

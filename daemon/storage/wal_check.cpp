@@ -57,7 +57,7 @@ Status check_write_ahead_log(FileSystem& files, const std::string& path) {
   if (!file && file.error().kind == ErrorKind::not_found) return {};
   if (!file) return fail(file.error());
   SKEP_TRY_ASSIGN(const std::string header, (*file)->read(0, kHeaderBytes));
-  // Created but never written.
+  // A short or all-zero header is not damage: the WAL file was created but never written.
   if (header.size() < kHeaderBytes || header == std::string(kHeaderBytes, '\0')) return {};
   const uint32_t magic = big_endian(header, 0);
   const uint32_t page_bytes = big_endian(header, 8);

@@ -21,7 +21,7 @@ struct HostPort {
   std::string str() const;
 };
 
-// Errors (invalid) quote the text.
+// Parses "HOST" or "HOST:PORT". Errors: invalid, with a message that quotes `text`.
 Result<HostPort> parse_host_port(std::string_view text, uint16_t default_port = kNodePort);
 
 }  // namespace skep::transport

@@ -29,7 +29,7 @@ Connection::Connection(std::unique_ptr<TlsSocket> socket, Limits limits)
       stall_(socket_->tcp().get_executor()),
       drained_(socket_->tcp().get_executor()),
       linger_(socket_->tcp().get_executor()) {
-  // Never expires: `cancel` is how waiters are woken.
+  // This timer serves as a condition variable: it never expires, and cancel() wakes its waiters.
   drained_.expires_at(asio::steady_timer::time_point::max());
 }
 
@@ -235,8 +235,8 @@ void Connection::end(const Error& reason) {
   drained_.cancel();
   const std::shared_ptr<Listener> listener = listener_.lock();
   if (!listener) return;  // never started
-  // Call on_closed from the event loop, not directly: end() may itself be running inside one of the
-  // listener's callbacks (on_frame or on_closed), which keep this connection's owner alive.
+  // Post on_closed instead of calling it, because end() may be running inside a callback of the
+  // same listener. Holding `listener` keeps this connection's owner alive until the posted call.
   asio::post(socket_->tcp().get_executor(),
              [self = shared_from_this(), listener] { listener->on_closed(*self->reason_); });
 }

@@ -42,7 +42,7 @@ class ConnectionSlots {
   // Admits a connection, or returns nullopt if it is refused. If a later connection displaces this
   // one, acquire() calls `evict`, which must close it.
   std::optional<Id> acquire(const std::string& source, TimePoint now, std::function<void()> evict);
-  // Does nothing if the slot was evicted.
+  // Stops counting a connection against the limits. Does nothing if it was already evicted.
   void release(Id id);
   size_t held_by(const std::string& source) const;
 

@@ -69,7 +69,7 @@ void encode_failure(const Error& error, rpc::Failure* to) {
 
 Error decode_failure(const rpc::Failure& from) {
   Error error;
-  // Escaped here as well as in the log: `swarm join` prints the errors of an unverified server.
+  // Escape control characters: `swarm join` prints this message, even from an unverified server.
   error.message = model::printable(from.sentence().substr(0, kSentenceBytesMax));
   for (uint8_t k = 0; k <= static_cast<uint8_t>(ErrorKind::plugin_lost); ++k) {
     const ErrorKind kind = static_cast<ErrorKind>(k);

@@ -40,8 +40,8 @@ class HandshakeQueue : public std::enable_shared_from_this<HandshakeQueue> {
     auto operator<=>(const Rank&) const = default;
   };
 
-  // Under overload, socket reads from workers are put off, so that raft's messages and timers get
-  // through. After at most `collect_max`, reads are allowed for one event loop iteration.
+  // Under overload, the queue postpones reads from workers' sockets, so that raft's messages and
+  // timers get through. `collect_max` is the longest delay; reads then run for one loop iteration.
   HandshakeQueue(boost::asio::any_io_executor loop, std::chrono::milliseconds collect_max)
       : loop_(std::move(loop)), collect_max_(collect_max) {}
 
@@ -95,7 +95,7 @@ class HandshakeQueue : public std::enable_shared_from_this<HandshakeQueue> {
   int steps_left_ = kStepsPerIteration;
   int reads_left_ = kReadsPerIteration;
   int new_reads_ = 0;
-  // The handshake steps and the reads that are waiting.
+  // The handshake steps and socket reads that wait for a later iteration of the event loop.
   std::map<Rank, async::Signal*> steps_;
   std::deque<std::function<void()>> reads_;
 };

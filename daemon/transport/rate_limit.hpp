@@ -28,7 +28,7 @@ class PermitBucket {
   using Duration = std::chrono::nanoseconds;
   explicit PermitBucket(Rate rate) : rate_(rate), permits_(rate.burst) {}
 
-  // Returns false if the rate is exceeded.
+  // Takes one permit. Returns false if none is left, meaning that the rate limit is exceeded.
   bool take(TimePoint now) { return reserve(now, 1, Duration(0)).has_value(); }
 
   // Takes `count` permits, borrowing from the future if needed, and returns the time to wait for

@@ -24,7 +24,7 @@ namespace {
 
 using asio::ip::tcp;
 
-// A dial in progress, so that the timer can abort it at any step.
+// The state of a connection attempt, kept together so that a timeout can abort any of its steps.
 struct Dial {
   Dial(const asio::any_io_executor& loop, asio::ssl::context& context)
       : resolver(loop),

@@ -36,8 +36,8 @@ const Connection::Limits kAnonymousLimits = {.frame_bytes_max = kAnonymousFrameB
                                              .back_pressure = true};
 // A small send buffer keeps the kernel from holding megabytes for a peer that doesn't read.
 constexpr int kAnonymousSendBufferBytes = 16 * 1024;
-// This TCP segment size fits an MTU of 1280, in both directions. On a path that drops larger
-// packets without an ICMP error, a node still keeps its session, and can report that path.
+// Limits TCP segments in both directions to fit an MTU of 1280. If the network silently drops
+// larger packets, a node then still keeps its session, and can report the fault to the leader.
 constexpr int kSegmentBytesMax = 1220;
 
 // The key for per-address limits. For IPv6 that is the /64, which one host may own in full.

@@ -61,7 +61,7 @@ class RpcServer {
   RpcServer(const RpcServer&) = delete;
   RpcServer& operator=(const RpcServer&) = delete;
 
-  // Call before `listen`. Each method has one handler and is always either unary or a stream.
+  // Register the one handler of `method`, either unary or streaming. Call these before listen().
   void handle(Method method, UnaryHandler handler);
   void handle_promptly(Method method, PromptHandler handler);
   void handle_stream(Method method, StreamHandler handler);
@@ -70,8 +70,8 @@ class RpcServer {
   Status listen(const std::string& address);
   uint16_t port() const;  // Requires: listen() succeeded
 
-  // Applies to new connections. Existing ones stay open, unless a root is no longer trusted. Then
-  // all are closed (`unavailable`), so that every peer has to authenticate again.
+  // Sets the TLS credentials for new connections. If they drop a root CA that was trusted so far,
+  // all open connections are closed (`unavailable`), so that every peer authenticates again.
   Status set_credentials(pki::NodeCredentials credentials);
   // Closes all of the node's connections and sends it the reason (`unauthenticated`).
   void disconnect(model::NodeId node, const std::string& why);

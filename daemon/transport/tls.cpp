@@ -31,7 +31,8 @@ Status harden(asio::ssl::context& context) {
   return {};
 }
 
-// Asio's context throws. This is the only place that catches those exceptions.
+// Builds a TLS context that trusts `root_pem` (empty: peers aren't verified) and presents
+// `credentials`, if given. Turns Asio's exceptions into errors.
 Result<TlsContext> make_context(asio::ssl::context::method method, const std::string& root_pem,
                                 const pki::NodeCredentials* credentials) {
   try {

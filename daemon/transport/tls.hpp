@@ -25,8 +25,8 @@ using TlsStream = asio::ssl::stream<asio::ip::tcp::socket>;
 using TlsContext = std::shared_ptr<asio::ssl::context>;
 
 Result<TlsContext> server_context(const pki::NodeCredentials& credentials);
-// An empty `root_pem` trusts any server. Use that only to fetch the root CA certificate, which is
-// then checked against the join token.
+// Creates a client's TLS context. With an empty `root_pem` it trusts any server: use that only to
+// fetch the root CA certificate, and then check that certificate against the join token.
 Result<TlsContext> client_context(const std::string& root_pem,
                                   const pki::NodeCredentials* credentials);
 

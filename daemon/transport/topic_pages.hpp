@@ -27,7 +27,7 @@ struct TopicPage {
   bool more = false;
 };
 
-// Errors: invalid, naming the field.
+// Parses a serialised rpc::TopicPage. Errors: invalid, with the name of the malformed field.
 Result<TopicPage> decode_page(const std::string& bytes);
 
 }  // namespace skep::transport

@@ -24,7 +24,8 @@ constexpr uint32_t kSmallTableBackendsMax = 99;
 // A hash that is the same on every node and in every version; flow tables store it.
 uint64_t stable_hash(std::string_view text);
 
-// Returns a backend id per table entry; empty without backends. Requires: ids are non-zero hashes.
+// Builds a Maglev lookup table, in which each entry is one of the backend `ids`. The table is empty
+// if `ids` is. Requires: the ids are hashes, and none is zero.
 std::vector<uint32_t> maglev_table(std::vector<uint32_t> ids);
 
 }  // namespace skep::lb_ebpf

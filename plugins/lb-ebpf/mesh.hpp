@@ -34,8 +34,8 @@ class Mesh {
   // Attaches the eBPF programs to the node's devices. Replaces programs left by an earlier run of
   // the driver, and repairs any drift. Idempotent.
   void attach(const sdk::IngressTunnel& ingress_tunnel, const sdk::LbEndpoint& bridge);
-  // Detaches the eBPF programs that attach() installed, even if an earlier run of the driver did
-  // so. Requires: no Mesh exists.
+  // Detaches the eBPF programs that attach() installed, in this or an earlier run of the driver.
+  // Requires: no Mesh exists.
   static void detach(const std::filesystem::path& run_dir);
 
   // The highest port that may be published. Without conntrack, it is below the ephemeral ports: the

@@ -54,7 +54,8 @@ void Overlay::attach(const sdk::LbEndpoint& endpoint) {
     const uint32_t device = device_index(endpoint.interface);
     note_neighbours(endpoint, device);
     Hooks hooks;
-    // Attach the reply path first, so that the reply to every translated request is translated too.
+    // skep_task_out translates a request's virtual IP to a backend, and skep_task_in translates the
+    // reply back. Attach skep_task_in first, so that no reply arrives untranslated.
     hooks.attach(device, Direction::ingress, programs_.descriptor("skep_task_in"));
     hooks.attach(device, Direction::egress, programs_.descriptor("skep_task_out"));
     for (const Device& one : hooks.devices()) {

@@ -32,8 +32,8 @@ class Overlay {
   static void detach_ingress_tunnel(const sdk::IngressTunnel& ingress_tunnel);
   // Erases the endpoint's MAC and address ranges from the maps; frames to it use the bridge again.
   void forget(const std::string& endpoint);
-  // Adds a message for each changed map, and for each program that is missing on the ingress tunnel
-  // or on a task's port. Attaching the tasks again repairs them.
+  // Adds a message to `drift` for each eBPF map with wrong contents, and each program missing from
+  // the ingress tunnel or a task's bridge port. Attaching the tasks again repairs such drift.
   void compare(const std::optional<sdk::IngressTunnel>& ingress_tunnel,
                std::vector<std::string>& drift) const;
 

@@ -41,7 +41,7 @@ class Services {
 
   // Writes the change to the maps. Returns the services that failed, e.g. for too high a port.
   std::vector<sdk::LbFailedService> apply(const sdk::LbApply& request, const Node& node);
-  // Erases every entry.
+  // Removes all of this scope's services from the eBPF maps.
   void clear();
   // Returns a task's backends that may have flows: current backends, and removed ones that still
   // had open connections. A removed backend is returned only once.

@@ -124,7 +124,8 @@ void Director::change(const Entries& before, const Entries& after) {
   rules_->remove(elements_of(before), elements_of(after));
 }
 
-// IPVS ends flows only when their server is removed, so the server is removed and added again.
+// Ends the flows to the backends `servers`. IPVS ends flows only when their backend is removed, so
+// each backend is removed and added again.
 int64_t Director::cut(const Table& services, const std::set<RealServer>& servers) {
   const auto flows = [&] {
     int64_t count = 0;

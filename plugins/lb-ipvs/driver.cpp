@@ -31,7 +31,8 @@ class Scope {
   Scope(std::filesystem::path file, std::string scheduler);
 
   void set_ingress_tunnel(const sdk::IngressTunnel& ingress_tunnel);
-  // Records an endpoint. A task's needs no kernel change: IPVS serves the overlay's whole bridge.
+  // Records an endpoint. A task's endpoint needs no change in the kernel, because IPVS already
+  // serves the overlay's whole bridge.
   void attach(const sdk::LbEndpoint& endpoint);
   void detach(const std::string& endpoint);
   int64_t apply(const sdk::LbApply& request);

@@ -111,7 +111,7 @@ void Ipvs::request(uint8_t command, const std::string& action, const Fill& fill,
   net::require(nl_send_auto(socket_.get(), message.get()), "IPVS: can't ", action);
   net::require(nl_recvmsgs_default(socket_.get()), "IPVS: can't ", action);
   if (!visit) {
-    // A single reply is followed by the acknowledgement.
+    // This request isn't a dump. If it got a reply, the kernel's ACK follows and must be read too.
     if (!replies.empty()) net::require(nl_wait_for_ack(socket_.get()), "IPVS: can't ", action);
     return;
   }
@@ -202,7 +202,7 @@ void Ipvs::set_idle_limits(IdleLimits limits) {
   });
 }
 
-// Reads /proc, because netlink doesn't list flows.
+// Counts the IPVS flows to `servers`. Reads /proc, because netlink doesn't list flows.
 int64_t count_flows(const std::set<RealServer>& servers) {
   std::ifstream flows("/proc/thread-self/net/ip_vs_conn");
   if (!flows) throw sdk::Failure(SKEP_E_INTERNAL, "IPVS: can't list the flows");

@@ -404,7 +404,7 @@ json BridgeDriver::remove(const json& request) {
     const std::optional<LinkInfo> bridge = node().netlink.link(gone->device);
     if (bridge) remove_bridge(*bridge);
   }
-  // A network that was never restored isn't in the registry, so find its bridge by the alias.
+  // A network that was never restored isn't in `networks_`, so also search by interface alias.
   for (const LinkInfo& bridge : node().netlink.own_bridges()) {
     if (bridge.alias == alias_of(id)) remove_bridge(bridge);
   }

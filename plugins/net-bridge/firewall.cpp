@@ -201,10 +201,10 @@ std::string confined_senders(const std::vector<Firewall::Rule>& rules) {
   return lines;
 }
 
-// Drops packets that have a container's source address but don't come from its bridge. An attacker
-// who begins a flow that way could send "replies" to any port of the container. There are two
-// exceptions: the balancers' links carry clients from any range, and a router container may use any
-// source on its own bridge.
+// Builds the chain that drops packets that have a container's source address but don't come from
+// its bridge. By forging a flow's first packet that way, an attacker could then send "replies" to
+// any port of the container. There are two exceptions: the balancers' interfaces carry clients with
+// any address, and a router container may use any source on its own bridge.
 std::string forgers_chain(const std::vector<Firewall::Rule>& rules) {
   std::string chain = "chain forgers {\n iif lo return\n" + from_drivers() +
                       " meta iifkind != \"bridge\" return\n" + from_drivers() +
@@ -214,9 +214,9 @@ std::string forgers_chain(const std::vector<Firewall::Rule>& rules) {
   return chain + "}\n";
 }
 
-// Filters packets for the node itself. That can't be done in prerouting: with
-// bridge-nf-call-iptables, that hook also sees the replies of lb-ebpf, whose requests connection
-// tracking never saw.
+// Returns the nftables chains that filter packets addressed to the node itself. They use the input
+// hook. With bridge-nf-call-iptables, the prerouting hook would also see replies to requests that
+// lb-ebpf forwarded. Conntrack never saw those requests, so it wouldn't recognize the replies.
 std::string input_chains(const std::vector<Firewall::Rule>& rules) {
   return "chain replies_only {\n ct direction reply return\n drop\n}\n"
          "chain input {\n type filter hook input priority 0\n ip saddr $subnets jump forgers\n" +

@@ -33,11 +33,11 @@ namespace {
 // all lists, an interface name that ends in + is a prefix.
 class Firewalld {
  public:
-  // Connects to the system's bus. No call ever starts firewalld.
+  // Connects to the system D-Bus. Our calls disable auto-start, so they never launch firewalld.
   Firewalld();
 
-  // Returns the interfaces among `links` that are in firewalld's default zone. An interface that
-  // the operator has put into another zone is left out, so it stays there.
+  // Returns the interfaces among `links` that are in firewalld's default zone, for trust() to move
+  // to the zone `trusted`. Leaves out any that the operator has put into another zone.
   std::vector<std::string> untrusted(const std::vector<std::string>& links);
   void trust(const std::vector<std::string>& links);
   // Takes the links out of the zone `trusted`. Skips links that aren't in it.
@@ -69,7 +69,8 @@ Firewalld::Firewalld() : bus_(nullptr, &sd_bus_close_unref) {
   bus_.reset(bus);
 }
 
-// Takes only one D-Bus call if all the interfaces are already trusted.
+// Returns the interfaces among `links` that still have to be moved to the zone `trusted`: those in
+// no zone or in the default zone. Takes only one D-Bus call if all are already trusted.
 std::vector<std::string> Firewalld::untrusted(const std::vector<std::string>& links) {
   const std::vector<std::string> trusted = call(".zone", "getInterfaces", {kTrustedZone});
   std::vector<std::string> found;
@@ -151,7 +152,7 @@ bool has_legacy_filter(const std::string& family) {
 }
 
 // The output of `iptables-nft -S`, or nullopt if there is no filter table. Also nullopt if the
-// program is missing or can't read the table, which then was written with nft.
+// program is missing or fails; we then assume that the table was written with nft, not iptables.
 std::optional<std::string> iptables_nft_listing(const std::string& family,
                                                 const std::string& chains) {
   if (chains.find("table " + family + " filter {") == std::string::npos) return std::nullopt;

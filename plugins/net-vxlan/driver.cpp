@@ -146,8 +146,8 @@ class VxlanDriver final : public sdk::NetworkDriver {
     return request.interface;
   }
 
-  // Uses its own netlink socket: removing a link takes tens of milliseconds, and joins must not
-  // wait.
+  // Disconnects an endpoint. Removing its link takes tens of milliseconds, so this opens a
+  // temporary Sandbox with its own netlink socket, which doesn't hold up concurrent join() calls.
   void leave(const std::string& network, const std::string& endpoint,
              const std::string& /*netns*/) override {
     joined_.forget(endpoint);

@@ -29,7 +29,7 @@ class NoteServer {
   NoteServer(const NoteServer&) = delete;
   NoteServer& operator=(const NoteServer&) = delete;
 
-  // Sets the text that other nodes get. Requests are ignored before the first call.
+  // Sets the text with which other nodes' UDP probes are answered. Until then they get no answer.
   void set_note(const std::string& note);
 
  private:

@@ -93,7 +93,7 @@ void ProbeNamespace::add(const std::vector<sdk::ClusterNode>& nodes) {
   built_ = true;
 }
 
-// Returns whether the VXLAN is there and up.
+// Adds any wrong settings of the VXLAN device to `drift`. Returns whether it exists and is up.
 bool ProbeNamespace::compare_link(net::Drift& drift) {
   if (!net::LinkSnapshot(netlink_).compare(link_spec(), "probe namespace " + device_, drift))
     return false;

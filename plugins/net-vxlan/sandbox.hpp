@@ -35,7 +35,7 @@ class Sandbox {
   // Creates or corrects bridge and VXLAN. If one is replaced, the next update of peers and virtual
   // IPs must be a full set, not a delta. The VXLAN's socket is in the namespace of `underlay`.
   void build(net::Netlink& underlay, const NetworkSettings& network);
-  // Removes the VXLAN and all ports.
+  // Removes the VXLAN device and all veths from this namespace.
   void remove_links();
   // Describes an endpoint's veth pair. The caller fills in the task's end.
   static net::VethPair pair_of(const NetworkSettings& network, const std::string& endpoint);

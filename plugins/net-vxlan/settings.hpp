@@ -58,7 +58,7 @@ std::string wireguard_address(const std::string& inner);
 
 // The MAC for an IPv4 address: "02:42:" and the address's four bytes.
 std::string mac_of(uint32_t address);
-// Normalizes a MAC to the kernel's format. INVALID unless it is a unicast MAC.
+// Normalizes a MAC to the kernel's format. Throws SKEP_E_INVALID unless it is a unicast MAC.
 std::string checked_mac(const std::string& text);
 
 }  // namespace skep::net_vxlan

@@ -102,8 +102,8 @@ std::string not_from_bridge() {
          " != " + std::to_string(net::kGroupFamily);
 }
 
-// The nftables commands that drop all packets for `ports`. The chain runs after SharedPort's rules
-// have restored the original destination port.
+// The nftables commands that drop all packets for `ports`. Ingress tunnel packets may arrive on the
+// overlays' port, so the chain runs after SharedPort's rules have restored their real port.
 std::string closing_commands(const std::string& table, const std::string& ports) {
   return "table " + table + " {\nchain closed {\ntype filter hook input priority 410\nudp dport " +
          ports + " drop\n}\n}\n";

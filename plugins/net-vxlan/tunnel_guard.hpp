@@ -94,9 +94,9 @@ class TunnelGuard {
   // `owner` goes into the nftables table's name, so each instance of this driver has its own table.
   TunnelGuard(const sdk::Place& place, net::LinkGroup owner);
 
-  // load() installs the nftables table that save() wrote, unless the kernel already has the table.
-  // It drops all arriving VXLAN packets, since after a reboot any user could bind their UDP ports.
-  // If our VXLAN devices still hold those ports, pass `Ports::bound` to omit that rule.
+  // load() installs the nftables table that save() wrote, unless the kernel already has it. The
+  // saved table drops all arriving VXLAN packets, since after a reboot any user could bind the
+  // tunnels' UDP ports. If our devices still hold those ports, `Ports::bound` omits that rule.
   enum class Ports { unbound, bound };
   void load(Ports ports);
   // Saves the nftables table to a file, for load() after a restart. If the cluster has no other

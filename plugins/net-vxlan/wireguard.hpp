@@ -36,7 +36,7 @@ struct KeyPair {
   KeyBytes shared = {};  // the public half
 };
 
-// Empty if the file is missing or damaged.
+// Reads the WireGuard key pair saved in `file`. Returns nullopt if the file is missing or damaged.
 std::optional<KeyPair> read_key_pair(const std::filesystem::path& file);
 // Makes a key and replaces the file with it.
 KeyPair new_key_pair(const std::filesystem::path& file, const std::string& name);

@@ -13,7 +13,8 @@ namespace {
 
 constexpr const char* kDevicePrefix = "skepwg";
 constexpr uint16_t kKeepaliveS = 25;  // NAT forgets an idle UDP flow after 30 s at the earliest
-// The oldest that the last WireGuard handshake can be while a peer is sending keepalives.
+// A peer counts as connected if its last WireGuard handshake is more recent than this. A peer that
+// sends keepalives always repeats the handshake within this time.
 constexpr int64_t kHandshakeAgeMaxS = 240;
 
 std::optional<net::LinkInfo> wireguard_link(net::Netlink& netlink) {

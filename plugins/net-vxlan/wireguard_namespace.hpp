@@ -32,17 +32,17 @@ class WireguardNamespace {
   // Updates WireGuard's peers from the full list of the cluster's nodes, keyed by id.
   void set_nodes(const std::map<std::string, sdk::ClusterNode>& nodes);
 
-  // Creates or corrects what this encrypted network needs. `underlay_mtu` is in bytes. UNAVAILABLE,
-  // with the reason, if the node can't encrypt.
+  // Creates or repairs the kernel objects that this encrypted network needs. `underlay_mtu` is in
+  // bytes. Throws UNAVAILABLE, with the reason, if the node can't encrypt.
   void build(const NetworkSettings& network, uint32_t underlay_mtu);
   // Adds to `drift` how the kernel differs from what build() set up for this network.
   void compare(const NetworkSettings& network, net::Drift& drift);
 
   // The path at which the namespace is mounted.
   const std::string& path() const { return path_; }
-  // Whether the kernel may have the namespace or its veth.
+  // Whether there may be something for remove() to delete: the namespace exists, or was built.
   bool exists() const;
-  // Both succeed if there is nothing to remove.
+  // remove_veth() removes only the veth, remove() the namespace too. Either may be gone already.
   void remove_veth() { veth_.remove(); }
   void remove();
 

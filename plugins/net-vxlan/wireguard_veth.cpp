@@ -30,8 +30,8 @@ net::LinkSpec far_spec(const NetworkSettings& ingress, uint32_t mtu) {
       .name = kFarEnd, .mtu = mtu, .address = wireguard_address(inner), .more_subnets = {inner}};
 }
 
-// The rules in the WireGuard namespace. Fragments after the first have no port, so they are
-// accepted by their addresses.
+// The nftables rules in the WireGuard namespace. They forward only UDP to the tunnel ports between
+// nodes' inner addresses. IP fragments after the first have no port, so they pass by address alone.
 constexpr const char* kNamespaceChains = R"(
     chain input {
       type filter hook input priority filter
@@ -141,7 +141,8 @@ std::string WireguardVeth::name_of(net::LinkGroup owner) {
   return sdk::interface_name("skw", std::to_string(owner.number));
 }
 
-// The veth has its own link group: a device in the driver's group would be taken for a network.
+// The veth gets a link group (the kernel's tag on an interface) of its own. In the driver's group,
+// `owner`, the driver would mistake it for the device of a network.
 WireguardVeth::WireguardVeth(net::LinkGroup owner, std::string wireguard_namespace)
     : name_(name_of(owner)),
       table_("table inet skep_veth_" + std::to_string(owner.number)),

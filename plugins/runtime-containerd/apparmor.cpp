@@ -47,8 +47,8 @@ constexpr const char* kProfileBody = R"( flags=(attach_disconnected, mediate_del
 }
 )";
 
-// The list of profiles exists only while AppArmor is enabled, and is hidden if skepd itself is in a
-// container.
+// Whether AppArmor can be used. Tries to open the kernel's list of loaded profiles, a file that
+// exists only while AppArmor is enabled, and is hidden if skepd itself is in a container.
 bool kernel_has_apparmor() {
   return std::ifstream(kLoadedProfiles).is_open();
 }
@@ -61,7 +61,7 @@ bool kernel_has_profile() {
   return false;
 }
 
-// Whether the parser ran and succeeded.
+// Loads the AppArmor profile `source`, writing the parser's errors to `output`. True on success.
 bool run_parser(const std::filesystem::path& source, const std::filesystem::path& output) {
   const Descriptor log(open(output.c_str(), O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600));
   os::Result<os::Child> parser = os::spawn(

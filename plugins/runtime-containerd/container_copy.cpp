@@ -19,11 +19,12 @@ using sdk::json;
 namespace {
 
 constexpr int kCopyPollMaxMs = 50;
-// How long skep-archive may run after a cancellation. Its FIFO breaks then, and it removes a
-// half-written file before it exits.
+// How long skep-archive may run after its copy is cancelled, before it is killed. The cancellation
+// breaks its FIFO, and it needs this time to remove a half-written file.
 constexpr int kCopyGraceMs = 2000;
 
-// Polls `job`, and completes `held` when it ends. `unwanted_ms` is the time since a cancellation.
+// Polls `job` until it ends, and then answers the driver call `held`. `unwanted_ms` is how long ago
+// that call was cancelled; after kCopyGraceMs the job is killed.
 void follow_copy(Rpc& rpc, const PendingCallPtr& held, const std::shared_ptr<ArchiveJob>& job,
                  int delay_ms = 1, int unwanted_ms = 0) {
   if (unwanted_ms > kCopyGraceMs) job->kill();

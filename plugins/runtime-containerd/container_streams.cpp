@@ -37,7 +37,7 @@ std::string new_fifo(const fs::path& path) {
   throw Failure(SKEP_E_INTERNAL, "can't make " + path.string() + ": " + std::strerror(errno));
 }
 
-// Starts skep-log on the two FIFOs, and returns a writer of each.
+// Starts skep-log as the reader of the two FIFOs, and returns their write ends.
 std::vector<Descriptor> start_logger(std::vector<std::string> arguments,
                                      const std::vector<std::string>& fifos) {
   std::vector<Descriptor> readers;

@@ -178,8 +178,8 @@ json Containers::start(const json& request) {
   }
   const ProcessRecord& process = *before;
   if (process.status() != types::CREATED) {
-    // Already started, by a call whose reply may have been lost in a driver crash. If it has exited
-    // since, wait() reports that.
+    // An earlier call has started the container, but its reply may have been lost in a driver
+    // crash. Reply again, even if the container has exited since: wait() reports the exit.
     const std::string time = started_at(id);
     if (process.status() == types::STOPPED && time.empty()) throw over();
     return {{"pid", process.pid()}, {"started_at", time.empty() ? now_rfc3339() : time}};
@@ -435,7 +435,8 @@ json Containers::remove(const json& request) {
   const bool force = request.value("force", false);
   const std::optional<ContainerRecord> known = find_record(id);
   if (!known) {
-    // A crash before the record was written leaves a lease, and perhaps a snapshot.
+    // containerd has no such container. But a create() that crashed early may have left a
+    // containerd lease and a snapshot, so remove those.
     if (leases_.end_for_container(id)) delete_own_snapshot(id);
     return json::object();
   }

@@ -120,7 +120,8 @@ class Containers {
   void set_paused(const std::string& id, bool paused);
   // Deletes the containerd task, and then any orphaned shim and the cgroup.
   void free_process(const std::string& id, const sdk::json& request);
-  // Like free_process(), but also ends the log forwarder, and deletes the saved start and exit.
+  // Like free_process(), but also kills the log forwarder, and deletes the files that record the
+  // container's start time and exit status.
   void end_process(const std::string& id, const sdk::json& request);
   // Reserves for cleanup, and returns, the `ids` that no create() is working on. A new create() of
   // a reserved id waits until the result is destroyed.
@@ -132,7 +133,7 @@ class Containers {
   void await_end(PendingCallPtr held, const std::string& id, int timeout_ms,
                  std::function<void()> on_timeout);
   void kill_then_await(PendingCallPtr held, const std::string& id);
-  // Where the container's subpaths are mounted during create (bind_sources.hpp).
+  // The folder where volume subpaths are bind-mounted for runc while it creates the container.
   std::filesystem::path pins_folder(const std::string& id) const;
   // The file holds "TIME BOOT": when the container was started, and in which boot of the machine.
   std::filesystem::path start_file(const std::string& id) const;

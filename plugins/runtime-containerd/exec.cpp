@@ -123,8 +123,8 @@ json Execs::create(const json& request) {
   RpcStatus status = make();
   bool started = false;
   if (status.code == RpcCode::already_exists) {
-    // The exec was created by a driver that has since been killed. If it wasn't started, recreate
-    // it with this request's arguments. A started one has already used them.
+    // The exec was created by a driver that has since been killed. If its process hasn't started,
+    // recreate the exec with this request's arguments. Otherwise it is too late to change them.
     const std::optional<ProcessRecord> earlier = at_containerd(request);
     started = earlier && earlier->status() != types::CREATED;
     if (!started) {

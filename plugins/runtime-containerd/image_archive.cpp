@@ -181,7 +181,8 @@ json ArchiveReader::document(const Blob& blob) const {
   return parse_document(text);
 }
 
-// Follows indexes to this machine's manifest. Archives often omit some manifests of an index.
+// Returns the manifest for this machine's platform, following nested OCI indexes from `digest`.
+// Skips manifests that an index lists but the archive lacks, as is common.
 Blob ArchiveReader::own_manifest(const std::string& digest) const {
   Blob blob = file(blob_path(digest));
   for (int depth = 0; depth < kIndexDepthMax; ++depth) {

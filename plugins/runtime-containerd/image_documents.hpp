@@ -21,7 +21,7 @@ inline constexpr const char* kOciManifestType = "application/vnd.oci.image.manif
 // nested five levels deep, and has two values for each port that it exposes.
 inline constexpr JsonBounds kDocumentBounds{.depth = 32, .values = 300'000};
 
-// Throws Failure(SKEP_E_INVALID) if `text` is malformed or exceeds kDocumentBounds.
+// Parses JSON. Throws Failure(SKEP_E_INVALID) if `text` is malformed or exceeds kDocumentBounds.
 sdk::json parse_document(std::string_view text);
 
 // This machine's platform, such as "linux/amd64".

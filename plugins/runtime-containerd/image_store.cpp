@@ -17,8 +17,9 @@ namespace {
 
 constexpr size_t kCacheEntriesMax = 4096;
 
-// Removes the nulls that image builders write for unset values, in the configuration and in its
-// field "config". Deeper down, keys are the user's and stay.
+// Removes the nulls that image builders write for unset values, at the top level of an image's
+// configuration and in its field "config". Deeper objects have user-defined keys, and are left
+// alone.
 void drop_nulls(sdk::json& config) {
   if (!config.is_object()) return;
   for (auto field = config.begin(); field != config.end();) {
@@ -133,7 +134,7 @@ ImageFactsPtr ImageStore::facts(const std::string& target_digest) {
       return found->second;
     }
   }
-  // Two callers may read the same image at once; both get the same answer.
+  // Load without the lock. If two threads load the same image at once, their results are equal.
   ImageFactsPtr loaded = load(target_digest);
   const std::lock_guard lock(mutex_);
   if (by_target_.size() >= kCacheEntriesMax) by_target_.clear();

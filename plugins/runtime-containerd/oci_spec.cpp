@@ -119,7 +119,7 @@ std::set<std::string> capabilities(const json& request) {
   for (const char* name : kDefaultCapabilities) chosen.insert(capability_name(name));
   std::set<std::string> added = listed_capabilities(request, "cap_add");
   const std::set<std::string> dropped = listed_capabilities(request, "cap_drop");
-  // ALL first, on both sides, so that "drop ALL, add X" leaves X and "add ALL, drop X" all but X.
+  // Apply ALL before single names: "drop ALL, add X" must leave X, and "add ALL, drop X" all but X.
   if (added.erase("ALL") != 0) chosen = available_capabilities();
   if (dropped.contains("ALL")) chosen.clear();
   chosen.merge(added);

@@ -22,7 +22,7 @@ using Begun = FillingRecords::Filling;
 
 constexpr int kFillingCheckMs = 50;  // between two calls of Filling::check
 
-// Populates one volume, whose lock it holds.
+// Copies an image's files into one volume. Holds the volume's lock for this object's lifetime.
 class Work {
  public:
   Work(const Filling& filling, int folder)

@@ -32,8 +32,8 @@ struct Filling {
   RootLayers layers;   // the image's, top layer first
   // The driver's directory for progress records; created if missing. Must not contain the volume.
   std::filesystem::path state;
-  // Called repeatedly on the calling thread. It may throw to abort; populate rethrows the
-  // exception.
+  // Lets the caller abort the copy. populate() calls it repeatedly on the caller's thread, and
+  // rethrows any exception that it throws.
   std::function<void()> check;
   std::filesystem::path program;  // skep-archive
   std::string lasting_path{};     // names the folder in records, if `folder` is a temporary mount

@@ -49,7 +49,7 @@ void rename_in(int folder, const std::string& from, const std::string& to) {
   if (renameat(folder, from.c_str(), folder, to.c_str()) != 0) throw filling_failed(to);
 }
 
-// The path in a record. Empty if the record was removed in the meantime.
+// Reads the path stored in the crash-recovery file `name`. Empty if the file no longer exists.
 std::string read_record(int folder, const std::string& name) {
   const Descriptor file(openat(folder, name.c_str(), O_RDONLY | O_CLOEXEC));
   if (!file && errno == ENOENT) return {};

@@ -45,7 +45,7 @@ std::string text_of(const sdk::json& request, const char* field);
 std::string id_of(const sdk::json& request, const char* field = "id");
 // Whether two create requests ask for the same container.
 bool is_same_request(const sdk::json& one, const sdk::json& other);
-// The request that the container was created with; an empty object when it is not there.
+// Returns the create request that is saved in the container's record, or {} if none can be read.
 sdk::json request_of(const ContainerRecord& record);
 // Whether this node's driver created the container.
 bool is_ours(const ContainerRecord& record, const std::string& node);
@@ -53,7 +53,7 @@ bool is_ours(const ContainerRecord& record, const std::string& node);
 std::string cgroup_path(const sdk::json& request);
 // SKEP_E_NOTFOUND "No such container: ID".
 sdk::Failure no_such_container(const std::string& id);
-// SKEP_E_PRECONDITION "Container ID is not running".
+// Builds the SKEP_E_PRECONDITION failure with the message "Container ID is not running".
 sdk::Failure not_running(const std::string& id);
 
 }  // namespace skep::containerd

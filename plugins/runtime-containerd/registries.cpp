@@ -22,7 +22,7 @@ constexpr int64_t kReplySpareMs = 200;       // so that our error arrives before
 constexpr int kStatusTimeoutMs = 2'000;
 constexpr const char* kContainerd2Folders = "/etc/containerd/certs.d:/etc/docker/certs.d";
 
-// Returns the first answer that `ask` gets from one of `hosts`, or throws with all their reasons.
+// Calls `ask` for each of `hosts` until one succeeds. If all fail, throws with each host's error.
 json ask_in_order(const std::vector<RegistryHost>& hosts, const PendingCall& held,
                   const std::string& scope, int64_t usual_ms,
                   const std::function<json(RegistryClient&, const RegistryHost&)>& ask) {

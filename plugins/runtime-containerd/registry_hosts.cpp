@@ -97,7 +97,8 @@ std::vector<RegistryHost> hosts_of_file(const fs::path& file) {
   return hosts;
 }
 
-// Docker's layout: NAME.crt is a CA, NAME.cert and NAME.key are the client's.
+// Finds a registry's TLS files in `folder`. As in Docker, NAME.crt is a CA certificate, and
+// NAME.cert and NAME.key are the client's certificate and key.
 RegistryHost host_of_certificates(const fs::path& folder) {
   RegistryHost host;
   for (const fs::directory_entry& entry : fs::directory_iterator(folder)) {

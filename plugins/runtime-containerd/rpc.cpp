@@ -55,7 +55,7 @@ grpc::ByteBuffer to_buffer(const Message& message) {
   return grpc::ByteBuffer(&slice, 1);
 }
 
-// Returns false if the buffer can't be read, which never happens for a complete message.
+// Copies `buffer` to `bytes`. False if it can't be read; a complete message always can.
 bool to_bytes(const grpc::ByteBuffer& buffer, std::string& bytes) {
   std::vector<grpc::Slice> slices;
   if (!buffer.Dump(&slices).ok()) return false;
@@ -96,7 +96,7 @@ class Operation {
   virtual bool proceed(bool ok) = 0;
 };
 
-// Shared between a caller's handle and an operation, so that cancel() after the end is harmless.
+// Lets a caller cancel a gRPC call. Both share this object, so cancelling an ended call is safe.
 class Handle final : public CallHandle {
  public:
   void cancel() override {

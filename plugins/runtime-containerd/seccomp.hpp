@@ -13,7 +13,7 @@
 
 namespace skep::containerd {
 
-// The inputs to a profile's conditions.
+// The facts about a machine and a container that decide which rules of a seccomp profile apply.
 struct SeccompTarget {
   std::string machine;                 // as `uname -m`
   std::string kernel;                  // as `uname -r`

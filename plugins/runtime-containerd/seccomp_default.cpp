@@ -124,7 +124,7 @@ constexpr ConditionalCalls kAllowedByCapability[] = {
     {"CAP_SYS_TTY_CONFIG", "vhangup"},
 };
 
-// The 32-bit programs that a 64-bit machine can run.
+// For each 64-bit architecture, the 32-bit architecture whose programs it can also run.
 constexpr const char* kArchitectureMap = R"([
   {"architecture": "SCMP_ARCH_X86_64", "subArchitectures": ["SCMP_ARCH_X86"]},
   {"architecture": "SCMP_ARCH_AARCH64", "subArchitectures": ["SCMP_ARCH_ARM"]},

@@ -32,9 +32,9 @@ class Sweep {
   // Removes what crashed operations left in containerd, and blocks until done. If containerd is
   // unavailable, returns and retries in the background. Other errors throw Failure. [any-thread]
   void run();
-  // Sweeps again in the background. Does nothing before the first run(). [any-thread]
+  // Repeats run()'s cleanup in the background. Does nothing before the first run(). [any-thread]
   void repeat();
-  // Prevents further attempts. An attempt in progress continues. [any-thread]
+  // Stops retrying the cleanup in the background. One that has begun continues. [any-thread]
   void stop();
 
  private:

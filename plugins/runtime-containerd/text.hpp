@@ -32,7 +32,7 @@ std::string normalise_reference(std::string_view reference);
 // "docker.io/library/httpd:2.4" -> "docker.io".
 std::string registry_of(std::string_view reference);
 
-// Strips runc's and containerd's prefixes, leaving the part that tells the user what was wrong.
+// Strips runc's and containerd's prefixes from an error message, leaving the cause for the user.
 std::string useful_part(std::string_view runtime_error);
 // True when the text says that a program does not exist, or can't be executed.
 bool says_missing_program(std::string_view runtime_error);
@@ -47,7 +47,7 @@ std::string url_encoded(std::string_view text);
 // A value for containerd's filter language, in quotes.
 std::string filter_quoted(std::string_view text);
 
-// "PREFIX-123-456", different each time.
+// Returns a new random name of the form "PREFIX-123-456".
 std::string random_name(std::string_view prefix);
 
 // "sha256:<hex>" of bytes.

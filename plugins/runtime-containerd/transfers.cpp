@@ -249,7 +249,7 @@ void Transfers::put_name(const std::string& name, const Blob& target, Naming nam
   image.mutable_target()->set_digest(target.digest);
   image.mutable_target()->set_size(target.size);
   image.mutable_target()->set_media_type(target.media_type);
-  // Without this label, CRI would adopt the record and overwrite its labels.
+  // Without this label, containerd's CRI plugin would adopt the image and overwrite its labels.
   (*image.mutable_labels())["io.cri-containerd.image"] = "managed";
   if (naming == Naming::replace_and_keep) (*image.mutable_labels())[kKeepLabel] = "true";
   auto created = rpc_.begin<images::CreateImageResponse>("Images/Create", create);

@@ -57,8 +57,8 @@ bool holds_plain_data(const Descriptor& file) {
          system.f_type != SYSFS_MAGIC;
 }
 
-// The file's text; empty when no layer has it, or it is no plain file. `name` is "passwd" or
-// "group".
+// Reads /etc/passwd or /etc/group (`name` is "passwd" or "group") from the image's layers. Returns
+// "" if no layer has the file, or if it isn't a regular file.
 std::string read_etc(const RootLayers& layers, const char* name) {
   const std::string path = std::string("etc/") + name;
   for (const std::filesystem::path& layer : layers) {

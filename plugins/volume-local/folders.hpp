@@ -40,7 +40,7 @@ class Folders {
 
   std::vector<std::string> names() const;
   bool has(const std::string& volume) const;
-  // nullopt when there is no such volume; throws Failure(SKEP_E_INTERNAL) when it can't be read.
+  // Reads the volume's record; nullopt if there is no such volume. Throws Failure(SKEP_E_INTERNAL).
   std::optional<Record> read(const std::string& volume) const;
   // If the volume's volume.json is missing or isn't valid JSON, writes one without options.
   void repair_plain_record(const std::string& volume) const;

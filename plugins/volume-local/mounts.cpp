@@ -74,8 +74,8 @@ skep_status code_of_mount_errno(int number) {
                 "mounting " + plan.device + " as " + plan.type + ": " + reason);
 }
 
-// The kernel's NFS and CIFS need the server's address, but users write its name. IPv4 is preferred,
-// as in Docker.
+// Resolves a file server's host name, because the kernel's NFS and CIFS clients need an IP address.
+// Prefers IPv4, as Docker does.
 std::string server_address(const std::string& name) {
   addrinfo wanted = {};
   wanted.ai_socktype = SOCK_STREAM;
@@ -109,7 +109,7 @@ int with_timeout(const std::function<int()>& call) {
   return status >= 128 + SIGKILL ? ETIMEDOUT : status;  // no errno is that high
 }
 
-// Returns 0 or an errno.
+// Mounts the file system that `plan` describes at `path`. Returns 0 or an errno.
 int mount_device(const MountPlan& plan, const std::string& path) {
   std::string data = plan.data;
   if (plan.remote())
@@ -122,7 +122,7 @@ int mount_device(const MountPlan& plan, const std::string& path) {
   return call() == 0 ? 0 : errno;
 }
 
-// The places and types of the mounts at or below `folder`, oldest first.
+// The mount points and file system types of the mounts at or below `folder`, oldest first.
 std::vector<std::pair<std::string, std::string>> typed_mounts(const std::string& folder) {
   std::ifstream table("/proc/self/mountinfo");
   std::vector<std::pair<std::string, std::string>> found;

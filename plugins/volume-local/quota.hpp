@@ -18,7 +18,7 @@ class ProjectQuota {
   // Manages the quotas of the file system that `root` is on.
   explicit ProjectQuota(std::string root) : root_(std::move(root)) {}
 
-  // Empty if limits are enforced here, otherwise the reason. [any-thread]
+  // Returns why this file system can't enforce volume size limits, or "" if it can. [any-thread]
   std::string why_not() const;
   // Limits the empty directory `folder` to `bytes` (rounded up to KiB) with a new file system
   // project quota. Returns the project id. Throws Failure. [any-thread]

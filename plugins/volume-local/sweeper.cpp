@@ -27,7 +27,8 @@ using OpenFolder = std::unique_ptr<DIR, Closer>;
   throw std::system_error(errno, std::generic_category(), path);
 }
 
-// Null if the folder doesn't exist: an earlier driver process may still be deleting the same tree.
+// Opens the folder `name` inside the directory `in`. Returns null if it doesn't exist, which can
+// happen when an earlier driver process is still deleting the same tree.
 OpenFolder open_folder(int in, const std::string& name) {
   const int descriptor = openat(in, name.c_str(), O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
   if (descriptor < 0 && errno == ENOENT) return nullptr;
@@ -42,8 +43,8 @@ OpenFolder open_folder(int in, const std::string& name) {
   return folder;
 }
 
-// Moves the directory `name` from `from` to `top` under a new name. That may replace an empty
-// directory, which is harmless.
+// Moves the subdirectory `name` of `from` into `top`, the root of the tree being deleted, under a
+// generated name. If an empty directory has that name, it is replaced, which is harmless.
 void move_up(int from, const std::string& name, int top, uint64_t& last) {
   for (;;) {
     const std::string free = ".sweep-" + std::to_string(++last);
@@ -73,7 +74,7 @@ bool unlinked(int in, const std::string& name) {
   fail_sweep(name);
 }
 
-// Returns true if `name` was an empty directory and is now gone.
+// Removes the directory `name` in `in`. Returns true if it is now gone, false if it isn't empty.
 bool removed(int in, const std::string& name) {
   if (unlinkat(in, name.c_str(), AT_REMOVEDIR) == 0 || errno == ENOENT) return true;
   if (errno == ENOTEMPTY || errno == EEXIST) return false;
@@ -127,7 +128,8 @@ void Sweeper::delete_tree(const std::string& path) {
   if (!top) return;
   const int top_number = dirfd(top.get());
   uint64_t last = 0;
-  // Empties one top-level directory, moving its subdirectories to the top.
+  // Empties the directory `path`/`name` without recursion: deletes its files, and moves its
+  // non-empty subdirectories up into `path`, where the loop below finds them.
   const auto empty = [&](const std::string& name) {
     const OpenFolder folder = open_folder(top_number, name);
     if (!folder) return true;

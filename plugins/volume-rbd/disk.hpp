@@ -26,7 +26,7 @@ class Disk {
   // The folder that containers get. It isn't the root: PostgreSQL, for one, refuses a folder with
   // lost+found.
   fs::path data() const { return root_ / "data"; }
-  // Requires ready().
+  // Returns the used and available bytes of the disk's file system. Requires ready().
   sdk::VolumeUsage usage() const;
 
   // Maps the RBD image to a block device, and returns the device's path. First releases any mount
@@ -37,7 +37,7 @@ class Disk {
   // Grows the mounted file system if the image has grown. Returns false if this node can do that
   // only at the next mount.
   bool grow(const Image& image);
-  // Flushes, unmounts and unmaps. Throws if the flush fails; calling it again then finishes up.
+  // Flushes, unmounts and unmaps. If the flush fails, it unmounts and throws; call again to unmap.
   void release();
   // Like release(), but drops unwritten data: it unmaps first, so that the unmount can't write.
   void discard();

@@ -410,7 +410,7 @@ class RbdVolumes final : public sdk::VolumeDriver {
     throw Failure(SKEP_E_NOTFOUND, "volume " + volume + " is not staged on this node");
   }
 
-  // All set by configure.
+  // The members below are set by the `configure` operation.
   std::optional<Ceph> ceph_;
   bool fuse_ = false;
   std::string map_options_;

@@ -55,10 +55,10 @@ class FuseMapping final : public Mapping {
 
   std::string map(const Image&) override {
     fs::create_directory(point_);
-    // No cache: with it, rbd-fuse reports a good fsync for a write that a fence has refused.
-    // attr_timeout: e2fsck and mkfs stat the file of every loop device, even of one that hangs.
-    // direct_io: a refused read looks like the end of the file. Without this option the kernel
-    // repeats it forever, and the reading process can't be killed.
+    // The cache is off, or fsync would succeed for a write that Ceph refused because of a fence.
+    // attr_timeout lets the kernel answer stat() even if rbd-fuse hangs: e2fsck and mkfs stat the
+    // file of every loop device. Without direct_io, the kernel would repeat a refused read forever
+    // (it looks like the end of the file), and the reading process couldn't be killed.
     Arguments arguments = {"--rbd-cache=false", "-o", "attr_timeout=1e9,direct_io", "-f", point_};
     arguments.insert(arguments.end(), {"-p", ceph_.pool(), "-r", file_.filename()});
     start_daemon(ceph_.command("rbd-fuse", arguments), [&] {

@@ -34,7 +34,8 @@ class Mapping {
   virtual void sever() = 0;
 };
 
-// `folder` is named after the image, and holds the mapping's files. `ceph` is borrowed.
+// These return a Mapping that uses the kernel's rbd or rbd-fuse. `folder` is named after the Ceph
+// image, and holds the mapping's files. `ceph` must outlive the result.
 std::unique_ptr<Mapping> kernel_mapping(const Ceph& ceph, const fs::path& folder,
                                         const std::string& options);
 std::unique_ptr<Mapping> fuse_mapping(const Ceph& ceph, const fs::path& folder);

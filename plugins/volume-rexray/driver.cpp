@@ -97,7 +97,8 @@ class DockerVolumes final : public sdk::VolumeDriver {
                          .fence = preempt_ ? "volume" : "none"}}};
   }
 
-  // The protocol has no dry run, so the plugin validates the options only in create.
+  // Checks only this driver's own restrictions. Docker's volume plugin protocol has no dry run, so
+  // the Docker plugin can't check the options until the volume is created.
   void validate(const sdk::CreateVolume& request) override {
     if (request.capacity_bytes) {
       throw Failure(SKEP_E_INVALID, "\"capacity_bytes\": use the plugin's own option for a size");
@@ -119,7 +120,8 @@ class DockerVolumes final : public sdk::VolumeDriver {
     Record record;
     record.volume = request.volume;
     record.options = request.options;
-    // A volume that the plugin has, for example from another node, is used as it is.
+    // Skip creating a volume that the Docker plugin already has (another node may have created it),
+    // unless our own earlier Create request timed out and its answer is still awaited.
     if (client_->awaits("Create", record.volume) || !client_->look_up(record.volume)) {
       create_at_plugin(record, SKEP_E_INVALID);
     }
@@ -357,9 +359,10 @@ class DockerVolumes final : public sdk::VolumeDriver {
     records_->put(record);
   }
 
-  // Unmounts a cluster volume. Stricter than unmount(), because another node mounts it next: a
-  // refusal is an error even if the mount is gone, since the disk may still be attached. Such
-  // refusals can go on for ever, as after a reboot, so they are ignored after kRefusedUnmountsMax.
+  // Unmounts a cluster volume so that another node can mount it. Unlike unmount(), throws if the
+  // Docker plugin refuses even though the mount is gone, since the disk may still be attached.
+  // After a reboot the plugin may refuse for ever, so after kRefusedUnmountsMax times this only
+  // warns.
   void hand_back(Record& record) {
     if (std::exchange(record.device, 0) != 0) records_->put(record);
     const Answer answer = client_->change("Unmount", record.volume, {{"ID", mount_id_}});
@@ -382,7 +385,7 @@ class DockerVolumes final : public sdk::VolumeDriver {
     if (const auto left = mount_of(record.volume, record.path)) detach_mount(*left);
   }
 
-  // All set by configure.
+  // configure() sets the members below.
   std::optional<Client> client_;
   std::optional<Records> records_;
   sdk::TextMap defaults_;

@@ -90,7 +90,7 @@ constexpr long kLifetimeMs = 600'000;        // then an unanswered request is gi
 constexpr int kCancelCheckMs = 50;
 constexpr int64_t kDeadlineSpareMs = 200;  // to report a time-out before the plugin host does
 
-// The plugin's text goes to terminals, so it is cut and has no control characters.
+// Makes a Docker plugin's text safe for terminals: truncates it, and replaces control characters.
 std::string printable(std::string text, size_t size_max) {
   if (text.size() > size_max) text = text.substr(0, size_max) + "...";
   std::replace_if(

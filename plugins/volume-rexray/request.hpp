@@ -58,7 +58,8 @@ class Request {
   // Waits up to `timeout`, and returns whether the request has ended. Throws if the driver
   // operation that is waiting was cancelled or has passed its deadline (sdk::end_if_unwanted()).
   bool wait(std::chrono::milliseconds timeout);
-  // Requires: the request has ended. Throws Failure(UNAVAILABLE) if no well-formed answer came.
+  // Returns the Docker plugin's answer. Requires: the request has ended. Throws
+  // Failure(UNAVAILABLE) if no well-formed answer came.
   Answer answer() const;
 
   const std::string& method() const { return method_; }

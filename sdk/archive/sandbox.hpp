@@ -42,8 +42,8 @@ Result<Descriptor> clone_mount(const Descriptor& file, unsigned flags, uint64_t 
 // through a mount.
 enum class Access : uint8_t { read, write };
 Result<Descriptor> isolate(const std::string& folder, Access access);
-// Permanently chroots the process into /proc/self/fd, with `folder` as its working directory.
-// Standard output and standard error stop working.
+// Permanently chroots the process into /proc/self/fd, so that paths lead only to what it has
+// already opened. `folder` becomes its working directory. stdout and stderr stop working.
 Status enter_sandbox(const Descriptor& folder);
 
 // A path that refers to the open `file` itself, even a symlink. Valid after enter_sandbox().

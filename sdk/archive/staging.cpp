@@ -104,8 +104,8 @@ Result<Descriptor> lock_folder(const std::string& staging) {
   return folder;
 }
 
-// Removes the staging folder. If that fails, the folder remains under another name, so that the
-// next tidy() succeeds and the volume can be used.
+// Removes a restore's staging folder. If it can't be deleted, renames it and returns an error. The
+// next tidy() then doesn't fail on the same folder, so the volume becomes usable again.
 Status remove_staging(const std::string& staging) {
   std::error_code error;
   fs::remove_all(staging, error);
@@ -116,9 +116,10 @@ Status remove_staging(const std::string& staging) {
               "its folder " + garbage + " can't be deleted: " + error.message());
 }
 
-// Removes the staging folders of restores that another node abandoned while writing the files into
-// `new`. Such a restore might still be running, so its empty folder `old` is removed first. It then
-// fails to move the volume's files there, and can't replace them with an incomplete set.
+// Removes the staging folders that other nodes' restores left half-written. A restore writes its
+// files into the subfolder `new`, moves the volume's files to `old`, then installs the new ones. In
+// case it is still running, remove the empty `old` first: the restore then fails at its second
+// step, and can't install files that we have partly deleted.
 Status remove_abandoned() {
   return each_name(open_folder("."), ".", [](const std::string& name) {
     const bool is_abandoned =

@@ -98,7 +98,7 @@ Status pass_all(Call call, Byte* bytes, size_t size) {
   return {};
 }
 
-// Sending and receiving fail with `cancelled` if skepd has gone.
+// Sends one message to skepd. Fails with `cancelled` if skepd has gone.
 Status send_message(Head head, std::string_view payload = {}) {
   head.size = static_cast<uint32_t>(std::min<size_t>(payload.size(), kPayloadBytesMax));
   SKEP_TRY(pass_all(&send, reinterpret_cast<const char*>(&head), sizeof head));

@@ -63,7 +63,7 @@ struct Step {
   Place place = Place::up;
   const host::Operation* operation = nullptr;
   std::function<json(const Object&)> request;
-  // Additional reply fields that vary between calls ("time"). Comparisons ignore them.
+  // Fields, such as "time", to ignore when checking that a repeated call gives the same reply.
   std::vector<std::string> volatile_fields;
   // For a teardown step: the setup operation that it undoes. Empty: the last one not yet undone.
   std::string undoes;

@@ -62,7 +62,7 @@ class Ledger final : public host::Listener {
     const std::lock_guard lock(mutex_);
     return read(*this);
   }
-  // Blocks until `done()` is true. For engines whose driver has its own threads.
+  // Blocks until `done()` is true; false on timeout. Only for a driver that runs on other threads.
   bool wait_until(const std::function<bool()>& done, Clock::time_point until);
 
   // The members below are guarded by mutex_, so access them only in a callback of with().

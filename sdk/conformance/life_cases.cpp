@@ -63,9 +63,9 @@ class Walk {
   // Restarts the driver on the same directories: load, configure, restore (if the object is on
   // record), restore_done, and a wait until it is ready.
   Status restart();
-  // Checks that the object exists once and is intact, if the steps so far have made it.
+  // If the test object should exist by now, checks that it is listed exactly once and is intact.
   Status check_there();
-  // Checks that the object is in no list, and that nothing of it is left on the node.
+  // Checks that the driver no longer lists the test object, and left nothing of it on the node.
   Status check_gone();
 
  private:

@@ -101,7 +101,7 @@ class MetricNames {
   std::set<std::string, std::less<>> names_;
 };
 
-// The callbacks for a driver, and their state. Never freed.
+// Holds the callbacks (skep_host) by which a driver calls the plugin host. Never freed.
 class HostSide {
  public:
   HostSide(std::string plugin_id, Listener& listener, HostShape shape);

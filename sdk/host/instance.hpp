@@ -42,8 +42,8 @@ class Listener {
   virtual bool emitted(uint64_t number, std::string_view item) = 0;
   virtual bool cancelled(uint64_t number) = 0;
   virtual int64_t deadline_ms(uint64_t number) = 0;  // CLOCK_MONOTONIC; kNoDeadline for none
-  // A log line. `number` is 0 if it belongs to no operation. `level` is SKEP_LOG_*; lines below
-  // log_level() are filtered out. The driver's contract violations are reported here too.
+  // Receives a log line from the driver, or about its violation of the contract. `number` is the
+  // operation's, or 0 for none. `level` is SKEP_LOG_*; lines below log_level() are filtered out.
   virtual void logged(uint64_t number, int32_t level, std::string_view message) = 0;
   virtual int32_t log_level() = 0;
   // Receives a metric (skep.host.metric/1), whose name is already validated. Sets a gauge to

@@ -45,8 +45,8 @@ struct PluginIdentity {
 // reader.
 class CheckedFile {
  public:
-  // The argument to dlopen: the open descriptor, or the path itself, so that a debugger finds
-  // symbols.
+  // How the plugin's file is named to dlopen: by its open descriptor, or by its path. Loading by
+  // path lets a debugger find the symbols.
   enum class LoadBy : uint8_t { descriptor, path };
 
   // Opens `path` without following a final symbolic link, and checks the owner, the mode and, if

@@ -34,7 +34,7 @@ size_t character(std::string_view text) {
   return length;
 }
 
-// How many of the first bytes are ASCII, in steps of eight.
+// Returns the length of the ASCII prefix of `text`, rounded down to a multiple of eight.
 size_t ascii_run(std::string_view text) {
   constexpr uint64_t kHighBits = 0x8080808080808080;
   size_t run = 0;

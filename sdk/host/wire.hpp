@@ -142,7 +142,7 @@ struct Hello {
   bool operator==(const Hello& other) const;
 };
 std::string to_body(const Hello& hello);
-// Returns false if the body is malformed or has another wire version.
+// Decodes `body` into `hello`. Returns false if it is malformed or its wire version isn't ours.
 bool from_body(std::string_view body, Hello& hello);
 
 // The reply to Hello: what the driver implements.

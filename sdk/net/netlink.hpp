@@ -79,7 +79,7 @@ class Netlink {
   // Creates a veth pair. The end in this namespace is up and has our LinkGroup; the peer is down
   // and doesn't. Throws EXISTS if `name` or `peer_name` is taken.
   void make_veth(const VethRequest& request);
-  // Succeeds if the link is already gone.
+  // Deletes the network interface `name`. Succeeds if it is already gone.
   void remove_link(const std::string& name);
   void set_up(int index);
   // Turns IPv6 off on the link. A task that sends a router advertisement would otherwise become the

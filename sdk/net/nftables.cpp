@@ -46,7 +46,7 @@ class Nftables::Context {
     if (context_ != nullptr) call([](nft_ctx* context) { nft_ctx_free(context); });
   }
 
-  // Runs `job` on the thread, and waits for it. Passes on what it throws.
+  // Runs `job` on this context's own thread, waits for it, and rethrows any exception.
   template <class Job>
   void call(Job job) {
     std::packaged_task<void()> task([this, &job] {

@@ -14,7 +14,7 @@ class Nftables {
   Nftables();
   ~Nftables();
 
-  // Runs all commands in one transaction. UNAVAILABLE with the reason when they are refused.
+  // Runs all commands in one transaction. Throws SKEP_E_UNAVAILABLE if nftables refuses them.
   void run(const std::string& commands);
   // The output of `nft list` for `object`, such as "table ip NAME". Empty if it doesn't exist.
   std::string list(const std::string& object);

@@ -130,9 +130,9 @@ class FilterRules {
     add(kDropFrame, {!mac_ends(at, mac)});
   }
 
-  // Drops IPv4 whose header is malformed or has a wrong checksum. A header that is altered after
-  // this filter then fails the receiver's check. Classic BPF has no loops, so the sum (in register
-  // X) is unrolled.
+  // Drops IPv4 packets whose header is malformed or has a wrong checksum. A task can abuse checksum
+  // offload to alter a header after this filter, but a checksum that was right here is then wrong
+  // at the receiver. Classic BPF has no loops, so the sum (in register X) is unrolled.
   void require_ip_checksum() {
     std::vector<size_t> to_sum;  // the jumps that are taken at the header's end
     const size_t other_type = jump_if(kIsIp);
@@ -188,8 +188,8 @@ class FilterRules {
   FrameFilter program_;
 };
 
-// Adds rules that drop VXLAN and forged ICMP errors. The first two keep the headers at fixed
-// offsets: they drop IP options, and any fragment below 64 bytes except a packet's last.
+// Adds rules that drop VXLAN packets and forged ICMP errors. They read headers at fixed offsets, so
+// the first two rules drop packets with IP options, and non-final fragments below 64 bytes.
 void restrict_forwarded(FilterRules& filter, const std::string& address) {
   using Numbers = std::initializer_list<uint32_t>;
   filter.add(kDropFrame, {!FrameTest{kIpVersionAt, 0x45, kAllBits, BPF_B}, kIsIp, !kIsMulticast});
@@ -245,9 +245,9 @@ FrameFilter filter_in_task(const PortRules& rules) {
   FilterRules filter;
   if (rules.router) filter.add(kPassFrame, {kIsIp});
   filter.add(kPassFrame, {kIsIp, is_address(kIpSourceAt, rules.address)});
-  // Pass an ARP frame only if the kernel's metadata (skb->protocol) says ARP too. With a packet
-  // socket, a container can set that to another protocol than the frame's, and a balancer trusts
-  // it.
+  // Pass an ARP frame only if the kernel's metadata (skb->protocol) says ARP too. Balancers trust
+  // skb->protocol, but a container with a packet socket can set it to any protocol, whatever the
+  // frame's header says.
   filter.add(kPassFrame, {kIsArp, FrameTest{kClaimedTypeAt, ETH_P_ARP}});
   return filter.finish();
 }

@@ -37,13 +37,15 @@ struct PortRules {
 
 // The filter for frames that a task sends: passes IPv4 and ARP from its own MAC and address.
 FrameFilter filter_from_task(const PortRules& rules);
-// The filter for the task's own interface: passes ARP, and IPv4 from its address. Without it, a
-// balancer there would record a forged packet's flow before the bridge port drops the packet.
+// The filter on the task's own interface: passes ARP, and IPv4 from the task's address. The bridge
+// port also drops packets with a forged source, but by then a balancer on the task's interface
+// would already have recorded their flows.
 FrameFilter filter_in_task(const PortRules& rules);
 // The filter for frames sent to a task: passes ARP, and IPv4 to its address or by multicast or
 // broadcast. Without it, a task would accept packets for its addresses on other networks.
 FrameFilter filter_to_task(const PortRules& rules);
-// For a bridge with this address and prefix: passes ARP, and IPv4 from its subnet.
+// Builds the filter for a bridge whose own address and prefix are `address`. It passes only ARP,
+// and IPv4 packets from the other addresses of that subnet.
 FrameFilter filter_from_subnet(const std::string& address);
 
 }  // namespace skep::net

@@ -13,7 +13,7 @@ namespace skep::net {
 
 using Sysctls = std::map<std::string, int>;
 
-// Empty if the kernel has no such setting.
+// Reads a sysctl's value. Returns nullopt if the kernel has no such setting.
 std::optional<int> read_sysctl(const std::string& name);
 
 // Throws sdk::Failure for the first setting that can't be written.

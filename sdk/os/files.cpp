@@ -14,7 +14,7 @@ namespace skep::os {
 Result<std::string> read_up_to(int file, size_t size, std::string_view name,
                                std::optional<off_t> offset) {
   std::string bytes;
-  // Reserve memory for a read at an offset: it is usually within a large file, and gets all bytes.
+  // Preallocate for a read at an offset, which is usually in a large file and gets `size` bytes.
   if (offset) bytes.reserve(std::min<size_t>(size, 1 << 20));
   char piece[64 << 10];
   while (bytes.size() < size) {

@@ -14,7 +14,7 @@
 
 namespace skep::os {
 
-// Returns fewer than `size` bytes only at the file's end. With an `offset`, the file's position is
+// Reads `size` bytes, or fewer if the file ends first. With an `offset`, the file's position is
 // neither used nor changed.
 Result<std::string> read_up_to(int file, size_t size, std::string_view name,
                                std::optional<off_t> offset = {});

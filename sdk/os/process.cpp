@@ -38,7 +38,8 @@ int assign_files(const Command& command, posix_spawn_file_actions_t& actions,
     if (files[number] == kNullDevice) {
       error = posix_spawn_file_actions_addopen(&actions, number, "/dev/null", O_RDWR, 0);
     } else if (files[number] != number || fcntl(number, F_GETFD) == FD_CLOEXEC) {
-      // Duplicate it above all target numbers first, so that no dup2 overwrites another's source.
+      // Copy the descriptor to a number above all those that the child gets. Otherwise one dup2
+      // could overwrite a descriptor that a later dup2 still has to copy.
       const Descriptor& copy = copies.emplace_back(fcntl(files[number], F_DUPFD_CLOEXEC, end));
       error = copy ? posix_spawn_file_actions_adddup2(&actions, copy.get(), number) : errno;
     }

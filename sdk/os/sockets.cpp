@@ -8,7 +8,7 @@
 namespace skep::os {
 namespace {
 
-// `call` is bind() or connect(). Returns false, with errno, if it fails.
+// Runs `call` (bind or connect) with the Unix socket `path`. On failure returns false, with errno.
 bool call_with_path(int (*call)(int, const sockaddr*, socklen_t), int socket,
                     const std::string& path) {
   sockaddr_un address{.sun_family = AF_UNIX};

@@ -15,7 +15,7 @@ namespace skep::schema {
 
 class JsonSchema {
  public:
-  // ErrorKind::invalid if the text isn't JSON or isn't a schema.
+  // Compiles a schema. Fails with ErrorKind::invalid if the text isn't JSON or isn't a schema.
   static Result<JsonSchema> compile_text(std::string_view text);
   static Result<JsonSchema> compile(const nlohmann::json& schema);
 
@@ -23,8 +23,9 @@ class JsonSchema {
   JsonSchema& operator=(JsonSchema&&) noexcept;
   ~JsonSchema();
 
-  // ErrorKind::invalid if the document doesn't match. The message begins with the field's JSON
-  // pointer ("/ports/0/protocol: ..."), or with "the document" for the root.
+  // Validates `document` against the schema. A mismatch is ErrorKind::invalid, and its message
+  // begins with the field's JSON pointer ("/ports/0/protocol: ..."), or "the document" for the
+  // root.
   Status check(const nlohmann::json& document) const;
   // Like check(), but also fails if the text isn't JSON.
   Status check_text(std::string_view text) const;

@@ -52,7 +52,7 @@ void encode(const std::vector<std::string>& from, Texts* to);
 std::vector<std::string> decode_texts(const Texts& from);
 
 void encode(const std::map<std::string, std::string>& from, KeyValues* to);
-// A duplicate key is an error that names `field`.
+// Converts a list of keys and values to a map. A duplicate key is an error that names `field`.
 Result<std::map<std::string, std::string>> decode_map(const KeyValues& from,
                                                       std::string_view field);
 

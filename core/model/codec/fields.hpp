@@ -92,7 +92,8 @@ struct OrNone {
 template <class Id>
 OrNone(Id&) -> OrNone<Id>;
 
-// Maps an enum to its protobuf enum. An enum without such an EnumTable is stored as an integer.
+// Specialize this with an EnumTable to map a C++ enum to its protobuf enum. An enum without a
+// specialization is stored as an integer.
 template <class Enum>
 inline constexpr auto kValues = nullptr;
 // The highest value that a reader accepts for an enum that is stored as its number.

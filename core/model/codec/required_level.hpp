@@ -24,7 +24,8 @@ struct RequiredLevel {
 // `spec`. Pure; any thread.
 RequiredLevel required_level(const model::ServiceSpec& spec);
 
-// Like required_level(), but considers only new fields, not new values. Doesn't encode or allocate.
+// Like required_level(), but checks only for fields that older versions lack, and not for new
+// values of old fields (model::kNewSettings). Doesn't encode or allocate.
 RequiredLevel level_of_fields(const model::ServiceSpec& spec);
 
 }  // namespace skep::codec

@@ -22,8 +22,8 @@ size_t spec_weight(const model::ServiceSpec& spec) {
   for (const model::NetworkAttachment& network : task.networks)
     weight += network.aliases.size() / 16;
   if (spec.endpoint) weight += spec.endpoint->ports.size() / 64 + task.host_ports.size() / 16;
-  // A high restart limit keeps more than the usual five ended tasks, and a node has a copy of the
-  // spec for each.
+  // With a high limit on restart attempts, a slot keeps more than the usual five ended tasks. The
+  // node holds a copy of the spec for each of them, so add weight by the spec's size.
   if (task.restart) weight += (1 + of_size) * (model::attempts_limit(*task.restart) / 32);
   if (task.placement) weight += task.placement->constraints.size() / 8;
   // Templates add weight, because a node expands the templates of all its new tasks at once.

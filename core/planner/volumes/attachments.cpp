@@ -184,7 +184,8 @@ class VolumePass {
     return reason;
   }
 
-  // Fences the node of `holder` if it is down and that is safe. Returns why the volume isn't free.
+  // Tries to free the volume from the node of `holder`: starts to fence that node if it is down and
+  // the fence would hit no live task. Returns a message that says why the volume isn't free yet.
   std::string take_from(VolumeAttachment& holder) {
     const auto is_wanted = [&](const VolumeAttachment& one) {
       return std::ranges::any_of(one.users, [&](const VolumeUser& user) {
@@ -353,8 +354,8 @@ class VolumeAttachments final : public Module {
     if (task.volumes.empty()) return;
     for (const model::TaskVolume& volume : task.volumes) due_.insert(volume.id);
     if (task.wanted() && (!change.before || !change.before->wanted())) returned_.insert(task.id);
-    // If the task's node is down, recheck that node's volumes: fencing the node may have been put
-    // off for this task's grace period, which this change may have ended.
+    // If the task's node is down, recheck that node's volumes. Fencing the node may be waiting for
+    // this task's grace period to end, and the change to the task may have ended that period.
     if (store::is_silent(view, task.node)) wake(task.node);
   }
 

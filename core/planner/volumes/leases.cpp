@@ -88,7 +88,8 @@ tl::unexpected<Error> lease_has_expired() {
   return fail(ErrorKind::not_found, "the lease on the volume has expired");
 }
 
-// The claims on a node, including those from before the machine left the cluster and joined again.
+// Returns the volume claims on node `id`. A machine gets a new node id when it rejoins the cluster,
+// so claims made under its old id are found by host name.
 std::vector<store::Row<VolumeClaim>> claims_on(const store::View& view, model::NodeId id) {
   const store::Row<model::Node> node = view.node(id);
   std::vector<store::Row<VolumeClaim>> claims;
@@ -100,8 +101,8 @@ std::vector<store::Row<VolumeClaim>> claims_on(const store::View& view, model::N
   return claims;
 }
 
-// The local volumes that the claim's slot mounts now. For a removed service, all volumes that the
-// slot has had.
+// Returns the local volumes that `claim.slot` mounts now, or none if it no longer mounts
+// `claim.volume`. If the service was removed, returns all of that slot's volumes in `claims`.
 std::vector<std::string> companions_of(const store::View& view, const VolumeClaim& claim,
                                        const std::vector<store::Row<VolumeClaim>>& claims) {
   const store::Row<model::Service> service = view.service_by_name(claim.service);

@@ -12,7 +12,7 @@
 
 namespace skep::planner {
 
-// How long a volume lease lasts after each request. It outlasts an election.
+// How long a volume lease lasts after its creation or renewal: longer than a leader election takes.
 inline constexpr model::Nanoseconds kVolumeLeaseDuration = std::chrono::seconds(30);
 
 // Creates `lease`, or renews it if it has an id. A lease without a node must name one cluster

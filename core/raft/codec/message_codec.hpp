@@ -14,7 +14,7 @@
 namespace skep::raft {
 
 std::string encode(const Message& message);
-// Errors are `invalid` and name the field.
+// Decodes the output of encode(). Malformed input gives an `invalid` error naming the bad field.
 Result<Message> decode_message(std::string_view bytes);
 
 }  // namespace skep::raft

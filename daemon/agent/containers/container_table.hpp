@@ -40,7 +40,7 @@ class ContainerTable {
   std::shared_ptr<const Container> get(const std::string& id) const;  // or null
 
   void put(Container container);
-  // Does nothing if the row doesn't exist.
+  // Applies `edit` to the container with this id. Does nothing if there is no such container.
   void change(const std::string& id, const std::function<void(Container&)>& edit);
   void erase(const std::string& id);
   // Waits until this row is changed or erased. Returns immediately if it doesn't exist.

@@ -159,15 +159,16 @@ class Containers {
   virtual ~Containers() = default;
 
   virtual std::vector<std::shared_ptr<const Container>> list() const = 0;
-  // By full id, then name, then unique id prefix.
+  // Finds a container. Tries `reference` as a full id, then as a name, then as a unique id prefix.
   virtual Result<std::shared_ptr<const Container>> find(std::string_view reference) const = 0;
 
-  // `grace` defaults to the spec's, or else 10 s. Returns false if the container wasn't running.
+  // Stops the container with `signal`, and kills it after `grace` (by default the spec's stop grace
+  // period, or else 10 s). Returns false if the container wasn't running.
   virtual asio::awaitable<Result<bool>> stop(std::string id, std::string signal,
                                              std::optional<model::Nanoseconds> grace) = 0;
   virtual asio::awaitable<Status> kill(std::string id, std::string signal) = 0;
   virtual asio::awaitable<Status> remove(std::string id, bool force) = 0;
-  // Returns the exit code.
+  // Waits until the container meets `condition`, and returns its exit code.
   virtual asio::awaitable<Result<int64_t>> wait(std::string id, WaitCondition condition) = 0;
 
   // Calls `sink` for each line until it returns false. Returns at the end of the log or, when
@@ -178,7 +179,8 @@ class Containers {
 
   virtual Result<std::string> exec_create(ExecConfig config) = 0;  // exec id, 64 hex
   virtual Result<ExecState> exec_inspect(std::string_view exec_id) const = 0;
-  // Errors: invalid if the command can't start. Its exit code is then 126 or 127.
+  // Starts the command of an exec_create(), and returns its streams. Errors: invalid if the command
+  // can't start; its exit code is then 126 or 127.
   virtual asio::awaitable<Result<std::unique_ptr<ExecStreams>>> exec_start(std::string exec_id) = 0;
   virtual asio::awaitable<Status> exec_resize(std::string exec_id, uint16_t rows,
                                               uint16_t columns) = 0;

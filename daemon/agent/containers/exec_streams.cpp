@@ -59,8 +59,8 @@ Result<std::unique_ptr<FifoExecStreams>> FifoExecStreams::make(
   SKEP_TRY(base::make_folder(folder, base::FolderMode::closed));
   const ExecConfig& config = progress->state.config;
   const bool wants_in = config.attach_stdin;
-  // A terminal has a single stream, which always needs a FIFO. Otherwise only attached streams get
-  // one.
+  // Create FIFOs only for the streams that the client attaches to. With a terminal, all output goes
+  // to stdout, and that FIFO is needed even if the client doesn't attach.
   const bool wants_out = config.attach_stdout || config.tty;
   const bool wants_err = config.attach_stderr && !config.tty;
   std::unique_ptr<FifoExecStreams> streams(new FifoExecStreams(

@@ -43,8 +43,8 @@ struct DetachedStreams {
   std::string folder;       // of the FIFOs
 };
 
-// Drains both streams and then removes the folder. The folder stays until then, so that a restarted
-// agent can find the streams it has to drain.
+// Reads and discards a process's stdout and stderr to their end, then removes their FIFOs' folder.
+// The folder stays until then, so that a restarted agent can find the FIFOs and go on reading.
 asio::awaitable<void> discard_output(std::shared_ptr<DetachedStreams> remains);
 
 // Reopens the streams that a previous agent run left in `folder`. A stream with no writer is left
@@ -67,7 +67,8 @@ class FifoExecStreams final : public ExecStreams {
   // Fills in the FIFO paths.
   void describe(drivers::ExecRequest* request) const;
 
-  // Call once a process is using the FIFOs. The destructor invokes the callback, at most once.
+  // Sets the callback to which the destructor hands the output streams, if any FIFO is still open.
+  // Call this once a process is using the FIFOs.
   void set_on_detach(OnDetach on_detach) { on_detach_ = std::move(on_detach); }
 
   asio::awaitable<std::optional<Chunk>> read() override;

@@ -498,7 +498,7 @@ asio::awaitable<Result<bool>> follow(Reader& reader, const LogSource& source, co
     SKEP_CO_TRY_ASSIGN(const bool go_on, co_await drain(reader, take));
     if (!go_on) co_return false;
     if (query.caught_up) query.caught_up();
-    // If the container exited while we delivered lines, no further notification will come.
+    // Wait for more lines, unless the container exited during drain(): nothing would wake us then.
     if (!source.ended()) co_await (watch.changed() || source.change());
   }
   co_await await_writer_end(source.folder);

@@ -197,7 +197,7 @@ asio::awaitable<void> StdioStreams::send_end_of_input(const Link& link) {
   // Stop retrying once the process exits, or we could close the stdin of a restarted container.
   for (int tries = 1; !link.exited; ++tries) {
     const Status closed = co_await runtime_.attach_close_stdin(link.id);
-    // The call is cancelled if the output ends first.
+    // `cancelled` needs no retry: it means that the container's output ended during the call.
     if (closed || closed.error().kind == ErrorKind::cancelled || says_no_process(closed.error()))
       co_return;
     if (!is_temporary(closed.error().kind) || tries == kEndOfInputTriesMax) {

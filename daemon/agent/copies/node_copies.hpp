@@ -60,7 +60,8 @@ class NodeCopies final : public VolumeCopies {
 
   // The containers that mount the volume, whether or not they run.
   std::vector<std::shared_ptr<const Container>> users_of(const std::string& volume) const;
-  // Pauses, stops, refuses or warns about the volume's running containers, as `copy.users` says.
+  // Deals with running containers that use the volume, before a backup or restore. Depending on
+  // `copy.users`, it pauses them, stops them, only warns, or fails with `conflict`.
   asio::awaitable<Status> suspend_users(const VolumeCopy& copy, CopyRecord& record);
   // Fails if a container with this volume is running, or has run after `since`. A container may
   // have mounted the volume before the copy reserved it.

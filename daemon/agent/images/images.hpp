@@ -74,7 +74,7 @@ class Images {
   // The cached image count. Refreshed at startup, after every change made through this node, and
   // periodically.
   virtual size_t count() const = 0;
-  // By short or full reference, id or unique id prefix.
+  // Finds an image on this node by its short or full reference, its id, or a unique id prefix.
   virtual asio::awaitable<Result<Image>> find(std::string reference) = 0;
   virtual asio::awaitable<Result<Image>> pull(
       std::string reference, std::optional<RegistryAuth> auth,

@@ -46,8 +46,8 @@ std::optional<drivers::RegistryAuth> credentials_for(const std::string& registry
   return model::registry_of_server(auth->server_address) == registry ? auth : std::nullopt;
 }
 
-// Removes the extra tags one by one first. Removing all tags at once needs `force`, which would
-// remove the image even if containers use it.
+// Removes all tags but one, and then the image. Removing an image that still has several tags needs
+// `force`, and `force` would remove it even if containers use it.
 asio::awaitable<Result<ImageRemoval>> remove_whole(Images& store, const Image& image) {
   std::vector<std::string> untagged;
   for (size_t at = 1; at < image.tags.size(); ++at) {

@@ -80,7 +80,7 @@ class ImageCollector {
   // Checks the disk periodically. Ends when the coroutine is cancelled, or if the runtime driver
   // can't measure the disk.
   asio::awaitable<void> run();
-  // Whether the disk was still full after the last removals.
+  // Whether the disk was still full after the last attempt to free space by removing images.
   bool full() const { return full_; }
 
   bool in_cluster = true;  // if false, no leader is asked which images the services need

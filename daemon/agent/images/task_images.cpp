@@ -114,7 +114,8 @@ asio::awaitable<Result<Image>> TaskImages::shared_pull(ImageNeed need, Timeout t
   } else {
     pulled = co_await pull_unless_stalled(need);
   }
-  // Share the result with the waiting tasks, unless it was cancelled: then the next task pulls.
+  // Share the result with the tasks waiting for this pull. If it was cancelled, one of them
+  // retries.
   if (pulled || pulled.error().kind != ErrorKind::cancelled) *outcome = pulled;
   co_return pulled;
 }

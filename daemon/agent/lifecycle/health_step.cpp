@@ -98,7 +98,7 @@ class Prober {
     co_return probe;
   }
 
-  // Ends a probe that an earlier Prober may have left. Call it before the first probe.
+  // Kills any health check process left by an earlier Prober. Call it before the first check.
   asio::awaitable<void> kill_probe() {
     // Usually no health check process is left to kill. Both calls then fail, which is harmless.
     const Status killed = co_await runtime_.exec_kill(request_.id, request_.exec_id);

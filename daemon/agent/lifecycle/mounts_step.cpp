@@ -121,8 +121,8 @@ class MountsStep final : public ContainerStep {
                     "copy to start empty");
   }
 
-  // Warns if the task's former volume is gone. That is no error, because removing a volume is the
-  // usual way to reset a database.
+  // Warns if a volume that should already be on this node has been removed, so that the task gets a
+  // new one. That is no error, because removing a volume is the usual way to reset a database.
   void warn_if_removed(const model::Mount& mount) {
     NodeVolumes& volumes = container_.node.volumes;
     if (mount.type != model::MountType::volume || !is_expected(mount.source) ||

@@ -38,7 +38,8 @@ class RuntimeStep final : public ContainerStep {
   std::string warning() const override { return warning_; }
 
  private:
-  // Creates the container. Cancelled once it is unwanted: populating a volume can take minutes.
+  // Creates the container. Populating its volumes can take minutes, so the call is cancelled if the
+  // container is no longer wanted.
   asio::awaitable<Result<drivers::CreatedContainer>> create() {
     NodeContext& node = container_.node;
     SKEP_CO_TRY_ASSIGN(const std::string netns, namespace_of(container_));

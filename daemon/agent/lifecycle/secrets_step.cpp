@@ -25,7 +25,7 @@
 namespace skep::agent {
 namespace {
 
-// The tmpfs allows execution, because configs are often scripts.
+// Mounts a tmpfs at `folder`. MS_NOEXEC is left out, because configs are often scripts.
 Status mount_memory(const std::string& folder) {
   // Fall back to mounting without "noswap", which needs Linux 6.4.
   for (const char* options : {"mode=0700,noswap", "mode=0700"}) {

@@ -43,7 +43,7 @@ std::string probe_fifo_path(const AgentOptions& options, const std::string& cont
 
 // The folder that has a tmpfs for each container's secrets, named by its id.
 std::string secrets_folder(const AgentOptions& options);
-// Removes the files, the tmpfs and the folder, as far as they exist. Blocks. Errors: internal.
+// Removes `folder` with its secret files and its tmpfs, if they exist. Blocks. Errors: internal.
 Status remove_secret_files(const std::string& folder);
 
 }  // namespace skep::agent

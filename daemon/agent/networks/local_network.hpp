@@ -52,8 +52,8 @@ class LocalNetwork {
   StoredEndpoint planned(SandboxId sandbox) const;
   // Creates the network and endpoint if needed, and adds the interface as `join` specifies. The
   // result has the driver's handle and addresses. Here and in rejoin(), a `join` without a
-  // namespace adds no interface. An empty `address`, or MAC in `endpoint`, leaves the choice to the
-  // driver.
+  // namespace adds no interface. The driver chooses the IP address if `address` is empty, and the
+  // MAC if `endpoint.mac` is empty.
   asio::awaitable<Result<StoredEndpoint>> attach(StoredEndpoint endpoint,
                                                  drivers::JoinEndpoint join, std::string address);
   // Removes an endpoint, from this bridge or from a user-defined bridge.

@@ -25,7 +25,8 @@ constexpr std::chrono::seconds kReportLimit{10};
 // A drift check reads every node and task entry back from the kernel. So the interval between
 // checks grows by one `audit_period` for each this many entries.
 constexpr size_t kEntriesPerAuditPeriod = 1'000;
-// With more tasks, `net check` skips comparing them with the store: hashing them blocks for 250 ms.
+// If this node knows of more tasks than this, `net check` doesn't compare them with the managers'
+// store, because hashing that many blocks for 250 ms.
 constexpr size_t kComparedTasksMax = 100'000;
 // Maximum log lines per audit.
 constexpr size_t kLoggedMax = 20;

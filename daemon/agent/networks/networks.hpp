@@ -38,7 +38,8 @@ class Networks {
   // Creates a user-defined bridge and returns its id. Errors: those of UserBridges::create();
   // unavailable on a node without skep's DNS resolver.
   virtual boost::asio::awaitable<Result<std::string>> create_bridge(model::NetworkSpec spec) = 0;
-  // Errors: not_found; conflict while a running container is on it; the driver's.
+  // Removes a user-defined bridge network. Errors: not_found; conflict while a running container is
+  // connected to it; any error of the network driver.
   virtual boost::asio::awaitable<Status> remove_bridge(std::string id) = 0;
   // The cluster's networks as last known to this node. Empty outside a cluster.
   virtual std::vector<model::Network> cluster_networks() const = 0;

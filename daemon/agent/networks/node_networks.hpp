@@ -18,7 +18,7 @@ class NodeNetworks final : public Networks {
   // Restores the network drivers' state after skepd has started. `stored` are the sandboxes in
   // agent.db; `all_known` is false if that database may have lost some. Fails on a database error.
   asio::awaitable<Status> start(const std::vector<StoredSandbox>& stored, bool all_known);
-  // Applies changes from the managers.
+  // Applies the changes to the cluster's networks that the managers have sent.
   void take(const NetworkChanges& changes);
   // Marks the node as being in no cluster and drops the cluster's networks, until the next take().
   void take_nothing();

@@ -64,7 +64,7 @@ constexpr size_t kBatchMax = 2'000;  // reports; a few hundred bytes each, far b
 
 class AgentSession::State : public std::enable_shared_from_this<State> {
  public:
-  // One connection and its state.
+  // One connection to a manager, with the state of the session that runs over it.
   struct Link {
     Link(const asio::any_io_executor& loop, std::unique_ptr<RpcClient> dialled, std::string to)
         : client(std::move(dialled)),
@@ -476,8 +476,8 @@ Status AgentSession::State::adopt(pki::NodeCredentials fresh) {
   return {};
 }
 
-// Redirects to the first listed manager immediately. If none is listed there is no leader yet, so
-// the usual backoff applies.
+// Handles a manager's reply that it isn't the leader. The reply lists the leader first, so dial
+// that one at once. An empty list means that there is no leader yet, so back off as usual.
 Status AgentSession::State::follow_redirect(const LinkPtr& link, const rpc::SessionItem& item) {
   SKEP_TRY(take_managers(item));
   const Error why{ErrorKind::unavailable, "the manager at " + link->address + " is not the leader"};
@@ -623,7 +623,7 @@ asio::awaitable<void> AgentSession::State::statuses(LinkPtr link) {
     }
     const ErrorKind kind = answer.error().kind;
     if (kind == ErrorKind::invalid || kind == ErrorKind::too_large) {
-      // Retrying wouldn't help and would block all later reports.
+      // Drop the refused reports: resending them would fail again, and block all later reports.
       log(fmt::format("a manager refused {} status reports: {}", request.updates_size(),
                       answer.error().message));
       queue.committed();

@@ -22,7 +22,7 @@ class NodeStandaloneContainers final : public StandaloneContainers {
   // Creates the StandaloneContainer object for `stored`, without running it. At startup, add all
   // stored containers before begin().
   StandaloneContainer& add(StoredStandalone stored);
-  // Call once, after the drivers' state is restored.
+  // Starts managing the containers given to add(). Call once, after the driver restore.
   void begin();
 
   asio::awaitable<Result<CreatedStandalone>> create(StandaloneRequest request) override;

@@ -96,7 +96,8 @@ StandaloneContainer::StandaloneContainer(NodeContext& node, std::function<void()
 asio::awaitable<Status> StandaloneContainer::create() {
   const Lock lock = co_await locks_.hold(record().id);
   Status made = co_await container_.create();
-  // Unmount the volumes, now that the image's files are copied in: another node may need them.
+  // create() mounted the volumes to copy the image's files into them. Unmount them until the
+  // container starts, because another node may need them meanwhile.
   if (made) made = co_await container_.undo(Undo::hand_over);
   if (made) made = enter(StandaloneStage::idle);
   if (made) co_return made;
@@ -320,7 +321,7 @@ void StandaloneContainer::note_endpoints() {
 }
 
 // Rewrites the container's /etc/hosts, hostname and resolv.conf, in place because they are
-// bind-mounted. Needed only when its address changes: its name servers never change without that.
+// bind-mounted. Call it when the container's address changes; its name servers change only then.
 Status StandaloneContainer::write_network_files() {
   const ContainerConfig config = standalone_config(record());
   const Endpoints& endpoints = stored_.container.endpoints;

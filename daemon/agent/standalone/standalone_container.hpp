@@ -68,7 +68,7 @@ class StandaloneContainer final : private ContainerOwner {
   asio::awaitable<Status> change_networks(NetworksEdit edit);
   // Copies the sandbox's current endpoints to agent.db and to what `docker inspect` shows.
   void note_endpoints();
-  // Requires: the name is valid and free.
+  // Renames the container. Requires: `name` is valid, and no other container has it.
   Status rename(std::string name);
 
   const StandaloneRecord& record() const { return stored_.record; }
@@ -93,7 +93,8 @@ class StandaloneContainer final : private ContainerOwner {
 
   // Does pending work: records an exit, releases an exited container's resources, or removes it.
   asio::awaitable<Status> settle();
-  // Updates the interfaces, then the stored spec, then the files in /etc. May fail partway.
+  // Connects the container to exactly the networks in `wanted`: updates its interfaces, then its
+  // stored spec, then its files in /etc. May fail partway.
   asio::awaitable<Status> set_networks(model::TaskSpec wanted);
   // Starts the container, for a user or by its restart policy. After a failure, settle() cleans up.
   asio::awaitable<Status> launch();
@@ -106,7 +107,8 @@ class StandaloneContainer final : private ContainerOwner {
   asio::awaitable<Status> halt(Stop how);
   Status write_network_files();
   void note_exit();
-  // Chooses the stage that follows an exit or a failed start, and the time of a restart.
+  // After an exit or a failed start: schedules a restart or a removal, or leaves the container
+  // idle.
   void plan_next();
   // Sets the container's stage, and writes its record to agent.db and the ContainerTable.
   Status enter(StandaloneStage stage);

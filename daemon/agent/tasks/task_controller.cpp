@@ -183,7 +183,8 @@ TaskController::TaskController(NodeContext& node, Report report, StoredTask stor
   }
   const TaskState state = stored_.status.state;
   stored_.container.intended = state >= TaskState::preparing && state <= TaskState::running;
-  // The container's progress is unknown and it may have run, so don't treat it as half-created.
+  // With only the managers' status to go by, we can't tell whether the container has already run.
+  // Mark it as prepared, so that it isn't treated as half-created.
   if (stored_.container.intended && !was_prepared())
     stored_.status.container = model::ContainerStatus{container_.config().id, 0, 0};
   if (stored_.container.intended && stored_.status.health_checked) {
@@ -371,7 +372,8 @@ bool TaskController::must_leave_volumes_to_predecessor() const {
              [this](const model::Mount& mount) { return node_.volumes.may_be_exclusive(mount); });
 }
 
-// Host-mode ports open here and not in prepare(), when the task being replaced may still own them.
+// Opens the host-mode ports and starts the container. prepare() would be too early to open them,
+// because the task that this one replaces may still be using them then.
 asio::awaitable<Result<int64_t>> TaskController::start() {
   SKEP_CO_TRY(await_predecessor(stored_.assigned.task, mounts_of(container_), node_));
   if (!stored_.assigned.spec->host_ports.empty() && stored_.status.host_ports.empty()) {
@@ -392,7 +394,7 @@ asio::awaitable<void> TaskController::start_step() {
   if (pid) {
     stored_.status.container = model::ContainerStatus{container_.config().id, *pid, 0};
     if (!stored_.status.health_checked) co_return;
-    // Report now, because a task with a health check may stay STARTING for minutes.
+    // Report the container's id and pid now: with a health check, RUNNING may be minutes away.
     stored_.status.error.clear();
     publish_status();
   } else if (is_temporary(pid.error().kind)) {

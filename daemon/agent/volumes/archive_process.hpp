@@ -33,7 +33,7 @@ class ArchiveProcess {
   // commit().
   asio::awaitable<Status> stage(const drivers::Source& source);
   asio::awaitable<Status> commit();
-  // Returns the next message of this kind.
+  // Reads skep-archive's messages until one has this `kind`. `limit` is the timeout for each read.
   asio::awaitable<Result<archiver::Head>> wait_for(archiver::Kind kind, std::chrono::minutes limit);
   // Kills the process if it still runs, and waits a few seconds at most for its exit.
   asio::awaitable<void> end();

@@ -180,7 +180,8 @@ asio::awaitable<Result<StoredVolume>> NodeVolumes::ensure(VolumeSpec wish, std::
     const Status made = co_await make(name, *chosen, Attempt::repeated);
     if (made) co_return table_.at(name);
     if (table_.find(name)) co_return fail(made.error());
-    // The earlier, unfinished create has failed for good. Start over with this request's options.
+    // Retrying the unfinished create of an earlier request failed permanently, so make() has
+    // deleted the volume's row. Create the volume anew, with this request's options.
   }
   StoredVolume row{name, chosen->named.name, wish.options, wish.labels, options_.clock()};
   row.owner = std::move(owner);
@@ -515,7 +516,7 @@ asio::awaitable<void> NodeVolumes::settle() {
     if (row.stage != VolumeStage::made) names.push_back(name);
   }
   for (const std::string& name : names) {
-    // Another coroutine is already working on this volume, which may take minutes.
+    // Skip a volume that another coroutine has locked, because the wait could take minutes.
     if (table_.is_locked(name)) continue;
     const async::NameLocks::Guard lock = co_await table_.lock(name);
     warn_on_error(co_await settle_one(name), "volume " + name);

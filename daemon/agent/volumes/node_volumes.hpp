@@ -65,7 +65,7 @@ class NodeVolumes final : public Volumes {
   // Releases a removed container's volumes and removes those it owned. Idempotent.
   asio::awaitable<Status> release(std::string container);
 
-  // Until unreserve(), publishing this volume to another holder fails as busy.
+  // Reserves the volume for `holder`. Until unreserve(), mounting it for anyone else fails as busy.
   void reserve(const std::string& name, const std::string& holder) { reserved_[name] = holder; }
   void unreserve(const std::string& name) { reserved_.erase(name); }
   // Replaces a volume's labels, and waits for the disk.

@@ -104,7 +104,7 @@ Result<PathKind> answer_of(int number) {
   }
 }
 
-// The result of a checking process; nullopt while it still runs.
+// Returns the result of the child process that checks a path, given its pidfd; nullopt if it runs.
 std::optional<Result<PathKind>> answer_of_process(int descriptor) {
   siginfo_t end{};
   const bool known = waitid(P_PIDFD, static_cast<id_t>(descriptor), &end, WEXITED | WNOHANG) == 0;
@@ -115,7 +115,7 @@ std::optional<Result<PathKind>> answer_of_process(int descriptor) {
 
 }  // namespace
 
-// One checking process. It stays in the table until it exits.
+// A child process that checks one path. It is tracked until it exits, even if the check times out.
 struct PathProbes::Probe {
   explicit Probe(const asio::any_io_executor& loop) : process(loop), ended(loop) {}
 

@@ -62,8 +62,8 @@ class VolumeDrivers {
     for (const auto& driver : drivers_) driver->named.driver->forget_source();
   }
 
-  // Reads from agent.db which drivers have already listed their existing volumes, so that the
-  // database has rows for them. Fails if the database can't be read.
+  // Reads from agent.db the names of the drivers whose existing volumes have already been imported
+  // into it. Fails if the database can't be read.
   Status load();
   // Restores every driver's volumes in the background, retrying until that succeeds, and again
   // after each driver restart. `found` lists existing containers that use volumes. They are added
@@ -84,10 +84,10 @@ class VolumeDrivers {
   void note_released(const std::string& container);
 
   const std::vector<std::unique_ptr<Driver>>& all() const { return drivers_; }
-  // Errors: not_found, with Docker's message.
+  // Finds a driver by its plugin id or configured name. Errors: not_found, worded as in Docker.
   Result<Driver*> find(std::string_view name);
-  // Waits a limited time for a driver to finish restoring. Errors: unavailable, also if this volume
-  // couldn't be restored yet.
+  // Waits a limited time for `driver` to finish restoring its volumes after its start. Fails with
+  // `unavailable` if the driver isn't ready by then, or couldn't restore the volume `name` yet.
   asio::awaitable<Status> ready(Driver& driver, std::string name);
   // Waits a limited time until every driver has listed its volumes once. Errors: unavailable.
   asio::awaitable<Status> await_inventories();

@@ -28,7 +28,8 @@ class VolumeQueues {
     std::function<boost::asio::awaitable<model::VolumeReport>(VolumeRow, model::VolumeStep)>
         perform;
     std::function<boost::asio::awaitable<Status>(model::VolumeReport)> report;
-    // Whether the task (any task, if the id is unset) has it mounted. Call wake() after an unmount.
+    // Whether the task (any task, if the id is unset) has the volume mounted. After an unmount,
+    // call wake() so that the queues ask again.
     std::function<bool(const model::ClusterVolume&, model::TaskId)> is_mounted;
   };
 
@@ -42,8 +43,8 @@ class VolumeQueues {
   bool is_current() const { return current_; }
   void wake() { changed_.notify(); }
 
-  // The volume of this name as last assigned, and this node's attachment of it. Null if there is
-  // none. The attachment is valid until the next suspension.
+  // Return the cluster volume `name` as the leader last sent it, and its attachment on this node;
+  // null if there is none. The attachment pointer is valid until the caller's next co_await.
   VolumeRow find(std::string_view name) const;
   const model::VolumeAttachment* own_attachment(std::string_view name) const;
   // Whether `user` may mount the volume now. Errors: as model::check_grant().

@@ -20,7 +20,7 @@ class VolumeTable {
   VolumeTable(asio::any_io_executor loop, AgentDb& db, async::BlockingWork& disk)
       : db_(db), disk_(disk), locks_(std::move(loop)) {}
 
-  // Call once, before anything else.
+  // Reads the volumes' rows from agent.db. Call it once, before any other method.
   Status load() {
     SKEP_TRY_ASSIGN(const std::vector<StoredVolume> volumes, db_.volumes());
     for (const StoredVolume& volume : volumes) rows_.emplace(volume.name, volume);

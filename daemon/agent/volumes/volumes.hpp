@@ -54,7 +54,8 @@ class Volumes {
   virtual std::vector<Volume> list() const = 0;  // by name
   virtual Result<Volume> find(std::string_view name) const = 0;
 
-  // As in Docker, returns the existing volume if the driver matches, regardless of options.
+  // Creates a volume. As in Docker, if one with this name and driver exists, returns it instead,
+  // even if its options differ.
   virtual boost::asio::awaitable<Result<Volume>> create(VolumeSpec wish) = 0;
   // Removes the volume and its data. With `force`, also succeeds if the data is unreachable, the
   // driver is gone or the volume is unknown. Never removes a volume that a container uses.

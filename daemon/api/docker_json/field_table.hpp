@@ -134,7 +134,8 @@ class Writer {
   Place enter(std::string_view name);
   void leave(const Place& outer);
   const std::string* given_here() const;
-  // Whether `show` says to keep the value that begins at offset `start` of `text`.
+  // Whether to keep the value just printed, from offset `start` of `text` to its end. Depending on
+  // `show`, null or empty values are omitted.
   bool is_shown(size_t start, Show show) const;
 
   const Given* given_ = nullptr;  // null if no given field is at or below this place
@@ -509,7 +510,7 @@ struct Codec<std::map<std::string, V>> {
   }
 };
 
-// As parse_json(), but the fields of a large document come out sorted by name.
+// As parse_json(), but sorts a large document's fields by name: keeping their order is too slow.
 Json parse_in_linear_time(std::string_view text, const JsonBounds& bounds = {});
 // Parses untrusted text. Malformed or too deeply nested input is `invalid`.
 Result<Json> parse_document(std::string_view text);

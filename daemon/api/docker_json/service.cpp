@@ -114,8 +114,8 @@ SKEP_TABLE(model::UpdateConfig) = {
     {"Order", SKEP_AT(order)},
 };
 
-// In Docker's structs, an absent Parallelism is 0 (all at once) and an absent Monitor means the
-// default.
+// Parses an UpdateConfig as Docker does: an absent Parallelism means 0 (update all tasks at once),
+// while an absent Monitor keeps its default value.
 template <>
 Status Codec<model::UpdateConfig>::parse(const Json& json, model::UpdateConfig& out,
                                          const Path& path) {

@@ -137,7 +137,7 @@ const Rows<AskedContainer> kAskedRestartRows = {
     {"MaximumRetryCount", SKEP_AT(spec.restarts_max)},
 };
 
-// An empty RestartPolicy leaves the container's restart rule unchanged.
+// Parses a RestartPolicy into `asked`. An empty object leaves the restart rule unchanged.
 Status parse_restart_rule(const Json& json, AskedContainer& asked, const Path& path) {
   if (json.is_object() && is_empty_value(json)) return {};
   asked.spec.restarts_max = 0;

@@ -72,7 +72,8 @@ Status parse_slot(const Json& json, TaskView& task, const Path& path) {
   return Codec<uint64_t>::parse(json, task.task.slot.number, path);
 }
 
-// A task that is pinned to a node has no Slot. A job's slot 0 is printed, though Docker omits it.
+// Prints the task's slot number, unless its slot is identified by a node, as in a global service.
+// Unlike Docker, also prints a job's slot number 0.
 void print_slot(const TaskView& task, Writer& out) {
   if (!task.task.slot.node) out.print(task.task.slot.number);
 }

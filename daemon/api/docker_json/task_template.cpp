@@ -76,7 +76,7 @@ SKEP_TABLE(model::RestartPolicy) = {
 
 namespace {
 
-// Preferences: [{"Spread": {"SpreadDescriptor": "node.labels.zone"}}].
+// Parses placement preferences, such as [{"Spread": {"SpreadDescriptor": "node.labels.zone"}}].
 Status parse_preferences(const Json& json, model::Placement& placement, const Path& path) {
   if (!json.is_array()) return wrong_type(path, "a list", json);
   placement.spread_over.clear();

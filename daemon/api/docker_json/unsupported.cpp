@@ -76,7 +76,7 @@ bool refused(const Json& value, Refuse refuse) {
   return true;
 }
 
-// Names the refused value. The error message has this text after the field's path.
+// Returns the words that follow an unsupported field's path in the error, to name the bad value.
 std::string_view detail(Refuse refuse) {
   if (refuse == Refuse::sctp) return " sctp";
   if (refuse == Refuse::when_false) return " false";

@@ -389,8 +389,8 @@ Answer disconnect_network(Context& context, const Request& request, Exchange&) {
                      docker_json::parse_network_connect(request.body));
   Result<NetworkView> view = co_await find_view(context, request.parameter("id"), "");
   if (!view && view.error().kind != ErrorKind::not_found) co_return fail(view.error());
-  // A stopped container may still list a network that was removed. The client then names it by its
-  // id.
+  // If the network doesn't exist, treat the client's text as its id. That lets a user disconnect a
+  // stopped container from a network that has been removed.
   const std::string target = view ? target_of_view(*view) : request.parameter("id");
   const agent::StandaloneContainer::NetworksEdit edit =
       [&](std::vector<model::NetworkAttachment>& networks, bool) -> Status {

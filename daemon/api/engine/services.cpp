@@ -155,7 +155,7 @@ Answer update_service(Context& context, const Request& request, Exchange&) {
   }
   const store::Row<model::Cluster> cluster = store->cluster();
   pin_stored_image(*store, &before->task, after.task);
-  // The pointer `store` must not be used after this co_await.
+  // Don't use `store` below: the pointer is valid only until this coroutine is next suspended.
   std::vector<std::string> warnings =
       co_await context.image_lookups.complete(context.images, &before->task, &after.task);
   SKEP_CO_TRY(keep_data_settings(after, *before, warnings));

@@ -61,7 +61,7 @@ const model::VolumeFailure* open_step(const ClusterVolume& volume, const VolumeC
   return is_open ? &snapshot->failure : nullptr;
 }
 
-// Returns the change that undoes `change`, which the driver has refused permanently.
+// Returns the change that undoes `change`. Used when the driver has refused `change` permanently.
 VolumeChange undoing(const ClusterVolume& volume, VolumeChange change) {
   if (change.kind == VolumeChange::Kind::create) change.kind = VolumeChange::Kind::remove;
   if (change.kind == VolumeChange::Kind::snapshot)
@@ -150,9 +150,9 @@ std::string cluster_volume_json(const store::View& view, ClusterVolume volume, R
   return docker_json::cluster_volume_to_json(volume, users);
 }
 
-// Creates a cluster volume, waits for the storage, and returns the HTTP response. This and the
-// removal below fail with `invalid` if the driver refuses, with `unavailable` if the cluster is
-// still retrying, or with an error of requests::change_volume().
+// Creates a cluster volume, waits until the storage system has it, and returns the HTTP response.
+// Like remove_cluster_volume(), fails with `invalid` if the driver refuses, with `unavailable` if
+// the cluster is still retrying, or with an error of requests::change_volume().
 Answer create_cluster_volume(Context& context, model::ClusterVolumeSpec spec) {
   SKEP_CO_TRY(need_store(context));
   if (spec.name.empty()) co_return fail(ErrorKind::invalid, "a cluster volume needs a name");

@@ -67,7 +67,7 @@ std::string joined(const std::vector<std::string>& values);
 // `since` and `until` in queries: unix seconds with an optional fraction, RFC 3339, or a duration
 // before now ("10m").
 
-// Returns nullopt unless `text` is Unix seconds, an RFC 3339 time or a duration.
+// Parses Unix seconds, an RFC 3339 time, or a duration before `now` ("10m"). Otherwise nullopt.
 std::optional<model::WallTime> parse_moment(std::string_view text, model::WallTime now);
 
 // Parses the query parameter `name` as a time. Returns zero if it is absent, empty or "0". Errors:

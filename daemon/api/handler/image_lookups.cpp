@@ -11,8 +11,8 @@
 namespace skep::api {
 namespace {
 
-// How long a client's failed lookup of an image in its registry is remembered. The service update
-// that the client sends next needs to know of it, and may be delayed by a leader election.
+// How long a client's failed registry lookup of an image is remembered, so that the service update
+// that follows can keep the old digest. A leader election may delay that update.
 constexpr std::chrono::seconds kFailureLifetime{30};
 constexpr size_t kFailuresMax = 256;
 
@@ -30,11 +30,11 @@ void set_platforms(model::TaskSpec& task, std::vector<model::Platform> platforms
 }
 
 // Corrects the placement platforms in an updated spec. Clients get them by looking the image up in
-// its registry, and send wrong ones if they skip that lookup:
-// - `docker stack deploy` sends none, a change that would replace every task. So if the image is
-//   unchanged, the old platforms are put back.
-// - `docker service update` sends the old image's, as it also does if the lookup found none. So if
-//   the image has changed, they are cleared.
+// its registry, and may send wrong ones:
+// - Without a lookup, `docker stack deploy` sends none, a change that would replace every task. So
+//   if the image is unchanged, the old platforms are put back.
+// - Without a lookup, or if it finds no platforms, `docker service update` sends those of the old
+//   image. So if the image has changed, they are cleared.
 void follow_digest(const model::TaskSpec& before, const std::deque<std::string>& without_platforms,
                    model::TaskSpec& task) {
   if (!is_pinned(before)) return;

@@ -38,8 +38,8 @@ void pin_image(model::TaskSpec& task, const agent::RemoteImage& found);
 // Copies the image's digest and platforms from the old template `before` (may be null) to `task`,
 // if `before` has a digest for the same image. Returns whether it did.
 bool keep_digest(const model::TaskSpec* before, model::TaskSpec& task);
-// Handles a registry lookup that failed with `why`: `task` keeps the digest of the old template
-// `before`, if possible. Returns a warning for the user.
+// Call when resolving an image tag at its registry has failed with `why`. If possible, gives `task`
+// the image digest of the previous task spec, `before`. Returns a warning for the user.
 std::string without_lookup(const Error& why, const model::TaskSpec* before, model::TaskSpec& task);
 
 // Remembers how clients' recent lookups of image digests ended. Runs on the event loop.

@@ -28,8 +28,9 @@ struct SubnetBounds {
 // the routes of all nodes. Takes time linear in the number of nodes.
 SubnetBounds overlay_bounds(const store::View& store, std::vector<model::Cidr> bridge_pools);
 
-// Checks that the user may choose the subnets in `spec`. Returns a warning if an administrator's
-// subnet overlaps a route, and otherwise "". Errors: invalid; denied.
+// Checks that the user may choose the subnets in `spec`. Only an administrator may choose one that
+// lies outside the address pools or overlaps a node's route. Returns a warning for such an overlap,
+// and otherwise "". Errors: invalid; denied.
 Result<std::string> check_chosen_subnets(const model::Principal& principal,
                                          const model::NetworkSpec& spec,
                                          const SubnetBounds& bounds);

@@ -38,7 +38,7 @@ struct LogFormat {
   bool with_details;
 };
 
-// Errors: unimplemented, if the container's log driver is `none`.
+// Checks that the container has logs to read. Errors: unimplemented, if its log driver is `none`.
 Status check_keeps_logs(const agent::Container& container);
 
 }  // namespace skep::api

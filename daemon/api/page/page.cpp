@@ -309,7 +309,7 @@ asio::awaitable<void> Page::keep_closing() {
 
 asio::awaitable<void> Page::keep_confirming() {
   while (server_) {
-    // An error is ignored here. If it persists, check_login() reports it.
+    // Catch up with the leader to learn of removed users. check_login() reports lasting failures.
     if (logins_.names_users(options_.now())) std::ignore = co_await confirm_users();
     co_await async::sleep_for(kUsersConfirmPeriod);
   }

@@ -47,7 +47,7 @@ class Page {
   void stop();
 
   bool is_on() const { return listener_.is_open(); }
-  // Opens the port unless it is open, and reads the certificate again. Requires: start().
+  // Opens the web UI's port if it is closed, and reloads the TLS certificate. Call start() first.
   asio::awaitable<Status> turn_on();
   // Closes the port, and ends all logins.
   asio::awaitable<Status> turn_off();

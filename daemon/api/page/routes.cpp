@@ -155,8 +155,8 @@ Answer log_out_of_page(Context& context, const Request& request, Exchange&) {
 
 // Fills in `request` with the API request that is stored in a WebSocket ticket. Returns its route.
 Result<const Route*> admit_ticket(const Page& page, const Pass& ticket, Request& request) {
-  // Refuse spaces, control and non-ASCII bytes. The target has bypassed the HTTP parser, and may be
-  // copied into the request line for another node.
+  // Refuse spaces, control and non-ASCII bytes in the ticket's URL path (`target`). No HTTP parser
+  // has checked it, and it may be copied into an HTTP request that is forwarded to another node.
   if (std::ranges::any_of(ticket.target, [](unsigned char c) { return c <= ' ' || c > '~'; })) {
     return fail(ErrorKind::invalid, "the path is badly escaped");
   }
@@ -200,7 +200,8 @@ class SocketExchange final : public StreamExchange {
     return begin_stream(200, std::move(content_type));
   }
 
-  // Sends what the handler has returned.
+  // Sends the API handler's `response` over the WebSocket. If the handler has already begun to
+  // stream, sends nothing more, but aborts the stream if `response` is an error.
   asio::awaitable<void> finish(Response response) {
     if (begun_ && response.status >= 400) abort();
     if (begun_ || response.already_sent) co_return;

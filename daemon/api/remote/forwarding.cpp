@@ -138,8 +138,8 @@ Answer inspect_with_task(Context& context, const Request& request, store::Row<mo
   fields["Status"].emplace("Err", "");  // a client's --format template fails on a missing field
   const Result<std::string> body =
       co_await fetch_from_node(context, request, task->node, "GET", path, kInspectBytesMax);
-  // Report any failure as 404. Only then does the client go on to inspect the task, which matters
-  // most when the node is down.
+  // Report any failure as 404, because only a 404 makes `docker inspect` try the task endpoint
+  // next. That way a task can be inspected even while its node is down.
   if (!body) co_return fail(ErrorKind::not_found, body.error().message);
   SKEP_CO_TRY(check_answered_names(*task, AnswerAbout::container, *body));
   co_return Response::json(body->substr(0, body->rfind('}')) + "," + fields.dump().substr(1));

@@ -99,7 +99,8 @@ class TunnelReply final : public NodeReply {
   transport::OwnedTunnel tunnel_;
   std::string input_;
   size_t parsed_ = 0;  // bytes of input_
-  // Not string_body, which would reserve memory for any Content-Length that the node announces.
+  // Parses the node's HTTP response. Beast's string_body is avoided, because it would reserve
+  // memory for any Content-Length that the node announces.
   boost::beast::http::response_parser<
       boost::beast::http::basic_dynamic_body<boost::beast::flat_buffer>>
       parser_;

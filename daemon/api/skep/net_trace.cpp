@@ -396,7 +396,8 @@ class Tracer {
     return Outcome::arrives;
   }
 
-  // The container port to which the balancer sends the connection on `backend`; port 0 if none.
+  // Returns the port on `backend` to which the balancer maps the traced connection's port. Port 0
+  // means that the backend doesn't serve it. Without a mapping, returns the traced port unchanged.
   std::optional<model::Port> target_of(const drivers::LbService& service,
                                        const drivers::LbBackend& backend) const {
     std::vector<drivers::LbTarget> ports = backend.targets;

@@ -258,8 +258,9 @@ asio::awaitable<void> look_up_tags(agent::Images& images, std::shared_ptr<TagLoo
   }
 }
 
-// Pins the task's image to `found`. A platform that the user chose wins over the image's. An
-// unchanged digest keeps its stored platforms, which Docker's client may have listed differently.
+// Pins the task's image to the digest of `found`, and takes the image's platforms unless the user
+// chose some. If the previous spec, `before`, has the same digest, that spec's platforms are kept
+// instead: Docker's client may have listed them differently.
 void pin_for_stack(model::TaskSpec& task, const agent::RemoteImage& found,
                    const model::ServiceSpec* before) {
   if (before && before->task.container.image.ends_with("@" + found.digest) &&

@@ -174,7 +174,7 @@ Json ports_json(const Container& c) {
   return list;
 }
 
-// Builds an object with these keys, which is how Docker writes a set.
+// Builds a JSON object that maps each of `keys` to `value`. Docker's API represents sets this way.
 Json keys_json(const std::vector<std::string>& keys, const Json& value) {
   std::map<std::string, Json> members;  // a Json would compare each key with all earlier ones
   for (const std::string& key : keys) members.emplace(key, value);

@@ -10,7 +10,7 @@
 
 namespace skep::async {
 
-// Throws operation_aborted if the calling coroutine is cancelled.
+// Suspends the calling coroutine for `time`. Throws operation_aborted if it is cancelled.
 inline boost::asio::awaitable<void> sleep_for(std::chrono::nanoseconds time) {
   boost::asio::steady_timer timer(co_await boost::asio::this_coro::executor, time);
   co_await timer.async_wait(boost::asio::use_awaitable);

@@ -65,7 +65,7 @@ class Peers {
   // Whether the member acknowledged its last batch, at most a few seconds ago.
   bool reachable(raft::RaftId member) const;
 
-  // Later calls reconnect with these credentials.
+  // Replaces this manager's TLS credentials, and makes all connections to peers redial with them.
   void set_credentials(pki::NodeCredentials credentials);
   void stop();
 

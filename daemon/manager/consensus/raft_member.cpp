@@ -17,14 +17,14 @@
 namespace skep::manager {
 namespace {
 
-// A flush that takes longer than this is reported.
+// If a write to the disk takes longer than this, the warning kSilent is logged.
 constexpr std::chrono::seconds kSilenceLimit{2};
 constexpr const char* kSilent = "the disk of this manager does not answer";
 // Committed entries are applied in batches of about this size, so as not to stall the event loop. A
 // batch changes at most about 3 000 rows, even if it has only deletions, the smallest changes.
 constexpr size_t kBatchBytes = 64 << 10;
-// The pause between two batches of applied entries. Receiving one message takes many iterations of
-// the event loop, and without a pause each iteration would wait for a batch.
+// The pause between applying two batches of entries, so that messages get through. Receiving one
+// takes many iterations of the event loop; without the pause, each would also apply a whole batch.
 constexpr std::chrono::milliseconds kBatchPause{1};
 
 raft::Tick now_tick() {

@@ -75,12 +75,13 @@ class RaftMember {
 
   // An id for propose(). Record it before proposing, because the outcome may arrive immediately.
   raft::ProposalId next_proposal() { return {++last_proposal_}; }
-  // Proposes an entry. `committed` or `dropped` reports the outcome.
+  // Proposes a log entry. The callback Events::committed or Events::dropped reports the outcome.
   void propose(raft::ProposalId id, std::string bytes);
   void receive(raft::Message message);
-  // Requests a leadership transfer. Zero selects the best candidate.
+  // Asks raft to transfer the leadership to `to`. If `to` is zero, raft chooses the successor.
   void transfer(raft::RaftId to);
-  // Resolves when the new configuration is in force and committed. Errors: as ChangeConfiguration.
+  // Changes the raft group's members, and waits until the change is committed. Fails if raft drops
+  // the proposal, as when another change is in progress (see raft::ChangeConfiguration).
   asio::awaitable<Status> change(raft::Configuration configuration);
   // Waits until everything committed before the call has been applied. Errors: unavailable.
   asio::awaitable<Status> read();
@@ -91,7 +92,8 @@ class RaftMember {
                      storage::Persister::SnapshotWrite write);
   // Whether the member lacks only a few entries, which it can get without a snapshot.
   bool caught_up(const raft::MemberProgress& member) const;
-  // Whether a reachable member has not caught up. A new snapshot would make it start over.
+  // Whether a reachable follower is still catching up with the leader's log. If the leader took a
+  // new snapshot now, that follower would have to start over.
   bool follower_catching_up() const;
 
   // Destroys something large on another thread.
@@ -104,7 +106,7 @@ class RaftMember {
   // Returns true if some data is still encrypted with an older data key. Fails on disk errors.
   asio::awaitable<Result<bool>> set_unlock_key(std::optional<storage::UnlockKey> key);
 
-  // Set while the disk is nearly full and nothing should be added.
+  // Holds an error while the disk is nearly full, and no new raft entries should be proposed.
   const std::optional<Error>& read_only() const { return read_only_; }
   // A warning that the disk is nearly full or unresponsive. Empty if it is healthy.
   std::string disk_warning() const;
@@ -177,8 +179,8 @@ class RaftMember {
   std::optional<Error> read_only_;
   std::optional<raft::RoleChange> logged_role_;
   transport::LimitedLog refusal_log_;
-  // Loads received snapshots and frees large things. Declared last, so it is joined before the
-  // other members are destroyed.
+  // A thread that decodes received snapshots and destroys large objects, off the event loop.
+  // Declared last, so it is joined before the other members are destroyed.
   asio::thread_pool reader_{1};
 };
 

@@ -13,7 +13,7 @@
 
 namespace skep::manager {
 
-// Checks that raft messages from `sender` may be accepted. Errors: denied.
+// Fails with `denied` if raft messages from `sender` must be refused, as from a removed member.
 Status check_raft_sender(raft::RaftId sender, const raft::Raft& raft, const store::Store& store);
 
 }  // namespace skep::manager

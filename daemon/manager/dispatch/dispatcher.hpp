@@ -53,7 +53,7 @@ class Dispatcher {
                                                          std::string payload);
   // Extends the lease of a node whose daemon restarts.
   asio::awaitable<Result<std::string>> away(transport::Caller caller, std::string payload);
-  // Marks the node down.
+  // Handles a node's announcement that it is leaving the cluster, by marking the node down.
   asio::awaitable<Result<std::string>> leave(transport::Caller caller, std::string payload);
   // Tells a node which of its images are used by a service's current or previous spec.
   asio::awaitable<Result<std::string>> wanted_images(transport::Caller caller, std::string payload);

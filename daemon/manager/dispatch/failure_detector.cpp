@@ -23,8 +23,8 @@ FailureDetector::FailureDetector(asio::io_context& loop, Queue& queue, OnExpired
 void FailureDetector::note_leader() {
   const std::chrono::nanoseconds now = base::mono_now();
   // Decide whether the cluster was leaderless for so long that nodes may have failed to announce
-  // their restarts. If this is the first leader since this manager started (outage_from_ is unset),
-  // assume so only if it is itself the leader, and isn't just founding the cluster.
+  // their restarts. A manager that sees its first leader since starting (outage_from_ is unset)
+  // can't tell. It assumes an outage only if it was elected itself, in an existing cluster.
   const bool was_outage =
       outage_from_ ? *outage_from_ <= now : queue_.leading() && queue_.store().cluster();
   // Nodes can't announce their restarts while there is no leader. A voter that has just restarted
@@ -37,9 +37,9 @@ void FailureDetector::note_leader() {
   outage_from_ = std::chrono::nanoseconds::max();
 }
 
-// Restarts may have been missed shortly after a time without a leader, and also while a manager is
-// restarting. That manager may have granted extended leases that this leader doesn't know of, and
-// other nodes tend to restart along with it.
+// Whether a node may be restarting without this leader having heard its announcement. That holds
+// shortly after a time without a leader, and while a manager is restarting: that manager may have
+// extended leases without this leader's knowledge, and other nodes tend to restart along with it.
 bool FailureDetector::may_have_missed_restarts() const {
   bool missed = base::mono_now() < restarts_until_;
   queue_.store().each_manager([&](const store::Row<model::Node>& node) {

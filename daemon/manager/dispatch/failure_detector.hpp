@@ -69,8 +69,8 @@ class FailureDetector {
   // The monotonic time from which the lack of a leader counts as an outage. It is
   // nanoseconds::max() while there is a leader, and nullopt until this manager has known one.
   std::optional<std::chrono::nanoseconds> outage_from_;
-  // A node can't announce its restart while there is no leader. Until this monotonic time, a silent
-  // node may therefore just be restarting.
+  // Until this monotonic time, a silent node may just be restarting. It is set after a period
+  // without a leader, during which nodes had no way to announce their restarts.
   std::chrono::nanoseconds restarts_until_{};
   uint64_t renewals_ = 0;
   uint64_t expiries_ = 0;

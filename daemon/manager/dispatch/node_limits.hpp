@@ -32,8 +32,8 @@ class NodeLimits {
 
   // Counts one call against the node's rate limit. Errors: unavailable if it is over the limit.
   Status admit(model::NodeId node, Call call, TimePoint now = TimePoint::clock::now());
-  // How long a status call of this size must wait. Errors: unavailable if too much is already
-  // waiting, which can't happen to a node that sends one call at a time.
+  // Rate-limits a node's status reports: returns how long to delay a call of this size. Errors:
+  // unavailable if the delay is too long, which can't happen if the node sends one call at a time.
   Result<std::chrono::nanoseconds> status_delay(model::NodeId node, size_t bytes,
                                                 TimePoint now = TimePoint::clock::now());
   // Frees the buckets of a removed node.

@@ -28,7 +28,7 @@ bool is_directory_change(const store::RowChange& change) {
   return std::holds_alternative<store::Replaced<model::Cluster>>(change);
 }
 
-// Whether the change tells a running task to stop that may be a backend in one of these networks.
+// Whether `change` stops a running task that may be a backend in one of the networks `topics`.
 bool stops_backend(const store::Replaced<model::Task>& change,
                    const std::set<endpoints::Topic>& topics, endpoints::Topic ingress) {
   const auto& [before, after] = change;

@@ -56,7 +56,8 @@ class Pacer {
   void sent(StreamId id);
   void close(StreamId id);
 
-  // Queues the streams that these row changes affect. Must be called for every change to the view.
+  // Schedules a send on the assignment stream of each node that these row changes affect. Must be
+  // called for every change to the store.
   void follow(const std::vector<store::RowChange>& changes);
   // Does a bounded amount of work. Returns the time until the next call; nullopt if no work
   // remains.
@@ -97,7 +98,8 @@ class Pacer {
   void follow_volume(const store::Replaced<model::ClusterVolume>& change);
   void tell(model::NodeId node, const store::RowChange& change);
   void enqueue(StreamId id, Stream& stream);
-  // Builds one batch of messages for the streams in `lane`. Returns true if it can go on at once.
+  // Builds one batch of messages for the streams in `lane`. Returns true if it stopped only because
+  // the batch was full, so that the next batch needn't wait.
   bool serve(Lane& lane, base::MonoTime now);
   void advance_round(Lane& lane);
 

@@ -65,7 +65,8 @@ asio::awaitable<Result<std::string>> LeaderClient::write(Write write, model::Req
     // election takes only a second or two, so this manager is then cut off from the others.
     if (queue_.leading() || !address.empty()) led = base::mono_now();
     const ErrorKind kind = outcome.error().kind;
-    // Only these errors are worth retrying with another leader. The request id makes retries safe.
+    // Retry only after `unavailable` or `unknown_outcome`: another leader may then succeed. All
+    // attempts have the same request id, so the write isn't applied twice.
     if (kind != ErrorKind::unavailable && kind != ErrorKind::unknown_outcome) {
       // If an earlier attempt ended in `unknown_outcome`, the write may have been applied. A retry
       // that fails as `exhausted` or `internal` doesn't rule that out, so return the earlier error.

@@ -29,8 +29,9 @@ class LeaderClient {
   LeaderClient(asio::io_context& loop, Queue& queue, const Roster& roster, const Peers& peers,
                model::IdSource& ids, pki::NodeCredentials credentials, Alive alive);
 
-  // Resolves with the result of perform(). Errors: the write's own; unavailable if there was no
-  // leader in time; unknown_outcome if it may have been committed.
+  // Has the leader commit `write`, and returns its result, such as a new object's id. Errors: the
+  // write's own; unavailable if there was no leader in time; unknown_outcome if the write may have
+  // been committed.
   asio::awaitable<Result<std::string>> write(Write write);
   // Like write() above, but with a caller-chosen id, which makes retries idempotent.
   asio::awaitable<Result<std::string>> write(Write write, model::RequestId id);

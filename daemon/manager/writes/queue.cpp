@@ -23,8 +23,8 @@
 namespace skep::manager {
 namespace {
 
-// Checks that raft would accept every part of a multi-part decision. Runs before the first part is
-// proposed, because tasks committed without their spec would be unrecoverable.
+// Checks that all parts of a batch that was split into several raft entries fit raft's limits. Runs
+// before any is proposed, because tasks committed without their spec would be unrecoverable.
 Status acceptable(const std::vector<store::Part>& parts) {
   size_t total = 0;
   for (const auto& [transaction, bytes] : parts) {
@@ -420,7 +420,8 @@ Status Queue::apply(const raft::Committed& committed) {
   return {};
 }
 
-// Decodes a snapshot on another thread. Only the returned function uses `this`, on the loop.
+// Decodes a snapshot, and returns a function that installs it as the store. load() runs on another
+// thread, so it must not touch any member. The returned function runs on the event loop.
 Result<std::function<void()>> Queue::load(raft::Index at, const std::string& state) {
   SKEP_TRY_ASSIGN(store::State rows, store::decode_state(state));
   const auto fresh = std::make_shared<store::Store>();

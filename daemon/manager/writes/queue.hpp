@@ -65,21 +65,22 @@ class Queue {
   struct Events {
     // Called after each entry is applied, before its callers get their responses.
     std::function<void(const store::Applied&)> applied;
-    // This manager is now the leader and its state is up to date.
+    // Called when this manager has become the leader and its state is up to date.
     std::function<void()> leading;
-    // This manager lost leadership or learned of a new leader.
+    // Called when this manager loses the leadership or learns of a new leader.
     std::function<void()> following;
     // A snapshot from the leader replaced the store, so state derived from rows may be stale.
     std::function<void()> reloaded;
-    // A message for another manager.
+    // Called to send a raft message to another manager.
     std::function<void(const raft::Message&)> send;
-    // The disk failed, and nothing is acknowledged until the log is reloaded. With `unimplemented`,
-    // an entry requires a newer version instead. Called once, in its own loop iteration.
+    // Reports that the disk has failed or, if the error is `unimplemented`, that a log entry needs
+    // a newer skep. Nothing is acknowledged until the log is reloaded. Called once, in its own loop
+    // iteration.
     std::function<void(const Error&)> broken;
   };
 
-  // Restores from `loaded`. No events fire before start(). `ids` is used only during this call.
-  // Errors: those of Raft::start, or an unreadable snapshot.
+  // Creates the queue from `loaded`, the stored contents of `log`. No events fire before start().
+  // `ids` is used only during this call. Errors: those of Raft::start, or an unreadable snapshot.
   static Result<std::unique_ptr<Queue>> open(asio::io_context& loop,
                                              std::unique_ptr<storage::LogStore> log,
                                              const storage::Loaded& loaded, model::IdSource& ids,
@@ -104,9 +105,9 @@ class Queue {
   // the request again anyway until it has taken effect.
   void post(Request request);
 
-  // The cluster's time, used in rows and for deadlines. When the machine's clock jumps, this time
-  // follows only once the leader has committed the jump (core/store/clock_step.hpp). So read it
-  // inside the request that stores it.
+  // The cluster's time, used in rows and for deadlines. When the machine's clock jumps, the leader
+  // commits the jump, which shifts this time and the stored timestamps (core/store/clock_step.hpp).
+  // Call now() inside the request that stores the result: a value read earlier could miss a shift.
   model::WallTime now();
   // The machine's wall clock. If its date is so early that the clock can't have been set, returns
   // the cluster's time instead.

@@ -129,7 +129,7 @@ struct JoinGroup {
   // The highest feature level that the node's skepd supports.
   model::FeatureLevel feature_level = model::FeatureLevel::base;
 };
-// A manager leaves permanently.
+// A request to remove a manager from the raft group permanently.
 struct LeaveGroup {
   model::NodeId node;
 };
@@ -144,7 +144,7 @@ using Write =
                  RemoveNetwork SKEP_FILE_KINDS(SKEP_FILE_WRITES)>;
 #undef SKEP_FILE_WRITES
 
-// The leader's state that isn't in the rows.
+// What the leader knows about the raft members, beyond what the store records.
 struct GroupFacts {
   raft::Configuration configuration;
   std::function<bool(raft::RaftId)> reachable;
@@ -155,8 +155,8 @@ struct GroupFacts {
 // (decision 0091).
 bool needs_disk_space(const Write& write, const store::View& view);
 
-// Modifies the draft, or returns an error and leaves it unchanged. Returns the id of the created
-// object, the raft id for JoinGroup, the moves of a rebalance, and otherwise an empty string.
+// Applies `write` to the draft, or returns an error and leaves the draft unchanged. Returns the id
+// of the created object, the raft id for JoinGroup, the number of moves for a rebalance, or "".
 Result<std::string> perform(const Write& write, store::Draft& draft, const GroupFacts& facts,
                             model::IdSource& ids, model::WallTime now);
 

@@ -31,7 +31,7 @@ using nlohmann::json;
 using std::chrono::milliseconds;
 
 constexpr size_t kPieceBytes = (16 << 10) - 4;  // skep-log's longest record, less a character
-// After this much silence an unfinished line is sent as a piece.
+// If the log doesn't grow for this long, a line that still lacks its newline is sent as it is.
 constexpr int kSilenceMs = 1000;
 // A reported send error is cleared only after this long without a new one. One successful send
 // proves nothing, because over UDP the error arrives later.

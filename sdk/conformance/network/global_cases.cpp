@@ -102,7 +102,8 @@ Status only_nodes_may_send(Run& run, GlobalNode& near, GlobalNode& far) {
   return check_reached(run, far, near);
 }
 
-// With no balancer, a virtual IP must refuse connections. That also shows that ARP was answered.
+// Tests that without a balancer, a connection to a virtual IP is refused. Getting a refusal also
+// proves that the ARP request for that address was answered.
 Status virtual_ips_refuse(Run& run, GlobalNode& near, GlobalNode&) {
   const std::string vip = host_address(near.net.create, 100);
   const auto refuses = [&](std::chrono::milliseconds timeout) {

@@ -30,7 +30,7 @@ Status flows_on(Run& run, Driver& driver, const Net& net) {
   return take_away(run, driver, net, {one, two});
 }
 
-// A restored address stays with its endpoint and isn't given to another.
+// Checks that a restarted driver doesn't give an existing endpoint's address to a new endpoint.
 Status keeps_addresses(Run& run, Driver& driver, const Net& net) {
   SKEP_TRY_ASSIGN(const Endpoint one, attach(run, driver, net, "one"));
   SKEP_TRY(restart(run, driver, {net}, {one}));

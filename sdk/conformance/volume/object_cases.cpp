@@ -190,7 +190,7 @@ Status secrets_are_kept(Run& run) {
   return {};
 }
 
-// Names are user input and must never escape the driver's directories.
+// Checks that a volume name such as "../x" can't lead out of the driver's directories.
 Status names_stay_inside(Run& run) {
   SKEP_TRY_ASSIGN(Driver* const driver, run.started());
   const std::string word = "kit-" + run.unique() + "-out";
@@ -252,7 +252,7 @@ Status small_disk(Run& run, const Driver& driver) {
       fmt::format("no small file system can be mounted here ({})", std::strerror(errno)));
 }
 
-// Uses up all space and all inodes.
+// Creates files in `folder` until its file system has no space or inodes left. Returns their paths.
 std::vector<std::string> fill(const std::string& folder) {
   std::vector<std::string> files;
   for (int i = 0;; ++i) {

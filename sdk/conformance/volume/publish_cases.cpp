@@ -138,7 +138,8 @@ Status read_only_and_writer(Run& run) {
   return use.write(writer.text("path"), "a");
 }
 
-// Sharing modes listed in the capabilities are honored; others are rejected.
+// Tests that the driver honors the sharing mode `word` if its capabilities list that mode, and
+// rejects the mode otherwise.
 Status sharing(Run& run, const std::string& word) {
   SKEP_TRY_ASSIGN(Driver* const driver, run.started());
   const Outcome told = driver->call(base("capabilities"), json::object());

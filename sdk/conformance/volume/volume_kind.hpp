@@ -73,7 +73,7 @@ class VolumeUse {
   Status check_data(const std::string& path, const std::string& text);
   // Checks that nothing is mounted below the driver's folders.
   Status check_unmounted();
-  // Checks whether the mounts operation lists the volume at this path.
+  // Checks that the driver's `mounts` reply lists the volume at `path` if and only if `mounted`.
   Status check_reported_mounted(const std::string& path, bool mounted);
 
  private:

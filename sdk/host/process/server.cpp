@@ -50,8 +50,8 @@ Server::Server(int socket, FrameReader reader, std::unique_ptr<Instance> instanc
 
 void Server::run() {
   {
-    // Start a second thread now, so that one can read the socket even if the driver exhausts
-    // memory.
+    // Start a second thread, to read the socket while this one runs a driver call. Starting it
+    // later could fail, if the driver has used up the memory by then.
     const std::lock_guard lock(mutex_);
     if (start_thread([this] { serve(); })) ++threads_;
   }
@@ -86,7 +86,7 @@ Server::Follower Server::find_follower() {
   return Follower::comes;
 }
 
-// Hands reading the socket to another thread. Unlocks first, or that thread would block on waking.
+// Lets another thread read the socket. Unlocks before waking it, so it won't block on the mutex.
 void Server::step_down(Lock& lock, Follower follower) {
   lock.unlock();
   if (follower == Follower::sleeps) wake_.notify_one();

@@ -37,7 +37,7 @@ class Balancers final : public drivers::BalancerDriver {
   // receiving changes.
   Reply<void> release_previous(const BalancerDriver* complete);
 
-  // All of these require chosen().
+  // The BalancerDriver interface. These methods require that choose() has selected a balancer.
   Reply<void> endpoint_attach(drivers::BalancerEndpoint endpoint) override;
   Reply<void> endpoint_detach(std::string scope, std::string endpoint) override;
   Reply<int64_t> apply(std::string scope,

@@ -26,8 +26,8 @@ constexpr std::chrono::seconds kKeyPeriod{10};
 // entries than this, it is stored once per kLargeDirectoryPeriod and not at each change.
 constexpr size_t kSmallDirectoryMax = 1000;
 constexpr std::chrono::seconds kLargeDirectoryPeriod{30};
-// Attempts to set up a network in a new balancer. Its first calls load programs or kernel modules,
-// and may time out on a busy node.
+// How many times to try setting up a network after a switch to another balancer. That balancer's
+// first calls load programs or kernel modules, and may time out on a busy node.
 constexpr int kSwapRoundsMax = 4;
 
 void warn_of_restore(const Status& done) {

@@ -58,7 +58,8 @@ class ClusterNetworks {
   // Whether any network update has arrived through take() since skepd started.
   bool informed() const { return informed_; }
 
-  // Finds or creates a reconciler, valid while a sandbox uses it. Requires: plane().configured().
+  // Finds or creates the network's reconciler. The reference stays valid while a sandbox uses the
+  // network. Requires: plane().configured().
   NetworkReconciler& network(model::NetworkId id);
   const std::map<model::NetworkId, NetworkReconciler>& all() const { return networks_; }
   DataPlane& plane() { return plane_; }

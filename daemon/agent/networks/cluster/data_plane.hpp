@@ -30,7 +30,8 @@ class DataPlane {
   bool configured() const { return drivers_.overlay != nullptr; }
   // Checks for an overlay driver and a balancer. Errors: unavailable, naming the missing one.
   Status usable() const;
-  // Readies the drivers; call it before each use. Errors: those of usable() and the overlay driver.
+  // Selects the balancer, and sends the list of nodes to the overlay driver. Call it before each
+  // use of either driver. Errors: those of usable() and of the overlay driver.
   asio::awaitable<Status> prepare();
 
   // Sends the cluster's nodes and tunnel UDP ports to the overlay driver, if changed. Its firewall
@@ -43,7 +44,7 @@ class DataPlane {
   // node is known to be in no cluster. Call it when no task is left. A failure is logged.
   asio::awaitable<void> end_guard();
 
-  // Require: configured().
+  // The overlay driver and the DNS resolver. Both require that configured() is true.
   drivers::NetworkDriver& overlay() const { return *drivers_.overlay; }
   dns::Resolver& resolver() const { return *drivers_.resolver; }
   // The balancers of this node; null until prepare() has chosen one.

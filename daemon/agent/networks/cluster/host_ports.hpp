@@ -43,7 +43,8 @@ class HostPorts {
                      const std::set<model::Port>& published);
   // Records what claim() returned before skepd restarted.
   void restore(SandboxId sandbox, model::Ipv4 address, List ports);
-  // Limits the clients of a known sandbox's ports (model::TaskSpec::allowed_clients).
+  // Sets the address ranges from which clients may reach the sandbox's ports. Requires: the sandbox
+  // was added by claim() or restore().
   void allow(SandboxId sandbox, std::vector<std::string> clients) {
     sandboxes_.at(sandbox).allowed_clients = std::move(clients);
   }
@@ -66,8 +67,8 @@ class HostPorts {
   // All host-mode ports of this node, each with the address and allowed clients for the socket that
   // reserves it. If a running and an exited container share a port, the running one's settings win.
   ports::WantedPorts to_reserve() const;
-  // The ports of all sandboxes that stay bound even while their container is down, as set by
-  // keep().
+  // Returns the ports that were passed to keep(), for all sandboxes. These ports stay bound even
+  // while their container is down.
   ports::WantedPorts kept() const;
   // Returns a balancer service for each host-mode port, except the ports in `in_use`, which another
   // process on the node has taken. `node` is this node's IP address.

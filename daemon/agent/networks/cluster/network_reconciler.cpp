@@ -157,8 +157,8 @@ bool NetworkReconciler::follow_directory() {
   return entry && std::exchange(entry_->encrypted, entry->encrypted) != entry->encrypted;
 }
 
-// Marks the peer, virtual IP or service of a changed entry as dirty, for the next send(). Must be
-// called before subsets_.settle().
+// Marks the peer, virtual IP or service of a changed entry as dirty, for the next send(). Call it
+// before subsets_.settle(), while subsets_ still shows whether a removed task was a backend here.
 void NetworkReconciler::mark(const endpoints::Entry& entry) {
   const model::IdBits key = endpoints::key_of(entry);
   const auto* task = std::get_if<endpoints::TaskEntry>(&entry);
@@ -388,8 +388,8 @@ asio::awaitable<Status> NetworkReconciler::send() {
   if (!balanced && balanced.error().kind != ErrorKind::internal) co_return balanced;
   for (const model::TaskId task : gone) {
     if (!gone_.contains(task)) continue;
-    // cut() ends all connections to the task, even those to its host-mode ports. So if it has such
-    // ports, the call is put off until they are gone.
+    // cut() ends all connections to the task, even those to its host-mode ports, so skip it while
+    // the task has such ports. The task is added to gone_ again when they are removed.
     if (!is_ingress() || !context_.host_ports.knows(SandboxId{task.bits}))
       SKEP_CO_TRY(co_await context_.plane.balancer()->cut(scope(), task.str()));
     gone_.erase(task);

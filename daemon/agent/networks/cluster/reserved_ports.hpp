@@ -34,7 +34,8 @@ class ReservedPorts {
   // last reserve(), except those that another process had first: it must be able to bind them
   // again.
   model::Labels to_store() const;
-  // Reserves what to_store() returned before a reboot. These ports admit no IPv6 client.
+  // After a reboot, reserves the ports that were saved from to_store(). Their allowed clients
+  // weren't saved, so these reservations refuse all IPv6 clients.
   boost::asio::awaitable<void> restore(model::Labels stored);
   // Forgets the ports saved before the reboot. Until this call, reserve() keeps them reserved too.
   void end_restore() { restored_.clear(); }
@@ -43,7 +44,7 @@ class ReservedPorts {
   // Whether the last reserve() left nothing to retry. If not, call it again after kLookPeriod.
   bool settled() const { return reserved_.settled; }
 
-  // The ports that another process has on all addresses, or on `address`.
+  // The wanted ports that another process has already bound, on 0.0.0.0 or on `address`.
   std::set<model::Port> closed(model::Ipv4 address = {}) const;
   // If another process has bound one of the service's published ports on some addresses, adds these
   // to the port's `except` list, so that the balancer leaves that traffic alone.

@@ -15,8 +15,9 @@
 
 namespace skep::agent {
 
-// Applies a balancer update to the ingress services saved in `run_dir`. The default arguments save
-// an empty list. A failure is logged, and discards the saved list until the next full update.
+// Applies `change` to the copy of the balancer's ingress services that is saved in `run_dir`. The
+// default arguments save an empty list. If a write fails, this logs a warning and deletes the copy;
+// only a `change` with the full state creates it again.
 void save_served_ports(const std::string& run_dir,
                        const drivers::NumberedChange<drivers::LbService>& change = {},
                        const endpoints::Table& table = {});

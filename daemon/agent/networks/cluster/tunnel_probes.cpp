@@ -124,8 +124,8 @@ asio::awaitable<void> TunnelProbes::run(Lane& lane) {
     const base::MonoTime began = base::mono_time();
     const Status called = co_await run_round(lane);
     conclude(lane, called);
-    // Retry soon after a failure. The other nodes must learn that this node can't answer probes
-    // before they report it as unreachable.
+    // Retry a failed driver call soon. After kFailedProbeCallsMax failures this node announces that
+    // it can't answer probes, and must do so before other nodes report it as unreachable.
     const bool failing = !called && lane.failed_calls < kFailedProbeCallsMax;
     const bool urgent = lane.survey.urgent() || !informed_ || failing;
     const base::MonoTime next =
@@ -136,8 +136,8 @@ asio::awaitable<void> TunnelProbes::run(Lane& lane) {
   }
 }
 
-// Keeps the list of failed tasks in our probe replies current, after a restart and before any
-// manager has answered.
+// Updates the list of failed tasks (the "note") that this node sends in its replies to probes,
+// without probing any node. Used after a restart of skepd, until a manager has answered.
 asio::awaitable<Status> TunnelProbes::keep_note(Lane& lane) {
   const drivers::Reach request{kProbeNamespaces[lane.encrypted], lane.survey.note()};
   const auto kept = co_await context_.plane.overlay().reach(request);
@@ -203,7 +203,8 @@ void TunnelProbes::conclude(Lane& lane, const Status& called) {
   }
   std::string text = no_tunnel ? lane.failure.message : "";
   for (const auto& faults : by_kind) add_clause(text, sentence(lane, faults));
-  // A mistyped advertise address looks like NAT with a closed port, so give the user a hint.
+  // If this node is cut off and advertises an address that none of its interfaces has, say so. It
+  // may be behind NAT with a closed port, but the user may also have mistyped the address.
   if (lane.survey.cut_off() && !lane.encrypted &&
       lane.wanted->address != lane.wanted->tunnel->local)
     add_clause(text, "its address " + lane.wanted->address + " is on none of its interfaces");

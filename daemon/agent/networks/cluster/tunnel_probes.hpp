@@ -51,8 +51,8 @@ class TunnelProbes {
   // reason why the probes gave no result. Returns quickly if all answer, and after 6 s if not.
   asio::awaitable<std::vector<netcheck::Finding>> examine(netcheck::NodeChoice nodes,
                                                           base::MonoTime deadline);
-  // Waits until the probe namespaces that are no longer wanted are gone, unless the driver is
-  // failing.
+  // Waits until the overlay driver has removed the probe namespaces that are no longer needed, or
+  // until `deadline`. Doesn't wait for a namespace whose driver calls are failing.
   asio::awaitable<void> unwanted_removed(base::MonoTime deadline);
   // The probe namespaces that the driver has set up.
   std::vector<std::string> probe_namespaces() const;

@@ -31,7 +31,7 @@ struct InterfaceAddress {
 
 class NetworkNamespaces {
  public:
-  // `folder` is created on demand.
+  // `folder` holds a file for each network namespace, and is created on demand.
   explicit NetworkNamespaces(std::string folder);
 
   std::string path(std::string_view name) const;

@@ -12,16 +12,16 @@
 namespace skep::agent {
 namespace {
 
-// How long claim() waits for a refused address to be granted after all. Another node's release may
-// still be in flight, and the leader reuses a freed address only after 100 ms. A late grant arrives
-// as an update of this node's row.
+// If the leader refuses an address, claim() waits this long for a late grant, which arrives as an
+// update of this node's row. The address may be about to become free: another node's release of it
+// may be in flight, and the leader reuses a freed address only after 100 ms.
 constexpr std::chrono::seconds kFreedAddressWaitMax{1};
 // How long a request for overlay addresses waits for the node to reconnect to the leader before it
 // fails. Short gaps between sessions are normal, as when the node's role changes.
 constexpr std::chrono::seconds kNextSessionWaitMax{5};
 
-// The entry for the same container and network. Null if it is missing, or has other names or
-// another address than `wanted`.
+// Finds the entry of `list` with the container and network of `wanted`. Returns null if there is
+// none, or if its names or its address differ from those that `wanted` asks for.
 const model::OverlayEndpoint* find_endpoint(const std::vector<model::OverlayEndpoint>& list,
                                             const model::OverlayEndpoint& wanted) {
   for (const model::OverlayEndpoint& endpoint : list) {

@@ -42,13 +42,13 @@ class OverlayAddresses {
   asio::awaitable<Result<model::Cidr>> claim(model::OverlayEndpoint endpoint);
   // Gives the address back. Doesn't wait; an unknown endpoint is fine.
   void drop(const std::string& container, model::NetworkId network);
-  // Takes the list of endpoints that the leader has stored in this node's row.
+  // Records which overlay endpoints the leader currently has in this node's row.
   void seen(std::vector<model::OverlayEndpoint> stored);
 
  private:
   using Key = std::pair<std::string, model::NetworkId>;
 
-  // Has this node's overlay endpoints (`wanted_`) sent to the leader, and waits for the result in
+  // Wakes run() to send this node's overlay endpoints to the leader, and waits for the result in
   // `outcome_`. After a temporary error, such as a lost session, waits a few seconds for a retry.
   asio::awaitable<void> ask();
   asio::awaitable<Status> send();

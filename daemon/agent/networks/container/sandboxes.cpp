@@ -25,8 +25,8 @@ StoredEndpoint planned_on(const std::string& network, SandboxId id) {
   return {network, sha256_hex("endpoint " + network + " of " + id.str())};
 }
 
-// Builds the request to join the node's bridge. Tasks on overlays are isolated from each other on
-// it, unless they ask for the network "bridge": otherwise it would connect different overlays.
+// Builds the request to join the node's bridge. So that the bridge doesn't connect different
+// overlays, tasks with an overlay are isolated there, unless they ask for the network "bridge".
 drivers::JoinEndpoint bridge_join(const SandboxState& sandbox) {
   if (sandbox.standalone) {
     const bool apart = !model::is_on_bridge(*sandbox.spec);
@@ -89,8 +89,8 @@ void Sandboxes::adopt_ports(const StoredSandbox& lost) {
   if (std::filesystem::exists(namespace_path(lost.id), missing)) ports_.restore(lost);
 }
 
-// Reads the bridge address of each sandbox in `lost` from its network namespace, and reserves it
-// again. Runs before any task starts, so that a new task can't get an address that is in use.
+// For sandboxes that agent.db has `lost`, reads the bridge address from the network namespace and
+// reserves it. Runs before any task starts, so that a new task can't get an address that is in use.
 asio::awaitable<void> Sandboxes::adopt_existing(std::vector<StoredSandbox> lost) {
   std::vector<std::string> kept;
   for (const StoredSandbox& sandbox : lost) {
@@ -186,8 +186,8 @@ asio::awaitable<Status> Sandboxes::open(SandboxId id) {
   using Kind = NetworkNamespaces::Kind;
   const SandboxState& reserved = sandboxes_.at(id);
   if (reserved.on_host()) co_return co_await namespaces_.create(id.str(), Kind::node);
-  // Set ip_forward explicitly, because a new namespace inherits the machine's value. A value from
-  // the spec is also set now: if the runtime changed it later, that would reset every interface.
+  // Set ip_forward explicitly, because a new namespace inherits the machine's value. If the spec
+  // has a value, set it now: a later change by the runtime would reset each interface's settings.
   std::map<std::string, std::string> settings;
   const auto& asked = reserved.spec->container.sysctls;
   const auto forwards = asked.find("net.ipv4.ip_forward");

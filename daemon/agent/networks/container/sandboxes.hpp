@@ -47,7 +47,8 @@ class Sandboxes {
   void reattach();
   // Removes the namespaces and bridge endpoints that belong to no sandbox.
   asio::awaitable<void> sweep();
-  // Moves traffic to the newly chosen balancer, and releases the old one. Errors: see agent.hpp.
+  // Moves traffic to the newly chosen balancer, and releases the old one. Errors: conflict if only
+  // the release failed; any other error means that the new balancer isn't fully set up.
   asio::awaitable<Status> swap_balancer();
   // Repairs drift by recreating the bridge and rejoining all sandboxes. Errors: the last driver
   // error.
@@ -67,7 +68,7 @@ class Sandboxes {
   // Adds all interfaces. Returns the endpoints with addresses and handles. Requires: reserve() and
   // open(). Errors: the drivers'; unavailable while a network isn't ready.
   asio::awaitable<Result<Endpoints>> attach(SandboxId id);
-  // Removes the endpoints and the namespace. Errors: the drivers'; then call it again.
+  // Removes the sandbox's endpoints and namespace. If a driver fails, call this again to finish.
   asio::awaitable<Status> release(SandboxId id);
 
   // Connects an attached standalone container to exactly the networks of `spec`. Returns its
@@ -79,7 +80,7 @@ class Sandboxes {
   // for example because it lost its overlay address. May be unset.
   std::function<void(const std::string&)> on_endpoints_changed;
 
-  // The reserved sandboxes.
+  // All sandboxes of this node, each from its reserve() until its release().
   const std::map<SandboxId, SandboxState>& all() const { return sandboxes_; }
   bool knows(SandboxId id) const { return sandboxes_.contains(id); }
   std::string namespace_path(SandboxId id) const { return namespaces_.path(id.str()); }
@@ -96,7 +97,7 @@ class Sandboxes {
   // Returns the name of the user-defined bridge or overlay with the id `network`. Returns any other
   // `network` unchanged.
   std::string network_name(const std::string& network) const;
-  // The endpoints that a driver must restore.
+  // endpoints_at() lists the endpoints that the bridge or the overlay driver must restore.
   enum class Driver : uint8_t { bridge, overlay };
   LocalNetwork::KnownEndpoints endpoints_at(Driver driver) const;
 
@@ -112,7 +113,7 @@ class Sandboxes {
   bool uses_resolver(const SandboxState& sandbox) const;
   // Connects the sandbox to the DNS resolver, and to all its networks except the node's bridge.
   asio::awaitable<Status> attach_networks(SandboxState& sandbox);
-  // Removes the sandbox's endpoint at index `number`. Requires: number > 0.
+  // Removes the sandbox's endpoint at index `number`, which must not be 0 (the node's bridge).
   asio::awaitable<Status> drop_endpoint(SandboxId id, size_t number);
   asio::awaitable<Status> attach_all_again();
   using Step = std::function<asio::awaitable<Status>(SandboxState&)>;

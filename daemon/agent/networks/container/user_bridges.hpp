@@ -46,14 +46,15 @@ class UserBridges {
   UserBridges(asio::any_io_executor loop, drivers::NetworkDriver& driver, AgentDb& db,
               const AgentOptions& options);
 
-  // Reads the rows. Errors: the database's.
+  // Loads the user-defined bridges from agent.db. Fails if the database can't be read.
   Status load();
   const std::map<std::string, StoredNetwork>& all() const { return networks_; }  // by id
 
   // Creates a bridge and returns its id. Errors: invalid; unimplemented (a setting); conflict (the
   // name); exhausted; those of choose_bridge_subnet(), the driver and the database.
   asio::awaitable<Result<std::string>> create(model::NetworkSpec spec, SubnetsInUse used);
-  // Errors: not_found; the driver's, which refuses while there are endpoints; the database's.
+  // Removes the bridge network from the driver and from agent.db. Errors: not_found, or an error of
+  // either removal. The driver refuses while the network has endpoints.
   asio::awaitable<Status> remove(std::string id);
   // Recreates any missing kernel state of the bridge. Errors: not_found; the driver's.
   asio::awaitable<Status> repair(std::string id);

@@ -58,7 +58,8 @@ class BaseDriver : public Driver {
   // now may the driver delete objects that aren't in `ids`.
   virtual void restore_done(const std::vector<std::string>& ids) { (void)ids; }
   virtual void shutdown() {}
-  // Optional. If the change needs a restart, fail with SKEP_E_PRECONDITION and change nothing.
+  // Optional: applies a new configuration to the running driver. If the change needs a restart,
+  // fail with SKEP_E_PRECONDITION and change nothing.
   virtual void reconfigure(const Fields& config) {
     (void)config;
     throw Failure(SKEP_E_UNIMPLEMENTED, "this driver is reconfigured by a restart");

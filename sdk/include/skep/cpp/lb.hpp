@@ -41,8 +41,9 @@ inline Failure some_services_failed(const std::vector<LbFailedService>& services
 }
 
 // The base class of balancers. Override capabilities, endpoint_attach, endpoint_detach, apply, cut,
-// check, release, in_force and stats. apply returns the generation now in effect; see LbApply::step
-// and some_services_failed.
+// check, release, in_force and stats. apply() asks LbApply::step() how to apply the update, and
+// returns the generation now in effect. If only some services fail, it throws
+// some_services_failed().
 class BalancerDriver : public BalancerOperations {
  public:
   // The reply to `dump`: the state in force, read from the data plane. SKEP_E_NOTFOUND if nothing
