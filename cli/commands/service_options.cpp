@@ -244,7 +244,6 @@ constexpr OptionRow kContainerOptions[] = {
     {"--init", Takes::flag, "/Init",
      "Use an init inside each container to forward signals and reap processes"},
     {"-t,--tty", Takes::flag, "/TTY", "Allocate a pseudo-TTY"},
-    {"--stdin-open", Takes::flag, "/OpenStdin", "Keep standard input open"},
     {"--read-only", Takes::flag, "/ReadOnly", "Mount the container's root filesystem as read only"},
 };
 

@@ -97,7 +97,6 @@ TEST_CASE("updated container settings replace the old values") {
          {"--stop-grace-period 30s", "/StopGracePeriod", "30000000000"},
          {"--stop-signal SIGINT", "/StopSignal", R"("SIGINT")"},
          {"--tty --tty=false", "/TTY", "false"},
-         {"--stdin-open", "/OpenStdin", "true"},
          {"--read-only", "/ReadOnly", "true"},
          {"--init", "/Init", "true"},
          {"--oom-score-adj 100", "/OomScoreAdj", "100"}});
