@@ -153,11 +153,6 @@ class LocalVolumes final : public sdk::VolumeDriver {
     throw Failure(SKEP_E_UNAVAILABLE, "volume " + volume + " is not mounted: it has no holder");
   }
 
-  int64_t count(const std::string& volume) override {
-    needed(volume);
-    return std::ranges::distance(std::filesystem::directory_iterator(folders_->data(volume)));
-  }
-
   std::vector<sdk::VolumeMount> mounts() override {
     std::vector<sdk::VolumeMount> all;
     const size_t prefix = folders_->root().size() + 1;

@@ -298,15 +298,6 @@ typedef struct skep_volume_1 {
    * Request: SnapshotVolume
    * [changes volume] [120 s] [optional] [removes] [controller] */
   skep_call remove_snapshot;
-
-  /* Counts the entries at the top of a volume.
-   *
-   * Request:
-   *   volume   id
-   * Reply:
-   *   entries  int 0..  The number of files and folders.
-   * [reads volume] [optional] */
-  skep_call count;
 } skep_volume_1;
 
 #ifdef __cplusplus
