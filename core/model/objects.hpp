@@ -380,7 +380,6 @@ struct ContainerSpec {
   std::vector<Ulimit> ulimits;
   std::string isolation;  // kept for round trips; only "" and "default" are accepted
   int64_t oom_score_adj = 0;
-  std::optional<int64_t> umask{};  // absent: the runtime's
   std::vector<Mount> mounts;
   Privileges privileges;
   std::optional<HealthCheck> health_check;  // absent: the image's

@@ -87,7 +87,6 @@ CreateContainer create_request(const ContainerRequest& request) {
                          .no_apparmor = spec.privileges.apparmor == model::AppArmorMode::disabled,
                          .sysctls = spec.sysctls,
                          .oom_score_adj = spec.oom_score_adj,
-                         .umask = spec.umask,
                          .netns = request.netns,
                          .cgroup_parent = request.cgroup_parent,
                          .mounts = driver_mounts(request.mounts),

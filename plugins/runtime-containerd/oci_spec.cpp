@@ -228,7 +228,6 @@ json process_field(const json& request, const json& image, const User& user) {
                   {"rlimits", limits(request)},
                   {"noNewPrivileges", request.value("no_new_privileges", false)}};
   if (request.contains("oom_score_adj")) process["oomScoreAdj"] = request.at("oom_score_adj");
-  if (request.contains("umask")) process["user"]["umask"] = request.at("umask");
   return process;
 }
 

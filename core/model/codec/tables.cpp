@@ -371,7 +371,6 @@ void fields(auto& visit, Is<model::ContainerSpec> auto& value) {
   SKEP_FIELD(ulimits);
   SKEP_FIELD(isolation);
   SKEP_FIELD(oom_score_adj);
-  SKEP_FIELD(umask);
   SKEP_FIELD(mounts);
   SKEP_FIELD(privileges);
   SKEP_FIELD(health_check);

@@ -187,7 +187,6 @@ SKEP_TABLE(model::ContainerSpec) = {
     references_row<model::Secret>(),
     references_row<model::Config>(),
     {"OomScoreAdj", SKEP_AT(oom_score_adj), Show::if_not_empty},
-    {"Umask", SKEP_AT(umask), Show::if_not_null},
 };
 
 SKEP_TABLE(model::TaskSpec) = {

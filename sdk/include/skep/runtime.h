@@ -227,7 +227,6 @@ typedef struct skep_runtime_1 {
    *   ulimits?            [Ulimit]             Limits of the main process; -1 is unlimited.
    *                                            Default: those of the underlying daemon.
    *   oom_score_adj?      int -1000..1000 = 0  Adjusts the OOM killer's score.
-   *   umask?              int 0..511           The file mode creation mask of its process.
    *   netns               path                 Absolute path of its network namespace, mounted
    *                                            there by the host. It may be the node's own, whose
    *                                            settings the driver must leave alone.
