@@ -140,6 +140,7 @@ def test_a_deploy_retries_its_services_a_bounded_number_of_times(node):
     assert "in several steps" in refusal(node, "POST", "/skep/v1/stacks/chain/deploy", chain(-1))
 
 
+@pytest.mark.endurance  # its bound holds for optimised code only
 def test_a_wide_body_is_parsed_in_linear_time(node):
     wide = {f"{number:0200}": 0 for number in range(4000)}
     with little_work(node):
