@@ -23,7 +23,7 @@ import pytest
 
 import images
 from harness import PREFIX, TREE, after, all_nodes, eventually, needs, node1, node2, node3
-from traffic import converged, create, inside, wait_for_nodes
+from traffic import converged, create, inside, replicas, wait_for_nodes
 
 os.environ["PATH"] += f":{TREE}/out/prometheus/usr/bin:{TREE}/out/promtool/usr/bin"
 pytestmark = [pytest.mark.cluster(3), pytest.mark.endurance, needs("prometheus", "promtool")]
@@ -58,7 +58,8 @@ def push_prometheus():
 @functools.cache
 def prometheus():
     """The task of Prometheus. It is remembered, because the last test leaves no leader to ask."""
-    return converged("monitoring_prometheus", 90)[0]
+    eventually(lambda: replicas("monitoring_prometheus"), within_s=90)
+    return replicas("monitoring_prometheus")[0]
 
 
 @pytest.fixture(scope="module", autouse=True)
