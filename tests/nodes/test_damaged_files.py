@@ -77,7 +77,7 @@ def pair(shared):
     manager.docker(f"service create -d --name web --mode global --network net --stop-signal KILL --mount target=/data {HTTPD}")
     for node in cluster:
         node.docker("network create own")
-        node.docker(f"run -d --name plain --restart always --network own -p 8080:80 -v /data {HTTPD}")
+        node.docker(f"run -d --name plain --restart unless-stopped --network own -p 8080:80 -v /data {HTTPD}")
         node.docker(f"run --name ended -v kept:/data {BUSYBOX} sh -c 'echo rows >/data/file'")
     eventually(lambda: len(manager.tasks("web", "running")), 2)
     return cluster
