@@ -106,21 +106,29 @@ asio::awaitable<Result<model::VolumeReport>> ClusterVolumes::perform(
   co_return report;
 }
 
-// Mounts (stages) the volume, then confirms that this node may still use it. A node that was frozen
-// may have been declared down and lost the volume without knowing. It would then have lost its
-// session too, so the check is to send a no-op report and see whether the leader accepts it.
+// A node that was frozen may have been declared down and lost the volume without knowing. It would
+// then have lost its session too, so this sends a no-op report and sees if the leader accepts it.
+asio::awaitable<Status> ClusterVolumes::confirm_attachment(const model::ClusterVolume& volume,
+                                                           model::NodeId self) {
+  const model::VolumeReport never_due{{volume.id, VolumeAction::confirm_unmount, self}};
+  const Status accepted = co_await options_.report_volume(never_due);
+  const model::VolumeAttachment* own = queues_.own_attachment(volume.spec.name);
+  if (!accepted || !queues_.is_current() || !own || own->is_revoked())
+    co_return fail(ErrorKind::busy, "waiting for a manager to confirm that this node still has it");
+  co_return Status();
+}
+
+// The first confirmation keeps a node that has lost the volume from taking the disk back. The second
+// keeps containers off the disk if the node has lost the volume during the mount.
 asio::awaitable<Result<model::VolumeReport>> ClusterVolumes::stage_and_confirm(
     Driver& driver, const model::ClusterVolume& volume, model::VolumeStep step) {
+  SKEP_CO_TRY(co_await confirm_attachment(volume, step.node));
   StoredVolume row = table_.at(volume.spec.name);
   row.labels[kUnconfirmedStageLabel] = "";
   SKEP_CO_TRY(table_.keep(row));
   SKEP_CO_TRY_ASSIGN(const model::VolumeReport report,
                      co_await driver.named.driver->perform(volume, step));
-  const model::VolumeReport never_due{{volume.id, VolumeAction::confirm_unmount, step.node}};
-  const Status accepted = co_await options_.report_volume(never_due);
-  const model::VolumeAttachment* own = queues_.own_attachment(row.name);
-  if (!accepted || !queues_.is_current() || !own || own->is_revoked())
-    co_return fail(ErrorKind::busy, "waiting for a manager to confirm that this node still has it");
+  SKEP_CO_TRY(co_await confirm_attachment(volume, step.node));
   row.labels.erase(kUnconfirmedStageLabel);
   SKEP_CO_TRY(table_.keep(std::move(row)));
   co_return report;

@@ -46,8 +46,11 @@ class ClusterVolumes {
   // Makes the driver call for `step`, such as attach or stage. Requires: the volume's lock.
   asio::awaitable<Result<model::VolumeReport>> perform(const model::ClusterVolume& volume,
                                                        model::VolumeStep step);
-  // Mounts the volume, then has a manager confirm that it is still attached here. For drivers whose
-  // mount may take the disk from another node. Errors: busy without the confirmation; the driver's.
+  // Has a manager confirm that the volume is still attached to this node. Errors: busy.
+  asio::awaitable<Status> confirm_attachment(const model::ClusterVolume& volume,
+                                             model::NodeId self);
+  // Mounts the volume, with confirm_attachment() before and after. For drivers whose mount may take
+  // the disk from another node. Errors: busy without a confirmation; the driver's.
   asio::awaitable<Result<model::VolumeReport>> stage_and_confirm(Driver& driver,
                                                                  const model::ClusterVolume& volume,
                                                                  model::VolumeStep step);

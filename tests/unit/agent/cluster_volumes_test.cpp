@@ -92,13 +92,18 @@ TEST_CASE_METHOD(GrantedTask, "a fenced node kills the container and flushes not
   CHECK_FALSE(volumes(world).find("data"));
 }
 
-TEST_CASE("a mount that may preempt starts no container until a manager has answered") {
+TEST_CASE("a mount that may preempt needs a manager's answer before it and after it") {
   GrantedTask one(model::VolumeFence::volume);
-  one.world.volume_report_answer = fail(ErrorKind::not_found, "no such session");
+  const size_t mounts_until_session_ends = GENERATE(0u, 1u);
+  one.world.volume_report_answer = [&one, mounts_until_session_ends]() -> Status {
+    if (one.world.nfs.steps.size() < mounts_until_session_ends) return {};
+    return fail(ErrorKind::not_found, "no such session");
+  };
   one.send();
   REQUIRE(one.world.shows(
       one.task, "volume data: waiting for a manager to confirm that this node still has it"));
-  one.world.volume_report_answer = {};
+  CHECK(one.world.nfs.steps.size() == mounts_until_session_ends);
+  one.world.volume_report_answer = [] { return Status(); };
   CHECK(one.world.is(one.task, TaskState::running));
 }
 

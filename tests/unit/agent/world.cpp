@@ -349,7 +349,7 @@ void World::start_agent() {
   };
   options.report_volume = [this](model::VolumeReport report) -> boost::asio::awaitable<Status> {
     volume_reports.push_back(std::move(report));
-    co_return volume_report_answer;
+    co_return volume_report_answer();
   };
   options.local_address = local_address;
   options.audit_period = audit_period;

@@ -217,7 +217,7 @@ class World {
   std::chrono::milliseconds audit_period{60'000};
   std::vector<TaskReport> reports;
   std::vector<model::VolumeReport> volume_reports;
-  Status volume_report_answer;
+  std::function<Status()> volume_report_answer = [] { return Status(); };
   std::vector<NodeEvent> events;
   std::unique_ptr<Agent> agent;
 };
