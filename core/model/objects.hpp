@@ -263,6 +263,9 @@ struct NodeDescription {
   bool low_on_disk = false;  // the node gets only the tasks that no other node can take
   // The ports of the node's standalone containers, sorted. Tasks with host-mode ports avoid them.
   std::vector<Port> standalone_ports{};
+  // The plugins' volumes that its standalone containers have mounted, sorted. They can't become
+  // cluster volumes meanwhile, because another node could then take the disk from the container.
+  std::vector<std::string> standalone_volumes{};
   bool operator==(const NodeDescription&) const = default;
 };
 

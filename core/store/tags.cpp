@@ -38,6 +38,10 @@ std::string storage_name_tag(std::string_view name) {
   return "storage " + model::lower_case(name);
 }
 
+std::string standalone_volume_tag(std::string_view name) {
+  return "volume " + std::string(name);
+}
+
 Tags tags_of(const View& view, const model::Service& service) {
   Tags tags = {name_tag(service.name)};
   for (const model::PortConfig& port : service.ports) tags.push_back(port_tag(port.on_node()));
@@ -67,6 +71,8 @@ Tags tags_of(const View&, const model::Node& node) {
   for (const model::ClusterDriver& driver : node.description.cluster_drivers) {
     if (!driver.storage_node.empty()) tags.push_back(storage_name_tag(driver.storage_node));
   }
+  for (const std::string& volume : node.description.standalone_volumes)
+    tags.push_back(standalone_volume_tag(volume));
   if (node.manager) tags.emplace_back(kManagerTag);
   if (node.description.clear_tunnel == model::TunnelState::cut_off ||
       node.description.encrypted_tunnel == model::TunnelState::cut_off)

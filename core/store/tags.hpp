@@ -47,6 +47,8 @@ std::string constrained_host_tag(std::string_view hostname);
 // The tag of the nodes that a storage system may know by this name: it is their address, or one of
 // their volume drivers reports it.
 std::string storage_name_tag(std::string_view name);
+// The tag of the nodes where a standalone container has mounted a plugin's volume of this name.
+std::string standalone_volume_tag(std::string_view name);
 
 using Tags = std::vector<std::string>;
 

@@ -89,6 +89,11 @@ Status check_new_volume_name(const View& view, const std::string& name) {
   SKEP_TRY(model::validate_volume_name(name));
   if (const auto other = view.by_name<model::ClusterVolume>(name))
     return fail(ErrorKind::conflict, "cluster volume " + other->spec.name + " already exists");
+  if (const auto nodes = view.tagged<model::Node>(standalone_volume_tag(name)); !nodes.empty()) {
+    return fail(ErrorKind::conflict, "a standalone container on " + nodes[0]->description.hostname +
+                                         " uses volume " + name +
+                                         "; stop it, or remove that node if it is gone");
+  }
   std::string user;
   const auto check = [&](const Row<model::Service>& service, const model::Task& task) {
     const Row<model::ServiceSpec> spec = view.spec_of(*service);

@@ -35,7 +35,8 @@ bool mounts_any_volume(const View& view, const model::Task& task,
                        const std::vector<std::string>& names);
 
 // Checks that a new cluster volume can have this name, and wouldn't take the place of a service's
-// local volume. Walks the services and the claims. Errors: invalid, conflict.
+// local volume or of one that a standalone container uses. Walks the services and the claims.
+// Errors: invalid, conflict.
 Status check_new_volume_name(const View& view, const std::string& name);
 
 }  // namespace skep::store

@@ -276,6 +276,8 @@ class NodeAgent final : public Agent {
     model::NodeDescription node = describe_node(node_.options.hostname);
     node.plugins = std::move(plugins);
     node.cluster_drivers = node_.volumes.driver_set().cluster_drivers();
+    node.standalone_volumes = node_.volumes.plugin_volumes_of(
+        [this](const std::string& id) { return standalone_.contains(id); });
     node.low_on_disk = collector_.full();
     if (node.low_on_disk) node.error = "the disk that holds the images is full";
     node.takes_no_tasks = out_of_space_;

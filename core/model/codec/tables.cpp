@@ -203,6 +203,7 @@ void fields(auto& visit, Is<model::NodeDescription> auto& value) {
   SKEP_FIELD(routes);
   SKEP_FIELD(ports_in_use);
   SKEP_FIELD(standalone_ports);
+  SKEP_FIELD(standalone_volumes);
   SKEP_FIELD(data_path);
   SKEP_FIELD(clear_tunnel);
   SKEP_FIELD(encrypted_tunnel);

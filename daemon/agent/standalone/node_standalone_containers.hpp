@@ -24,6 +24,7 @@ class NodeStandaloneContainers final : public StandaloneContainers {
   StandaloneContainer& add(StoredStandalone stored);
   // Starts managing the containers given to add(). Call once, after the driver restore.
   void begin();
+  bool contains(const std::string& id) const { return owners_.contains(id); }
 
   asio::awaitable<Result<CreatedStandalone>> create(StandaloneRequest request) override;
   Result<StandaloneContainer*> owner(const std::string& id) override;

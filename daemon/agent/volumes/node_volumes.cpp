@@ -16,6 +16,8 @@
 namespace skep::agent {
 namespace {
 
+constexpr size_t kPluginVolumesListedMax = 64;  // at most 8 KiB of a description's 32 KiB
+
 std::string joined(const std::set<std::string>& ids) {
   return model::join(std::vector<std::string>(ids.begin(), ids.end()), ", ");
 }
@@ -358,6 +360,17 @@ bool NodeVolumes::may_be_exclusive(const model::Mount& mount) const {
   }
   return mount.volume && mount.volume->driver &&
          !is_plain_folder(mount.volume->driver->name, mount.volume->driver->options);
+}
+
+std::vector<std::string> NodeVolumes::plugin_volumes_of(
+    const std::function<bool(const std::string&)>& test) const {
+  std::vector<std::string> names;
+  for (const auto& [name, row] : table_.all()) {
+    if (names.size() == kPluginVolumesListedMax) break;
+    if (row.driver != model::kLocalVolumeDriver && std::ranges::any_of(row.holders, test))
+      names.push_back(name);
+  }
+  return names;
 }
 
 asio::awaitable<Status> NodeVolumes::unmount(std::string container) {

@@ -58,6 +58,10 @@ class NodeVolumes final : public Volumes {
   // Whether a mount's volume may be a disk that only one node can have at a time. That is any named
   // volume but a plain folder of the local driver.
   bool may_be_exclusive(const model::Mount& mount) const;
+  // The sorted names of the plugins' volumes that are mounted for a container whose id passes
+  // `test`. Returns no more than fit into the node's description.
+  std::vector<std::string> plugin_volumes_of(
+      const std::function<bool(const std::string&)>& test) const;
   // Unmounts those of a stopped container's volumes that may be usable by only one node at a time,
   // so that another node can take them. They still count as in use, and so can't be deleted, until
   // release(). Idempotent.

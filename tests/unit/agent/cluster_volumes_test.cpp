@@ -53,6 +53,7 @@ TEST_CASE_METHOD(GrantedTask, "a task shows what it waits for, and starts with i
   own().users[0].state = model::UserState::granted;
   start();
   CHECK(volumes(world).list().empty());
+  CHECK(world.agent->description({}).standalone_volumes.empty());
   CHECK(remove(world, "data", /*force=*/true).error().kind == ErrorKind::conflict);
   CHECK(create(world, {"other", "nfs"}).error().kind == ErrorKind::conflict);
 }

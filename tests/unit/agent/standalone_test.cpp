@@ -348,5 +348,16 @@ TEST_CASE("a name belongs to one container, and a failed create leaves nothing")
   CHECK(world.create(asked));
 }
 
+TEST_CASE("a node reports the plugins' volumes that its standalone containers have mounted") {
+  StandaloneWorld world;
+  StandaloneRequest asked = StandaloneWorld::request();
+  asked.spec.task.container.mounts = {volume_of("nfs", "disk", "/a"), volume_at("folder", "/b")};
+  const std::string id = world.started(asked);
+  world.restart_agent();
+  CHECK(world.agent->description({}).standalone_volumes == std::vector<std::string>{"disk"});
+  REQUIRE(world.run(world.owner(id).stop({})));
+  CHECK(world.until([&] { return world.agent->description({}).standalone_volumes.empty(); }));
+}
+
 }  // namespace
 }  // namespace skep::agent::test

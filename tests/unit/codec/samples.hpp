@@ -65,6 +65,7 @@ inline model::Node node() {
   n.description.feature_level = model::FeatureLevel{7};
   n.description.routes = {{{0xc0a80100}, 24}};
   n.description.standalone_ports = {{54, model::PortProtocol::udp}};
+  n.description.standalone_volumes = {"data"};
   n.description.ports_in_use = {{53, model::PortProtocol::udp}};
   n.description.data_path = n.data_path = {0x0a000008};
   n.description.clear_tunnel = model::TunnelState::probed;

@@ -129,5 +129,22 @@ TEST_CASE_METHOD(ClaimsWorld, "a cluster volume can't be removed during its back
              Catch::EndsWith("it is in use by a backup"));
 }
 
+TEST_CASE_METHOD(ClaimsWorld, "a task waits for a disk that a standalone container has mounted") {
+  edit(node(0), [](model::Node& row) { row.description.standalone_volumes = {"data"}; });
+  edit(node(1), [](model::Node& row) {
+    row.description.plugins.push_back({"Volume", "disk"});
+    row.description.cluster_drivers = {{.name = "disk", .single_node = true}};
+  });
+  model::Mount mount{model::MountType::volume, "data", "/data"};
+  mount.volume.emplace().driver = model::VolumeDriverConfig{"disk", {}};
+  model::ServiceSpec wanted = spec("db", 1);
+  wanted.task.container.mounts = {mount};
+  const model::ServiceId db = create(wanted);
+  CHECK_THAT(tasks(db).at(0)->status.error,
+             Catch::Contains("a standalone container on node1 uses volume data"));
+  edit(node(0), [](model::Node& row) { row.description.standalone_volumes.clear(); });
+  CHECK(tasks(db).at(0)->node == node(1));
+}
+
 }  // namespace
 }  // namespace skep::test
