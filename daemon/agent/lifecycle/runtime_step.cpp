@@ -3,6 +3,7 @@
 // the container, because that must succeed before any step is undone.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/containers/log_request.hpp"
+#include "daemon/agent/lifecycle/container_controller.hpp"
 #include "daemon/agent/lifecycle/steps.hpp"
 
 namespace skep::agent {
@@ -45,11 +46,23 @@ class RuntimeStep final : public ContainerStep {
     SKEP_CO_TRY_ASSIGN(const std::string netns, namespace_of(container_));
     drivers::ContainerRequest request = container_request(container_.config, node.options, netns);
     request.files_only = container_.create_only;
+    inherit_sysctls(request.spec);
     put_mounts(container_.mounts, &request);
     request.spec.image = container_.image->reference;
     SKEP_CO_TRY(
         put_log_driver(model::log_driver_of(container_.config.spec), tag_facts(), &request));
     co_return co_await while_wanted(container_, node.runtime.create(std::move(request)));
+  }
+
+  // The runtime sets these sysctls to defaults unless the spec has them. In another container's
+  // network namespace, that would overwrite the values which that container has asked for.
+  void inherit_sysctls(model::ContainerSpec& spec) const {
+    const auto other = container_.node.owned.find(container_.config.network_of);
+    if (other == container_.node.owned.end()) return;
+    const auto& asked = other->second->config().spec.container.sysctls;
+    for (const char* key : {"net.ipv4.ip_unprivileged_port_start", "net.ipv4.ping_group_range"}) {
+      if (asked.contains(key)) spec.sysctls.emplace(key, asked.at(key));
+    }
   }
 
   model::LogTagFacts tag_facts() const {

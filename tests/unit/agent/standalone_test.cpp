@@ -359,5 +359,15 @@ TEST_CASE("a node reports the plugins' volumes that its standalone containers ha
   CHECK(world.until([&] { return world.agent->description({}).standalone_volumes.empty(); }));
 }
 
+TEST_CASE("a container that joins another's network keeps that one's sysctls") {
+  StandaloneWorld world;
+  StandaloneRequest first = StandaloneWorld::request();
+  first.spec.task.container.sysctls["net.ipv4.ip_unprivileged_port_start"] = "1024";
+  StandaloneRequest second = StandaloneWorld::request();
+  second.spec.network_of = world.started(first);
+  const std::string id = world.started(second);
+  CHECK(world.runtime.containers.at(id).request.spec.sysctls == first.spec.task.container.sysctls);
+}
+
 }  // namespace
 }  // namespace skep::agent::test
