@@ -20,9 +20,6 @@ constexpr int64_t kTimeoutWithoutDeadlineMs = 30'000;
 constexpr auto kReadyTimeout = std::chrono::seconds(10);
 constexpr auto kProbePause = std::chrono::milliseconds(20);
 
-// Part of the error message that the plugin host substitutes when a driver fails without one.
-constexpr std::string_view kNoReason = " and no reason";
-
 // Describes how a reply or a stream item violates its schema; nullopt if it is valid. An operation
 // without a schema accepts any JSON document.
 std::optional<std::string> misfit(const host::Operation& operation, schema::Part part,
@@ -319,6 +316,7 @@ void Driver::set_log_level(int32_t level) {
 
 Outcome Driver::outcome_of(uint64_t number) {
   Outcome outcome;
+  bool lacks_reason = false;
   ledger_->with([&](Ledger& book) {
     const Entry& entry = book.entries.at(number);
     outcome.operation = entry.operation;
@@ -326,6 +324,7 @@ Outcome Driver::outcome_of(uint64_t number) {
     outcome.answered = entry.ended;
     outcome.status = entry.ended ? entry.status : SKEP_E_DEADLINE;
     outcome.error = entry.error;
+    lacks_reason = entry.lacks_reason;
     outcome.reply_text = entry.reply;
     const auto end = entry.ended ? entry.end : Clock::now();
     outcome.took_ms =
@@ -333,11 +332,11 @@ Outcome Driver::outcome_of(uint64_t number) {
   });
   outcome.reply = json::parse(outcome.reply_text, nullptr, false);
   if (outcome.reply.is_discarded()) outcome.reply = nullptr;
-  watch(outcome);
+  watch(outcome, lacks_reason);
   return outcome;
 }
 
-void Driver::watch(const Outcome& outcome) {
+void Driver::watch(const Outcome& outcome, bool lacks_reason) {
   if (!outcome.answered || outcome.lost()) return;
   const auto seen = [&](int broken, std::string_view what) {
     observations_.push_back(
@@ -349,7 +348,7 @@ void Driver::watch(const Outcome& outcome) {
       seen(9, *wrong);
     return;
   }
-  if (outcome.error.empty() || outcome.error.ends_with(kNoReason)) {
+  if (outcome.error.empty() || lacks_reason) {
     seen(18, "failed without an error message");
   }
 }

@@ -157,7 +157,7 @@ class Driver {
 
  private:
   Outcome outcome_of(uint64_t number);
-  void watch(const Outcome& outcome);
+  void watch(const Outcome& outcome, bool lacks_reason);
 
   const Plugin& plugin_;
   const Mode mode_;

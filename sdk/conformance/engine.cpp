@@ -18,21 +18,6 @@ constexpr size_t kWorkersMax = 32;
 constexpr std::chrono::milliseconds kExitTimeout = std::chrono::seconds(10);
 constexpr size_t kTextKept = 200;  // of a driver's text in an observation, bytes
 
-// The plugin host reports contract violations in the driver's own log, with this prefix.
-constexpr std::string_view kMisbehaving = "plugin misbehaving: ";
-
-int rule_of_misbehaviour(std::string_view line) {
-  const auto says = [line](std::string_view words) {
-    return line.find(words) != std::string_view::npos;
-  };
-  if (says(" threw ")) return 21;
-  if (says("a metric is named")) return 45;
-  if (says("over the limit")) return 19;
-  if (says("not UTF-8")) return 9;
-  if (says("completed with status")) return 18;
-  return 11;
-}
-
 }  // namespace
 
 host::CheckedFile::LoadBy load_by(bool debug) {
@@ -120,10 +105,6 @@ int32_t Ledger::log_level() {
 
 void Ledger::logged(uint64_t number, int32_t level, std::string_view message) {
   const std::lock_guard lock(mutex_);
-  if (message.starts_with(kMisbehaving)) {
-    note(rule_of_misbehaviour(message), std::string(message.substr(kMisbehaving.size())));
-    return;
-  }
   if (number != 0) {
     const auto found = entries.find(number);
     if (found == entries.end()) {
@@ -132,6 +113,29 @@ void Ledger::logged(uint64_t number, int32_t level, std::string_view message) {
     }
   }
   lines.push_back({number, level, std::string(message)});
+}
+
+// Records the violation under the number of the contract's rule that it breaks.
+void Ledger::misbehaved(uint64_t number, host::Violation kind, std::string_view how) {
+  const std::lock_guard lock(mutex_);
+  switch (kind) {
+    case host::Violation::not_utf8:
+      return note(9, std::string(how));
+    case host::Violation::completion:
+      return note(11, std::string(how));
+    case host::Violation::bad_status:
+      return note(18, std::string(how));
+    case host::Violation::too_large:
+      return note(19, std::string(how));
+    case host::Violation::exception:
+      return note(21, std::string(how));
+    case host::Violation::metric_name:
+      return note(45, std::string(how));
+    case host::Violation::no_reason:  // Driver::watch() reports it, with the call's outcome
+      if (entries.contains(number) && !entries.at(number).ended)
+        entries.at(number).lacks_reason = true;
+      return;
+  }
 }
 
 void Ledger::metric(std::string_view name, int64_t value, bool set) {

@@ -36,6 +36,7 @@ struct Entry {
   skep_status status = SKEP_E_INTERNAL;
   std::string reply;
   std::string error;
+  bool lacks_reason = false;  // the driver gave no message, so the plugin host wrote `error`
   std::deque<std::string> items;
 };
 
@@ -50,6 +51,7 @@ class Ledger final : public host::Listener {
   int64_t deadline_ms(uint64_t number) override;
   int32_t log_level() override;
   void logged(uint64_t number, int32_t level, std::string_view message) override;
+  void misbehaved(uint64_t number, host::Violation kind, std::string_view how) override;
   void metric(std::string_view name, int64_t value, bool set) override;
   // The helper has died: completes all open operations with PLUGIN_LOST.
   void lost(std::string_view how);

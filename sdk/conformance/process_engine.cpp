@@ -106,6 +106,9 @@ class HelperProcess : public Engine, private host::HelperEvents {
   void logged(uint64_t number, int32_t level, std::string_view message) override {
     ledger_.logged(number, level, message);
   }
+  void misbehaved(uint64_t number, host::Violation kind, std::string_view how) override {
+    ledger_.misbehaved(number, kind, how);
+  }
   void printed(std::string_view line) override { ledger_.logged(0, SKEP_LOG_INFO, line); }
   void metric(std::string_view name, int64_t value, bool set) override {
     ledger_.metric(name, value, set);

@@ -271,6 +271,10 @@ void Helper::Parts::handle(const Frame& frame) {
   } else if (head.kind == FrameKind::log) {
     sound = head.code >= SKEP_LOG_DEBUG && head.code <= SKEP_LOG_ERROR;
     if (sound) events.logged(head.number, head.code, readable(frame.rest, kLogLineMax));
+  } else if (head.kind == FrameKind::violation) {
+    sound = head.code >= 1 && head.code <= static_cast<int32_t>(kLastViolation);
+    const auto kind = static_cast<Violation>(head.code);
+    if (sound) events.misbehaved(head.number, kind, readable(frame.rest, kLogLineMax));
   } else if (head.kind == FrameKind::metric) {
     sound = is_utf8(frame.rest);
     if (sound) events.metric(frame.rest, head.value, head.code != 0);
@@ -315,9 +319,9 @@ bool Helper::Parts::handle_item(const Frame& frame) {
   if (found == in_flight.end()) {
     // The driver emitted a stream item on one thread while another thread completed the operation.
     // Log that as a driver bug, but keep the helper process, which still works.
-    events.logged(number, SKEP_LOG_ERROR,
-                  "plugin misbehaving: operation " + std::to_string(number) +
-                      " emitted an item after it had ended");
+    events.misbehaved(
+        number, Violation::completion,
+        "operation " + std::to_string(number) + " emitted an item after it had ended");
     return true;
   }
   if (!is_utf8(frame.rest)) return false;

@@ -40,9 +40,8 @@ struct HelperOptions {
 
 // Events from the helper. Strings are borrowed for the call. Each operation's events arrive in
 // order.
-class HelperEvents {
+class HelperEvents : public LogListener {
  public:
-  virtual ~HelperEvents() = default;
   // The library is mapped and an instance is ready for calls. `present` lists the catalog
   // operations that the driver implements.
   virtual void ready(const std::vector<const Operation*>& present, std::string_view config_schema,
@@ -53,7 +52,6 @@ class HelperEvents {
   virtual void completed(uint64_t number, skep_status status, std::string_view reply,
                          std::string_view error) = 0;
   virtual void emitted(uint64_t number, std::string_view item) = 0;
-  virtual void logged(uint64_t number, int32_t level, std::string_view message) = 0;
   // One sanitized line of the helper process's standard output or error. Limited to 1000 per
   // second, followed by a line that says how many were dropped.
   virtual void printed(std::string_view line) = 0;

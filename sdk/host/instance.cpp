@@ -2,7 +2,7 @@
 //
 // All driver output passes through here once, whether in the daemon or in a helper process. Sizes,
 // UTF-8, status codes and log lines are made to conform to the driver contract before they are
-// passed on. Violations are reported in the driver's own log as "plugin misbehaving: ...".
+// passed on. Violations are reported to Listener::misbehaved().
 //
 // dlopen's error message is parsed for the two cases that an operator can fix: a missing library
 // and a missing symbol. Boost.DLL's message isn't used, because it adds an unrelated errno.
@@ -18,6 +18,7 @@
 #include <cstring>
 #include <exception>
 #include <mutex>
+#include <optional>
 #include <set>
 #include <utility>
 #include <vector>
@@ -109,9 +110,6 @@ class HostSide {
   HostSide& operator=(const HostSide&) = delete;
 
   const skep_host* table() const { return reinterpret_cast<const skep_host*>(table_.data()); }
-  void misbehaving(uint64_t number, const std::string& how) const {
-    listener.logged(number, SKEP_LOG_ERROR, "plugin misbehaving: " + how);
-  }
 
   const std::string plugin_id;
   Listener& listener;
@@ -133,8 +131,9 @@ void metric(const skep_host* host, skep_str name, int64_t value, bool set) {
   if (here.metric_names.accept(text(name))) {
     here.listener.metric(text(name), value, set);
   } else {
-    here.misbehaving(0, "a metric is named \"" + readable(text(name), 80) +
-                            "\"; names are [a-z0-9_.]{1,64}, and a driver has at most 64");
+    here.listener.misbehaved(0, Violation::metric_name,
+                             "a metric is named \"" + readable(text(name), 80) +
+                                 "\"; names are [a-z0-9_.]{1,64}, and a driver has at most 64");
   }
 }
 
@@ -161,18 +160,25 @@ int32_t log_level(const skep_host* host) {
   return side(host).listener.log_level();
 }
 
-// Why a driver's reply or stream item is rejected (too large, or not UTF-8). Empty if it is fine.
-std::string fault_of(std::string_view what, std::string_view document, size_t bytes_max) {
+struct OutputFault {
+  Violation kind;
+  std::string how;
+};
+
+// Why a driver's reply or stream item is rejected (too large, or not UTF-8). Nullopt if it is fine.
+std::optional<OutputFault> fault_of(std::string_view what, std::string_view document,
+                                    size_t bytes_max) {
   if (document.size() > bytes_max) {
-    return std::string(what) + " of " + std::to_string(document.size()) +
-           " bytes, over the limit of " + std::to_string(bytes_max);
+    return OutputFault{Violation::too_large,
+                       std::string(what) + " of " + std::to_string(document.size()) +
+                           " bytes, over the limit of " + std::to_string(bytes_max)};
   }
-  if (!is_utf8(document)) return std::string(what) + " that is not UTF-8";
-  return {};
+  if (is_utf8(document)) return std::nullopt;
+  return OutputFault{Violation::not_utf8, std::string(what) + " that is not UTF-8"};
 }
 
-void end_badly(HostSide& here, uint64_t number, const std::string& how) {
-  here.misbehaving(number, how);
+void end_badly(HostSide& here, uint64_t number, Violation kind, const std::string& how) {
+  here.listener.misbehaved(number, kind, how);
   here.listener.completed(number, SKEP_E_INTERNAL, {}, "the driver " + how);
 }
 
@@ -181,16 +187,17 @@ void complete(const skep_host* host, skep_op* op, skep_status status, skep_str r
   HostSide& here = side(host);
   const uint64_t number = number_of(op);
   here.inside.completed(number);
-  const std::string fault = fault_of("gave a reply", text(reply), kReplyMax);
-  if (!fault.empty()) return end_badly(here, number, fault);
+  const std::optional<OutputFault> fault = fault_of("gave a reply", text(reply), kReplyMax);
+  if (fault) return end_badly(here, number, fault->kind, fault->how);
   if (status == SKEP_OK) return here.listener.completed(number, status, text(reply), {});
   if (status > SKEP_OK || status <= SKEP_E_PLUGIN_LOST) {
-    return end_badly(here, number,
+    return end_badly(here, number, Violation::bad_status,
                      "completed with status " + std::to_string(status) +
                          ", which is not a final status (" + readable(text(error), 200) + ")");
   }
   std::string reason = readable(text(error), SKEP_ERROR_MAX);
   if (reason.empty()) {
+    here.listener.misbehaved(number, Violation::no_reason, {});
     reason = "the driver gave error " + std::to_string(status) + " and no reason";
   }
   here.listener.completed(number, status, text(reply), reason);
@@ -198,9 +205,9 @@ void complete(const skep_host* host, skep_op* op, skep_status status, skep_str r
 
 int32_t emit(const skep_host* host, skep_op* op, skep_str item) {
   HostSide& here = side(host);
-  const std::string fault = fault_of("gave an item", text(item), kItemMax);
-  if (fault.empty()) return here.listener.emitted(number_of(op), text(item)) ? 1 : 0;
-  here.misbehaving(number_of(op), fault);
+  const std::optional<OutputFault> fault = fault_of("gave an item", text(item), kItemMax);
+  if (!fault) return here.listener.emitted(number_of(op), text(item)) ? 1 : 0;
+  here.listener.misbehaved(number_of(op), fault->kind, fault->how);
   return 0;
 }
 
@@ -346,7 +353,8 @@ struct Instance::Parts {
     const void* unnamed = nullptr;
     const std::string thrown = thrown_by(
         [&] { unnamed = instance->get_interface(instance->self, std::string(interface).c_str()); });
-    if (!thrown.empty()) host->misbehaving(0, "get_interface " + thrown);
+    if (!thrown.empty())
+      host->listener.misbehaved(0, Violation::exception, "get_interface " + thrown);
     return unnamed;
   }
 
@@ -402,7 +410,8 @@ Result<std::unique_ptr<Instance>> Instance::load(CheckedFile file, PluginIdentit
 Instance::~Instance() {
   const std::string thrown =
       thrown_by([this] { parts_->instance->destroy(parts_->instance->self); });
-  if (!thrown.empty()) parts_->host->misbehaving(0, "destroy " + thrown);
+  if (!thrown.empty())
+    parts_->host->listener.misbehaved(0, Violation::exception, "destroy " + thrown);
 }
 
 const PluginIdentity& Instance::identity() const {
@@ -452,12 +461,14 @@ void Instance::call(const Operation& operation, uint64_t number, std::string_vie
   });
   const bool completed = host.inside.leave(number);
   if (completed) {
-    if (!thrown.empty()) host.misbehaving(number, thrown);
+    if (!thrown.empty()) host.listener.misbehaved(number, Violation::exception, thrown);
     return;
   }
   if (thrown.empty() && status == SKEP_PENDING) return;
-  const std::string broken = thrown.empty() ? contract_violation(status) : thrown;
-  if (!broken.empty()) return end_badly(host, number, broken);
+  if (!thrown.empty()) return end_badly(host, number, Violation::exception, thrown);
+  const std::string broken = contract_violation(status);
+  if (!broken.empty()) return end_badly(host, number, Violation::completion, broken);
+  host.listener.misbehaved(number, Violation::no_reason, {});
   host.listener.completed(number, status, {},
                           "the driver ended the call with an error and no reason");
 }
@@ -466,7 +477,8 @@ void Instance::cancel(uint64_t number) {
   const skep_instance* instance = parts_->instance;
   if (!SKEP_HAS(instance, skep_instance, cancel)) return;
   const std::string thrown = thrown_by([&] { instance->cancel(instance->self, op_of(number)); });
-  if (!thrown.empty()) parts_->host->misbehaving(number, "cancel " + thrown);
+  if (!thrown.empty())
+    parts_->host->listener.misbehaved(number, Violation::exception, "cancel " + thrown);
 }
 
 }  // namespace skep::host

@@ -27,11 +27,35 @@ inline constexpr size_t kReplyMax = size_t{64} << 20;  // an image list of a lar
 inline constexpr size_t kItemMax = size_t{1} << 20;
 inline constexpr size_t kLogLineMax = size_t{8} << 10;
 
+// The ways in which the plugin host sees a driver break its contract.
+enum class Violation : uint8_t {
+  completion = 1,  // a call wasn't completed exactly once, or was used after its end
+  exception,
+  metric_name,
+  too_large,   // a reply or a stream item
+  not_utf8,    // a reply or a stream item
+  bad_status,  // a call was completed with a status that isn't final
+  no_reason,   // a call is about to fail, and the driver gave no error message
+};
+inline constexpr Violation kLastViolation = Violation::no_reason;
+
+// Receives a driver's log lines and its violations. `number` is the call's id, or 0 for none.
+class LogListener {
+ public:
+  virtual ~LogListener() = default;
+  // `level` is SKEP_LOG_*. Lines below the driver's log level are filtered out before this call.
+  virtual void logged(uint64_t number, int32_t level, std::string_view message) = 0;
+  // By default, logs the violation. A missing reason isn't logged: the call's error tells of it.
+  virtual void misbehaved(uint64_t number, Violation kind, std::string_view how) {
+    if (kind == Violation::no_reason) return;
+    logged(number, SKEP_LOG_ERROR, "plugin misbehaving: " + std::string(how));
+  }
+};
+
 // Receives a driver's callbacks, on any thread and even after the instance was destroyed. A
 // Listener must therefore live as long as the process.
-class Listener {
+class Listener : public LogListener {
  public:
-  virtual ~Listener() = default;
   // The driver completed the call with id `number`, which might not be in flight. `status` is
   // SKEP_OK or one of SKEP_E_*. `reply` is the reply for SKEP_OK, otherwise the optional JSON
   // detail. It is UTF-8 and at most kReplyMax bytes, but not validated as JSON. Strings are
@@ -42,9 +66,6 @@ class Listener {
   virtual bool emitted(uint64_t number, std::string_view item) = 0;
   virtual bool cancelled(uint64_t number) = 0;
   virtual int64_t deadline_ms(uint64_t number) = 0;  // CLOCK_MONOTONIC; kNoDeadline for none
-  // Receives a log line from the driver, or about its violation of the contract. `number` is the
-  // operation's, or 0 for none. `level` is SKEP_LOG_*; lines below log_level() are filtered out.
-  virtual void logged(uint64_t number, int32_t level, std::string_view message) = 0;
   virtual int32_t log_level() = 0;
   // Receives a metric (skep.host.metric/1), whose name is already validated. Sets a gauge to
   // `value` if `set`, and otherwise adds `value` to a counter.

@@ -40,6 +40,7 @@ size_t body_max(FrameKind kind) {
     case FrameKind::item:
       return kItemMax;
     case FrameKind::log:
+    case FrameKind::violation:
       return kSmallMax;
     case FrameKind::metric:
       return kSmallMax;
@@ -50,7 +51,7 @@ size_t body_max(FrameKind kind) {
 bool is_known(FrameKind kind, Side sender) {
   const auto number = static_cast<uint16_t>(kind);
   if (sender == Side::host) return number >= 1 && number <= 6;
-  return number == 16 || number == 17 || (number >= 20 && number <= 23);
+  return number == 16 || number == 17 || (number >= 20 && number <= 24);
 }
 
 // Serializes a sequence of numbers and strings.

@@ -14,7 +14,7 @@
 //   taken   number, count              ->    (acknowledges `count` items)
 //                                      <-    reply number, status, reply, error
 //   cancel  number, log_level, end     ->
-//                                      <-    log, metric              at any time
+//                                      <-    log, metric, violation   at any time
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -45,11 +45,12 @@ enum class FrameKind : uint16_t {
   end = 6,
   // The frames below are sent by the driver's helper process, and those above by its parent.
   ready = 16,
-  refused = 17,  // code: ErrorKind; rest: message
-  reply = 20,    // number; code: status; second: reply; rest: error
-  item = 21,     // number; rest: document
-  log = 22,      // number; code: level; rest: message
-  metric = 23,   // code: 1 sets a gauge, 0 adds; value; rest: name
+  refused = 17,    // code: ErrorKind; rest: message
+  reply = 20,      // number; code: status; second: reply; rest: error
+  item = 21,       // number; rest: document
+  log = 22,        // number; code: level; rest: message
+  metric = 23,     // code: 1 sets a gauge, 0 adds; value; rest: name
+  violation = 24,  // number; code: Violation; rest: description
 };
 
 struct FrameHead {

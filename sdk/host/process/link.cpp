@@ -9,8 +9,8 @@ namespace {
 
 constexpr int64_t kItemsUnreadMax = 256;  // per stream, before the driver is asked to pause
 
-std::string misbehaving(uint64_t number, const char* what) {
-  return "plugin misbehaving: operation " + std::to_string(number) + " " + what;
+std::string about_operation(uint64_t number, const char* what) {
+  return "operation " + std::to_string(number) + " " + what;
 }
 
 }  // namespace
@@ -60,8 +60,8 @@ void HostLink::wait_until_idle() {
 void HostLink::completed(uint64_t number, skep_status status, std::string_view reply,
                          std::string_view error) {
   if (end(number, status, reply, error)) return;
-  logged(number, SKEP_LOG_ERROR,
-         misbehaving(number, "was completed more than once, or was never started"));
+  misbehaved(number, Violation::completion,
+             about_operation(number, "was completed more than once, or was never started"));
 }
 
 void HostLink::refuse(uint64_t number) {
@@ -91,7 +91,8 @@ bool HostLink::emitted(uint64_t number, std::string_view item) {
     const std::lock_guard lock(mutex_);
     const auto found = in_flight_.find(number);
     if (found == in_flight_.end()) {
-      logged(number, SKEP_LOG_ERROR, misbehaving(number, "emitted an item after it had ended"));
+      misbehaved(number, Violation::completion,
+                 about_operation(number, "emitted an item after it had ended"));
       return true;
     }
     pause = ++found->second.unread > kItemsUnreadMax;
@@ -117,6 +118,10 @@ int64_t HostLink::deadline_ms(uint64_t number) {
 
 void HostLink::logged(uint64_t number, int32_t level, std::string_view message) {
   output_.log(number, level, message);
+}
+
+void HostLink::misbehaved(uint64_t number, Violation kind, std::string_view how) {
+  output_.violation(number, kind, how);
 }
 
 void HostLink::metric(std::string_view name, int64_t value, bool set) {

@@ -2,7 +2,7 @@
 // and forwards the driver's output to it.
 //
 // Each call's id is kept until the driver completes the call. So a duplicate, late or unknown
-// completion is caught here, and reaches the parent only as a log line.
+// completion is caught here, and reaches the parent only as a reported violation.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -46,6 +46,7 @@ class HostLink : public Listener {
   bool cancelled(uint64_t number) override;
   int64_t deadline_ms(uint64_t number) override;
   void logged(uint64_t number, int32_t level, std::string_view message) override;
+  void misbehaved(uint64_t number, Violation kind, std::string_view how) override;
   int32_t log_level() override { return log_level_; }
   void metric(std::string_view name, int64_t value, bool set) override;
 

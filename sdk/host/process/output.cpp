@@ -102,6 +102,13 @@ void Output::log(uint64_t number, int32_t level, std::string_view message) {
   offer(lock, head, message);
 }
 
+void Output::violation(uint64_t number, Violation kind, std::string_view how) {
+  const FrameHead head{
+      .kind = FrameKind::violation, .code = static_cast<int32_t>(kind), .number = number};
+  Lock lock(mutex_);
+  offer(lock, head, how);
+}
+
 void Output::metric(std::string_view name, int64_t value, bool set) {
   const Lock lock(mutex_);
   int64_t& total = metrics_[{std::string(name), set}];

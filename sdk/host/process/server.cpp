@@ -118,6 +118,7 @@ void Server::read_one(Lock& lock) {
     case FrameKind::reply:
     case FrameKind::item:
     case FrameKind::log:
+    case FrameKind::violation:
     case FrameKind::metric:
       _exit(kExitNonsense);
   }
