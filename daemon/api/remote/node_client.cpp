@@ -36,27 +36,27 @@ constexpr std::chrono::milliseconds kAskingInterval{8};  // longer than a handsh
 constexpr size_t kReplyLinesMax = 16 * 1024;             // bytes of a header, or of a chunk's line
 constexpr size_t kReplyBufferedMax = 256 * 1024;         // bytes of a small body, or of a frame
 
-// How error messages refer to the node: "node HOSTNAME", or else "node ID".
-std::string node_noun(const Context& context, model::NodeId node) {
+// How error messages about the node begin: "node HOSTNAME: ", or else "node ID: ".
+std::string node_error_prefix(const Context& context, model::NodeId node) {
   const store::View* store = context.control.store();
   const store::Row<model::Node> row = store ? store->node(node) : nullptr;
   const bool named = row && !row->description.hostname.empty();
-  return "node " + (named ? row->description.hostname : node.str());
+  return "node " + (named ? row->description.hostname : node.str()) + ": ";
 }
 
 template <class T>
-asio::awaitable<Result<T>> in_time(asio::awaitable<Result<T>> work, std::string node) {
+asio::awaitable<Result<T>> in_time(asio::awaitable<Result<T>> work, std::string error_prefix) {
   using namespace asio::experimental::awaitable_operators;
   asio::steady_timer deadline(co_await asio::this_coro::executor, kNodeAnswerLimit);
   auto first = co_await (std::move(work) || deadline.async_wait(asio::use_awaitable));
   if (first.index() == 0) co_return std::move(std::get<0>(first));
-  co_return fail(ErrorKind::unavailable, node + ": no answer within 15 s");
+  co_return fail(ErrorKind::unavailable, error_prefix + "no answer within 15 s");
 }
 
 class TunnelReply final : public NodeReply {
  public:
-  TunnelReply(std::string node, size_t window_bytes)
-      : node_(std::move(node)), window_bytes_(window_bytes) {
+  TunnelReply(std::string error_prefix, size_t window_bytes)
+      : error_prefix_(std::move(error_prefix)), window_bytes_(window_bytes) {
     parser_.header_limit(kReplyLinesMax);
     parser_.body_limit(std::numeric_limits<uint64_t>::max());
   }
@@ -74,7 +74,7 @@ class TunnelReply final : public NodeReply {
   }
   asio::awaitable<Result<std::optional<std::string>>> read() override;
   asio::awaitable<Result<std::string>> read_all(size_t bytes_max) {
-    return in_time(read_rest(bytes_max), node_);
+    return in_time(read_rest(bytes_max), error_prefix_);
   }
   asio::awaitable<Status> check() override;
 
@@ -85,7 +85,7 @@ class TunnelReply final : public NodeReply {
   }
   transport::Tunnel& tunnel() { return *tunnel_; }
   tl::unexpected<Error> broken(const std::string& why) const {
-    return fail(ErrorKind::unavailable, node_ + ": " + why);
+    return fail(ErrorKind::unavailable, error_prefix_ + why);
   }
 
  private:
@@ -94,7 +94,7 @@ class TunnelReply final : public NodeReply {
   asio::awaitable<Status> advance();
   asio::awaitable<Result<std::string>> read_rest(size_t bytes_max);
 
-  const std::string node_;
+  const std::string error_prefix_;
   const size_t window_bytes_;
   transport::OwnedTunnel tunnel_;
   std::string input_;
@@ -112,7 +112,7 @@ asio::awaitable<Status> TunnelReply::send(Context& context, const Request& asker
                                           std::string_view body, Exchange* source) {
   Result<transport::OwnedTunnel> opened =
       co_await context.control.open_tunnel(node, asker.principal);
-  if (!opened) co_return fail(opened.error().within(node_));
+  if (!opened) co_return fail(opened.error().kind, error_prefix_ + opened.error().message);
   tunnel_ = std::move(*opened);
   tunnel_->widen(window_bytes_);
   parser_.skip(method == "HEAD");
@@ -188,7 +188,7 @@ asio::awaitable<Result<std::string>> TunnelReply::read_rest(size_t bytes_max) {
     if (!piece) co_return all;
     if (piece->size() > bytes_max - all.size()) {
       co_return fail(ErrorKind::too_large,
-                     fmt::format("{}: its answer is larger than {} bytes", node_, bytes_max));
+                     fmt::format("{}its answer is larger than {} bytes", error_prefix_, bytes_max));
     }
     all += *piece;
   }
@@ -201,7 +201,7 @@ asio::awaitable<Status> TunnelReply::check() {
   const auto message = json.find("message");
   const bool told = message != json.end() && message->is_string();
   co_return fail(error_kind_from_http(status()),
-                 node_ + ": " + model::printable(told ? message->get<std::string>() : body));
+                 error_prefix_ + model::printable(told ? message->get<std::string>() : body));
 }
 
 // The total size of the complete stdout/stderr frames at the start of `bytes`.
@@ -276,20 +276,22 @@ asio::awaitable<void> step_through(const std::function<asio::awaitable<void>(siz
 asio::awaitable<Result<std::unique_ptr<NodeReply>>> ask_node(Context& context, const Request& asker,
                                                              model::NodeId node,
                                                              NodeRequest request) {
-  const std::string name = node_noun(context, node);
-  auto reply = std::make_unique<TunnelReply>(name, request.window_bytes);
+  const std::string prefix = node_error_prefix(context, node);
+  auto reply = std::make_unique<TunnelReply>(prefix, request.window_bytes);
   asio::awaitable<Status> sending =
       reply->send(context, asker, node, request.method, request.target, "", request.body);
-  SKEP_CO_TRY(co_await in_time(std::move(sending), name));
+  SKEP_CO_TRY(co_await in_time(std::move(sending), prefix));
   co_return std::unique_ptr<NodeReply>(std::move(reply));
 }
 
 asio::awaitable<Result<std::string>> fetch_from_node(Context& context, const Request& asker,
                                                      model::NodeId node, std::string method,
-                                                     std::string target, size_t bytes_max) {
-  const std::string name = node_noun(context, node);
-  TunnelReply reply(name, transport::Tunnel::kWindowBytes);
-  SKEP_CO_TRY(co_await in_time(reply.send(context, asker, node, method, target, "", ""), name));
+                                                     std::string target, size_t bytes_max,
+                                                     NodeInErrors naming) {
+  const std::string prefix =
+      naming == NodeInErrors::omitted ? "" : node_error_prefix(context, node);
+  TunnelReply reply(prefix, transport::Tunnel::kWindowBytes);
+  SKEP_CO_TRY(co_await in_time(reply.send(context, asker, node, method, target, "", ""), prefix));
   SKEP_CO_TRY(co_await reply.check());
   co_return co_await reply.read_all(bytes_max);
 }
@@ -328,7 +330,7 @@ Answer relay_to_node(Context& context, const Request& request, model::NodeId nod
     const bool anonymous = request.registry_auth->empty();  // "e30=" is {} in base64
     fields += "X-Registry-Auth: " + (anonymous ? "e30=" : *request.registry_auth) + "\r\n";
   }
-  TunnelReply reply(node_noun(context, node), transport::Tunnel::kWindowBytes);
+  TunnelReply reply(node_error_prefix(context, node), transport::Tunnel::kWindowBytes);
   asio::awaitable<Status> sending =
       reply.send(context, request, node, request.method, path, fields, request.body,
                  request.streams_body ? &exchange : nullptr);

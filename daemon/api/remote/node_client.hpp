@@ -51,12 +51,16 @@ asio::awaitable<Result<std::unique_ptr<NodeReply>>> ask_node(Context& context, c
                                                              model::NodeId node,
                                                              NodeRequest request);
 
+// Whether the message of an error begins with "node NAME: ".
+enum class NodeInErrors { named, omitted };
+
 // Sends a request without a body, and returns the whole body of the answer. That body may take
 // another 15 s after the header. Errors: those of ask_node() and of NodeReply; too_large beyond
 // `bytes_max`.
 asio::awaitable<Result<std::string>> fetch_from_node(Context& context, const Request& asker,
                                                      model::NodeId node, std::string method,
-                                                     std::string target, size_t bytes_max);
+                                                     std::string target, size_t bytes_max,
+                                                     NodeInErrors naming = NodeInErrors::named);
 
 // Fails with too_large if `count` nodes are too many to query for one request. `instead` is advice
 // for the user, added to the message.

@@ -111,21 +111,22 @@ Status read_report(const std::string& text, netcheck::NodeReport& into) {
 }
 
 asio::awaitable<Result<std::string>> post_to_node(ClusterCheck& check, model::NodeId node,
-                                                  const char* target) {
-  return fetch_from_node(check.context, check.asker, node, "POST", target, kReportBytesMax);
+                                                  const char* target,
+                                                  NodeInErrors naming = NodeInErrors::named) {
+  return fetch_from_node(check.context, check.asker, node, "POST", target, kReportBytesMax, naming);
 }
 
-// Adds a finding that the node wasn't checked. The node's name is cut off `why`, because the output
-// has a column for it.
+// Adds a finding that the node wasn't checked.
 void note_unchecked(netcheck::NodeReport& report, const std::string& why) {
-  const std::string noun = "node " + report.name + ": ";
-  report.findings.push_back(
-      {"", why.substr(why.starts_with(noun) ? noun.size() : 0), Finding::State::unchecked});
+  report.findings.push_back({"", why, Finding::State::unchecked});
 }
 
 asio::awaitable<void> audit_node(ClusterCheck& check, NodeCheck& node) {
+  // The output has a column for the node's name, so an error needn't repeat it.
+  const NodeInErrors naming =
+      node.report.name.empty() ? NodeInErrors::named : NodeInErrors::omitted;
   const Result<std::string> text =
-      co_await post_to_node(check, node.report.node, check.audit_target.c_str());
+      co_await post_to_node(check, node.report.node, check.audit_target.c_str(), naming);
   node.report.findings.clear();
   if (!text) co_return note_unchecked(node.report, text.error().message);
   check.answered.insert(node.report.node);
