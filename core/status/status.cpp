@@ -150,7 +150,7 @@ class Assessment {
                           (all < report_.counts.size() ? ", not counting jobs" : "");
   }
 
-  // Returns a summary of the rollouts, such as "2 in progress; 1 in trouble". Call it after
+  // Returns a summary of the rollouts, such as "2 in progress; 1 with a problem". Call it after
   // services(), which adds the rollouts' problems to the report.
   std::string updates() const {
     size_t rolling = 0;
@@ -159,7 +159,7 @@ class Assessment {
     });
     const auto troubled = std::ranges::count(report_.problems, Check::updates, &Problem::check);
     return (rolling ? std::to_string(rolling) : "none") + " in progress" +
-           (troubled ? fmt::format("; {} in trouble", troubled) : "");
+           (troubled ? fmt::format("; {} with a problem", troubled) : "");
   }
 
   std::string volumes() {
@@ -233,7 +233,7 @@ class Assessment {
         add(Check::networks, *node, "has damaged networks",
             "`skep net check` lists what isn't repaired yet");
       } else if (!health.network_error.empty()) {
-        add(Check::networks, *node, "has trouble reaching other nodes", health.network_error);
+        add(Check::networks, *node, "reports errors in reaching other nodes", health.network_error);
       } else {
         ++well;
       }

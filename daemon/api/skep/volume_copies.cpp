@@ -43,7 +43,7 @@ Result<agent::VolumeCopy> asked_copy(CopyAction action, const Request& request,
   copy.users = rule->second;
   copy.lease = request.query_value("lease");
   if (!copy.lease.empty() && !model::TaskId::parse(copy.lease))
-    return fail(ErrorKind::invalid, "query hold: not an id");
+    return fail(ErrorKind::invalid, "query lease: not an id");
   copy.while_wanted = [&exchange](asio::awaitable<Status> work) {
     return while_connected(exchange, std::move(work));
   };
