@@ -256,7 +256,7 @@ class Console {
   void say_dimmed(const std::string& text) {
     say(options_.color ? "\033[2m" + text + "\033[0m" : text);
   }
-  void complain(const std::string& text) {
+  void report_error(const std::string& text) {
     ++failures_;
     say(text);
   }
@@ -271,12 +271,12 @@ class Console {
     }
     for (; observations_shown_ < observations_.size(); ++observations_shown_) {
       const conformance::Observation& seen = observations_[observations_shown_];
-      complain("  breaks rule " + std::to_string(seen.rule) + ": " + seen.text);
+      report_error("  breaks rule " + std::to_string(seen.rule) + ": " + seen.text);
     }
     const std::string how = driver_->lost();
     if (!how.empty() && !loss_reported_) {
       loss_reported_ = true;
-      complain("the driver's process is gone: " + how + "; \"restart\" starts it again");
+      report_error("the driver's process is gone: " + how + "; \"restart\" starts it again");
     }
   }
 
@@ -319,11 +319,11 @@ class Console {
   }
   void restart() {
     end_instance();
-    if (const Status started = start(); !started) complain("error: " + started.error().message);
+    if (const Status started = start(); !started) report_error("error: " + started.error().message);
   }
   void kill() {
-    if (options_.in_process) return complain("error: the driver is in this process");
-    if (!is_up()) return complain("error: there is no process to kill");
+    if (options_.in_process) return report_error("error: the driver is in this process");
+    if (!is_up()) return report_error("error: there is no process to kill");
     loss_reported_ = true;  // the user asked for it, so report no crash
     driver_->kill();
     say("killed");
@@ -343,9 +343,9 @@ class Console {
     driver_.reset();
     for (; observations_shown_ < observations_.size(); ++observations_shown_) {
       const conformance::Observation& seen = observations_[observations_shown_];
-      complain("breaks rule " + std::to_string(seen.rule) + ": " + seen.text);
+      report_error("breaks rule " + std::to_string(seen.rule) + ": " + seen.text);
     }
-    if (const Status left = folder_.leave(); !left) complain("error: " + left.error().message);
+    if (const Status left = folder_.leave(); !left) report_error("error: " + left.error().message);
   }
   bool is_up() const { return driver_->loaded() && driver_->lost().empty(); }
 
@@ -359,7 +359,7 @@ class Console {
     for (;;) {
       const Result<Heard> heard = input_.next(kTickMs);
       if (!heard) {
-        complain("error: " + heard.error().message);
+        report_error("error: " + heard.error().message);
         return false;
       }
       driver_->listen(0);
@@ -388,7 +388,7 @@ class Console {
     const bool empty = line && std::holds_alternative<Nothing>(*line);
     if (!options_.interactive && !empty) say("> " + text);
     if (!line) {
-      complain("error: " + line.error().message);
+      report_error("error: " + line.error().message);
     } else if (const auto* word = std::get_if<ConsoleCommand>(&*line)) {
       return obey_command(*word);
     } else if (const auto* called = std::get_if<ConsoleCall>(&*line)) {
@@ -409,13 +409,13 @@ class Console {
   void set_log_level(const std::string& name) {
     const auto level = std::find(std::begin(kLevelNames), std::end(kLevelNames), name);
     if (level == std::end(kLevelNames))
-      return complain("error: log needs debug, info, warning or error");
-    if (!is_up()) return complain("error: the driver's process is gone");
+      return report_error("error: log needs debug, info, warning or error");
+    if (!is_up()) return report_error("error: the driver's process is gone");
     log_level_ = static_cast<int32_t>(level - kLevelNames);
     driver_->set_log_level(log_level_);
   }
   void list_operations() {
-    if (!is_up()) return complain("error: the driver's process is gone");
+    if (!is_up()) return report_error("error: the driver's process is gone");
     for (const host::Operation* operation : operations_of(plugin_.identity.interfaces)) {
       if (driver_->has(*operation)) say(full_name(*operation));
     }
@@ -424,7 +424,7 @@ class Console {
   // ---- one call
   void call(const ConsoleCall& called) {
     if (!is_up()) {
-      return complain("error: the driver's process is gone; \"restart\" starts it again");
+      return report_error("error: the driver's process is gone; \"restart\" starts it again");
     }
     const uint64_t number =
         driver_->begin_text(*called.operation, called.request,
@@ -434,7 +434,7 @@ class Console {
     show_new_output();
     if (!outcome.answered) {
       holds_a_call_ = true;
-      return complain("error: no answer, not even to the cancel; \"restart\" starts it again");
+      return report_error("error: no answer, not even to the cancel; \"restart\" starts it again");
     }
     show(outcome);
     if (outcome.ok()) note(*called.operation, called.request, outcome.reply_text);
@@ -449,7 +449,7 @@ class Console {
     book_.saw(operation, request, reply);
     if (folder_.book_file().empty()) return;
     if (!os::write_file(folder_.book_file(), book_.to_text()))
-      complain("error: " + folder_.book_file() + " can't be written");
+      report_error("error: " + folder_.book_file() + " can't be written");
   }
   Status read_book() {
     const std::string path = folder_.book_file();

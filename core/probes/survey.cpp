@@ -15,8 +15,8 @@ namespace {
 // These two limits keep the text in the answer to a probe (Survey::note()) below 4096 bytes.
 constexpr size_t kLostTasksMax = 120;
 constexpr size_t kRumoursMax = 24;
-// For how many probe rounds this node gossips that a node's state has changed. The news reaches 10
-// 000 nodes in a third of that time.
+// For how many probe rounds this node gossips that a node's state has changed. In a third of that
+// time, the change reaches 10 000 nodes.
 constexpr uint64_t kRoundsOfChanges = 15;
 // Normally the leader decides which tasks get traffic. After this many probe rounds without a
 // manager, a node decides for itself to stop routing to tasks that its probes show to be dead. A

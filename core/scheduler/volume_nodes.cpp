@@ -103,7 +103,7 @@ model::WallTime end_of_grace(const model::NodeStatus& node, std::optional<model:
 }
 
 // Until when a task waits for its volume node, which can't take it now. Unset (no wait) if that
-// node has left, isn't active or violates the constraints. Other obstacles may be temporary: a node
+// node has left, isn't active or violates the constraints. Other reasons may be temporary: a node
 // that has just booted briefly lacks drivers and tunnels.
 model::WallTime end_of_wait(const VolumeNode& volume_node, const Demand& demand,
                             const model::Task& task, model::WallTime now) {

@@ -52,7 +52,7 @@ struct AssignmentSet {
   AssignedVolumes volumes{};
 };
 
-// News about networks from the leader. The agent gets it before any task that depends on it.
+// Changes to networks, from the leader. The agent gets them before any task that depends on them.
 struct NetworkChanges {
   model::NodeId self;                      // this node
   std::set<endpoints::Topic> followed;     // all topics that the managers keep up to date here

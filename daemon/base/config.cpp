@@ -26,7 +26,7 @@ constexpr size_t kPluginNameMax = 63;  // bytes
 constexpr const char* kDefaultPath = "/etc/skep/skepd.toml";
 
 // An error that names the file and the line of `node`.
-tl::unexpected<Error> complain(std::string_view origin, const toml::node& node,
+tl::unexpected<Error> error_at(std::string_view origin, const toml::node& node,
                                const std::string& message) {
   return fail(ErrorKind::invalid,
               fmt::format("{}:{}: {}", origin, node.source().begin.line, message));
@@ -101,7 +101,7 @@ class Section {
   Status nothing_else() const {
     for (const auto& [key, node] : table_) {
       if (std::find(known_.begin(), known_.end(), key.str()) == known_.end()) {
-        return complain(origin_, node, "unknown key '" + name(key.str()) + "'");
+        return error_at(origin_, node, "unknown key '" + name(key.str()) + "'");
       }
     }
     return {};
@@ -126,7 +126,7 @@ class Section {
 
   tl::unexpected<Error> must_be(std::string_view key, const toml::node& node,
                                 const std::string& expected) const {
-    return complain(origin_, node, "'" + name(key) + "' must be " + expected);
+    return error_at(origin_, node, "'" + name(key) + "' must be " + expected);
   }
 
   std::string name(std::string_view key) const {
@@ -159,12 +159,12 @@ Status read_plugins(const toml::table& table, std::string_view origin, Config& c
   for (const auto& [key, node] : table) {
     const std::string path = "plugins." + std::string(key.str());
     const toml::table* section_table = node.as_table();
-    if (!section_table) return complain(origin, node, "'" + path + "' must be a table");
+    if (!section_table) return error_at(origin, node, "'" + path + "' must be a table");
     Section section(*section_table, path, origin);
     PluginSection plugin;
     plugin.name = key.str();
     if (!is_plugin_name(plugin.name)) {
-      return complain(origin, node,
+      return error_at(origin, node,
                       "a plugin's name must be 1 to 63 characters of a-z, 0-9 and '-', and begin "
                       "with a letter or digit; got '" +
                           plugin.name + "'");
@@ -178,12 +178,12 @@ Status read_plugins(const toml::table& table, std::string_view origin, Config& c
     SKEP_TRY(section.nothing_else());
     if (!plugin.isolation.empty() && plugin.isolation != "process" &&
         plugin.isolation != "in-process") {
-      return complain(
+      return error_at(
           origin, *section_table->get("isolation"),
           "'" + path + ".isolation' must be process or in-process, not '" + plugin.isolation + "'");
     }
     if (limits) SKEP_TRY(read_limits(*limits, path + ".limits", origin, plugin));
-    if (plugin.path.empty()) return complain(origin, node, "'" + path + ".path' is missing");
+    if (plugin.path.empty()) return error_at(origin, node, "'" + path + ".path' is missing");
     if (own) {
       std::ostringstream json;
       json << toml::json_formatter{*own};
@@ -199,7 +199,7 @@ Status read_plugins(const toml::table& table, std::string_view origin, Config& c
 Status read_volume_drivers(const toml::table& table, std::string_view origin, Config& config) {
   for (const auto& [key, node] : table) {
     const std::string path = "volume_drivers." + std::string(key.str());
-    if (!node.is_table()) return complain(origin, node, "'" + path + "' must be a table");
+    if (!node.is_table()) return error_at(origin, node, "'" + path + "' must be a table");
     Section section(*node.as_table(), path, origin);
     std::vector<std::string> allowed;
     int64_t timeout_ms = 0;
@@ -208,14 +208,14 @@ Status read_volume_drivers(const toml::table& table, std::string_view origin, Co
     SKEP_TRY(section.flag("single_node", single_node));
     SKEP_TRY(section.flag("preempt", preempt));
     if (preempt && !single_node) {
-      return complain(origin, node, "'" + path + ".preempt' needs single_node = true");
+      return error_at(origin, node, "'" + path + ".preempt' needs single_node = true");
     }
     SKEP_TRY(section.texts("allowed_options", allowed));
     SKEP_TRY(section.count("timeout_ms", 1, timeout_ms));
     SKEP_TRY_ASSIGN(const toml::table* options, section.table("options"));
     SKEP_TRY(section.nothing_else());
     if (options && !options->empty() && !options->is_homogeneous(toml::node_type::string)) {
-      return complain(origin, *options, "the values of '" + path + ".options' must be strings");
+      return error_at(origin, *options, "the values of '" + path + ".options' must be strings");
     }
     std::ostringstream json;
     json << toml::json_formatter{node};
@@ -231,7 +231,7 @@ Status read_images(const toml::table& table, std::string_view origin, images::Di
   SKEP_TRY(section.size("full_below", 0, limits.full_below_bytes));
   if (limits.remove_above_percent > 100 ||
       limits.remove_until_percent > limits.remove_above_percent) {
-    return complain(
+    return error_at(
         origin, table,
         "'images.remove_above_percent' must be from 'images.remove_until_percent' to 100");
   }
@@ -246,7 +246,7 @@ Status read_ui(const toml::table& table, std::string_view origin, UiSection& ui)
   SKEP_TRY(section.texts("names", ui.names));
   SKEP_TRY(section.nothing_else());
   if (ui.key.empty() == ui.certificate.empty() && ui.key.empty() == ui.names.empty()) return {};
-  return complain(origin, table, "TLS needs all of 'ui.certificate', 'ui.key' and 'ui.names'");
+  return error_at(origin, table, "TLS needs all of 'ui.certificate', 'ui.key' and 'ui.names'");
 }
 
 Status read_labels(const toml::table& table, std::string_view origin, Config& config) {
@@ -290,7 +290,7 @@ Status read_bridge_pools(Section& top, const toml::table& root, std::string_view
   for (const std::string& text : pools) {
     const Result<model::Cidr> pool = model::parse_pool(text, /*subnet_size=*/24);
     if (!pool) {
-      return complain(origin, *root.get("bridge_pools"),
+      return error_at(origin, *root.get("bridge_pools"),
                       "'bridge_pools': '" + text + "' is not a usable IPv4 subnet of /24 or wider");
     }
     config.bridge_pools.push_back(*pool);
@@ -305,13 +305,13 @@ Status read(const toml::table& root, std::string_view origin, Config& config) {
   SKEP_TRY(top.text("hostname", config.hostname));
   SKEP_TRY(top.texts("generic_resources", config.generic_resources));
   if (const auto declared = model::parse_node_resources(config.generic_resources); !declared) {
-    return complain(origin, *root.get("generic_resources"),
+    return error_at(origin, *root.get("generic_resources"),
                     "'generic_resources': " + declared.error().message);
   }
   SKEP_TRY(top.texts("services_may_use", config.services_may_use));
   for (const std::string& grant : config.services_may_use) {
     if (std::ranges::count(model::kHostGrants, grant) > 0) continue;
-    return complain(origin, *root.get("services_may_use"),
+    return error_at(origin, *root.get("services_may_use"),
                     "'services_may_use': '" + grant + "' is not devices, privileged or host-pid");
   }
   SKEP_TRY(read_bridge_pools(top, root, origin, config));
@@ -349,7 +349,7 @@ Status read(const toml::table& root, std::string_view origin, Config& config) {
     SKEP_TRY(section.nothing_else());
     constexpr std::array<std::string_view, 4> kLevels = {"debug", "info", "warning", "error"};
     if (std::find(kLevels.begin(), kLevels.end(), config.log_level) == kLevels.end()) {
-      return complain(
+      return error_at(
           origin, *log,
           "'log.level' must be debug, info, warning or error, not '" + config.log_level + "'");
     }
@@ -363,7 +363,7 @@ Status read(const toml::table& root, std::string_view origin, Config& config) {
   add_shipped_balancers(config);
   if (const toml::node* line = root.get("balancers")) {
     const Status named = name_balancers(balancers, config);
-    if (!named) return complain(origin, *line, "'balancers' " + named.error().message);
+    if (!named) return error_at(origin, *line, "'balancers' " + named.error().message);
   }
   return {};
 }

@@ -11,18 +11,18 @@ namespace skep::docker_json {
 namespace {
 
 template <class Spec, class Parse>
-Status parse_objects(const Json& list, const Path& path, const std::string& noun,
+Status parse_objects(const Json& list, const Path& path, const std::string& type_name,
                      std::vector<Spec>& specs, Parse parse) {
   if (!list.is_array()) return wrong_type(path, "a list", list);
   constexpr size_t kListedMax = 4096;  // far above a stack's limits; an empty spec takes 2 KiB
   if (list.size() > kListedMax)
-    return fail(ErrorKind::too_large, "this stack has too many " + noun + "s; split it");
+    return fail(ErrorKind::too_large, "this stack has too many " + type_name + "s; split it");
   for (const Json& object : list) {
     const Json* name = find_field(object, "Name");
     if (!name || !name->is_string())
-      return fail(ErrorKind::invalid, "a stack's " + noun + " needs a name");
+      return fail(ErrorKind::invalid, "a stack's " + type_name + " needs a name");
     Result<Spec> spec = parse(document_text(object));
-    if (!spec) return fail(spec.error().within(noun + " " + name->get<std::string>()));
+    if (!spec) return fail(spec.error().within(type_name + " " + name->get<std::string>()));
     specs.push_back(std::move(*spec));
   }
   return {};

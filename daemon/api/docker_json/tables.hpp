@@ -52,8 +52,8 @@ struct Codec<A> {
     }
     out = A::parse(text).value_or(A());
     if (out) return {};
-    const char* noun = std::is_same_v<A, model::Cidr> ? "subnet" : "address";
-    return wrong_value(path, "'" + text + "' is not a valid " + noun);
+    const char* type_name = std::is_same_v<A, model::Cidr> ? "subnet" : "address";
+    return wrong_value(path, "'" + text + "' is not a valid " + type_name);
   }
   static void print(const A& value, Writer& out) { out.string(value ? value.str() : ""); }
 };
@@ -141,21 +141,22 @@ Status parse_links(const Json& object, model::NetworkAttachment& network, const 
 // Reads the object's MacAddress, if it has one, into the option kMacOption.
 Status parse_mac(const Json& object, model::NetworkAttachment& network, const Path& path);
 
-// Fails with `unimplemented` if `json` sets a Docker field that skep doesn't support. `noun` is the
-// type of `json`, such as "ServiceSpec", and selects the fields from the list in unsupported.cpp.
-Status refuse_unsupported(std::string_view noun, const Json& json);
+// Fails with `unimplemented` if `json` sets a Docker field that skep doesn't support. `type_name` is
+// the type of `json`, such as "ServiceSpec", and selects the fields listed in unsupported.cpp.
+Status refuse_unsupported(std::string_view type_name, const Json& json);
 // Calls refuse_unsupported() for each element of the list at `path` in `json`, if there is such a
 // list.
-Status refuse_unsupported_in_list(std::string_view noun, const Json& json, std::string_view path);
+Status refuse_unsupported_in_list(std::string_view type_name, const Json& json,
+                                  std::string_view path);
 // Calls refuse_unsupported() for each of the mounts at `path`. Also checks their types.
 Status refuse_unsupported_mounts(const Json& json,
                                  std::string_view path = "TaskTemplate.ContainerSpec.Mounts");
 
 // Parses a request's body into a T. Fails if it sets a Docker field that skep doesn't support.
 template <class T>
-Result<T> parse_supported(std::string_view noun, std::string_view text) {
+Result<T> parse_supported(std::string_view type_name, std::string_view text) {
   SKEP_TRY_ASSIGN(const Json json, parse_document(text));
-  SKEP_TRY(refuse_unsupported(noun, json));
+  SKEP_TRY(refuse_unsupported(type_name, json));
   return parse_body<T>(json);
 }
 

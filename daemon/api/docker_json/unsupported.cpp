@@ -24,7 +24,7 @@ enum class Refuse : uint8_t {
 };
 
 struct Unsupported {
-  std::string_view noun;
+  std::string_view type_name;
   std::string_view path;
   Refuse refuse = Refuse::when_set;
 };
@@ -86,9 +86,9 @@ std::string_view detail(Refuse refuse) {
 
 }  // namespace
 
-Status refuse_unsupported(std::string_view noun, const Json& json) {
+Status refuse_unsupported(std::string_view type_name, const Json& json) {
   for (const Unsupported& entry : kUnsupported) {
-    if (entry.noun != noun) continue;
+    if (entry.type_name != type_name) continue;
     const Json* value = find_path(json, entry.path);
     if (value && refused(*value, entry.refuse)) {
       return fail(ErrorKind::unimplemented, "not implemented yet: " + std::string(entry.path) +
@@ -98,10 +98,11 @@ Status refuse_unsupported(std::string_view noun, const Json& json) {
   return {};
 }
 
-Status refuse_unsupported_in_list(std::string_view noun, const Json& json, std::string_view path) {
+Status refuse_unsupported_in_list(std::string_view type_name, const Json& json,
+                                  std::string_view path) {
   const Json* list = find_path(json, path);
   if (!list || !list->is_array()) return {};
-  for (const Json& element : *list) SKEP_TRY(refuse_unsupported(noun, element));
+  for (const Json& element : *list) SKEP_TRY(refuse_unsupported(type_name, element));
   return {};
 }
 

@@ -59,17 +59,18 @@ Result<std::optional<agent::RegistryAuth>> parse_registry_auth(const std::string
 std::optional<agent::RemoteImage> resolve_stored_image(const store::View* store,
                                                        const std::string& reference) {
   const store::Row<model::Cluster> cluster = store ? store->cluster() : nullptr;
-  const auto* held = cluster ? requests::find_stored_image(cluster->images, reference) : nullptr;
-  if (!held) return std::nullopt;
-  agent::RemoteImage found{held->digest, held->media_type, held->manifest_size, {}};
-  found.platforms.push_back({"linux", held->architecture, ""});
+  const auto* stored = cluster ? requests::find_stored_image(cluster->images, reference) : nullptr;
+  if (!stored) return std::nullopt;
+  agent::RemoteImage found{stored->digest, stored->media_type, stored->manifest_size, {}};
+  found.platforms.push_back({"linux", stored->architecture, ""});
   return found;
 }
 
 void pin_stored_image(const store::View& store, const model::TaskSpec* before,
                       model::TaskSpec& task) {
   if (is_pinned(task) || (before && before->container.image == task.container.image)) return;
-  if (const auto held = resolve_stored_image(&store, task.container.image)) pin_image(task, *held);
+  if (const auto stored = resolve_stored_image(&store, task.container.image))
+    pin_image(task, *stored);
 }
 
 // Writes the digest and the platforms exactly as Docker's clients would, so that a later deploy by

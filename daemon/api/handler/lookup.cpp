@@ -28,8 +28,8 @@ using Rows = std::vector<store::Row<T>>;
 // only id with that prefix. `walk` visits rows from a given id on. The table is never scanned,
 // because each client that waits for a service polls five times a second.
 template <class T, class Walk>
-Result<store::Row<T>> choose(std::string_view noun, std::string_view reference, store::Row<T> exact,
-                             const Rows<T>& named, const Walk& walk) {
+Result<store::Row<T>> choose(std::string_view type_name, std::string_view reference,
+                             store::Row<T> exact, const Rows<T>& named, const Walk& walk) {
   if (exact) return exact;
   if (named.size() == 1) return named.front();
   size_t matches = named.size();
@@ -42,7 +42,7 @@ Result<store::Row<T>> choose(std::string_view noun, std::string_view reference, 
       return ++matches <= kMatchesCountedMax;
     });
   }
-  const std::string what = std::string(noun) + " " + std::string(reference);
+  const std::string what = std::string(type_name) + " " + std::string(reference);
   if (matches == 1) return prefixed;
   if (matches == 0) return fail(ErrorKind::not_found, what + " not found");
   return fail(ErrorKind::invalid, fmt::format("{} is ambiguous ({}{} matches found)", what,
@@ -75,14 +75,14 @@ Result<store::Row<model::Node>> find_node(const store::View& store, std::string_
 }
 
 template <store::Named T>
-Result<store::Row<T>> find_named(const store::View& store, std::string_view noun,
+Result<store::Row<T>> find_named(const store::View& store, std::string_view type_name,
                                  std::string_view reference) {
   const auto id = store::IdOf<T>::parse(reference);
-  return choose<T>(noun, reference, id ? store.get(*id) : nullptr,
+  return choose<T>(type_name, reference, id ? store.get(*id) : nullptr,
                    one_or_none(store.by_name<T>(reference)),
                    [&](store::IdOf<T> from, const auto& visit) { store.walk(from, visit); });
 }
-#define SKEP_FIND_FILE(Type, noun)                                  \
+#define SKEP_FIND_FILE(Type, type_name)                             \
   template Result<store::Row<model::Type>> find_named<model::Type>( \
       const store::View&, std::string_view, std::string_view);
 SKEP_FILE_KINDS(SKEP_FIND_FILE)

@@ -14,9 +14,9 @@
 
 namespace skep::api {
 
-// Finds an object of any type that has unique names. `noun` is the type's name in errors.
+// Finds an object of any type that has unique names. `type_name` is the type's name in errors.
 template <store::Named T>
-Result<store::Row<T>> find_named(const store::View& store, std::string_view noun,
+Result<store::Row<T>> find_named(const store::View& store, std::string_view type_name,
                                  std::string_view reference);
 Result<store::Row<model::Node>> find_node(const store::View& store, std::string_view reference);
 Result<store::Row<model::Service>> find_service(const store::View& store,

@@ -122,7 +122,7 @@ struct ClusterFeed {
   HealthByNode node_health;
   // The store's applied index and the leader's id when `snapshot` was taken. A new snapshot is
   // taken when either changes, or at `due_at`.
-  std::pair<uint64_t, model::NodeId> pictured;
+  std::pair<uint64_t, model::NodeId> snapshot_version;
   base::MonoTime due_at;
 };
 
@@ -164,7 +164,7 @@ FeedStep renew_snapshot(Context& context, ClusterFeed& feed) {
   SKEP_CO_TRY(need_store(context));
   const base::MonoTime begun = base::mono_time();
   const std::pair present(context.control.store()->applied_index(), context.control.leader());
-  if (std::exchange(feed.pictured, present) == present && begun < feed.due_at)
+  if (std::exchange(feed.snapshot_version, present) == present && begun < feed.due_at)
     co_return kFeedRestMin;
   feed.due_at = begun + kSnapshotAgeMax;
   std::shared_ptr<const ClusterSnapshot> next;

@@ -59,13 +59,13 @@ function detailsOf(attributes: Labels): string {
 /** Puts the usual requests into words. Others stay as they were sent. */
 function requestEntry({ Action, Actor }: Event, names: Map<string, string | undefined>) {
   const { user, status: _, service, rollback, ...rest } = Actor.Attributes;
-  const [, method, noun, last = ""] =
+  const [, method, type, last = ""] =
     /^(\w+) \/(\w+)s\/(?:[^/]+\/)?([^/]+)$/.exec(Action.replace("/skep/v1/stacks", "/stacks")) ?? [];
   const verb = rollback === "previous" ? "rolled back" : VERBS[method === "DELETE" ? "remove" : last];
   if (last === "update") delete rest.image; // it is sent even if it stays; a new one has an event of its own
   const task = cluster.tasks.get(Actor.ID);
   const name = service ?? (task ? taskName(task) : (names.get(Actor.ID) ?? Actor.ID));
-  return { who: user, what: verb ? `${verb} ${noun} ${name}` : (REQUESTS[Action] ?? Action), details: detailsOf(rest) };
+  return { who: user, what: verb ? `${verb} ${type} ${name}` : (REQUESTS[Action] ?? Action), details: detailsOf(rest) };
 }
 
 function changeEntry({ Type, Action, Actor }: Event) {
@@ -85,10 +85,10 @@ function entriesOf(events: Event[]) {
   const names = new Map(changes.map(({ Actor }) => [Actor.ID, Actor.Attributes.name])); // of removed objects too
   const moment = ({ Actor, time }: Event) => `${names.get(Actor.ID) ?? Actor.ID} ${time}`;
   const requested = new Set(requests.map(moment));
-  const news = changes.filter(
+  const shownChanges = changes.filter(
     (event) => Object.keys(event.Actor.Attributes).some((key) => key !== "name") || !requested.has(moment(event)),
   );
-  return [...news, ...requests]
+  return [...shownChanges, ...requests]
     .sort((a, b) => b.timeNano - a.timeNano)
     .map((event) => ({
       time: event.timeNano / 1e6,

@@ -27,10 +27,10 @@ export function ServiceTable({ services, step }: { services: Service[]; step?: n
       </Empty>
     );
   }
-  const troubled = new Set(cluster.status.Problems.map((problem) => problem.ID));
+  const affected = new Set(cluster.status.Problems.map((problem) => problem.ID));
   return (
     <Table
-      rows={byName(services).sort((a, b) => Number(troubled.has(b.ID)) - Number(troubled.has(a.ID)))}
+      rows={byName(services).sort((a, b) => Number(affected.has(b.ID)) - Number(affected.has(a.ID)))}
       id={(service) => service.ID}
       step={step}
       empty={<Empty>No service matches. Search for a part of a name or of an image.</Empty>}
