@@ -65,9 +65,10 @@ struct Fault {
 struct Losses {
   std::set<model::NodeId> silent{};
   std::map<model::NodeId, std::set<model::TaskId>> tasks{};  // by the node that has listed them
-  // The nodes in `silent` or `tasks` whose state hasn't changed for 15 probe rounds. A silent node
-  // is included only while another node or a manager answers. Otherwise the whole network may be
-  // down, and open connections can survive that.
+  // The nodes in `silent` or `tasks` whose loss counts as certain, because it has lasted 15 probe
+  // rounds. Their lost tasks are removed from the balancer; other lost tasks keep their open
+  // connections. If this node reaches no other node and no manager, a silent node isn't listed: the
+  // whole network may be down, and open connections can survive that.
   std::set<model::NodeId> settled{};
   bool operator==(const Losses&) const = default;
 };

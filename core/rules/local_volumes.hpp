@@ -42,10 +42,12 @@ inline bool names_a_bind(std::string_view volume) {
 std::string mount_text(const std::string& text, const Task& task, const ServiceSpec& spec,
                        const Node* node);
 
-// The names of the local volumes that every task of `spec` in the slot of `task` mounts, with
-// templates expanded. Omits names that depend on the task or the node. Empty in a global mode.
-// Includes only the anonymous volumes that `task` has reported; store::slot_volumes() also has
-// those of the slot's earlier tasks.
+// Lists the local volumes that `task` passes on to the next task in its slot, with templates
+// expanded. So "data-{{.Task.Slot}}" is listed, but a name made from the task's id or its node
+// isn't. Returns nothing for a global service or job.
+//
+// Anonymous volumes are taken from the status of `task` alone. To include those of the slot's
+// earlier tasks, use store::slot_volumes().
 std::vector<std::string> slot_volumes(const Task& task, const ServiceSpec& spec);
 
 // The id of the claim that the slot of `task` has, or would have, on `volume`. All claims of a slot

@@ -25,10 +25,11 @@
 
 namespace skep::store {
 
-// The committed rows of one object type.
+// A table of the committed rows of type T (all tasks, for example), with lookup and iteration by
+// id.
 //
-// The Store has one per type as a private base and changes them only in apply(). It keeps the
-// indexes itself.
+// Store inherits from one StoredRows for each object type, and Store::apply() changes the rows. All
+// other indexes are members of Store, not of this class.
 template <class T>
 class StoredRows : public virtual RowsOf<T> {
  public:

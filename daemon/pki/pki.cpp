@@ -353,8 +353,6 @@ Result<model::Issuer> verify_chain(const std::vector<Certificate>& roots,
 
 // Checks that the certificate is a CA that allows intermediate CAs.
 Status check_signs_others(X509* root) {
-  // Besides being a CA, the root needs a subject key id (the last check below). Without one,
-  // OpenSSL couldn't tell it from another root of the same name when it builds a certificate chain.
   if (X509_check_ca(root) != 1 || (X509_get_extension_flags(root) & EXFLAG_BCONS) == 0) {
     return fail(ErrorKind::invalid, "SigningCACert: the certificate is not a CA certificate");
   }
@@ -366,6 +364,8 @@ Status check_signs_others(X509* root) {
     return fail(ErrorKind::invalid,
                 "SigningCACert: its path length is 0, so it could never cross-sign its successor");
   }
+  // Without a subject key id, OpenSSL couldn't tell this root from another one of the same name
+  // when it builds a certificate chain.
   if (X509_get0_subject_key_id(root) == nullptr) {
     return fail(ErrorKind::invalid, "SigningCACert: it has no subject key identifier");
   }

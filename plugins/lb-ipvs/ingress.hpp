@@ -1,19 +1,23 @@
-// The devices, routes and rules that lead a published port through IPVS to a container on any node.
+// Sets up the devices, routes and nftables rules that carry a connection from a published port to a
+// container on any node. IPVS, the kernel's load balancer, chooses the container (the backend).
 //
-// IPVS runs in its own network namespace, the director, behind a veth. There it can serve
-// 127.0.0.1, and shares neither its table nor its time-outs with other software. It knows a remote
-// backend by a made-up address, its alias. The container sees the client's address. For conntrack,
-// a connection through node A to a container on node B is up to three flows:
+// IPVS runs in a network namespace of its own, called the director, which a veth pair connects to
+// the node. That lets it serve connections to 127.0.0.1, and keeps its table and timeouts apart
+// from other software. In that table, a backend on another node has a made-up address, called its
+// alias. Only destinations are translated, so the container sees the client's address.
+//
+// Example: a client connects to port 8080 of node A, and reaches port 80 of a container on node B.
+// The kernel's connection tracking (conntrack) sees up to three separate flows:
 //
 //  1  client -> A:8080     A translates the destination to the director's address.
 //  2  client -> alias:80   IPVS has chosen a backend. A sends the packet to a local container, or
 //                          through the ingress tunnel to B.
 //  3  client -> alias:80   B translates the destination to the container that the tunnel's header
-//                          names, and keeps A's address in the flow's mark for the replies.
+//                          names, and saves A's address in the conntrack mark, for the replies.
 //
 // lb-ebpf uses the same tunnel format (docs/drivers/tunnel.md), so A and B may run either driver.
-// One route encapsulates all tunnelled packets, addressed to this node; an nftables rule then fills
-// in the real header and receiver.
+// There is no route for each backend. A single route adds a dummy tunnel header to every packet,
+// and an nftables rule then writes the real container and node into it.
 //
 // Replies in flows 2 and 3 must leave by the device that the request came in on, wherever the
 // client is. So during routing, the client's address is swapped for a placeholder that is routed to

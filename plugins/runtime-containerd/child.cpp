@@ -1,4 +1,6 @@
-// Starts the driver's helper programs, and guards mounts of a container's root with flock.
+// Starts the two programs that the runtime driver needs: skep-archive, which copies files, and
+// skep-log, which handles a container's output. Also has the file lock (flock) that is held while
+// the driver has a container's root file system mounted.
 // SPDX-License-Identifier: Apache-2.0
 #include "runtime-containerd/child.hpp"
 

@@ -123,8 +123,9 @@ class Containers {
   // Like free_process(), but also kills the log forwarder, and deletes the files that record the
   // container's start time and exit status.
   void end_process(const std::string& id, const sdk::json& request);
-  // Reserves for cleanup, and returns, the `ids` that no create() is working on. A new create() of
-  // a reserved id waits until the result is destroyed.
+  // Locks container ids, so that their leftovers can be deleted without a race with create(). Skips
+  // the ids that a create() is working on, and returns the others. They stay locked until the
+  // returned set is destroyed; a create() of a locked id waits for that.
   std::shared_ptr<const std::set<std::string>> claim(const std::vector<std::string>& ids);
   // Waits until containerd has cleaned up after interrupted creates of these ids, and kills shims
   // that it has lost track of.

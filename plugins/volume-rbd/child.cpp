@@ -1,5 +1,5 @@
-// Runs the driver's child processes. Their output goes to in-memory files instead of pipes, so a
-// child never blocks on writing it.
+// Runs programs such as Ceph's `rbd` for the volume driver, with a timeout. Their output goes to
+// in-memory files instead of pipes, so a program never blocks on writing it.
 // SPDX-License-Identifier: Apache-2.0
 #include "child.hpp"
 

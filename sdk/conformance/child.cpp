@@ -1,8 +1,9 @@
 // Runs a conformance test case in a forked child, collects its result, and cleans up.
 //
-// The child dies with its parent (PR_SET_PDEATHSIG), and the driver's helper processes die with the
-// child. The result goes to a file next to the scratch directory, not to a pipe: if a driver kills
-// the child midway, there is simply no file.
+// The driver under test may crash, so each test case gets a process of its own. The kernel kills
+// that process if the conformance kit exits (PR_SET_PDEATHSIG), and the driver's helper processes
+// die with it. It writes its result to a file beside the case's temporary directory, not to a pipe:
+// after a crash there is then no result, rather than half of one.
 // SPDX-License-Identifier: Apache-2.0
 #include "sdk/conformance/child.hpp"
 

@@ -95,8 +95,8 @@ drivers::RestorePlan LocalNetwork::plan(KnownEndpoints known) {
   Result<std::vector<StoredNetwork>> networks = db_.networks();
   if (!networks) base::log_error("agent", networks.error().message);
   if (networks) {
-    // Restore the default bridge before the user-defined ones. The driver's firewall rules cover
-    // only the bridges that were restored so far.
+    // Sort the default bridge to the front. While the driver restores bridges one by one, its
+    // firewall has rules only for those restored so far, so a later bridge is briefly without any.
     std::ranges::stable_sort(*networks, {}, &StoredNetwork::user_defined);
     for (StoredNetwork& network : *networks) {
       if (network.name != kName && !network.user_defined) continue;  // cluster-wide

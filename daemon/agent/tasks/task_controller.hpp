@@ -1,26 +1,29 @@
-// A coroutine that drives one task through its states, from assignment to final cleanup.
+// Runs one task on this node: a coroutine that creates, starts, stops and removes the task's
+// container (through lifecycle/container_controller.hpp), and reports the task's state to the
+// leader.
 //
 //   ACCEPTED -> PREPARING -> READY -> STARTING -> RUNNING -> COMPLETE | FAILED
-//   a task stays READY until its desired state is beyond READY
-//   any -> SHUTDOWN when that is desired;  before STARTING a final error is REJECTED
 //
-// The task owns one container, and lifecycle/container_controller.hpp does the work on it.
+// A task waits in READY until the leader wants it to run. From any state, it goes to SHUTDOWN when
+// the leader wants it stopped. A permanent error before STARTING makes it REJECTED.
 //
-// Invariants: the observed state never goes backwards, and every change is stored, shown and
-// reported before the next step. A transient failure (runtime or registry unavailable) leaves the
-// state unchanged and sets status.error. The step is retried with backoff, or as soon as the
-// runtime recovers. An outage never causes a running task to be touched.
+// The state never goes backwards. Before the task goes on, each change is saved on disk, shown in
+// the node's API and reported. If the container runtime or the registry is unavailable, the state
+// stays, status.error says why, and the call is retried with backoff, or as soon as the runtime is
+// back. Such an outage never affects a running task.
 //
 // RUNNING means that the task accepts connections, so balancers and rolling updates wait for it. A
 // task stays STARTING until its health check passes or, without one, until it listens on its
-// published TCP ports. An unhealthy task is withdrawn at once, and is FAILED when it has stopped.
-// The stop signal is delayed briefly so that all nodes can withdraw the task.
+// published TCP ports. An unhealthy task is taken out of load balancing at once, and is FAILED when
+// it has stopped. The stop signal is delayed briefly, so that all nodes first stop sending it new
+// connections.
 //
-// It deliberately never restarts anything. A finished task is kept until the managers unassign it
-// or request its removal. Its container is stopped but can be inspected. Volumes that another node
-// may need are unmounted, and its network is released once its sockets have sent what it wrote.
+// A task is never restarted here; the leader creates a new one. A finished task keeps its stopped
+// container, for `docker inspect`, until the leader unassigns or removes the task. Volumes that
+// another node may need are unmounted, and the container leaves its networks once its sockets have
+// sent their remaining data.
 //
-// Runs on the loop.
+// Runs on the event loop.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

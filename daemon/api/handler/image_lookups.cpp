@@ -1,4 +1,6 @@
-// Remembers failed image lookups, and sets the digest and the platforms in a service's spec.
+// Pins a service's image: turns "nginx:1.27" in its spec into "nginx:1.27@sha256:...", so that all
+// nodes run the same image, and records the platforms (OS and architecture) that the image
+// supports. If the registry couldn't be asked for the digest, an updated service keeps its old one.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/handler/image_lookups.hpp"
 

@@ -186,8 +186,11 @@ void NetworkReconciler::mark_former_owners() {
   }
 }
 
-// Updates the balancer's services for the host-mode ports. While an update changes a port's mode, a
-// host-mode port and an ingress port may have the same number. The host-mode port wins.
+// Recomputes the balancer's entries for this node's host-mode ports.
+//
+// The node doesn't serve an ingress port while its number is taken (`taken_`), by another process
+// or by a host-mode port. The latter happens while a service is updated from one mode to the other.
+// So a service whose port became taken or free is marked, to be sent to the balancer again.
 void NetworkReconciler::mark_host_ports() {
   const std::set<model::Port> before = std::exchange(taken_, context_.host_ports.ports());
   const std::set<model::Port> closed = context_.reserved.closed();

@@ -34,8 +34,8 @@ class ReservedPorts {
   // last reserve(), except those that another process had first: it must be able to bind them
   // again.
   model::Labels to_store() const;
-  // After a reboot, reserves the ports that were saved from to_store(). Their allowed clients
-  // weren't saved, so these reservations refuse all IPv6 clients.
+  // Reserves the published ports again after a reboot. `stored` is what to_store() returned before
+  // it. That doesn't say which IPv6 addresses may connect to a port, so none may for now.
   boost::asio::awaitable<void> restore(model::Labels stored);
   // Forgets the ports saved before the reboot. Until this call, reserve() keeps them reserved too.
   void end_restore() { restored_.clear(); }
