@@ -1,8 +1,9 @@
 // Helpers for the manager's RPC handlers: decoding a request, and detecting that the manager
 // stopped.
 //
-// A handler is a coroutine, and can resume after its manager was destroyed. So it copies a weak
-// pointer (Alive) before it suspends, and checks that copy before it uses `this` again.
+// A handler is a coroutine that its caller runs (the RPC server or the API), so the manager can't
+// await it in a CoroutineGroup, and it can resume after its manager was destroyed. So it copies a
+// weak pointer (Alive) before it suspends, and checks that copy before it uses `this` again.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
