@@ -95,7 +95,8 @@ run_a_service() {
 
   expect "${prefix}1" type 1 node update --availability drain "${prefix}1"
   wait_until 10 runs_off 5 1
-  says '^[0-9a-z]{12} +.*_ web_server\.[1-5] +httpd:latest +'"${prefix}1 +Shutdown +Shutdown " type 1 service ps web_server
+  wait_until 10 says '^[0-9a-z]{12} +.*_ web_server\.[1-5] +httpd:latest +'"${prefix}1 +Shutdown +Shutdown " \
+    type 1 service ps web_server
   says converged type 1 service scale web_server=7
   runs_off 7 1 || fail "a drained node got something new: $(places | xargs)"
   wait_until 5 none_running 1
@@ -135,7 +136,7 @@ look_at_it() {
   node=${node#"$prefix"}
   id=$(type "$node" ps -q -f name=talker.1)
   wait_until 5 expect 'to out' eval "type $node logs $id 2>/dev/null"
-  expect 'to err' eval "type $node logs $id 2>&1 >/dev/null"
+  wait_until 5 expect 'to err' eval "type $node logs $id 2>&1 >/dev/null"
   expect talker type 1 service rm talker
 }
 

@@ -65,11 +65,11 @@ def test_both_clients_take_turns_with_a_stack(new_cluster, tmp_path, monkeypatch
     assert stack("deploy --dry-run") == Matching(r"Configs: \+ .*shop_greeting-v2")
     assert stack("ps -q") == first
     stack("deploy")
-    assert stack("logs") == Matching(r"shop_web.* \| two")
+    eventually(lambda: stack("logs"), Matching(r"shop_web.* \| two"))
     assert "Nothing to change" in node2.pipeline("skep stack export | skep stack deploy -c -")
     stack("rollback")
     assert stack("history") == Matching("^4 .*rollback to 2 +shop_web")
-    assert node2.skep("service logs --raw", stack("ps -q -f desired-state=running")) == "one"
+    eventually(lambda: node2.skep("service logs --raw", stack("ps -q -f desired-state=running")), "one")
 
     before = objects()
     stack("deploy second", fails="service second_web: port '8080' is already in use by service 'shop_web'")

@@ -27,7 +27,8 @@ def managers():
     """Node 2 joins with the managers' token, and node 3 is promoted."""
     node2.skep("swarm leave")
     assert "as a manager" in node2.join(node1, "manager")
-    node1.skep("node rm --force", *(one["ID"] for one in node1.get("/nodes") if one["Status"]["State"] == "down"))
+    former = eventually(lambda: [one["ID"] for one in node1.get("/nodes") if one["Status"]["State"] == "down"])
+    node1.skep("node rm --force", *former)
     node1.promote(node3)
     for node in ALL:
         node.wait_for_managers(3)

@@ -58,7 +58,7 @@ def test_a_global_service_has_a_task_on_each_node():
     assert "converged" in node1.docker(f"service create --name monitor --mode global --network back {QUICK} {IDLE}")
     assert counts("monitor") == "global 2/2"
     assert node1.docker("ps --format {{.Names}}") == Matching(rf"^monitor\.{node1.swarm()['NodeID']}\.\w{{25}}$")
-    assert node1.exec(node1.container("monitor"), "nslookup -type=a tasks.monitor | grep -c ^Name:") == "2"
+    eventually(lambda: node1.exec(node1.container("monitor"), "nslookup -type=a tasks.monitor | grep -c ^Name:"), "2")
     node1.skep("service scale monitor=3", fails="scale can only be used", status=1)
 
 

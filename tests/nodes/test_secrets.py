@@ -54,8 +54,9 @@ def test_a_secret_is_in_no_answer_no_event_and_no_file_and_outlasts_skepd():
     assert '"Output": "***"' in answers and answers == Matching("secret create .*name=password")
     assert PASSWORD not in answers and base64.b64encode(PASSWORD.encode()).decode() not in answers
     search = ("grep", "-rlF", "-Dskip", "--exclude-dir=containerd", node1.folder, node2.folder, "-e")
-    assert "agent.db" in run(*search, "ROLE=reader")  # the search does see what a node stores
-    run(*search, PASSWORD, status=1)
+    # grep's status says nothing here, because a temporary file may vanish while it searches.
+    assert "agent.db" in run(*search, "ROLE=reader", check=False)  # the search does see what a node stores
+    assert run(*search, PASSWORD, check=False) == ""
     node2.restart()
     eventually(lambda: in_app("cat /run/secrets/db"), PASSWORD)
 

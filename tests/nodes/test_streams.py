@@ -187,7 +187,8 @@ def test_a_terminal_passes_on_its_size_signals_and_detach_keys(talker, client, t
     press("stty size", "Enter", shows="^30 100")
     tmux("resize-window", "-x77", "-y22")
     press('until stty size | grep "22 77"; do :; done', "Enter", shows="^22 77")
-    press('trap "echo caught" INT; echo wai""ting; sleep 1000', "Enter", shows="^waiting")
+    # The process that prints is the one that sleeps, so the signal can't come before it exists.
+    press('trap "echo caught" INT; (echo wai""ting; exec sleep 1000)', "Enter", shows="^waiting")
     tmux("send-keys", "C-c")
     press("echo status=$?", "Enter", shows="^status=130")
     press("exit 9", "Enter", shows="^left=9")
