@@ -1,4 +1,4 @@
-# Long runs on real nodes, for `./dev test --all`. A quicker test in tests/unit or tests/nodes covers each feature.
+# Repeats, corner cases and long runs, for `./dev test --all`. docs/decisions/0024 says what belongs here.
 skep_script_tests(1200)
 skep_node_tests(1200 "endurance or aftermath" ${SKEP_LONG_NODE_TESTS})
 skep_balancer_tests(full_tables repair)

@@ -12,7 +12,7 @@ import pytest
 from harness import DIR, HTTPD, eventually, node1, run
 from traffic import converged
 
-pytestmark = pytest.mark.cluster(1)
+pytestmark = [pytest.mark.cluster(1), pytest.mark.endurance]
 
 
 @pytest.fixture(scope="module")
@@ -56,7 +56,6 @@ def test_the_keeper_is_replaced_refuses_clients_without_skepd_and_pins_no_settin
     assert run("stat", "-c%G %a", node1.socket) == "daemon 660"
 
 
-@pytest.mark.endurance
 def test_skepd_waits_for_a_slow_keeper(proxy):
     eventually(lambda: len(keepers()), 1)
     (keeper,) = keepers()
@@ -86,7 +85,6 @@ def test_no_socket_is_left_without_a_mount(proxy):
     node1.playground("start")
 
 
-@pytest.mark.endurance
 def test_lists_leave_the_loop_free():
     """Listing 20 000 tasks once blocked the event loop, which is the main thread, for so long that the leader was deposed."""
     def ticks(process):

@@ -12,7 +12,7 @@ import pytest
 from harness import BUSYBOX, SKEP, TREE, Matching, Node, eventually, node1, node2, node3, run
 from traffic import converged
 
-pytestmark = pytest.mark.cluster(3, "--no-cluster")
+pytestmark = [pytest.mark.cluster(3, "--no-cluster"), pytest.mark.endurance]
 CREATE = "POST /services/create"
 
 
@@ -171,7 +171,6 @@ def test_a_task_that_cannot_run_says_why():
     eventually(lambda: len(node1.get("/tasks")), 1)
 
 
-@pytest.mark.endurance
 def test_a_join_names_the_address_that_does_not_answer():
     for remote, message in (("10.77.0.99:2377", "10.77.0.99"), ("10.77.0.11:9", "10.77.0.11:9")):
         bad(503, message, *join(node3, node1.skep("swarm join-token -q worker"), remote))
@@ -197,7 +196,6 @@ def test_a_bad_init_join_or_leave_is_refused():
     eventually(node1.count_ready, 3)
 
 
-@pytest.mark.endurance
 def test_while_containerd_is_down_a_new_task_waits_and_says_why(web):
     node = Node(web.node)
     os.kill(node.pid("containerd"), signal.SIGKILL)

@@ -5,6 +5,8 @@ SPDX-License-Identifier: Apache-2.0
 import pytest
 from harness import BUSYBOX, HTTPD, eventually
 
+pytestmark = pytest.mark.endurance
+
 
 def attachment(node, container, network):
     return node.get(f"/containers/{container}/json")["NetworkSettings"]["Networks"][network]

@@ -8,6 +8,8 @@ import pytest
 
 from harness import DOCKER, eventually, run
 
+pytestmark = pytest.mark.endurance
+
 # Listens as a manager would, and prints how many bytes the first node sends after the handshake.
 IMPOSTOR = """
 import socket, ssl, sys
@@ -41,7 +43,6 @@ def test_a_worker_tells_nothing_to_the_certificate_of_a_demoted_manager(two_mana
     assert first.shell(f"/usr/bin/python3 - {stolen}", input=IMPOSTOR) == "0"
 
 
-@pytest.mark.endurance
 def test_an_administrator_repairs_a_lost_quorum_over_tls(two_managers, tmp_path):
     first, second = two_managers
     client = ("ip", "netns", "exec", "skep-net", DOCKER, "--config", tmp_path)
@@ -54,7 +55,6 @@ def test_an_administrator_repairs_a_lost_quorum_over_tls(two_managers, tmp_path)
     assert "Leader" in run(*client, "--context", "deploy", "node", "ls")
 
 
-@pytest.mark.endurance
 def test_a_replaced_certificate_is_refused_and_the_last_one_outlasts_a_restore(new_cluster, tmp_path):
     manager, worker = new_cluster(2)
     pki = worker.folder / "data/pki"

@@ -16,6 +16,7 @@ import pytest
 
 from harness import BUSYBOX, DIR, TREE, eventually, run
 
+pytestmark = pytest.mark.endurance
 DAY_S = 86400
 IN_1970 = 1 - time.time() / DAY_S  # days from today
 LIBRARY = TREE / "out/build/tests/fakes/clock/skep_wrong_clock.so"
@@ -75,7 +76,6 @@ def wait_until_renewed(cluster, days):
     cluster.wait_until_ready()
 
 
-@pytest.mark.endurance
 def test_a_cluster_returns_after_100_days_and_with_an_approval_after_two_years(with_clocks):
     manager, worker = cluster = with_clocks(0, 0)
     restart(cluster, 100)
@@ -90,7 +90,6 @@ def test_a_cluster_returns_after_100_days_and_with_an_approval_after_two_years(w
     wait_until_renewed(cluster, 830)
 
 
-@pytest.mark.endurance
 def test_three_locked_managers_return_after_100_days_and_with_three_different_clocks(with_clocks):
     cluster = with_clocks(0, 0, 0)
     cluster[1].docker("swarm update --autolock")
@@ -121,7 +120,6 @@ def test_a_certificate_from_a_clock_that_was_ahead_is_renewed_again(with_clocks)
     wait_until_renewed(cluster, 0)
 
 
-@pytest.mark.endurance
 def test_dates_and_waits_recover_from_a_clock_that_was_ahead(with_clocks):
     manager, = with_clocks(0)
     set_clock(manager, 365)
@@ -139,7 +137,6 @@ def test_dates_and_waits_recover_from_a_clock_that_was_ahead(with_clocks):
     assert days_ahead(manager.get("/configs/unset")["CreatedAt"]) == 0
 
 
-@pytest.mark.endurance
 def test_a_new_leader_whose_clock_is_ahead_ends_no_delay(with_clocks):
     first, second = with_clocks(0, 0)
     first.docker("node promote", second.name)
@@ -155,7 +152,6 @@ def test_a_new_leader_whose_clock_is_ahead_ends_no_delay(with_clocks):
 
 
 @pytest.mark.parametrize("clocks", [(IN_1970, 9000), (9000, IN_1970)], ids=["manager in 1970", "worker in 1970"])
-@pytest.mark.endurance
 def test_wrong_clocks_at_init_and_join_leave_no_mark(with_clocks, clocks):
     cluster = with_clocks(*clocks)
     set_clock(cluster[1], 0)

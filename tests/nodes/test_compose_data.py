@@ -9,6 +9,7 @@ import pytest
 import images
 from harness import BUSYBOX, eventually
 
+pytestmark = pytest.mark.endurance
 IDLE = {"image": BUSYBOX, "command": "sleep 600", "stop_signal": "KILL"}
 
 
@@ -148,7 +149,6 @@ def test_the_advice_on_changing_the_label_for_anonymous_volumes_keeps_the_data(c
     assert files_after(advice.split("`")[1].removeprefix("docker "), "-d") == "kept"
 
 
-@pytest.mark.endurance
 def test_a_replaced_machine_runs_only_the_replicas_whose_data_it_has(new_cluster, tmp_path):
     manager, worker = new_cluster(2)
     lost = ["restored", "emptied", "moved", "abandoned"]
@@ -183,7 +183,6 @@ def test_a_replaced_machine_runs_only_the_replicas_whose_data_it_has(new_cluster
         assert ("is new" in task["Status"].get("Err", "")) == (name == "abandoned")
 
 
-@pytest.mark.endurance
 def test_on_a_replaced_machine_a_new_sharing_service_waits_for_the_volume_and_follows_it(new_cluster):
     manager, worker = new_cluster(2)
     manager.docker("node update --availability pause", manager.name)

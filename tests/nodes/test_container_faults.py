@@ -12,6 +12,8 @@ import pytest
 
 from harness import BUSYBOX, eventually
 
+pytestmark = pytest.mark.endurance
+
 
 def container_of(task):
     return task["Status"]["ContainerStatus"]["ContainerID"]
@@ -61,7 +63,6 @@ def test_the_kill_of_a_child_for_its_memory_is_an_event(node):
     assert events_of(node, "hungry")[-3:] == ["kill", "die", "stop"]
 
 
-@pytest.mark.endurance
 def test_a_container_that_has_used_up_its_processes_becomes_unhealthy(node):
     node.docker(f"run -d --name leaky --health-cmd true --health-interval 300ms {BUSYBOX} sh -c",
                 "for i in $(seq 19); do sleep 1d & done; echo leaked; wait")
@@ -76,7 +77,6 @@ def test_a_container_that_has_used_up_its_processes_becomes_unhealthy(node):
     node.docker("rm -f leaky")
 
 
-@pytest.mark.endurance
 def test_health_stays_while_containerd_hangs_and_the_node_says_so(node):
     node.docker(f"service create -d --name checked --health-cmd true --health-interval 1s --health-retries 2 {BUSYBOX} sleep 1d")
     container = container_of(eventually(lambda: node.tasks("checked", "running"))[0])
@@ -90,7 +90,6 @@ def test_health_stays_while_containerd_hangs_and_the_node_says_so(node):
 
 
 @pytest.mark.skipif(not (shutil.which("rclone") and os.path.exists("/dev/fuse")), reason="it needs rclone and /dev/fuse")
-@pytest.mark.endurance
 def test_containers_with_a_dead_fuse_mount_get_a_new_one(new_cluster):
     node = new_cluster(1, "--shared-volumes")[1]
     program = f"--mount volume-driver=rexray,src=data,dst=/data {BUSYBOX} sh -c 'trap \"exit 0\" TERM; sleep 1d & wait'"

@@ -12,6 +12,8 @@ import pytest
 
 from harness import BUSYBOX, DOCKER, eventually
 
+pytestmark = pytest.mark.endurance
+
 
 def log_of(node, container):
     return pathlib.Path(node.get(f"/containers/{container}/json")["LogPath"])

@@ -13,6 +13,7 @@ import pytest
 
 from harness import BUSYBOX, HTTPD, Cluster, curl, eventually
 
+pytestmark = pytest.mark.endurance
 DAMAGES = {"missing": os.remove,
            "empty": lambda path: os.truncate(path, 0),
            "half": lambda path: os.truncate(path, path.stat().st_size // 2)}
@@ -100,7 +101,6 @@ def test_an_unreadable_database_is_set_aside(pair):
 
 @pytest.mark.parametrize("row", REPAIRED)
 @pytest.mark.parametrize("damage", reversed(DAMAGES))
-@pytest.mark.endurance
 def test_a_node_recovers_by_itself(pair, row, damage):
     for node in pair if row == "originals" else [pair[2]]:
         before = belongings(node)
@@ -206,7 +206,6 @@ def test_a_worker_without_its_certificates_keeps_its_tasks(pair):
 
 
 @pytest.mark.parametrize("damage", DAMAGES)
-@pytest.mark.endurance
 def test_a_manager_without_its_latest_writes_goes_on_only_when_told(pair, damage):
     manager = pair[1]
     before = belongings(manager)
@@ -227,7 +226,6 @@ def wait_for_a_new_copy(manager):
         eventually(copy.exists)
 
 
-@pytest.mark.endurance
 def test_the_copy_of_the_state_follows_its_changes(pair):
     wait_for_a_new_copy(pair[1])
     pair[1].docker("config create large -", input="x" * 200_000)
@@ -235,7 +233,6 @@ def test_the_copy_of_the_state_follows_its_changes(pair):
 
 
 @pytest.mark.parametrize("locked, damage, lost", [(True, "half", "raft.db*"), (False, "missing", "raft.db"), (False, "empty", "raft.key*")])
-@pytest.mark.endurance
 def test_the_only_manager_returns_from_its_copy_of_the_state(pair, locked, damage, lost):
     manager, worker = pair
     key = re.search(r"SWMKEY\S+", manager.docker(f"swarm update --autolock={locked}"))
@@ -255,7 +252,6 @@ def test_the_only_manager_returns_from_its_copy_of_the_state(pair, locked, damag
         check_unharmed(node, its)
 
 
-@pytest.mark.endurance
 def test_a_manager_without_its_log_and_the_copy_keeps_its_containers_and_returns_from_a_snapshot(pair, tmp_path):
     manager, worker = pair
     manager.skep("snapshot save --plain", tmp_path / "snapshot")

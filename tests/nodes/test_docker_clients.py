@@ -9,6 +9,8 @@ import pytest
 
 from harness import BUSYBOX, eventually
 
+pytestmark = pytest.mark.endurance
+
 docker = pytest.importorskip("docker")
 
 

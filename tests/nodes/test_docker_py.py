@@ -13,6 +13,8 @@ import pytest
 import image_archives
 from harness import BUSYBOX, eventually
 
+pytestmark = pytest.mark.endurance
+
 docker = pytest.importorskip("docker", reason="Debian's python3-docker is not installed")
 types = docker.types
 

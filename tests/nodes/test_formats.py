@@ -5,7 +5,11 @@ SPDX-License-Identifier: Apache-2.0
 import contextlib
 import sqlite3
 
+import pytest
+
 from harness import DIR, eventually
+
+pytestmark = pytest.mark.endurance
 
 
 def query(path, statement):

@@ -34,6 +34,7 @@ def worker(pair):
     fake.close()
 
 
+@pytest.mark.endurance
 def test_a_worker_that_stalls_does_not_delay_the_logs_of_other_nodes(pair, worker):
     worker.body = None
     with subprocess.Popen([DOCKER, "-H", pair[1].host, "service", "logs", "--raw", "greeter"], stdout=subprocess.PIPE) as logs:

@@ -18,7 +18,7 @@ from harness import containing, eventually, folder, node1, node2, node_numbers, 
 from traffic import (OUTSIDE, OUTSIDE_ADDRESS, address_of, converged, dns_query, get, inside, lookup, namespace_of,
                      socket_in, virtual_ip, wait_for_nodes, wrong_port)
 
-pytestmark = pytest.mark.cluster(2)
+pytestmark = [pytest.mark.cluster(2), pytest.mark.endurance]
 STACK = f"""
 services:
   db:
@@ -187,7 +187,6 @@ def test_the_queries_of_a_confined_task_stay_inside():
     expect_no_forwarded_query()
 
 
-@pytest.mark.endurance
 def test_a_task_stays_confined_after_a_restart_and_damage():
     node2.playground("kill")
     expect_confinement()
@@ -209,7 +208,6 @@ def test_a_task_stays_confined_after_a_restart_and_damage():
     eventually(lambda: wrong_port(8080, converged("s_db")), "")
 
 
-@pytest.mark.endurance
 def test_ingress_is_replaced_without_a_restart():
     db, plain = converged("s_db"), on_node_2("s_plain")
 

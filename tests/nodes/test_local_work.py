@@ -11,6 +11,8 @@ import pytest
 from harness import BUSYBOX, HTTPD, eventually
 from traffic import get
 
+pytestmark = pytest.mark.endurance
+
 
 def serves(node, port):
     """Whether a container answers there, with its id as its host name."""
@@ -47,7 +49,6 @@ def test_published_containers_serve_after_a_reboot_without_a_manager(new_cluster
     assert not client.failures
 
 
-@pytest.mark.endurance
 def test_an_overlay_driver_that_fails_at_the_start_delays_only_overlays(new_cluster):
     node = new_cluster(1)[1]
     node.docker("network create -d overlay net")

@@ -20,6 +20,7 @@ import pytest
 
 from harness import TREE, eventually
 
+pytestmark = pytest.mark.endurance
 ID = "c" * 64
 PROGRAM = str(TREE / "out/lib/skep/plugins/skep-log")
 
@@ -108,7 +109,6 @@ def test_a_server_that_starts_late_or_restarts_gets_every_line_once():
     logger.end()
 
 
-@pytest.mark.endurance
 def test_a_server_that_never_reads_blocks_neither_output_nor_the_end():
     server, port = bound()
     server.listen()
@@ -202,7 +202,6 @@ def test_the_end_of_the_forwarder_is_reported():
     logger.end()
 
 
-@pytest.mark.endurance
 def test_a_killed_forwarder_is_replaced_after_growing_pauses_and_goes_on_where_it_was():
     server, port = bound()
     server.listen()

@@ -9,7 +9,7 @@ import pytest
 from harness import HTTPD, SKEP, background, eventually, node1, node2
 from traffic import converged
 
-pytestmark = pytest.mark.cluster(2)
+pytestmark = [pytest.mark.cluster(2), pytest.mark.endurance]
 
 
 def addresses():

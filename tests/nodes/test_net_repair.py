@@ -14,7 +14,7 @@ from damage import KINDS, Victim
 from harness import PREFIX, Matching, Node, eventually, folder, needs, node1
 from traffic import TRIES_PER_REPLICA, converged, create, get, namespace_of, remove_everything, virtual_ip, wrong_port
 
-pytestmark = [pytest.mark.cluster(3), needs("bpftool")]
+pytestmark = [pytest.mark.cluster(3), needs("bpftool"), pytest.mark.endurance]
 REPAIR_S = 10
 ROUNDS = (
     ("neighbour deleted", "frontends flushed", "bridge down"),
@@ -58,8 +58,7 @@ def web():
     remove_everything()
 
 
-@pytest.mark.parametrize("kinds", [ROUNDS[0], *(pytest.param(one, marks=pytest.mark.endurance) for one in ROUNDS[1:])],
-                         ids=", ".join)
+@pytest.mark.parametrize("kinds", ROUNDS, ids=", ".join)
 def test_damage_is_repaired_and_named(web, kinds):
     tasks, vip = web
     victims = [victim_of(task, tasks, vip) for task in tasks]

@@ -9,6 +9,7 @@ import pytest
 from harness import BUSYBOX, FROM_OUTSIDE, TREE, containing, eventually, node1, node2, node3, run, run_in
 from traffic import OUTSIDE, get
 
+pytestmark = pytest.mark.endurance
 ALL = (node1, node2, node3)
 
 
@@ -70,7 +71,6 @@ def test_tunnels_pass_one_to_one_nat_and_use_a_second_interface(new_cluster):
     eventually(lambda: node1.skep("net check"))
 
 
-@pytest.mark.endurance
 def test_nodes_get_new_addresses_and_their_tasks_stay_connected(new_cluster):
     def renumber(node, interface, address):
         run_in(node.namespace, f"ip -4 address flush dev {interface}; ip address add {address} dev {interface}")

@@ -5,8 +5,11 @@ SPDX-License-Identifier: Apache-2.0
 import re
 import shutil
 
+import pytest
+
 from harness import BUSYBOX, eventually
 
+pytestmark = pytest.mark.endurance
 CREATE = "service create -d --no-resolve-image --stop-signal KILL"
 
 

@@ -8,6 +8,8 @@ import pytest
 
 from harness import BUSYBOX, HTTPD, eventually
 
+pytestmark = pytest.mark.endurance
+
 # Longer than the 4 s that a leader grants after a plain election.
 SLOW_START_S = 7
 
@@ -31,7 +33,6 @@ def silence(cluster, node):
     eventually(lambda: state_of(cluster, node), "down")
 
 
-@pytest.mark.endurance
 def test_a_slow_worker_that_restarts_along_with_its_manager_keeps_its_task(cluster, load):
     manager = cluster[1]
     worker = create_on_a_worker(cluster, "web", f"-p 8080:80 {HTTPD}")

@@ -9,7 +9,7 @@ import pytest
 from harness import HTTPD, PREFIX, containing, eventually, node1
 from traffic import OUTSIDE, address_of, converged, get, lookup, namespace_of, replicas, socket_in, virtual_ip
 
-pytestmark = pytest.mark.cluster(2)
+pytestmark = [pytest.mark.cluster(2), pytest.mark.endurance]
 SHARE = "--label skep.volumes=share --mount source=files,target=/files --network my.net"
 REFUSED = "ConnectionRefusedError"
 
@@ -82,7 +82,6 @@ def test_an_address_that_cannot_be_used_is_explained():
     wait_for_text("192.0.2.1 is not an address of this node", "lost")
 
 
-@pytest.mark.endurance
 def test_a_renamed_service_waits_for_what_the_old_one_saves():
     script = "trap 'sleep 1; echo saved >/files/state; exit' TERM; touch /files/state; sleep 600 & wait"
     node1.skep(f"service create -d --name old {SHARE} --entrypoint sh {HTTPD} -c", script)

@@ -1,4 +1,4 @@
-"""Compose and testcontainers against a node. `./dev test` fetches them; Compose only if micromamba is installed.
+"""Compose and testcontainers against a node. `./dev test --all` fetches both; Compose only if micromamba is installed.
 
 SPDX-License-Identifier: Apache-2.0
 """

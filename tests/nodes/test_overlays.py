@@ -10,6 +10,7 @@ import pytest
 from harness import HTTPD, eventually
 from traffic import Replica, dns_query, lookup, socket_in
 
+pytestmark = pytest.mark.endurance
 SOA, TXT = 6, 16
 NOERROR, NXDOMAIN = 0, 3
 

@@ -18,6 +18,7 @@ import pytest
 
 from harness import DIR, HTTPD, SKEP, Cluster, Matching, background, curl, eventually, node1, node2, node3, playground, run
 
+pytestmark = pytest.mark.endurance
 WHO = f"2.4.34 {node2.name}"
 NOBODY = 65534
 # Everything that a playground could leak. Zombies wait for the machine's init.
@@ -138,7 +139,6 @@ def test_another_users_process_is_taken_neither_for_the_relay_nor_for_a_node(rel
         node3.shell("true", fails=f"{node3.name} is down")
 
 
-@pytest.mark.endurance
 def test_a_node_is_cut_off_or_paused_and_returns(web):
     for fault, repair in (("cut", "heal"), ("pause", "resume")):
         node2.playground(fault)
@@ -183,7 +183,6 @@ def test_a_second_up_restarts_only_what_is_missing(web):
     freeze_web()  # for `down`
 
 
-@pytest.mark.endurance
 @pytest.mark.parametrize("after_s, command", [(0.02, "up"), (0.05, "up"), (0.1, "down"), (0.2, "up"), (0.3, "up"), (0.4, "up")])
 def test_a_killed_up_is_completed_or_cleaned_up(after_s, command):
     subprocess.run(["timeout", "-sKILL", str(after_s), SKEP, "playground", "up", "--no-skepd", "--dir", DIR])

@@ -11,6 +11,7 @@ import pytest
 from harness import PREFIX, Node, containing, eventually, node1, node2, node3, run_in
 from traffic import OUTSIDE, converged, create, get, lookup, namespace_of, socket_in, virtual_ip, wrong_port
 
+pytestmark = pytest.mark.endurance
 DEAD_S = 20  # the promise
 
 
@@ -68,7 +69,6 @@ def test_a_closed_port_is_named(new_cluster):
     converged("web")
 
 
-@pytest.mark.endurance
 def test_a_small_mtu_is_named(service):
     firewall(2, "udp dport 4789 meta length > 1400 drop")
     wait_for_words("net check", cant_reach(1, 2) + " with large packets: an MTU of 1350 works", status=1)
@@ -77,7 +77,6 @@ def test_a_small_mtu_is_named(service):
     wait_for_calm()
 
 
-@pytest.mark.endurance
 def test_a_node_joins_through_a_link_that_drops_large_packets(service):
     """No ICMP error tells TCP of it."""
     set_mtu = lambda mtu: run_in(OUTSIDE, f"ip link set {node3.name} mtu {mtu}")
@@ -90,7 +89,6 @@ def test_a_node_joins_through_a_link_that_drops_large_packets(service):
     converged("web")
 
 
-@pytest.mark.endurance
 def test_a_reboot_is_no_closed_port(service):
     """The node keeps its lease for 30 s."""
     node3.stop_skepd()
@@ -124,7 +122,6 @@ class Web:
         return wrong_port(8080, wanted, clients)
 
 
-@pytest.mark.endurance
 def test_only_the_dead_are_dropped(service):
     """The manager's skepd and a worker's are gone, but their tasks live."""
     web = Web()
@@ -142,7 +139,6 @@ def test_only_the_dead_are_dropped(service):
     wait_for_words("net check", "No differences on 3 nodes")
 
 
-@pytest.mark.endurance
 def test_the_manager_and_a_task_die(service):
     web = Web()
     node1.playground("crash")
@@ -152,7 +148,6 @@ def test_the_manager_and_a_task_die(service):
     eventually(lambda: node2.skep("info", stderr=STDOUT), containing("this node reaches no leader"), within_s=DEAD_S)
 
 
-@pytest.mark.endurance
 def test_udp_clients_leave_the_dead(service):
     """The clients keep their ports, so their flows never end. busybox has no UDP server: the replicas' sockets are ours."""
     web = Web()

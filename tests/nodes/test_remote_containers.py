@@ -11,7 +11,7 @@ import pytest
 from harness import BUSYBOX, DOCKER, Matching, after, background, eventually, node1, node2, node3
 from traffic import converged
 
-pytestmark = pytest.mark.cluster(3)
+pytestmark = [pytest.mark.cluster(3), pytest.mark.endurance]
 EXEC = (DOCKER, "-H", node2.host, "exec", "db.1", "sh", "-c")
 
 
@@ -46,7 +46,6 @@ def test_far_more_than_a_window_passes_in_each_direction(tmp_path):
     eventually(lambda: node2.api.exchange("POST", "/containers/db.1/attach?logs=1&stdout=1")[1].count(b"x"), 600_000)
 
 
-@pytest.mark.endurance
 @after(test_far_more_than_a_window_passes_in_each_direction)
 def test_a_stalled_reader_costs_the_manager_little():
     before_kb = node2.memory_kb("RssAnon")

@@ -15,6 +15,8 @@ import pytest
 from conformance.registry import architecture, digest_of, tar
 from harness import BUSYBOX, HTTPD, eventually, service_spec
 
+pytestmark = pytest.mark.endurance
+
 
 @contextlib.contextmanager
 def little_memory(node):
@@ -140,8 +142,8 @@ def test_a_deploy_retries_its_services_a_bounded_number_of_times(node):
     assert "in several steps" in refusal(node, "POST", "/skep/v1/stacks/chain/deploy", chain(-1))
 
 
-@pytest.mark.endurance  # its bound holds for optimised code only
 def test_a_wide_body_is_parsed_in_linear_time(node):
+    """Its bound holds for optimised code only."""
     wide = {f"{number:0200}": 0 for number in range(4000)}
     with little_work(node):
         for _ in range(2):
@@ -179,7 +181,6 @@ def test_what_a_node_keeps_of_an_exec_is_bounded(node):
     assert "256 KiB" in refusal(node, "POST", f"/containers/{container}/exec", {"Cmd": ["x" * 300_000]})
 
 
-@pytest.mark.endurance
 def test_a_service_with_thousands_of_ports_takes_neither_the_source_ports_nor_the_balancer(new_cluster):
     node = new_cluster(1)[1]
     node.shell("echo 40000 43999 >/proc/sys/net/ipv4/ip_local_port_range")
@@ -211,7 +212,6 @@ def load_images(node, folder, configs, content):
     node.docker("load -i", folder / "images.tar")
 
 
-@pytest.mark.endurance
 def test_an_image_with_a_huge_configuration_does_not_run(new_cluster, tmp_path):
     node = new_cluster(1)[1]
     load_images(node, tmp_path, {"labelled:1": {"Labels": {"a": "x" * 300_000}}}, {})
@@ -266,7 +266,6 @@ def test_the_search_for_secrets_in_the_output_of_a_probe_is_bounded(node):
     node.docker("service rm probed")
 
 
-@pytest.mark.endurance
 def test_images_with_huge_configurations_are_listed_with_their_labels(new_cluster, tmp_path):
     node = new_cluster(1)[1]
     configs = {f"huge:{number}": {"Labels": {"huge": str(number)}, "Env": [""] * 290_000} for number in range(8)}

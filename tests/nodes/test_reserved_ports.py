@@ -20,7 +20,7 @@ import pytest
 from harness import DIR, containing, eventually, node1, node2, run_in
 from traffic import OUTSIDE, converged, create, get, replicas, request, socket_in, wait_for_nodes
 
-pytestmark = pytest.mark.cluster(2)
+pytestmark = [pytest.mark.cluster(2), pytest.mark.endurance]
 TCP, UDP = socket.SOCK_STREAM, socket.SOCK_DGRAM
 NODE, NODE4 = node1.namespace, node1.address
 NODE6, SECOND6, CLIENT6, OTHER6 = "fd77::11", "fd77::12", "fd77::1", "fd77::2"
@@ -223,7 +223,6 @@ def test_the_label_limits_ipv6_clients():
     eventually(only_the_listed_client_is_served)
 
 
-@pytest.mark.endurance
 def test_a_host_mode_port_waits_for_the_successor_of_a_crashed_task():
     create("crash", f"--constraint node.hostname=={node1.name} --restart-delay 1h -p mode=host,published=8130,target=80 "
            "-p mode=host,published=8130,target=53,protocol=udp")
@@ -239,7 +238,6 @@ def test_a_host_mode_port_waits_for_the_successor_of_a_crashed_task():
     eventually(lambda: len(ways_in(8130, ["0.0.0.0"])), 16)
 
 
-@pytest.mark.aftermath
 def test_a_removed_port_is_free_and_the_relay_ends():
     node1.skep("service rm ports empty")
     eventually(lambda: len(ways_in(8100, ["0.0.0.0"])), 16)

@@ -13,6 +13,7 @@ import pytest
 from harness import BUSYBOX, DOCKER, eventually, run
 from traffic import inside
 
+pytestmark = pytest.mark.endurance
 CREATE = "service create -d --no-resolve-image --replicas 0"
 
 

@@ -22,7 +22,7 @@ from lb_ebpf.packets import checksum, datagram
 from traffic import (IMAGES, LIBC, OUTSIDE, Load, Replica, address_of, converged, get, inside, kernel_objects, lookup,
                      namespace_of, socket_in, virtual_ip)
 
-pytestmark = pytest.mark.cluster(2)
+pytestmark = [pytest.mark.cluster(2), pytest.mark.endurance]
 UDP = socket.SOCK_DGRAM
 TUNNEL_PORT = 4789
 OUTSIDE_ANSWER = "192.0.2.99"
@@ -171,7 +171,6 @@ def test_only_outside_names_go_to_the_nodes_resolver():
     node1.docker("service rm db alone")
 
 
-@pytest.mark.endurance
 def test_old_tasks_serve_on_their_old_port():
     create("web", 2, "--replicas 2 -p 8080:80 -e PORT=80 --update-delay 1h --rollback-order start-first "
                      "--rollback-monitor 100ms --rollback-parallelism 0",
@@ -195,7 +194,6 @@ def test_old_tasks_serve_on_their_old_port():
     node1.docker("service rm web")
 
 
-@pytest.mark.endurance
 def test_ports_that_open_on_demand_delay_nothing():
     """moby 30560"""
     asker = client()
@@ -231,7 +229,6 @@ def bytes_received(connection):
     return len(got.partition(b"\r\n\r\n")[2])
 
 
-@pytest.mark.endurance
 def test_a_slow_client_gets_all_that_a_task_wrote_before_it_ended():
     script = (f"cd /tmp; head -c {ANSWER_BYTES} /dev/zero >answer; echo up >who; httpd -p 80; trap exit TERM; "
               "until [ -e end ]; do usleep 50000; done")
@@ -286,7 +283,6 @@ def remove_services():
     eventually(lambda: not kernel_objects(2))
 
 
-@pytest.mark.endurance
 def test_no_user_reaches_a_tunnel_after_a_reboot():
     def user_socket():
         with inside(node2.namespace):
@@ -329,7 +325,6 @@ def test_no_user_reaches_a_tunnel_after_a_reboot():
     eventually(lambda: "is in use" not in node1.skep("node ls"))
 
 
-@pytest.mark.endurance
 def test_the_guard_outlives_skepd_and_ends_with_the_membership():
     def guard():
         return "skep_vxlan" in run_in(node2.namespace, "nft list tables")

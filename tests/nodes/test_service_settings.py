@@ -11,7 +11,7 @@ from harness import BUSYBOX, Matching, eventually, needs, node1
 from traffic import converged
 from volume_files import new_volume
 
-pytestmark = [pytest.mark.cluster(1), needs("/usr/bin/tini-static")]
+pytestmark = [pytest.mark.cluster(1), needs("/usr/bin/tini-static"), pytest.mark.endurance]
 
 
 def create(name, options, client=node1.docker):
@@ -73,7 +73,6 @@ def test_swap_is_limited():
         pytest.skip("this kernel doesn't count swap")
 
 
-@pytest.mark.endurance
 def test_a_successor_reads_what_the_old_task_saved_while_it_stopped():
     script = 'trap "sleep 2; echo saved >/state/dump; exit" TERM; cat /state/dump >/loaded; touch /state/dump; sleep 600 & wait'
     command = ("service create -d --no-resolve-image --name saver --mount src=state,dst=/state --restart-delay 1ms "

@@ -6,7 +6,7 @@ import pytest
 
 from harness import BUSYBOX, Matching, containing, eventually, node1
 
-pytestmark = pytest.mark.cluster(1)
+pytestmark = [pytest.mark.cluster(1), pytest.mark.endurance]
 WHO = f"files_db 02 {node1.name}"
 STACK = """
 version: "3.8"

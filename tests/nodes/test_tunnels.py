@@ -6,8 +6,9 @@ import pytest
 
 from harness import HTTPD, eventually
 
+pytestmark = pytest.mark.endurance
 
-@pytest.mark.endurance
+
 def test_a_node_sends_no_connections_to_tasks_that_it_cannot_reach(cluster):
     manager = cluster[1]
     manager.docker(f"service create -d --name web --mode global -p 8080:80 {HTTPD}")

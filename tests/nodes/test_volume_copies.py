@@ -9,6 +9,8 @@ import pytest
 
 from harness import BUSYBOX, HTTPD, SKEP, eventually
 
+pytestmark = pytest.mark.endurance
+
 
 def test_a_prune_leaves_a_moved_volume_until_it_was_mounted(cluster):
     cluster[2].docker(f"run --rm -v moved:/data {BUSYBOX} touch /data/file")
@@ -28,7 +30,6 @@ def test_a_standalone_container_does_not_get_the_old_data_of_a_moved_volume(clus
     assert cluster[2].docker("start -a earlier") == "newer"
 
 
-@pytest.mark.endurance
 def test_a_backup_whose_client_is_suspended_gives_up_its_stop(cluster):
     manager = cluster[1]
     manager.docker(f"run --rm -v held:/data {BUSYBOX} dd if=/dev/urandom of=/data/file bs=1M count=16")

@@ -9,6 +9,8 @@ import pytest
 
 from harness import BUSYBOX, TREE, eventually
 
+pytestmark = pytest.mark.endurance
+
 
 def serve(manager, name, options):
     manager.docker(f"service create -d --name {name} --stop-signal KILL --restart-delay 1s {options} {BUSYBOX} sleep 1d")
@@ -51,7 +53,6 @@ def test_a_task_whose_volume_was_removed_runs_and_says_so(node):
 
 
 @pytest.mark.skipif(not (shutil.which("rclone") and os.path.exists("/dev/fuse")), reason="it needs rclone and /dev/fuse")
-@pytest.mark.endurance
 def test_a_bind_ties_its_replica_unless_its_file_system_is_shared(new_cluster, tmp_path):
     node = new_cluster(1, "--shared-volumes")[1]
     node.docker(f"run -d --stop-signal KILL --mount volume-driver=rexray,src=share,dst=/share {BUSYBOX} sleep 1d")
@@ -81,7 +82,6 @@ def with_disk_plugin(cluster):
     return disks / "data"
 
 
-@pytest.mark.endurance
 def test_the_next_mount_of_a_cluster_volume_completes_or_undoes_a_restore(new_cluster):
     cluster = new_cluster(1)
     files, node = with_disk_plugin(cluster) / "data", cluster[1]
@@ -96,7 +96,6 @@ def test_the_next_mount_of_a_cluster_volume_completes_or_undoes_a_restore(new_cl
         scale_to_zero(node, "db")
 
 
-@pytest.mark.endurance
 def test_a_disk_that_a_late_mount_has_taken_returns_to_its_task(new_cluster):
     manager, worker = cluster = new_cluster(2)
     attached = with_disk_plugin(cluster) / "node"

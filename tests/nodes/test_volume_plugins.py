@@ -13,7 +13,7 @@ import pytest
 
 from harness import HTTPD, TREE, Matching, after, eventually, node1
 
-pytestmark = pytest.mark.cluster(1)
+pytestmark = [pytest.mark.cluster(1), pytest.mark.endurance]
 PLUGIN = node1.folder / "double"  # VOLUME.CALL there names a fault, and VOLUME.calls lists the calls
 
 
