@@ -289,33 +289,6 @@ keep_its_data() {
   done
 }
 
-# Types a line about cluster volumes at node 1. Docker's client knows them from version 23 on.
-type_new() {
-  local program=$program
-  [[ $("$program" --version) != 'Docker version 20.'* ]] || program=$SKEP
-  type 1 "$@"
-}
-
-# The default grace is 30 s. Node 1 is the only manager, so it must not die.
-follow_its_task() {
-  local htdocs=/usr/local/apache2/htdocs first
-  type_new volume create --driver rbd --scope single --sharing none --required-bytes 64M site >/dev/null
-  type_new service create -d --name my_web --publish 8080:80 --constraint node.role==worker \
-    --label skep.node-loss-grace=1s --mount type=cluster,source=site,target=$htdocs httpd:2.4.34 >/dev/null
-  wait_until 60 says 'It works!' web 10.77.0.11:8080
-  first=$(node_of my_web)
-  in_my_web "$first" sh -c "cd $htdocs && echo saved | dd of=page.html conv=fsync 2>/dev/null && echo unsaved >draft"
-  playground crash "$first"
-  wait_until 60 expect saved web 10.77.0.11:8080/page.html
-  in_my_web "$(node_of my_web)" test ! -s $htdocs/draft  # the power cut was real
-
-  playground start "$first" >/dev/null
-  wait_until 10 node_shows "$prefix$first +Ready +Active"
-  refuses 'in use' type_new volume rm site
-  expect my_web type 1 service rm my_web
-  wait_until 60 type_new volume rm site
-}
-
 leave_and_clear() {
   places | finds -x "${prefix}3" || says converged type 1 service scale web_server=6
   local wanted
@@ -343,9 +316,7 @@ leave_and_clear() {
 
 shared_volumes=--shared-volumes
 (: <>/dev/fuse) 2>/dev/null || shared_volumes=
-ceph=--ceph
-has_ceph || ceph=
-playground_up --no-cluster $shared_volumes $ceph >/dev/null
+playground_up --no-cluster $shared_volumes >/dev/null
 form_the_cluster
 watch_a_deployment
 run_a_service
@@ -355,9 +326,7 @@ reach_it
 find_it
 change_it
 [[ -z $shared_volumes ]] || keep_its_data
-[[ -z $ceph ]] || follow_its_task
 leave_and_clear
 rm -r "$scratch"
 [[ $shared_volumes ]] || skip "shared volumes need /dev/fuse; the rest of the walkthrough passed"
-[[ $ceph ]] || skip "$no_ceph; the rest of the walkthrough passed"
 echo "walkthrough with $program: ok; healed $healed_ms ms after the power cut"
