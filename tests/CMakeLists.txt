@@ -18,6 +18,7 @@ add_library(skep_test_main STATIC unit/main.cpp unit/runner.cpp)
 target_include_directories(skep_test_main PUBLIC ${CMAKE_SOURCE_DIR})
 target_link_libraries(skep_test_main PUBLIC Catch2::Catch2)
 add_custom_target(skep_unit_tests)
+add_custom_target(skep_endurance_programs)
 pkg_check_modules(SKEP_LDNS REQUIRED IMPORTED_TARGET ldns)  # reads what skep-dns writes
 
 # skep_test_program(target sources... [LINK libraries...] [DEFINE macros...] [NEEDS targets...]
@@ -41,6 +42,12 @@ endfunction()
 function(skep_suite target)
   skep_test_program(${target} ${ARGN})
   target_link_libraries(${target} PRIVATE skep_test_main nlohmann_json::nlohmann_json)
+endfunction()
+
+# skep_endurance_program(target): only `./dev test --all` runs this program, so only it builds it.
+function(skep_endurance_program target)
+  set_target_properties(${target} PROPERTIES EXCLUDE_FROM_ALL ON)
+  add_dependencies(skep_endurance_programs ${target})
 endfunction()
 
 # skep_isolated_test(name timeout_s command...): a test that uses machine-wide names, and still runs beside others

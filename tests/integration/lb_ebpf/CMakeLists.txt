@@ -1,8 +1,6 @@
 # lb-ebpf with the two network drivers, against a real kernel and with real traffic, in namespaces
 # of its own.
-skep_balancer_tests(forwarding overlays published_ports strangers virtual_ips)  # tests/endurance has the long ones
+skep_balancer_tests(forwarding published_ports virtual_ips)  # tests/endurance has the others
 
 # The conformance kit gives each case a network of its own.
-foreach(mode "" --in-process)
-  add_test(NAME integration.lb_ebpf.conformance${mode} COMMAND skep-plugin-test $<TARGET_FILE:lb-ebpf> ${mode})
-endforeach()
+add_test(NAME integration.lb_ebpf.conformance COMMAND skep-plugin-test $<TARGET_FILE:lb-ebpf>)

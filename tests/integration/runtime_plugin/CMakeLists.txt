@@ -6,7 +6,9 @@ skep_suite(runtime_plugin_test main.cpp world.cpp plugin_host.cpp container_test
     SKEP_TEST_REGISTRY="${CMAKE_CURRENT_SOURCE_DIR}/../conformance/registry.py"
     SKEP_TEST_IMAGE_SCRIPT="${CMAKE_CURRENT_SOURCE_DIR}/make_image.sh"
   NEEDS runtime-containerd)
-skep_isolated_test(integration.runtime_plugin 300 $<TARGET_FILE:runtime_plugin_test>)
+# The filter leaves out the hidden cases, and those of recovery_test.cpp, which tests/endurance runs.
+skep_isolated_test(integration.runtime_plugin 300 $<TARGET_FILE:runtime_plugin_test>
+  --filenames-as-tags "~[.]~[#recovery_test]")
 
 # The same driver in a helper process, which is killed many times. It takes minutes, so
 # tests/endurance runs it.
@@ -15,3 +17,4 @@ skep_suite(runtime_contract_test contract_test.cpp
   DEFINE SKEP_TEST_PLUGIN="$<TARGET_FILE:runtime-containerd>"
     SKEP_TEST_PLUGIN_HOST="$<TARGET_FILE:skep-plugin-host>"
   NEEDS runtime-containerd skep-plugin-host)
+skep_endurance_program(runtime_contract_test)

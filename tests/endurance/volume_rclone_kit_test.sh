@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # The conformance kit over volume-rexray, with the real `rclone serve docker` behind it. Arguments go to the kit.
 # SPDX-License-Identifier: Apache-2.0
-source "$(dirname "$0")/lib.sh"
+source "$(dirname "$0")/../integration/lib.sh"
 ((EUID == 0)) && [[ -c /dev/fuse ]] || skip "it needs root and /dev/fuse"
 command -v rclone >/dev/null || skip "rclone is not installed"
 # In namespaces of its own, rclone and its mounts end with the script.
