@@ -110,9 +110,3 @@ playground_up() {
 
 has_ceph() { (hash ceph-mon ceph-osd rbd-fuse && : <>/dev/fuse && [[ -c /dev/loop-control ]]) 2>/dev/null; }
 no_ceph="Ceph's volumes need ceph-mon, ceph-osd, rbd-fuse, /dev/fuse and loop devices"
-
-# node_tests NAME...: runs tests/nodes/test_NAME.py, with its long tests.
-node_tests() {
-  local files=("${@/#/$tree/tests/nodes/test_}")
-  /usr/bin/python3 -m pytest "${files[@]/%/.py}"
-}

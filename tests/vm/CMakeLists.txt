@@ -2,10 +2,16 @@
 
 # Whole nodes. The slow clock lengthens every deadline alike: the test's, the playground's and skepd's own.
 # On a busy host one processor is faster than two, which wait for each other.
-foreach(name walkthrough swap apparmor attacks flood host_ports nat encryption remote_volumes rbd)
+function(guest_test name script)
   add_test(NAME vm_${name} COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/run --slow 5 --cpus 1 --mem 3072
-    --timeout 2300 bash ${CMAKE_CURRENT_SOURCE_DIR}/${name}_test.sh)
+    --timeout 2300 bash ${CMAKE_CURRENT_SOURCE_DIR}/${script} ${ARGN})
   set_tests_properties(vm_${name} PROPERTIES SKIP_RETURN_CODE 77 TIMEOUT 2400 ENVIRONMENT "SKEP=$<TARGET_FILE:skep>")
+endfunction()
+foreach(name walkthrough swap apparmor remote_volumes rbd)
+  guest_test(${name} ${name}_test.sh)
+endforeach()
+foreach(name attacks flood host_ports nat encryption)
+  guest_test(${name} with_ipvs.sh ${name})
 endforeach()
 # Its load nearly fills an emulated processor. Beside a second guest, requests time out although nothing is wrong.
 set_tests_properties(vm_swap PROPERTIES RUN_SERIAL ON)
