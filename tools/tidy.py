@@ -146,8 +146,8 @@ FORBIDDEN_WEB = [
     (r"\bfetch\(|new WebSocket", r"web/src/api/", "requests go through web/src/api"),
 ]
 FORBIDDEN_TEXT = [
-    (re.compile(r"\b(TODO|FIXME)\b(?!\(#\d+\))"), "without an issue number"),
-    (re.compile(r"(?<![\w./-])/(work|root|home)" + r"/\w"), "a machine-specific path"),
+    (r"\b(TODO|FIXME)\b(?!\(#\d+\))", "without an issue number"),
+    (r"/(?<![\w./-]/)(work|root|home)/\w", "a machine-specific path"),
 ]
 
 # The numbers in docs/raft-traps.md. A test cites one as "trap 7" and says which guard makes it pass.
@@ -178,6 +178,15 @@ def read(path):
         return file.read()
 
 
+def line_at(text, index):
+    return text.count("\n", 0, index) + 1
+
+
+def matches(pattern, text):
+    """Like re.finditer. A pattern that begins with a word boundary is slow, so a search without it comes first."""
+    return re.finditer(pattern, text, re.M) if re.search(pattern.removeprefix(r"\b"), text, re.M) else ()
+
+
 # ---- minimal C++ parsing ---------------------------------------------------------------------------------
 
 TOKEN = re.compile(
@@ -190,37 +199,34 @@ def code_only(path):
     """The text with comments and literals blanked, line for line. Includes keep their names."""
     def blank(match):
         kept = match[0][0] if match[0][0] in "\"'" else ""
-        return kept + re.sub(r"[^\n]", " ", match[0][len(kept):])
+        return kept + "\n".join(" " * len(line) for line in match[0][len(kept):].split("\n"))
     lines = []
     for line in TOKEN.sub(blank, read(path)).split("\n"):
-        lines.append("" if re.match(r"\s*#", line) else line)
+        lines.append("" if line.lstrip().startswith("#") else line)
     return "\n".join(lines)
 
 
 def functions(text):
     """(first line, last line, body) of each function that is not inside another."""
-    stack, head, head_line, line, depth = [], "", 1, 1, 0
-    for index, char in enumerate(text):
-        if char == "\n":
-            line += 1
-        inside = any(entry[0] == "function" for entry in stack)
-        if char == "{":
+    stack, head, head_start, end, inside = [], "", 0, 0, False
+    for found in re.finditer(r"[{};]", text):
+        before, index, end = text[end:found.start()], found.start(), found.end()
+        if head:
+            head += before
+        elif head := before.lstrip():
+            head_start = index - len(head)
+        kind = None
+        if found[0] == "{":
             kind = "other" if inside else classify(head)
-            stack.append((kind, head_line, index))
-            if kind != "initializer":
-                head = ""
-        elif char == "}" and stack:
+            inside = inside or kind == "function"
+            stack.append((kind, head_start, index))
+        elif found[0] == "}" and stack:
             kind, first, start = stack.pop()
             if kind == "function":
-                yield first, line, text[start:index]
-            if kind != "initializer":
-                head = ""
-        elif char == ";":
+                inside = False
+                yield line_at(text, first), line_at(text, index), text[start:index]
+        if kind != "initializer":
             head = ""
-        elif not head and not char.isspace():
-            head, head_line = char, line
-        elif head:
-            head += char
 
 
 def classify(head):
@@ -250,14 +256,14 @@ def is_flat_switch(body):
 def check_functions(path):
     for first, last, body in functions(code_only(path)):
         length = last - first + 1
-        limit = SWITCH_LINES_MAX if is_flat_switch(body) else FUNCTION_LINES_MAX
+        limit = SWITCH_LINES_MAX if length > FUNCTION_LINES_MAX and is_flat_switch(body) else FUNCTION_LINES_MAX
         if length > limit:
             report(path, first, f"a function of {length} lines; at most {limit}")
 
 
 def includes(path):
     for number, line in enumerate(read(path).split("\n"), 1):
-        if found := re.match(r'\s*#\s*include\s+([<"])([^>"]+)[>"]', line):
+        if "#" in line and (found := re.match(r'\s*#\s*include\s+([<"])([^>"]+)[>"]', line)):
             yield number, found[1] == "<", found[2]
 
 
@@ -299,7 +305,7 @@ def check_sleeps(path):
         return
     lines = code_only(path).split("\n")
     for number, line in enumerate(lines, 1):
-        if not SLEEP.search(line) or any(allowed in line for allowed in SLEEPS_ALLOWED):
+        if "sleep" not in line or not SLEEP.search(line) or any(allowed in line for allowed in SLEEPS_ALLOWED):
             continue
         if not any(map(LOOP.search, lines[max(0, number - LOOP_LINES):number])):
             report(path, number, f"{line.strip()}: a sleep outside a polling loop")
@@ -314,7 +320,7 @@ def check_skips(path):
         r"^TEST_CASE(?:(?!\n\}|CHECK|REQUIRE)[\s\S])*?\n  (if [^\n]*\) |  |)return;(?=\n  \S|\n\n|\n#|  //)(?!\n  \}[;)])"]
     for pattern in patterns:
         for found in re.finditer(pattern, text, re.M):
-            report(path, text.count("\n", 0, found.end()) + 1, "call skip(), so that the test counts as skipped")
+            report(path, line_at(text, found.end()), "call skip(), so that the test counts as skipped")
 
 
 def check_words(path):
@@ -323,8 +329,8 @@ def check_words(path):
         if not re.match(where, path) or (allowed and re.match(allowed, path)):
             continue
         source = read(path) if "#include" in pattern or "<boost" in pattern else text
-        for found in re.finditer(pattern, source, re.M):
-            report(path, source.count("\n", 0, found.start()) + 1, f"{found[0].strip()}: {why}")
+        for found in matches(pattern, source):
+            report(path, line_at(source, found.start()), f"{found[0].strip()}: {why}")
 
 
 def check_web(path):
@@ -332,7 +338,7 @@ def check_web(path):
     for pattern, allowed, why in FORBIDDEN_WEB:
         if not (allowed and re.match(allowed, path)):
             for found in re.finditer(pattern, text):
-                report(path, text.count("\n", 0, found.start()) + 1, f"{found[0]}: {why}")
+                report(path, line_at(text, found.start()), f"{found[0]}: {why}")
 
 
 # ---- units -----------------------------------------------------------------------------------------------
@@ -506,7 +512,7 @@ def check_links(path):
         target, _, anchor = found[1].partition("#")
         if re.match(r"[a-z]+:", target):
             continue
-        line = text.count("\n", 0, found.start()) + 1
+        line = line_at(text, found.start())
         full = os.path.normpath(os.path.join(folder, target)) if target else path
         if not os.path.exists(os.path.join(ROOT, full)):
             report(path, line, f"broken link: {found[1]}")
@@ -514,23 +520,23 @@ def check_links(path):
             report(path, line, f"no such heading: {found[1]}")
     for found in re.finditer(r"`((?:core|daemon|cli|sdk|plugins|tests|docs|tools|cmake|web)/[\w./-]*)`", text):
         if not os.path.exists(os.path.join(ROOT, found[1])):
-            report(path, text.count("\n", 0, found.start()) + 1, f"no such path: {found[1]}")
+            report(path, line_at(text, found.start()), f"no such path: {found[1]}")
 
 
 def check_citations(path):
     """A source file that cites docs/PAGE.md#anchor must name an existing page and heading."""
     text = read(path)
-    for found in re.finditer(r"\b(docs/[\w/-]+\.md)#([\w-]+)", text):
+    for found in matches(r"\b(docs/[\w/-]+\.md)#([\w-]+)", text):
         page, anchor = found.groups()
         if not os.path.isfile(os.path.join(ROOT, page)) or anchor not in anchors(read(page)):
-            report(path, text.count("\n", 0, found.start()) + 1, f"no such heading: {found[0]}")
+            report(path, line_at(text, found.start()), f"no such heading: {found[0]}")
 
 
 def check_text(path):
     text = read(path)
     for pattern, why in FORBIDDEN_TEXT:
-        for found in pattern.finditer(text):
-            report(path, text.count("\n", 0, found.start()) + 1, f"{found[0]}: {why}")
+        for found in matches(pattern, text):
+            report(path, line_at(text, found.start()), f"{found[0]}: {why}")
 
 
 def is_source(path):
@@ -570,7 +576,7 @@ def check_traps(paths):
     named = set()
     for path in paths:
         if path.startswith("tests/") and path.endswith(".cpp"):
-            for found in re.finditer(r"\btraps? (\d+(?:, \d+)*)", read(path)):
+            for found in matches(r"\btraps? (\d+(?:, \d+)*)", read(path)):
                 named.update(int(number) for number in found[1].split(", "))
     for number in TRAPS:
         if number not in named and number not in TRAPS_WITHOUT_TEST:
