@@ -4,6 +4,7 @@
 #include <fcntl.h>
 #include <poll.h>
 #include <sys/socket.h>
+#include <sys/syscall.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -83,10 +84,6 @@ struct Bare {
   }
 };
 
-bool is_there(pid_t pid) {
-  return kill(pid, 0) == 0;
-}
-
 }  // namespace
 
 TEST_CASE("a helper dies with its spawning thread, so that thread must be permanent") {
@@ -142,9 +139,13 @@ TEST_CASE("killing a host kills its helper, even a hanging one") {
     REQUIRE(read(output[0], text.data(), text.size() - 1) > 0);
     close(output[0]);
     const pid_t helper = std::stoi(text.data());
-    CHECK(is_there(helper));
+    // A pidfd becomes readable when its process dies. Init may reap an orphan seconds later.
+    pollfd death{static_cast<int>(syscall(SYS_pidfd_open, helper, 0)), POLLIN, 0};
+    REQUIRE(death.fd >= 0);
+    CHECK(poll(&death, 1, 0) == 0);
     host.kill();
     host.wait();
-    CHECK(skep::test::settled([&] { return !is_there(helper); }));
+    CHECK(poll(&death, 1, 10'000) == 1);
+    close(death.fd);
   }
 }
