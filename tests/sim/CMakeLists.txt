@@ -15,10 +15,10 @@ add_executable(skep_sim_updates updates.cpp ../unit/planner/world.cpp)
 target_link_libraries(skep_sim_updates PRIVATE skep_planner)
 skep_warnings(skep_sim_updates)
 
-# skep_sim_test(name seeds command...): without the optimiser a seed takes about ten times as long, so a tenth of them run.
-function(skep_sim_test name seeds)
-  if(NOT SKEP_OPTIMIZE)
-    math(EXPR seeds "${seeds} / 10")
+# skep_sim_test(name seeds daily_seeds command...): in a daily build a seed takes about ten times as long.
+function(skep_sim_test name seeds daily_seeds)
+  if(SKEP_DAILY_BUILD)
+    set(seeds ${daily_seeds})
   endif()
   add_test(NAME ${name} COMMAND ${ARGN} --seeds ${seeds})
 endfunction()
@@ -29,13 +29,13 @@ set(SKEP_HEADERS test)
 skep_suite(test_sim journal_test.cpp linearizability_test.cpp LINK skep_sim_parts TEST sim_parts)
 target_compile_options(test_sim PRIVATE "SHELL:-O0")  # CMake would drop a repeated plain option
 
-skep_sim_test(sim_updates 2000 skep_sim_updates)
+skep_sim_test(sim_updates 2000 50 skep_sim_updates)
 # Regression: a stop-first update followed by a start-first one put two replicas on a node limited to one.
 add_test(NAME sim_updates_order_changes COMMAND skep_sim_updates 868090953862)
 # A rollback to one replica comes while that slot is moving.
 add_test(NAME sim_updates_rollback_in_a_move COMMAND skep_sim_updates 377485952320)
 # Uses fresh seeds and prints the base. Each seed runs twice to check determinism.
-skep_sim_test(sim_fresh_seeds 200 skep_sim --steps 2000 --twice)
+skep_sim_test(sim_fresh_seeds 200 20 skep_sim --steps 2000 --twice)
 # Uses the daemon's real log store, which dominates the run time, hence fewer ticks.
-skep_sim_test(sim_sqlite_seeds 200 skep_sim --sqlite --steps 400)
+skep_sim_test(sim_sqlite_seeds 200 20 skep_sim --sqlite --steps 400)
 set_tests_properties(sim_fresh_seeds sim_sqlite_seeds PROPERTIES RUN_SERIAL ON)

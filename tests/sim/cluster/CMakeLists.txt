@@ -7,7 +7,7 @@ target_link_libraries(skep_sim_cluster PRIVATE skep_sim_runner skep_manager skep
 skep_warnings(skep_sim_cluster)
 
 # Uses fresh seeds and prints the base. `./dev soak cluster` runs many more.
-skep_sim_test(sim_cluster_seeds 100 skep_sim_cluster)
-add_test(NAME sim_cluster_repeats COMMAND skep_sim_cluster --seeds 4 --from 11 --twice)
-skep_sim_test(sim_cluster_restarts 20 skep_sim_cluster restarts --from 1)
+skep_sim_test(sim_cluster_seeds 100 10 skep_sim_cluster)
+skep_sim_test(sim_cluster_repeats 4 1 skep_sim_cluster --from 11 --twice)
+skep_sim_test(sim_cluster_restarts 20 2 skep_sim_cluster restarts --from 1)
 set_tests_properties(sim_cluster_seeds PROPERTIES RUN_SERIAL ON)

@@ -27,7 +27,7 @@ bool stops(World& world) {
   return world.until([&stopped] { return stopped; });
 }
 
-TEST_CASE("a bind on an unresponsive server blocks only its own task") {
+TEST_CASE("a bind on an unresponsive server blocks only its own task", "[endurance]") {
   World world;
   fs::create_directories(world.folder + "/silent/data");
   SilentFolder silent(world.folder + "/silent");

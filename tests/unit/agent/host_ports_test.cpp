@@ -102,7 +102,8 @@ TEST_CASE_METHOD(NodeWithPort, "a port that changes to host mode is reserved dur
 }
 
 TEST_CASE_METHOD(NodeWithPort,
-                 "a standalone container's port is checked against all of a large change") {
+                 "a standalone container's port is checked against all of a large change",
+                 "[endurance]") {
   start();
   StandaloneRequest asked;
   asked.spec.task = *with_port(2).spec;

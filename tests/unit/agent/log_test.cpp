@@ -241,7 +241,7 @@ TEST_CASE("reading ends even if the log grows faster than it is read, with or wi
   }
 }
 
-TEST_CASE("the last lines of a long log are found, however many") {
+TEST_CASE("the last lines of a long log are found, however many", "[endurance]") {
   const Folder folder;
   const int all = 4000;
   std::string older;
@@ -269,7 +269,7 @@ TEST_CASE("a split line is reassembled, with the time of its first piece") {
   CHECK(text_of(folder, {.tail = 2}) == "bcd\ne");
 }
 
-TEST_CASE("a line of many mebibytes comes in pieces, and counts as one") {
+TEST_CASE("a line of many mebibytes comes in pieces, and counts as one", "[endurance]") {
   const Folder folder;
   const std::string much(16 << 10, 'x');
   std::string text = line(1, "a") + line(2, "b");

@@ -97,7 +97,8 @@ TEST_CASE_METHOD(NetworkedNode, "behind NAT the drivers know this node by its lo
   CHECK(world.until([&] { return listed() == "172.16.0.6" && backends().size() == 2; }));
 }
 
-TEST_CASE_METHOD(NetworkedNode, "a node that the leader sees at a foreign address is behind NAT") {
+TEST_CASE_METHOD(NetworkedNode, "a node that the leader sees at a foreign address is behind NAT",
+                 "[endurance]") {
   world.local_address = [own = self.address](model::Ipv4) { return own; };
   start();
   const auto behind_nat = [&] { return overlay.nodes.entries.at(self.id.str()).behind_nat; };
@@ -334,7 +335,8 @@ TEST_CASE_METHOD(NetworkedNode,
   CHECK(world.until([&] { return overlay.nodes.entries.size() == 2; }));
 }
 
-TEST_CASE_METHOD(NetworkedNode, "a port yields a process's addresses until that has gone") {
+TEST_CASE_METHOD(NetworkedNode, "a port yields a process's addresses until that has gone",
+                 "[endurance]") {
   world.listen_wait_max = std::chrono::milliseconds(1);
   const model::Port port{8080};
   const auto balanced = [&] { return balancer.scopes["ingress"].entries[service.id.str()]; };

@@ -138,7 +138,7 @@ TEST_CASE("a hanging path uses one process however often it is checked") {
   CHECK(world.kind_of(world.folder + "/silent/x").value() == PathKind::folder);
 }
 
-TEST_CASE("when hanging paths use up all checks, others fail until one finishes") {
+TEST_CASE("when hanging paths use up all checks, others fail until one finishes", "[endurance]") {
   Looking world(std::chrono::seconds(2));
   fs::create_directory(world.folder + "/silent");
   SilentFolder silent(world.folder + "/silent");

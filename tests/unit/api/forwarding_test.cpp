@@ -194,7 +194,8 @@ asio::awaitable<void> play_log(transport::OwnedTunnel tunnel, model::TaskId task
   for (; lines > 0 && written; --lines, ++*taken) written = co_await tunnel->write(record);
 }
 
-TEST_CASE_METHOD(ForwardingWorld, "a stalled reader of a service's logs holds few lines a node") {
+TEST_CASE_METHOD(ForwardingWorld, "a stalled reader of a service's logs holds few lines a node",
+                 "[endurance]") {
   constexpr int kNodes = 200, kLines = 30;
   std::map<model::NodeId, model::TaskId> tasks;
   change([&](store::Draft& draft) {

@@ -91,7 +91,7 @@ TEST_CASE("when all permits are taken, a client that doesn't read is cut off and
 }
 
 // Regression: the time limit began again with each piece, so slow clients kept all permits.
-TEST_CASE("when all permits are taken, a client that reads slowly is cut off too") {
+TEST_CASE("when all permits are taken, a client that reads slowly is cut off too", "[endurance]") {
   BusyWorld world;
   std::vector<Client> slow;
   for (size_t i = 0; i < ReadPool::kPermitsMax; ++i) slow.push_back(world.begin_list("HTTP/1.1"));

@@ -78,7 +78,7 @@ TEST_CASE_METHOD(RefusingWorld, "a renamed service doesn't start on the volume o
   CHECK_THAT(deploy("app_new", rows + R"(,"ReadOnly":true)"), Catch::StartsWith("200"));
 }
 
-TEST_CASE_METHOD(RefusingWorld, "one deploy brings at most 3 MiB of new files") {
+TEST_CASE_METHOD(RefusingWorld, "one deploy brings at most 3 MiB of new files", "[endurance]") {
   const auto with_files = [&](int count) {  // of 300 KiB each
     std::string list;
     for (int i = 0; i < count; ++i)
@@ -110,7 +110,8 @@ TEST_CASE_METHOD(RefusingWorld,
 }
 
 TEST_CASE_METHOD(RefusingWorld,
-                 "a watcher loses the tasks while they are too many, but keeps their counts") {
+                 "a watcher loses the tasks while they are too many, but keeps their counts",
+                 "[endurance]") {
   add("few", 1);
   const ClusterSnapshot small = take_cluster_snapshot(cluster.store.snapshot(), {}, {});
   add("many", 50'000);

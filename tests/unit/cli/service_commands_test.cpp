@@ -128,7 +128,7 @@ constexpr const char* kOptions =
     "ulimit-rm update-delay update-failure-action update-max-failure-ratio update-monitor "
     "update-order update-parallelism user with-registry-auth workdir ";
 
-TEST_CASE("service update recognises every docker option") {
+TEST_CASE("service update recognises every docker option", "[endurance]") {
   FakeDaemon daemon;
   std::istringstream options(kOptions);
   for (std::string option; options >> option;) {

@@ -14,7 +14,8 @@
 using namespace skep::containerd;
 namespace fs = std::filesystem;
 
-TEST_CASE("a bundle without a shim and without a task is removed, one with a task stays") {
+TEST_CASE("a bundle without a shim and without a task is removed, one with a task stays",
+          "[endurance]") {
   skep::testing::need_root();
   Config config;
   config.space = "skep-test-" + std::to_string(getpid());

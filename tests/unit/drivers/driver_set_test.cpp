@@ -321,7 +321,8 @@ TEST_CASE_METHOD(Fixture, "a driver's last state stays visible during a probe") 
 }
 
 TEST_CASE_METHOD(Fixture,
-                 "a driver that hangs at startup blocks neither other drivers nor the node") {
+                 "a driver that hangs at startup blocks neither other drivers nor the node",
+                 "[endurance]") {
   const std::string there = where.file("there");
   std::ofstream(there).put('\n');
   const std::string hang = keeper_config("configure", "hang", there);
@@ -403,7 +404,7 @@ TEST_CASE_METHOD(Fixture, "runtime and network drivers are waited for indefinite
   CHECK(set->states()[0].probe == ProbeState::ready);
 }
 
-TEST_CASE_METHOD(Fixture, "hanging drivers are shut down concurrently") {
+TEST_CASE_METHOD(Fixture, "hanging drivers are shut down concurrently", "[endurance]") {
   const std::string there = where.file("there");
   const std::string hang = keeper_config("shutdown", "hang", there);
   load({apart("a", "fake-keeper", hang), apart("b", "fake-keeper", hang),

@@ -357,7 +357,8 @@ TEST_CASE_METHOD(Supervised, "five losses make a driver unhealthy; a reload heal
   CHECK(told() == restored);
 }
 
-TEST_CASE_METHOD(Supervised, "calls that wait for a driver are refused when the breaker opens") {
+TEST_CASE_METHOD(Supervised, "calls that wait for a driver are refused when the breaker opens",
+                 "[endurance]") {
   open("fake-keeper", R"({"die": "configure", "while": ")" + marker + "\"}");
   std::ofstream(marker) << "x";
   CHECK(call(die).error().kind == ErrorKind::plugin_lost);
@@ -367,7 +368,8 @@ TEST_CASE_METHOD(Supervised, "calls that wait for a driver are refused when the 
   CHECK(refused.error().message.find("exited with code 3") != std::string::npos);
 }
 
-TEST_CASE_METHOD(Supervised, "a driver that dies at its start is unhealthy, not refused") {
+TEST_CASE_METHOD(Supervised, "a driver that dies at its start is unhealthy, not refused",
+                 "[endurance]") {
   const std::string where = GENERATE("configure", "restore", "done");
   std::ofstream(marker) << "x";
   open("fake-keeper", R"({"die": ")" + where + R"(", "while": ")" + marker + "\"}");
@@ -674,7 +676,8 @@ TEST_CASE_METHOD(Supervised, "an in-process reload does not claim to have loaded
   CHECK(run(loop, plugin->reload(config)).error().kind == ErrorKind::not_found);
 }
 
-TEST_CASE_METHOD(Supervised, "an unkillable driver is abandoned, and another is started") {
+TEST_CASE_METHOD(Supervised, "an unkillable driver is abandoned, and another is started",
+                 "[endurance]") {
   open("fake-keeper");
   const pid_t first = plugin->report().pid;
   Stranger stranger(first);
@@ -701,7 +704,8 @@ TEST_CASE_METHOD(Supervised, "a call during a restore waits for the last object"
   CHECK(back->has_value());
 }
 
-TEST_CASE_METHOD(Supervised, "calls wait until both a restore and a reload have finished") {
+TEST_CASE_METHOD(Supervised, "calls wait until both a restore and a reload have finished",
+                 "[endurance]") {
   const std::string slow = place.folder + "/slow";
   const std::string slower = place.folder + "/slower";
   open("fake-keeper", lingers("restore", slow));

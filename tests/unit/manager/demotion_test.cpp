@@ -64,7 +64,8 @@ TEST_CASE_METHOD(ManagerFixture, "a manager that repeats its own demotion gets t
   CHECK(call(client, Method::forward, leave));
 }
 
-TEST_CASE_METHOD(ManagerFixture, "a retry whose answer is forgotten is not applied again") {
+TEST_CASE_METHOD(ManagerFixture, "a retry whose answer is forgotten is not applied again",
+                 "[endurance]") {
   const Client client = add_node(2, Role::manager);
   const store::Store& rows = manager->queue().store();
   auto write = numbered_write(1, CreateFile<model::Config>{{.name = "a", .data = "b"}});

@@ -9,6 +9,7 @@
 #include "daemon/manager/dispatch/pacer.hpp"
 #include "daemon/transport/node_rpc.pb.h"
 #include "daemon/transport/topic_pages.hpp"
+#include "tests/unit/runner.hpp"
 
 namespace skep::manager {
 namespace {
@@ -257,7 +258,7 @@ TEST_CASE_METHOD(FedNode, "a node that falls far behind gets the full state") {
 TEST_CASE_METHOD(FedNode, "a node's tables match the rows after any changes") {
   std::mt19937 random(GENERATE(1, 2, 3));
   web.name.resize(GENERATE(3, 90'000), 'w');  // long entries make states of several items
-  for (int step = 0; step < 600; ++step) {
+  for (unsigned step = 0; step < skep::test::repeats(600); ++step) {
     model::Task one = task(2 + random() % 6, random() % 2 ? here : there);
     if (random() % 3 == 0) one.status.state = model::TaskState::failed;
     web.ports.assign(random() % 2, {.target = 80, .published = 8080});
@@ -404,7 +405,8 @@ TEST_CASE_METHOD(FedCrowd, "the death of a node without backends reaches the oth
   CHECK(early + read() == kNodes);
 }
 
-TEST_CASE_METHOD(FedNode, "few nodes get a large state at a time, but slow ones block no others") {
+TEST_CASE_METHOD(FedNode, "few nodes get a large state at a time, but slow ones block no others",
+                 "[endurance]") {
   web.ports = {{.target = 80, .published = 8080}};
   apply({store::upsert(web)});
   add_tasks(4000);

@@ -8,7 +8,8 @@
 namespace skep::manager {
 
 // Regression: a node that was still waiting for the old leader's answer was declared down.
-TEST_CASE("the first lease covers the search for the leader, however short the heartbeat is") {
+TEST_CASE("the first lease covers the search for the leader, however short the heartbeat is",
+          "[endurance]") {
   Managers group(2);
   group.add_voter(2);
   REQUIRE(group.submit(1, [](store::Draft& draft) {

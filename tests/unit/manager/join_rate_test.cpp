@@ -27,7 +27,8 @@ TEST_CASE_METHOD(ManagerFixture, "joiners with a valid token are rate limited to
   CHECK(is_rate_limited([&] { return call(client, Method::issue_certificate, request); }));
 }
 
-TEST_CASE_METHOD(ManagerFixture, "a full cluster refuses a join and names the limit") {
+TEST_CASE_METHOD(ManagerFixture, "a full cluster refuses a join and names the limit",
+                 "[endurance]") {
   REQUIRE(run(manager->queue().submit([](store::Draft& draft) {
     for (uint64_t n = 2; n < dispatcher::kNodesMax; ++n) draft.put(model::Node{.id = id(n)});
     return Status{};

@@ -243,8 +243,8 @@ TEST_CASE_METHOD(Bench, "a request that changes nothing costs no entry") {
   CHECK(disk.normal_entries() == entries);
 }
 
-TEST_CASE_METHOD(Bench,
-                 "a large service is created in steps, and a small one doesn't wait for it") {
+TEST_CASE_METHOD(Bench, "a large service is created in steps, and a small one doesn't wait for it",
+                 "[endurance]") {
   const store::Store& store = queue->store();
   CHECK(ask({create("big", 12'000)})[0]);
   CHECK(ask({create("small", 3)})[0]);

@@ -8,6 +8,7 @@
 
 #include "core/rules/networks.hpp"
 #include "tests/unit/planner/world.hpp"
+#include "tests/unit/runner.hpp"
 
 namespace skep::test {
 namespace {
@@ -245,7 +246,7 @@ TEST_CASE("a service keeps its virtual IP on a network until its last task has l
 }
 
 TEST_CASE("nothing is allocated twice or leaked in random histories with leader changes") {
-  const unsigned seed = GENERATE(range(0u, 40u));
+  const unsigned seed = GENERATE(range(0u, skep::test::repeats(40)));
   CAPTURE(seed);
   std::mt19937 random(seed);
   World world(2);

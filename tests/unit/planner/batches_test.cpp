@@ -12,6 +12,7 @@
 #include "core/store/volumes.hpp"
 #include "tests/sim/random.hpp"
 #include "tests/unit/planner/world.hpp"
+#include "tests/unit/runner.hpp"
 
 namespace skep::test {
 namespace {
@@ -194,7 +195,7 @@ TEST_CASE(
 }
 
 TEST_CASE("whatever happens between short batches, a new leader finds nothing left to do") {
-  const uint64_t seed = GENERATE(range(0u, 100u));
+  const uint64_t seed = GENERATE(range(0u, skep::test::repeats(100)));
   CAPTURE(seed);
   RandomEvents(seed).run();
 }

@@ -52,7 +52,8 @@ TEST_CASE("heartbeats renew a lease, and three missed ones expire it") {
 }
 
 // Regression: only a stall that ended more than a heartbeat after an expiry was noticed.
-TEST_CASE("a stalled leader expires no live node, whenever and however long it stalls") {
+TEST_CASE("a stalled leader expires no live node, whenever and however long it stalls",
+          "[endurance]") {
   for (Instant begin = 5s; begin < 6s; begin += 100ms) {
     for (Instant length = 100ms; length < 6s; length += 100ms) {
       LeaseHolder leader(2);

@@ -385,7 +385,7 @@ TEST_CASE("restart condition none leaves the slot as it ended") {
   CHECK(world.store().tasks_of_slot(once, 1).size() == 1);
 }
 
-TEST_CASE("an unschedulable update settles, however many tasks have finished") {
+TEST_CASE("an unschedulable update settles, however many tasks have finished", "[endurance]") {
   World world(2);
   model::ServiceSpec spec = World::spec("jobs", 1200);
   spec.task.restart.emplace().condition = model::RestartCondition::none;

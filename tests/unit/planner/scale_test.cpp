@@ -5,6 +5,7 @@
 #include <random>
 
 #include "tests/unit/planner/world.hpp"
+#include "tests/unit/runner.hpp"
 
 namespace skep::test {
 namespace {
@@ -99,7 +100,7 @@ TEST_CASE("pending tasks take all the room that becomes free, however many batch
 
 TEST_CASE("the search in a pool chooses the node that a look at all nodes would") {
   World world(12);
-  std::mt19937 random(GENERATE(1u, 2u, 3u));
+  std::mt19937 random(1 + GENERATE(range(0u, skep::test::repeats(3))));
   const std::vector<model::ServiceId> services = {world.create("a", 0), world.create("b", 0),
                                                   world.create("c", 0)};
   for (int step = 0; step < 150; ++step) {
@@ -127,7 +128,7 @@ TEST_CASE("the search in a pool chooses the node that a look at all nodes would"
   }
 }
 
-TEST_CASE("a step of an update of a thousand slots fits into one short batch") {
+TEST_CASE("a step of an update of a thousand slots fits into one short batch", "[endurance]") {
   StepwiseWorld world;
   model::ServiceSpec spec = World::spec("web", 1000);
   spec.update.emplace().delay = 1min;
@@ -202,7 +203,8 @@ TEST_CASE("a large dependency is read in steps, and after that only where it cha
   CHECK(world.count(app, TaskState::assigned) == 1);
 }
 
-TEST_CASE("a cluster volume takes a limited number of tasks, and those can still be updated") {
+TEST_CASE("a cluster volume takes a limited number of tasks, and those can still be updated",
+          "[endurance]") {
   World world(1);
   world.ask([&](store::Draft& draft) {
     model::Node node = *draft.node(world.node(0));
@@ -290,7 +292,7 @@ TEST_CASE("in a wide outage an update doesn't move a replica away from its volum
   CHECK(unplaced() == 0);
 }
 
-TEST_CASE("a node takes 10 000 tasks, and the next one waits for another node") {
+TEST_CASE("a node takes 10 000 tasks, and the next one waits for another node", "[endurance]") {
   World world(1);
   const model::ServiceId web = world.create("web", 10'001);
   CHECK(world.spread(web).at(0) == 10'000);

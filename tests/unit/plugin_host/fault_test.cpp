@@ -71,7 +71,7 @@ TEST_CASE("a driver's exit is detected in time, and the next helper serves") {
 
 // Cycles through the operations until each fault was tried on each kind, and each operation at
 // least once.
-TEST_CASE("faults have the same outcome for every kind of driver") {
+TEST_CASE("faults have the same outcome for every kind of driver", "[endurance]") {
   for (const skep::host::Interface& interface : skep::host::interfaces()) {
     if (interface.kind == "base") continue;
     const size_t turns = std::max(std::size(deadly), interface.operations.size());

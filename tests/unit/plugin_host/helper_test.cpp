@@ -14,6 +14,7 @@
 #include "sdk/host/spawner.hpp"
 #include "sdk/os/files.hpp"
 #include "tests/unit/plugin_host/helper_driver.hpp"
+#include "tests/unit/runner.hpp"
 #include "tests/unit/temporary_folder.hpp"
 
 namespace {
@@ -323,11 +324,11 @@ TEST_CASE("an unusable cgroup and a missing program are reported") {
         "install it again");
 }
 
-TEST_CASE("a thousand helpers leak no descriptor and no zombie") {
+TEST_CASE("many helpers leak no descriptor and no zombie") {
   HelperDriver("fake-behaviour").until_ready();
   REQUIRE(settled([] { return !has_children(); }));
   const size_t before = open_descriptors();
-  for (int count = 0; count < 1000; ++count) {
+  for (unsigned count = 0; count < skep::test::repeats(1000); ++count) {
     HelperDriver driver("fake-behaviour");
     // Some are stopped during startup, and some when ready.
     if (count % 10 == 0) driver.until_ready();

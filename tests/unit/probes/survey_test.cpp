@@ -82,7 +82,8 @@ TEST_CASE("a node of a healthy cluster probes a fixed number of others in a roun
   CHECK(cluster.having({}) == 200);
 }
 
-TEST_CASE("without a manager 500 nodes learn of a dead node and a dead task in 12 rounds") {
+TEST_CASE("without a manager 500 nodes learn of a dead node and a dead task in 12 rounds",
+          "[endurance]") {
   ProbingCluster cluster(500);
   cluster.set_managed(false);
   cluster.dead = {0};
@@ -289,7 +290,7 @@ TEST_CASE("a node that is down or has left is forgotten") {
   CHECK(cluster.surveys[0].begin_round().empty());
 }
 
-TEST_CASE("a note stays within the contract's size") {
+TEST_CASE("a note stays within the contract's size", "[endurance]") {
   ProbingCluster cluster(100);
   cluster.set_managed(false);
   std::set<model::TaskId> many;

@@ -4,6 +4,7 @@
 #include <catch2/catch.hpp>
 
 #include "tests/unit/raft/group.hpp"
+#include "tests/unit/runner.hpp"
 
 namespace skep::raft::hostile_test {
 namespace {
@@ -145,7 +146,7 @@ TEST_CASE("snapshot replies can't queue more than one disk read") {
 
 TEST_CASE("random messages trigger no assertion") {
   Group group = three_led_by_one();
-  for (uint64_t seed = 1; seed <= 300; ++seed) {
+  for (uint64_t seed = 1; seed <= skep::test::repeats(300); ++seed) {
     CAPTURE(seed);
     Fuzzer fuzzer(group.raft(1), group.now(), seed);
     for (int i = 0; i < 1000; ++i) fuzzer.step();

@@ -83,7 +83,7 @@ TEST_CASE_METHOD(LargeService, "many large services share the network's limit") 
   CHECK(active().size() == kSubsetMax / 2 + 1);
 }
 
-TEST_CASE_METHOD(LargeService, "all tasks are chosen by about as many nodes") {
+TEST_CASE_METHOD(LargeService, "all tasks are chosen by about as many nodes", "[endurance]") {
   add(2 * kSubsetMax);
   std::map<model::TaskId, int> nodes;
   for (uint64_t number = 0; number < 100; ++number) {

@@ -79,7 +79,7 @@ std::string chain(int length, bool backwards) {
   return schema + "\"" + name(length) + "\":{\"type\":\"array\"}}}";
 }
 
-TEST_CASE("the length of a reference chain is bounded") {
+TEST_CASE("the length of a reference chain is bounded", "[endurance]") {
   CHECK(checked(chain(60, false), "[[]]") == "fits");
   CHECK_THAT(compiled(chain(100'000, false)), Contains("led on more than 64 times"));
   CHECK_THAT(compiled(chain(100'000, true)), Contains("more than 1000 schemas"));

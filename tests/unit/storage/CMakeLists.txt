@@ -2,9 +2,9 @@
 skep_suite(test_storage archive_test.cpp sqlite_log_store_test.cpp persister_test.cpp
   persister_long_test.cpp crash_test.cpp disk_fault_test.cpp snapshot_test.cpp key_test.cpp
   LINK skep_persister skep_faulty_disk)
-add_test(NAME unit_storage COMMAND test_storage ~[sweep])
 # The sweeps over power cuts and flipped bits use one thread, and take most of the time.
-if(NOT CMAKE_CXX_FLAGS MATCHES "-fsanitize=thread")
-  add_test(NAME unit_storage_sweeps COMMAND test_storage [sweep])
-  set_tests_properties(unit_storage_sweeps PROPERTIES TIMEOUT 900 COST 1000)  # starts first
+if(CMAKE_CXX_FLAGS MATCHES "-fsanitize=thread")
+  set(storage_cases ~[sweep])
 endif()
+add_test(NAME unit_storage COMMAND test_storage ${storage_cases})
+set_tests_properties(unit_storage PROPERTIES TIMEOUT 900 COST 1000)  # starts first

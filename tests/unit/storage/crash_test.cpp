@@ -210,7 +210,7 @@ void crash_and_check(uint64_t seed, uint64_t cut, int steps) {
 }  // namespace
 
 TEST_CASE("a power cut at any operation loses nothing acknowledged and leaves nothing partial",
-          "[sweep]") {
+          "[sweep][endurance]") {
   constexpr int kSteps = 30;
   constexpr uint64_t kSeed = 1;
   uint64_t operations = 0;

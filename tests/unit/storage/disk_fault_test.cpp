@@ -8,6 +8,7 @@
 #include "daemon/storage/persister.hpp"
 #include "daemon/storage/sqlite_connection.hpp"
 #include "tests/unit/failure_of.hpp"
+#include "tests/unit/runner.hpp"
 #include "tests/unit/storage/store_bench.hpp"
 
 namespace skep::storage::testing {
@@ -261,7 +262,7 @@ TEST_CASE("trap 28: an I/O error of any kind is final and loses nothing that was
   const Operation operation = GENERATE(Operation::write, Operation::sync);
   const Times times = GENERATE(Times::once, Times::for_ever);
   const std::string file = GENERATE("raft.db", "-wal");
-  for (uint64_t nth = 1; nth < 40; nth += 3) {
+  for (uint64_t nth = 1; nth < skep::test::repeats(40); nth += 3) {
     FaultyDisk disk(nth);
     fill(disk);
     uint64_t index = 3;
@@ -306,7 +307,7 @@ TEST_CASE_METHOD(FilledDisk,
         "raft log on disk: entry 9 was committed but the log ends at entry 3");
 }
 
-TEST_CASE("any single bit flip at rest is detected or harmless", "[sweep]") {
+TEST_CASE("any single bit flip at rest is detected or harmless", "[sweep][endurance]") {
   size_t found = 0;
   std::mt19937_64 random(11);
   for (int i = 0; i < 300; ++i) {

@@ -6,6 +6,7 @@
 #include "core/store/state_codec.hpp"
 #include "core/store/transaction_codec.hpp"
 #include "tests/unit/codec/samples.hpp"
+#include "tests/unit/runner.hpp"
 #include "tests/unit/store/rows.hpp"
 
 using namespace skep;
@@ -110,7 +111,7 @@ TEST_CASE("a copy of the state is unaffected by later entries") {
 // Rows are added and removed randomly. Now and then a manager joins from a snapshot, so its tables
 // and counts are built differently from the others'. Guard: load() counts spec references.
 TEST_CASE("the same entries give the same bytes, however a manager got its state (trap 22)") {
-  const auto seed = GENERATE(range(1u, 9u));
+  const auto seed = 1 + GENERATE(range(0u, skep::test::repeats(8)));
   CAPTURE(seed);
   std::mt19937 random(seed);
   std::vector<store::Store> managers(1);

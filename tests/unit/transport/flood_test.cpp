@@ -163,7 +163,7 @@ TEST_CASE("a busy server takes managers first, then begun handshakes, then the n
 }
 
 // Regression: 10 000 nodes that hung up together delayed raft so long that the leader changed.
-TEST_CASE("a manager's request doesn't wait behind those of a crowd") {
+TEST_CASE("a manager's request doesn't wait behind those of a crowd", "[endurance]") {
   constexpr size_t kCrowd = 400;
   Flood flood([](ServerOptions& options) { options.collect_max = 1h; });
   const pki::NodeCredentials manager = flood.world.node(2, model::NodeRole::manager);
