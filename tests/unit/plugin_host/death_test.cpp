@@ -145,7 +145,7 @@ TEST_CASE("killing a host kills its helper, even a hanging one") {
     CHECK(poll(&death, 1, 0) == 0);
     host.kill();
     host.wait();
-    CHECK(poll(&death, 1, 10'000) == 1);
+    CHECK(poll(&death, 1, static_cast<int>(skep::test::kTimeout.count())) == 1);
     close(death.fd);
   }
 }
