@@ -2,4 +2,4 @@
 skep_node_tests(900 "not endurance" ${SKEP_QUICK_NODE_TESTS})
 
 # These hold skep to deadlines of a few seconds, or unpack large images, so they get the processors to themselves.
-set_tests_properties(nodes_apps nodes_managers PROPERTIES RUN_SERIAL ON)
+set_tests_properties(nodes_apps nodes_managers nodes_networks PROPERTIES RUN_SERIAL ON)

@@ -25,7 +25,7 @@ def wait_for_port(port, nodes=None, limit_s=15):
     eventually(lambda: wrong_port(port, replicas("web"), nodes), "", within_s=limit_s)
 
 
-def wait_for_name(client, name, addresses, limit_s=60):
+def wait_for_name(client, name, addresses, limit_s=1):
     eventually(lambda: lookup(client, name), addresses, within_s=limit_s)
 
 
@@ -114,7 +114,7 @@ def test_names_and_virtual_ips_lead_to_the_replicas():
     assert lookup(clients[0], "www") == {virtual_ip("web", "front")}, "alias"
     assert lookup(clients[0], web[0].hostname) == {web[0].addresses["front"]}, "container"
     assert clients[0].shell("ping -c 1 -W 2 web >/dev/null && echo answered") == "answered", "ping"
-    wait_for_name(db[0], "db", {one.addresses["back"] for one in db})  # dnsrr
+    wait_for_name(db[0], "db", {one.addresses["back"] for one in db}, limit_s=60)  # dnsrr
     announced = web[0].shell("hostname -i")  # moby 32149
     for client in clients:
         assert get(announced, 80, namespace=client.namespace) == web[0].hostname, "hostname -i"
