@@ -2,8 +2,8 @@
 # into the files, for review as a diff.
 add_executable(script_raft transcript.cpp raft_commands.cpp raft_group.cpp raft_show.cpp)
 target_link_libraries(script_raft PRIVATE skep_raft)
-add_executable(script_update transcript.cpp update_commands.cpp volume_commands.cpp ../unit/planner/world.cpp)
-target_link_libraries(script_update PRIVATE skep_planner skep_status)
+add_executable(script_update transcript.cpp update_commands.cpp volume_commands.cpp)
+target_link_libraries(script_update PRIVATE planner_world skep_status)
 skep_warnings(script_raft)
 skep_warnings(script_update)
 foreach(subject raft update modes volumes attachments status rollouts)

@@ -1,7 +1,7 @@
 # The simulator runs the shipped core as managers on virtual time, with seeded faults. Unlike the other tests it is
 # optimised, to cover more seeds.
 add_compile_options(-O2)
-set(SKEP_HEADERS std)
+set(SKEP_HEADERS store)
 skep_library(skep_sim_runner SOURCES runner.cpp trace.cpp LINK skep_model)
 skep_library(skep_sim_parts
   SOURCES clients.cpp device.cpp faults.cpp host.cpp invariants.cpp journal.cpp linearizability.cpp
@@ -11,8 +11,10 @@ add_executable(skep_sim main.cpp)
 target_link_libraries(skep_sim PRIVATE skep_sim_parts)
 skep_warnings(skep_sim)
 
-add_executable(skep_sim_updates updates.cpp ../unit/planner/world.cpp)
-target_link_libraries(skep_sim_updates PRIVATE skep_planner)
+# The planner with pretended nodes, which unit tests and transcripts use too.
+skep_library(planner_world SOURCES ../unit/planner/world.cpp LINK skep_planner)
+add_executable(skep_sim_updates updates.cpp)
+target_link_libraries(skep_sim_updates PRIVATE planner_world)
 skep_warnings(skep_sim_updates)
 
 # skep_sim_test(name seeds daily_seeds command...): in a daily build a seed takes about ten times as long.
