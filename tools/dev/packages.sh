@@ -50,10 +50,12 @@ $run_packages
 tests on real nodes: python3-pytest jq tmux bpftool gcc
 backups as stock tar reads and writes them: zstd
 certificates as a client reads them: openssl
-the Engine API as Python and Ansible speak it: python3-docker
-Compose 1.29: docker-compose
 encrypted networks on a kernel without WireGuard: wireguard-go
 "
+client_packages='
+the Engine API as Python and Ansible speak it: python3-docker
+Compose 1.29: docker-compose
+'
 ceph_packages='volumes that follow their task: ceph-mon ceph-osd ceph-common rbd-fuse e2fsprogs'
 browser_packages='the page in a browser: chromium chromium-driver python3-selenium'
 guest_packages='a guest kernel with IPVS, AppArmor and NFS: qemu-system-x86 kmod cpio xz-utils ipvsadm apparmor libwrap0'

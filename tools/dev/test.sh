@@ -48,16 +48,17 @@ run_tests() {
 # usual_tests ALL
 usual_tests() {
   local all=$1
-  later_packages=$node_test_packages$ceph_packages build
+  later_packages=$node_test_packages${all:+$client_packages$ceph_packages} build
   begin_tests
   fetch_docker_client
   fetch_peer traefik traefik=3.7
   fetch_peer compose docker-compose
-  fetch_node_peer testcontainers 11.14.0 2026-12-01  # 12.2 needs Node.js 22
   fetch_node_peer typescript 5.9.3 2026-12-01  # Debian 12 has 4.8
   fetch_firewalls iptables libip4tc2 libip6tc2
   python3 tests/apps/base_layer.py
   if [[ $all ]]; then
+    compile skep_endurance_programs
+    fetch_node_peer testcontainers 11.14.0 2026-12-01  # 12.2 needs Node.js 22
     install_missing 'firewalld on a node: dbus-daemon python3-dbus python3-gi'
     fetch_firewalls ufw firewalld python3-firewall python3-nftables
     fetch_dockerd
@@ -75,7 +76,7 @@ usual_tests() {
 }
 
 node_tests() {
-  install_missing "$node_test_packages"
+  install_missing "$node_test_packages$client_packages"
   build_in_units
   build "${programs[@]}" tests/fakes/all tests/nodes/all
   fetch_docker_client

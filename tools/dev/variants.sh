@@ -1,6 +1,8 @@
 # The additional builds, each in its own folder under out/: with sanitizers, with g++, and on the other Debian.
 # SPDX-License-Identifier: Apache-2.0
 
+everything=(all tests/bench/all skep_endurance_programs)  # the targets that the other Debian builds
+
 # These two run beside the tests, which mostly wait. The later steps build again, and report the errors.
 build_both_sanitized() {
   build_sanitized asan address,undefined
@@ -8,7 +10,7 @@ build_both_sanitized() {
 }
 
 build_with_other_compilers() {
-  on_other_debian ./dev build all tests/bench/all
+  on_other_debian ./dev build "${everything[@]}"
   build_with_gcc
 }
 
@@ -69,7 +71,7 @@ sanitized() {
   quick_tests "$name" "out/$name" unit
   if [[ $name == asan ]]; then
     as_root="as_root env ASAN_OPTIONS=$ASAN_OPTIONS UBSAN_OPTIONS=$UBSAN_OPTIONS" \
-      run_ctest asan-clusters out/asan -R '^(sim_cluster_repeats|integration_walkthrough_docker)$'
+      run_ctest asan-clusters out/asan -R '^(sim_cluster_repeats|integration_walkthrough_docker|endurance_walkthrough_ceph)$'
   fi
   for report in "$reports"/*; do
     [[ -s $report ]] || continue
@@ -101,6 +103,6 @@ on_other_debian() { as_root tools/debian_root.sh "$other_debian" env SKEP_UNITS=
 test_on_other_debian() {
   local place=out/debian-$other_debian outcome=passed
   say "building and testing on Debian's $other_debian in $place"
-  on_other_debian ./dev build all tests/bench/all && on_other_debian ./dev || outcome=failed
+  on_other_debian ./dev build "${everything[@]}" && on_other_debian ./dev || outcome=failed
   python3 tools/count_tests.py --write "$results/$other_debian.xml" "unit tests on $other_debian" "$outcome"
 }
