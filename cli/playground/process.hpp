@@ -38,7 +38,7 @@ std::vector<Process> list_processes();
 // process, so don't trust the result: it is only good for killing.
 std::vector<Process> find_processes(const std::vector<std::string>& arguments_after_program);
 
-// Like find_processes(), but returns only a process that spawn_detached() started in `netns`, a
+// Like find_processes(), but returns only a process in the network namespace `netns`, a
 // name in /run/netns. It can be trusted, because only root can enter that namespace. Checking the
 // process's user id wouldn't be enough: any user can run a setuid program.
 std::optional<Process> find_own_process(const std::string& netns,

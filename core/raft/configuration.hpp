@@ -94,7 +94,7 @@ class ConfigurationHistory {
   // Older configurations count too: a voter whose removal isn't committed yet is missing from the
   // latest one, and could otherwise be elected with a wiped disk.
   Incarnation disk_of(RaftId id) const;
-  // Records the configuration in log entry `index`. Requires: `index` exceeds all recorded ones.
+  // Remembers the configuration that log entry `index` carries. Requires: indexes only grow.
   void append(Index index, Configuration configuration);
   // Forgets the configurations in log entries from index `first` on. The configuration that came
   // from the snapshot is always kept.

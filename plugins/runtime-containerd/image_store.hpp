@@ -16,7 +16,7 @@
 
 namespace skep::containerd {
 
-// One image for this machine's architecture. Immutable.
+// One image, for one platform: this machine's, if the image comes for several. Immutable.
 struct ImageFacts {
   std::string id;        // digest of the config
   std::string chain_id;  // the committed snapshot of all its layers

@@ -112,7 +112,7 @@ tcmsg first_filter(int link, uint32_t hook) {
           .tcm_info = TC_H_MAKE(kPriority << 16, htons(ETH_P_ALL))};
 }
 
-// Requests a BPF tc filter, or the clsact qdisc if `filter` is empty. libnl 3.7 supports neither.
+// Installs a BPF tc filter, or the clsact qdisc if `filter` is empty. libnl 3.7 supports neither.
 int send_to_tc(nl_sock* socket, int type, int flags, tcmsg head, const FrameFilter& filter) {
   std::unique_ptr<nl_msg, Freer<nlmsg_free>> owner(checked(nlmsg_alloc_simple(type, flags)));
   nl_msg* const message = owner.get();

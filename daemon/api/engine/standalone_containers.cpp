@@ -42,8 +42,8 @@ Result<StandaloneContainer::Stop> stop_query(const Request& request) {
   return how;
 }
 
-// Adds the mounts of the containers in VolumesFrom. If two mounts have the same target, the new
-// container's own mount wins, and then that of the container named first.
+// Adds the mounts of the containers in VolumesFrom, except tmpfs. If two mounts have the same
+// target, the new container's own mount wins, and then that of the container named first.
 Status add_volumes_from(const Context& context, agent::StandaloneRequest& asked) {
   std::vector<model::Mount>& mounts = asked.spec.task.container.mounts;
   constexpr size_t kVolumesFromMax = 32;  // each may bring a megabyte of paths
