@@ -221,7 +221,7 @@ static skep_status make_folder(struct driver* self, const char* volume, const ch
 static skep_status create(struct driver* self, const cJSON* request, cJSON* reply,
                           skep_failure* why) {
   const char* volume;
-  const cJSON* options;
+  const cJSON* options = NULL;
   skep_status status = skep_file_name(request, "volume", &volume, why);
   if (status == SKEP_OK) status = check_arguments(request, &options, why);
   if (status != SKEP_OK) return status;
