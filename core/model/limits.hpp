@@ -1,4 +1,4 @@
-// The limits that clients and managers must agree on.
+// The limits that clients, nodes and managers must agree on.
 //
 // All other limits are defined beside the code that enforces them. docs/limits.md documents them.
 // SPDX-License-Identifier: Apache-2.0
@@ -13,5 +13,8 @@ namespace skep::model {
 inline constexpr size_t kStackServicesMax = 256;
 // The most nodes that a manager queries for one API request. Each node costs a TLS handshake.
 inline constexpr size_t kNodesAskedMax = 1000;
+// The most standalone volumes in a node's description, and the most drivers of cluster volumes.
+// Every manager indexes each of them again whenever the node's row changes.
+inline constexpr size_t kIndexedNamesMax = 64;
 
 }  // namespace skep::model

@@ -3,9 +3,12 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "core/requests/node_claims.hpp"
 
+#include <fmt/core.h>
+
 #include <algorithm>
 
 #include "core/base/text.hpp"
+#include "core/model/limits.hpp"
 #include "core/rules/validate.hpp"
 #include "core/store/tags.hpp"
 
@@ -134,6 +137,13 @@ void accept_description(const store::View& view, model::Node& node,
   if (drop_long_names(node, claimed))
     messages.push_back(
         "a name of this host, a driver or a resource is ignored; shorten it to 248 bytes");
+  const auto bound = [&](auto& list, std::string_view what) {
+    if (list.size() <= model::kIndexedNamesMax) return;
+    list.resize(model::kIndexedNamesMax);
+    messages.push_back(fmt::format("only the first {} {} are used", list.size(), what));
+  };
+  bound(claimed.standalone_volumes, "volumes of standalone containers");
+  bound(claimed.cluster_drivers, "drivers of cluster volumes");
   claimed.hostname = granted_hostname(view, node, claimed.hostname, messages);
   std::string driver_refusal;
   std::erase_if(claimed.cluster_drivers, [&](const model::ClusterDriver& driver) {

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "core/base/text.hpp"
+#include "core/model/limits.hpp"
 #include "core/rules/mounts.hpp"
 #include "daemon/agent/errors.hpp"
 #include "daemon/agent/identity_text.hpp"
@@ -15,8 +16,6 @@
 
 namespace skep::agent {
 namespace {
-
-constexpr size_t kPluginVolumesListedMax = 64;  // at most 8 KiB of a description's 32 KiB
 
 std::string joined(const std::set<std::string>& ids) {
   return model::join(std::vector<std::string>(ids.begin(), ids.end()), ", ");
@@ -366,7 +365,7 @@ std::vector<std::string> NodeVolumes::plugin_volumes_of(
     const std::function<bool(const std::string&)>& test) const {
   std::vector<std::string> names;
   for (const auto& [name, row] : table_.all()) {
-    if (names.size() == kPluginVolumesListedMax) break;
+    if (names.size() == model::kIndexedNamesMax) break;
     if (row.driver != model::kLocalVolumeDriver && std::ranges::any_of(row.holders, test))
       names.push_back(name);
   }

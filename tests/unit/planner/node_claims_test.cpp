@@ -162,5 +162,18 @@ TEST_CASE_METHOD(LyingWorld, "no long name is stored, because other rows would c
   CHECK(claim(node(1), claimed) == model::NodeDescription{"node2"});
 }
 
+TEST_CASE_METHOD(LyingWorld, "a worker can't make the managers index thousands of names") {
+  model::NodeDescription claimed{"node2"};
+  for (int number = 0; number < 1000; ++number) {
+    const std::string name = "n" + std::to_string(number);
+    claimed.standalone_volumes.push_back(name);
+    claimed.cluster_drivers.push_back({.name = name, .storage_node = name});
+  }
+  const model::NodeDescription stored = claim(node(1), claimed);
+  CHECK(stored.standalone_volumes.size() == 64);
+  CHECK(stored.cluster_drivers.size() == 64);
+  CHECK_THAT(store().node(node(1))->status.message, Catch::Contains("only the first 64"));
+}
+
 }  // namespace
 }  // namespace skep::test
