@@ -168,9 +168,12 @@ class Import {
   }
 
   Result<Json> network_spec(const Json& network) const {
-    if (text_at(network, "/Driver") != "overlay")
+    const bool is_overlay = text_at(network, "/Driver") == model::kOverlayDriver;
+    if (!is_overlay && (!text_at(network, "/ConfigFrom/Network").empty() ||
+                        value_at(network, "/IPAM/Config").empty()))
       return fail(ErrorKind::unimplemented,
-                  "skep has no " + text_at(network, "/Driver") + " networks");
+                  "Swarm keeps its addresses on each node; create it in skep with --scope swarm "
+                  "and --subnet, and import again");
     Json spec;
     for (const char* key :
          {"Name", "Driver", "Internal", "Attachable", "EnableIPv6", "IPAM", "Labels", "Options"})
@@ -178,7 +181,8 @@ class Import {
     // Don't import the VXLAN id or misspelled options. Swarm ignored a misspelled option, and
     // offers users no way to correct it before the import.
     for (const auto& option : value_at(network, "/Options").items()) {
-      if (option.key() == model::kVxlanIdOption || model::intended_option(option.key()))
+      if (option.key() == model::kVxlanIdOption ||
+          (is_overlay && model::intended_option(option.key())))
         spec["Options"].erase(option.key());
     }
     Json stand_in = Json::parse(R"({"TaskTemplate":{"ContainerSpec":{"Image":"none"}}})");

@@ -26,13 +26,18 @@ struct UsedRange {
   bool is_workers_route = false;  // a worker may lie, so this range never causes a refusal
 };
 
-std::vector<UsedRange> used_ranges(const store::View& view) {
+std::vector<UsedRange> ranges_of_networks(const store::View& view) {
   std::vector<UsedRange> used;
   view.each_network([&](const store::Row<model::Network>& network) {
     const std::string user = "network " + network->spec.name;
     if (network->subnet) used.push_back({network->subnet, user});
     for (const model::Subnet& one : network->spec.more_subnets) used.push_back({one.subnet, user});
   });
+  return used;
+}
+
+std::vector<UsedRange> used_ranges(const store::View& view) {
+  std::vector<UsedRange> used = ranges_of_networks(view);
   view.each_node([&](const store::Row<model::Node>& node) {
     const std::string& name = node->description.hostname;
     for (const Cidr route : node->description.routes) {
@@ -137,8 +142,9 @@ void add_hosts(const model::Subnet& one, NumberPool& hosts) {
 
 Status allocate_network(store::Draft& draft, model::Network& network) {
   model::Cluster cluster = *draft.cluster();
+  const bool global = network.scope == model::NetworkScope::global;
   if (network.spec.subnet) {
-    const std::vector<UsedRange> used = used_ranges(draft);
+    const std::vector<UsedRange> used = global ? used_ranges(draft) : ranges_of_networks(draft);
     SKEP_TRY(subnet_is_free(used, network.spec.subnet));
     for (const model::Subnet& one : network.spec.more_subnets)
       SKEP_TRY(subnet_is_free(used, one.subnet));
@@ -157,7 +163,7 @@ Status allocate_network(store::Draft& draft, model::Network& network) {
                 (one.ip_range ? "IP range " + one.ip_range.str() : "subnet " + one.subnet.str()) +
                     " has no address for a task");
   }
-  SKEP_TRY(allocate_vxlan_id(draft, cluster, network));
+  if (global) SKEP_TRY(allocate_vxlan_id(draft, cluster, network));
   draft.put(std::move(cluster));
   return {};
 }

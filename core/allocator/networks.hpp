@@ -5,6 +5,9 @@
 // that covers a whole pool, such as 10.0.0.0/8 through a VPN. That route is ignored if no other
 // pool has a subnet left; otherwise the cluster could not create any network.
 //
+// A network of the scope swarm has no VXLAN id. It may be the nodes' own LAN, so a subnet that the
+// user chose for it only has to avoid other networks.
+//
 // The rules: docs/semantics.md#subnets
 // SPDX-License-Identifier: Apache-2.0
 #pragma once

@@ -28,8 +28,8 @@ bool has_balancer(const store::Row<model::Node>& node) {
 bool lacks_overlay_driver(const model::NodeDescription& node) {
   bool has_network = false;
   for (const model::EnginePlugin& one : node.plugins) {
-    if (one.type == "Network" && one.name == "overlay") return false;
-    has_network = has_network || one.type == "Network";
+    if (one.type == model::kNetworkPluginType && one.name == model::kOverlayDriver) return false;
+    has_network = has_network || one.type == model::kNetworkPluginType;
   }
   return has_network && node.error.empty();
 }

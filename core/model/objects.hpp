@@ -740,10 +740,19 @@ struct Subnet {
   bool operator==(const Subnet&) const = default;
 };
 
+// The default driver of a cluster's networks. Each node's configuration says which plugin it is.
+inline constexpr const char* kOverlayDriver = "overlay";
+
+// What a cluster network's driver knows about the other nodes (sdk/include/skep/network.h).
+enum class NetworkScope : uint8_t {
+  global,  // it is told their endpoints, as an overlay is; services have virtual IPs
+  swarm,   // nothing, as with macvlan; a service's name resolves to its tasks
+};
+
 // The user's settings for a network. Immutable. subnets_of() lists its subnets.
 struct NetworkSpec {
   std::string name;
-  std::string driver = "overlay";
+  std::string driver = kOverlayDriver;
   Labels labels;
   std::map<std::string, std::string> options;  // for the driver
   bool attachable = false;
@@ -766,8 +775,9 @@ struct Network {
   // Allocated when the network is created.
   Cidr subnet;
   Ipv4 gateway;
-  uint32_t vxlan_id = 0;  // 0 for ingress
+  uint32_t vxlan_id = 0;  // 0 for ingress, and in the scope swarm
   Ipv4 last_address;      // last used; allocation continues from here
+  NetworkScope scope = NetworkScope::global;
   bool operator==(const Network&) const = default;
 };
 

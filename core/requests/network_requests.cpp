@@ -5,6 +5,7 @@
 #include <fmt/core.h>
 
 #include <algorithm>
+#include <set>
 
 #include "core/allocator/networks.hpp"
 #include "core/base/text.hpp"
@@ -79,7 +80,40 @@ Status may_be_ingress(const store::View& view, const model::NetworkSpec& spec) {
   if (spec.attachable || spec.internal) {
     return fail(ErrorKind::invalid, "the ingress network can't be attachable or internal");
   }
+  if (spec.driver != model::kOverlayDriver)
+    return fail(ErrorKind::invalid, "Ingress: needs the driver overlay");
   return {};
+}
+
+// The error for a network driver that no node has. Workers may report any text as a driver's name,
+// so it lists only a few names, and only plain ones.
+tl::unexpected<Error> no_network_driver(const store::View& view, const std::string& driver) {
+  constexpr size_t kDriversListedMax = 16;
+  std::set<std::string> names = {model::kOverlayDriver};
+  view.each_node([&](const store::Row<model::Node>& node) {
+    for (const model::EnginePlugin& one : node->description.plugins) {
+      if (one.type == model::kNetworkPluginType && one.name != model::kBridgeNetwork &&
+          names.size() < kDriversListedMax && model::is_alphanumeric(one.name, "_.-"))
+        names.insert(one.name.substr(0, model::kNameLengthMax));
+    }
+  });
+  std::string list;
+  for (const std::string& name : names) model::append_item(list, ", ", name);
+  return fail(ErrorKind::not_found, "plugin \"" + driver.substr(0, 200) +
+                                        "\" not found; the cluster's network drivers are: " + list);
+}
+
+// The scope of a new network of `driver`. A worker's report counts only if no manager has the driver.
+Result<model::NetworkScope> reported_scope(const store::View& view, const std::string& driver) {
+  if (driver == model::kOverlayDriver) return model::NetworkScope::global;
+  std::optional<model::NetworkScope> scope;
+  view.each_node([&](const store::Row<model::Node>& node) {
+    if (scope && node->role != model::NodeRole::manager) return;
+    if (const auto reported = model::scope_of_driver(node->description, driver)) scope = reported;
+  });
+  if (!scope || driver.empty() || driver == model::kBridgeNetwork)
+    return no_network_driver(view, driver);
+  return *scope;
 }
 
 }  // namespace
@@ -107,9 +141,7 @@ Result<model::NetworkId> create_network(store::Draft& draft, model::NetworkSpec 
       model::is_among(name, "bridge host none") || (name == "ingress" && !ingress)) {
     return fail(ErrorKind::denied, name + " is a pre-defined network and cannot be created");
   }
-  if (spec.driver != "overlay") {
-    return fail(ErrorKind::not_found, "plugin \"" + spec.driver + "\" not found");
-  }
+  SKEP_TRY_ASSIGN(const model::NetworkScope scope, reported_scope(draft, spec.driver));
   if (draft.network_by_name(spec.name)) {
     return fail(ErrorKind::conflict, "network with name " + spec.name + " already exists");
   }
@@ -117,12 +149,13 @@ Result<model::NetworkId> create_network(store::Draft& draft, model::NetworkSpec 
   network.id = model::NetworkId{ids.next()};
   network.spec = std::move(spec);
   network.ingress = ingress;
+  network.scope = scope;
   if (store::encoded_bytes(store::upsert(network)) > kNetworkRowBytesMax) {
     return fail(ErrorKind::too_large, "a network's labels, options and addresses are over 64 KiB");
   }
   for (const auto& [key, value] : network.spec.options) {
     const std::optional<std::string> intended = model::intended_option(key);
-    if (!intended) continue;
+    if (!intended || network.spec.driver != model::kOverlayDriver) continue;
     return fail(ErrorKind::invalid, "Options: '" + key.substr(0, 200) +
                                         "' would have no effect; write '" + *intended +
                                         "', or leave it out");

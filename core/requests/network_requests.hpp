@@ -22,7 +22,7 @@ Status settle_encryption(const store::View& view, model::ClusterSpec& spec);
 
 // Adds a network to the draft. Errors: invalid (a bad spec, or a subnet that overlaps a network or
 // a node's route), denied (a predefined name), conflict (the name is taken; a second ingress
-// network), not_found (an unknown driver), exhausted (the pools are used up).
+// network), not_found (no node has the driver), exhausted (the pools are used up).
 Result<model::NetworkId> create_network(store::Draft& draft, model::NetworkSpec spec,
                                         model::IdSource& ids,
                                         NetworkRole role = NetworkRole::overlay);

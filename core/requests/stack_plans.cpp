@@ -33,6 +33,7 @@ Status adopt(std::vector<Spec>& specs, const std::string& noun, const std::strin
 
 // Names the setting that makes the existing network incompatible with `wanted`; empty if none does.
 std::string_view unfit_setting(const model::Network& present, const model::NetworkSpec& wanted) {
+  if (wanted.driver != present.spec.driver) return "its driver";
   if (wanted.internal != present.spec.internal) return "internal";
   if (wanted.subnet && wanted.subnet != present.subnet) return "its subnet";
   if (!std::ranges::includes(present.spec.options, wanted.options)) return "its driver's options";

@@ -97,6 +97,20 @@ bool is_alias(std::string_view text) {
 
 }  // namespace
 
+std::optional<NetworkScope> scope_of_driver(const NodeDescription& node,
+                                            const std::string& driver) {
+  const auto lists = [&](const char* type) {
+    return std::ranges::count(node.plugins, EnginePlugin{type, driver}) > 0;
+  };
+  if (!lists(kNetworkPluginType)) return std::nullopt;
+  const bool global = driver == kOverlayDriver || lists(kGlobalNetworkPluginType);
+  return global ? NetworkScope::global : NetworkScope::swarm;
+}
+
+bool is_default_network_driver(std::string_view driver) {
+  return driver == kBridgeNetwork || driver == kOverlayDriver;
+}
+
 Ipv4 seen_address(const Node& node) {
   return Ipv4::parse(node.status.address).value_or(Ipv4());
 }

@@ -37,6 +37,17 @@ inline constexpr const char* kBridgeNetwork = "bridge";
 // The network mode in which a standalone container has only a loopback interface.
 inline constexpr const char* kNoNetwork = "none";
 
+// Types of EnginePlugin. A node lists the name of each working network driver with the first type.
+// It lists a driver whose scope is global with the second type too, except for kOverlayDriver,
+// which is always global.
+inline constexpr const char* kNetworkPluginType = "Network";
+inline constexpr const char* kGlobalNetworkPluginType = "GlobalNetwork";
+
+// The scope of the cluster networks that `driver` serves on the node; nullopt if the node lacks it.
+std::optional<NetworkScope> scope_of_driver(const NodeDescription& node, const std::string& driver);
+// Whether `driver` is "bridge" or "overlay". Any other may put containers on the nodes' own LAN.
+bool is_default_network_driver(std::string_view driver);
+
 // The address from which the node has connected, and the address that a manager advertises. None if
 // there is no such IPv4 address.
 Ipv4 seen_address(const Node& node);

@@ -106,8 +106,16 @@ bool is_below_limit(const Demand& demand, const Offer& offer) {
   return demand.copies_max == 0 || offer.copies < demand.copies_max;
 }
 
-bool has_overlay(const Demand& demand, const Offer& offer) {
-  return !demand.joins_overlay || has_plugin(offer, {"Network", "overlay"});
+// The first network driver that the task needs and the node lacks; null if there is none.
+const std::string* missing_network_driver(const Demand& demand, const Offer& offer) {
+  for (const auto& [name, scope] : demand.network_drivers) {
+    if (model::scope_of_driver(description_of(offer), name) != scope) return &name;
+  }
+  return nullptr;
+}
+
+bool has_network_drivers(const Demand& demand, const Offer& offer) {
+  return missing_network_driver(demand, offer) == nullptr;
 }
 
 bool has_balancer(const Demand& demand, const Offer& offer) {
@@ -122,16 +130,22 @@ bool has_tunnels(const Demand& demand, const Offer& offer) {
   return !demand.cut_off.contains(offer.load.node->id);
 }
 
-bool needs_encryption(const store::View& view, const Demand& demand) {
-  if (!demand.publishes && !demand.joins_overlay) return false;
+// Adds the drivers and the encryption that the task's networks and published ports need.
+void demand_networks(const store::View& view, Demand& demand) {
   const store::Row<model::Cluster> cluster = view.cluster();
-  if (cluster && cluster->spec.encrypt_networks.value_or(false)) return true;
-  const auto asks = [](const store::Row<model::Network>& network) {
-    return network && model::asks_for_encryption(network->spec);
+  const auto is_encrypted = [&](const model::NetworkSpec& network) {
+    return cluster && model::is_encrypted(network, cluster->spec);
   };
-  return (demand.publishes && asks(allocator::ingress_network(view))) ||
-         std::ranges::any_of(model::overlays_of(demand.spec->task),
-                             [&](model::NetworkId id) { return asks(view.network(id)); });
+  if (demand.publishes) {
+    const store::Row<model::Network> ingress = allocator::ingress_network(view);
+    demand.encrypted = ingress ? is_encrypted(ingress->spec) : is_encrypted(model::NetworkSpec());
+  }
+  for (const model::NetworkId id : model::overlays_of(demand.spec->task)) {
+    const store::Row<model::Network> network = view.network(id);
+    if (!network) continue;
+    demand.network_drivers.emplace(network->spec.driver, network->scope);
+    demand.encrypted = demand.encrypted || is_encrypted(network->spec);
+  }
 }
 
 // If a host-mode port is bound to the address of a node, adds a node.ip constraint so that the task
@@ -170,7 +184,7 @@ constexpr Filter kFilters[] = {
     {&has_platform, "unsupported platform on {}"},
     {&has_free_host_ports, "host-mode port already in use on {}"},
     {&is_below_limit, "max replicas per node limit exceed"},
-    {&has_overlay, "no overlay network driver on {}"},
+    {&has_network_drivers, "no {driver} network driver on {}"},
     {&has_balancer, "no load balancer for published ports on {}"},
     {&reads_spec, "skep is too old on {}"},
     {&has_grants, "not allowed by services_may_use on {}"},
@@ -196,8 +210,7 @@ Demand demand_of(const store::View& view, const model::ServiceSpec& spec,
   demand.publishes =
       (service && !service->ports.empty()) ||
       (!spec.task.host_ports.empty() && !model::joins(spec.task, model::kHostNetwork));
-  demand.joins_overlay = !model::overlays_of(spec.task).empty();
-  demand.encrypted = needs_encryption(view, demand);
+  demand_networks(view, demand);
   demand.level = codec::required_level(spec).nodes;
   if (spec.task.reservations) demand.reserved = *spec.task.reservations;
   demand.volume_drivers = model::foreign_volume_drivers(spec.task.container.mounts);
@@ -219,6 +232,8 @@ bool Refusals::passes(const Demand& demand, const Offer& offer) {
   for (size_t row = 0; row < std::size(kFilters); ++row) {
     if (kFilters[row].passes(demand, offer)) continue;
     ++nodes_[row];
+    if (kFilters[row].passes == &has_network_drivers)
+      network_drivers_.insert(*missing_network_driver(demand, offer));
     return false;
   }
   return true;
@@ -227,13 +242,15 @@ bool Refusals::passes(const Demand& demand, const Offer& offer) {
 std::string Refusals::reasons() const {
   std::vector<std::pair<size_t, size_t>> counted(nodes_.begin(), nodes_.end());
   std::ranges::stable_sort(counted, std::greater<>(), &std::pair<size_t, size_t>::second);
+  std::string drivers;
+  for (const std::string& name : network_drivers_) model::append_item(drivers, " or ", name);
   std::string reasons;
   for (const auto& [row, count] : counted) {
     std::string reason(kFilters[row].explanation);
     if (const size_t at = reason.find("{}"); at != std::string::npos) {
       reason.replace(at, 2, std::to_string(count) + (count == 1 ? " node" : " nodes"));
     }
-    model::append_item(reasons, "; ", reason);
+    model::append_item(reasons, "; ", model::replace_all(reason, "{driver}", drivers));
   }
   return reasons;
 }

@@ -37,7 +37,7 @@ struct Demand {
   std::vector<std::string> volume_drivers;  // the drivers that a node may lack
   std::vector<std::string> grants;          // the model::kHostGrants that the node must allow
   bool publishes = false;  // the task needs a balancer, or its service has ports now
-  bool joins_overlay = false;
+  std::set<std::pair<std::string, model::NetworkScope>> network_drivers{};  // of its networks
   bool encrypted = false;  // one of its overlays is encrypted, or `ingress` if it publishes
   model::FeatureLevel level = model::FeatureLevel::base;  // the lowest that can run this spec
   std::set<model::NodeId> cut_off{};  // of cut_off_nodes(); demand_of() leaves it empty
@@ -69,7 +69,8 @@ class Refusals {
   model::ErrorCauses causes() const;
 
  private:
-  std::map<size_t, size_t> nodes_;  // the count of refusing nodes, by filter index
+  std::map<size_t, size_t> nodes_;         // the count of refusing nodes, by filter index
+  std::set<std::string> network_drivers_;  // those for whose lack a node was refused
 };
 
 }  // namespace skep::scheduler

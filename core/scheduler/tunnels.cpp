@@ -45,7 +45,8 @@ std::set<model::NodeId> cut_off_nodes(const store::View& view, model::ServiceId 
   const store::Row<model::Cluster> cluster = view.cluster();
   std::set<bool> tunnels;  // whether each is encrypted
   const auto use = [&](const store::Row<model::Network>& network) {
-    if (network && cluster) tunnels.insert(model::is_encrypted(network->spec, cluster->spec));
+    if (network && cluster && model::uses_overlay_tunnels(network->spec))
+      tunnels.insert(model::is_encrypted(network->spec, cluster->spec));
   };
   for (const model::NetworkId id : model::overlays_of(task)) use(view.network(id));
   const store::Row<model::Service> row = view.service(service);

@@ -23,7 +23,7 @@ skep_library(skep_agent
     networks/cluster/host_ports.cpp networks/cluster/network_reconciler.cpp networks/cluster/reserved_ports.cpp
     networks/cluster/served_ports.cpp networks/cluster/translate.cpp networks/cluster/tunnel_probes.cpp
     networks/container/network_namespace.cpp networks/container/overlay_addresses.cpp
-    networks/container/sandbox_ports.cpp networks/container/sandboxes.cpp networks/container/user_bridges.cpp
+    networks/container/sandbox_ports.cpp networks/container/sandboxes.cpp networks/container/user_networks.cpp
     standalone/node_standalone_containers.cpp standalone/standalone_container.cpp
     tasks/task_container.cpp tasks/task_controller.cpp tasks/task_set.cpp
     volumes/archive_process.cpp volumes/cluster_volumes.cpp volumes/node_volumes.cpp volumes/path_probes.cpp

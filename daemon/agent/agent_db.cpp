@@ -57,7 +57,7 @@ static void from_json(const nlohmann::json& in, std::optional<State>& state) {
 
 namespace skep::agent {
 
-SKEP_STORED_FIELDS(StoredEndpoint, network, endpoint, handle, address, mac, gateway)
+SKEP_STORED_FIELDS(StoredEndpoint, network, endpoint, handle, address, mac, gateway, maker, default_route)
 SKEP_STORED_FIELDS(StoredContainer, endpoints, intended, handle, image_config, health)
 SKEP_STORED_FIELDS(StoredTask, assigned.service_labels, container, error_source)
 SKEP_STORED_FIELDS(StandaloneSpec, restart, restarts_max, auto_remove, stdin_once, exposed_ports,
@@ -67,7 +67,7 @@ SKEP_STORED_FIELDS(StandaloneRecord, name, spec, image_id, anonymous_volumes, po
                    finished_at)
 SKEP_STORED_FIELDS(StoredStandalone, record, container)
 SKEP_STORED_FIELDS(StoredNetwork, name, handle, subnet, gateway, created_at, user_defined, internal,
-                   attachable, labels, options, ip_range, auxiliary)
+                   attachable, labels, options, ip_range, auxiliary, driver, maker)
 NLOHMANN_JSON_SERIALIZE_ENUM(VolumeStage, {{VolumeStage::intended, "intended"},
                                            {VolumeStage::made, "made"},
                                            {VolumeStage::leaving, "leaving"}})
@@ -184,9 +184,10 @@ Result<StoredStandalone> read_standalone(const Statement& row) {
 
 // Whether the network's row needs a backup file. Bridges do. So does ingress: without its row, a
 // starting skepd would close the published ports until a manager answers. Other overlays don't,
-// because they can be found again through the containers that use them.
+// because they can be found again through the containers that use them. Those don't tell the
+// driver, so another driver's network needs a backup too.
 bool needs_copy(const StoredNetwork& network) {
-  return network.user_defined || network.name == model::kBridgeNetwork ||
+  return network.user_defined || !network.driver.empty() || network.name == model::kBridgeNetwork ||
          network.name == drivers::kIngressScope;
 }
 

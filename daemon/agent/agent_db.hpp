@@ -41,8 +41,10 @@ struct StoredEndpoint {
   std::string address;  // CIDR
   std::string mac;
   std::string gateway;
+  std::string maker{};  // NetworkDriver::identity() of the driver that returned the handle
+  bool default_route = false;  // it has taken the default route from the node's bridge
 
-  // The id of the endpoint's overlay; nullopt on a bridge, whose id has another form.
+  // The id of the endpoint's cluster network; nullopt on a local network, whose id has another form.
   std::optional<model::NetworkId> overlay() const { return model::NetworkId::parse(network); }
   // Returns the endpoint's address and prefix length, or an unset Cidr if it has no address yet.
   model::Cidr cidr() const { return model::Cidr::parse(address).value_or(model::Cidr()); }
@@ -78,19 +80,21 @@ struct StoredStandalone {
 };
 
 struct StoredNetwork {
-  std::string id;  // 64 hex for a bridge, otherwise a cluster network's id
+  std::string id;  // 64 hex for a local network, otherwise a cluster network's id
   std::string name;
   std::string handle;
   std::string subnet;
   std::string gateway;
   model::WallTime created_at;
-  bool user_defined = false;  // a user's bridge; other networks lack the fields below
+  bool user_defined = false;  // a user's local network; others lack the next six fields
   bool internal = false;
   bool attachable = false;
   model::Labels labels{};
   model::Labels options{};
   model::Cidr ip_range{};     // the part of the subnet to allocate from; none: all
   model::Labels auxiliary{};  // addresses that are never allocated, by name
+  std::string driver{};  // as in `network create -d`; empty for "bridge" and "overlay"
+  std::string maker{};  // NetworkDriver::identity() of the driver that returned the handle
 };
 
 // A volume's lifecycle stage. The row is written before each driver call, so the next start can

@@ -22,6 +22,11 @@ inline bool says_no_process(const Error& error) {
   return error.kind == ErrorKind::precondition || error.kind == ErrorKind::not_found;
 }
 
+// The outcome of an optional driver call: it is no failure that the driver lacks the call.
+inline Status unless_unimplemented(Status done) {
+  return !done && done.error().kind == ErrorKind::unimplemented ? Status() : done;
+}
+
 // Logs a failure as the warning "SUBJECT: REASON", or only its reason if `subject` is empty.
 inline void warn_on_error(const Status& done, const std::string& subject = "") {
   if (done) return;

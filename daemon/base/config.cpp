@@ -282,6 +282,63 @@ Status name_balancers(const std::vector<std::string>& words, Config& config) {
   return {};
 }
 
+// Gives the default names to those shipped network plugins that are configured.
+void name_shipped_network_drivers(Config& config) {
+  config.network_drivers = {{"bridge", "net-bridge"},
+                            {"overlay", "net-vxlan"},
+                            {"macvlan", "net-cni"},
+                            {"ipvlan", "net-cni"}};
+  std::erase_if(config.network_drivers,
+                [&](const auto& one) { return !config.plugins.contains(one.second); });
+}
+
+Status read_network_drivers(const toml::table& table, std::string_view origin, Config& config) {
+  Section section(table, "network_drivers", origin);
+  for (const auto& [key, node] : table) {
+    const std::string name(key.str());
+    if (!is_plugin_name(name) || model::is_among(name, "host null")) {
+      return error_at(origin, node,
+                      "a network driver's name consists of a-z, 0-9 and '-', and can't be host or "
+                      "null; got '" + name + "'");
+    }
+    std::string& plugin = config.network_drivers[name];
+    SKEP_TRY(section.text(key.str(), plugin));
+    if (!config.plugins.contains(plugin)) {
+      return error_at(origin, node,
+                      fmt::format("'network_drivers.{}' needs a section [plugins.{}]", name, plugin));
+    }
+  }
+  for (const auto& [name, plugin] : config.network_drivers) {
+    if (!model::is_among(name, "bridge overlay")) continue;
+    for (const auto& [other, same] : config.network_drivers) {
+      if (other == name || same != plugin) continue;
+      return error_at(origin, table,
+                      fmt::format("the plugin {} serves '{}', so it can't serve '{}' too", plugin,
+                                  name, other));
+    }
+  }
+  return {};
+}
+
+// Reads which plugins are loaded, and which of them are the balancers and network drivers.
+Status read_drivers(Section& top, const toml::table& root, std::string_view origin, Config& config) {
+  SKEP_TRY_ASSIGN(const toml::table* plugins, top.table("plugins"));
+  if (plugins) {
+    config.plugins.clear();
+    SKEP_TRY(read_plugins(*plugins, origin, config));
+  }
+  add_shipped_balancers(config);
+  std::vector<std::string> balancers;
+  SKEP_TRY(top.texts("balancers", balancers));
+  if (const toml::node* line = root.get("balancers")) {
+    const Status named = name_balancers(balancers, config);
+    if (!named) return error_at(origin, *line, "'balancers' " + named.error().message);
+  }
+  name_shipped_network_drivers(config);
+  SKEP_TRY_ASSIGN(const toml::table* names, top.table("network_drivers"));
+  return names ? read_network_drivers(*names, origin, config) : Status();
+}
+
 Status read_bridge_pools(Section& top, const toml::table& root, std::string_view origin,
                          Config& config) {
   std::vector<std::string> pools;
@@ -315,13 +372,11 @@ Status read(const toml::table& root, std::string_view origin, Config& config) {
                     "'services_may_use': '" + grant + "' is not devices, privileged or host-pid");
   }
   SKEP_TRY(read_bridge_pools(top, root, origin, config));
-  std::vector<std::string> balancers;
-  SKEP_TRY(top.texts("balancers", balancers));
+  SKEP_TRY(read_drivers(top, root, origin, config));
   SKEP_TRY_ASSIGN(const toml::table* api, top.table("api"));
   SKEP_TRY_ASSIGN(const toml::table* metrics, top.table("metrics"));
   SKEP_TRY_ASSIGN(const toml::table* log, top.table("log"));
   SKEP_TRY_ASSIGN(const toml::table* labels, top.table("labels"));
-  SKEP_TRY_ASSIGN(const toml::table* plugins, top.table("plugins"));
   if (root.contains("volume_driver_dirs")) config.volume_driver_dirs.clear();
   SKEP_TRY(top.texts("volume_driver_dirs", config.volume_driver_dirs));
   SKEP_TRY_ASSIGN(const toml::table* volume_drivers, top.table("volume_drivers"));
@@ -356,15 +411,6 @@ Status read(const toml::table& root, std::string_view origin, Config& config) {
   }
   if (disk) SKEP_TRY(read_images(*disk, origin, config.disk_limits));
   if (labels) SKEP_TRY(read_labels(*labels, origin, config));
-  if (plugins) {
-    config.plugins.clear();
-    SKEP_TRY(read_plugins(*plugins, origin, config));
-  }
-  add_shipped_balancers(config);
-  if (const toml::node* line = root.get("balancers")) {
-    const Status named = name_balancers(balancers, config);
-    if (!named) return error_at(origin, *line, "'balancers' " + named.error().message);
-  }
   return {};
 }
 
@@ -378,6 +424,8 @@ Config default_config() {
   config.plugins["net-bridge"] = {"net-bridge", "net-bridge.so", "",
                                   R"({"bridge": "skep0", "subnet": "172.30.0.0/16"})"};
   config.plugins["net-vxlan"] = {"net-vxlan", "net-vxlan.so", "", "{}"};
+  config.plugins["net-cni"] = {"net-cni", "net-cni.so", "", "{}"};
+  name_shipped_network_drivers(config);
   add_shipped_balancers(config);
   config.plugins["volume-local"] = {"volume-local", "volume-local.so", "", "{}"};
   return config;
@@ -486,6 +534,12 @@ full_below = "512m"
 # last node.
 [volume_drivers]
 
+# Which plugin serves each name of `network create -d`. The defaults are bridge = "net-bridge",
+# overlay = "net-vxlan", macvlan = "net-cni" and ipvlan = "net-cni". A network plugin that serves no
+# name has that of its section, without "net-". Drain the node before you give a name to another
+# plugin.
+[network_drivers]
+
 # Drivers. A relative path is looked up in the folder of the shipped plugins. `sha256` pins the
 # file; [plugins.NAME.config] goes to the driver, which says what it understands. A driver runs in a
 # process of its own (isolation = "process"), but for the shipped runtime, network and balancer
@@ -507,6 +561,10 @@ subnet = "172.30.0.0/16"
 # Overlay networks and published ports need this and a balancer.
 [plugins.net-vxlan]
 path = "net-vxlan.so"
+
+# macvlan, ipvlan and other CNI plugins.
+[plugins.net-cni]
+path = "net-cni.so"
 
 # Keeps volumes in folders of its own; the driver "local" of docker.
 [plugins.volume-local]

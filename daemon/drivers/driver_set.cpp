@@ -167,6 +167,12 @@ asio::awaitable<void> DriverSet::Member::probe() {
   }
   if (needs_probe()) probe_pause = kProbePauseMin / 2;
   probed_start = report.restarts;
+  if (network) {
+    const Result<NetworkCapabilities> has = co_await async::catching(network->capabilities());
+    if (!plugin) co_return;
+    if (has) network->reported = *has;
+    if (!has && has.error().kind == ErrorKind::unimplemented) network->reported.emplace();
+  }
   const host::Operation& operation = SKEP_OPERATION(SKEP_BASE_1, skep_base_1, probe);
   CallOptions options;
   options.deadline_ms = operation.deadline_ms;
@@ -297,12 +303,12 @@ Result<NetworkDriver*> DriverSet::network(std::string_view id) {
   return fail(ErrorKind::invalid, "plugin " + member->state.name + " is not a network driver");
 }
 
-std::vector<std::string> DriverSet::network_ids() const {
-  std::vector<std::string> ids;
+std::vector<std::string> DriverSet::network_names() const {
+  std::vector<std::string> names;
   for (const auto& member : members_) {
-    if (member->network) ids.push_back(member->state.id);
+    if (member->network) names.push_back(member->state.name);
   }
-  return ids;
+  return names;
 }
 
 std::vector<DriverSet::VolumeMember> DriverSet::volumes() {

@@ -90,8 +90,8 @@ class DriverSet {
   Result<RuntimeDriver*> runtime();
   // The network driver whose plugin id or configured name is `id` ("net-bridge").
   Result<NetworkDriver*> network(std::string_view id);
-  // The ids of all network drivers in use, in the order of the config.
-  std::vector<std::string> network_ids() const;
+  // The configured names of all network drivers in use, in the order of the config.
+  std::vector<std::string> network_names() const;
   // All volume drivers in use, in the order of the config. The pointers are valid while the set
   // lives.
   struct VolumeMember {

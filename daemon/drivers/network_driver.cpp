@@ -5,6 +5,8 @@
 
 #include <utility>
 
+#include "daemon/drivers/plugin.hpp"
+
 namespace skep::drivers {
 
 namespace asio = boost::asio;
@@ -17,9 +19,14 @@ asio::awaitable<Status> NetworkDriver::need(bool NetworkCapabilities::*capabilit
                  std::string("this node's network driver doesn't support ") + feature);
 }
 
-asio::awaitable<Result<bool>> NetworkDriver::is_global() {
-  SKEP_CO_TRY_ASSIGN(const NetworkCapabilities has, co_await capabilities());
-  co_return has.scope == "global";
+std::string NetworkDriver::identity() const {
+  return plugin() ? plugin()->name() + "/" + plugin()->identity().id : "";
+}
+
+void NetworkDriver::add_to(RestorePlan& plan, const std::string& id, const std::string& handle,
+                           const std::string& maker) const {
+  plan.ids.value().push_back(id);
+  if (!handle.empty() && maker == identity()) plan.objects.push_back({id, handle});
 }
 
 asio::awaitable<Result<CreatedNetwork>> NetworkDriver::create(CreateNetwork request) {
@@ -28,7 +35,7 @@ asio::awaitable<Result<CreatedNetwork>> NetworkDriver::create(CreateNetwork requ
   if (request.encryption)
     SKEP_CO_TRY(co_await need(&NetworkCapabilities::encryption, "encryption"));
   if (request.internal)
-    SKEP_CO_TRY(co_await need(&NetworkCapabilities::separation, "user-defined bridges"));
+    SKEP_CO_TRY(co_await need(&NetworkCapabilities::separation, "internal or user-defined networks"));
   co_return co_await NetworkClient::create(std::move(request));
 }
 

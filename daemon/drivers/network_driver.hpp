@@ -22,8 +22,16 @@ class NetworkDriver : public NetworkClient {
  public:
   using NetworkClient::NetworkClient;
 
-  // Whether its networks span the cluster (capability "scope").
-  virtual Reply<bool> is_global();
+  // The capabilities that the driver reported at its last probe; absent until it has answered one.
+  std::optional<NetworkCapabilities> reported;
+  bool is_global() const { return reported && reported->scope == "global"; }
+  // The plugin's configured name and id. It is stored with each handle that the driver returns.
+  virtual std::string identity() const;
+  // Adds an object to the plan for restoring this driver. `maker` is the identity() of the driver
+  // that returned `handle`: no other driver gets that handle. Requires: plan.ids is present.
+  void add_to(RestorePlan& plan, const std::string& id, const std::string& handle,
+              const std::string& maker) const;
+
   // These two fail with `unimplemented` if the request needs a capability that the driver lacks.
   Reply<CreatedNetwork> create(CreateNetwork request) override;
   Reply<std::string> join(JoinEndpoint request) override;

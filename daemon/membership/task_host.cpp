@@ -18,6 +18,7 @@
 #include "core/rules/host_grants.hpp"
 #include "core/rules/log_drivers.hpp"
 #include "core/rules/mounts.hpp"
+#include "core/rules/networks.hpp"
 #include "daemon/agent/agent.hpp"
 #include "daemon/agent/networks/kernel_tables.hpp"
 #include "daemon/base/async/sleep.hpp"
@@ -115,55 +116,61 @@ Result<drivers::PluginConfig> TaskHost::fresh_config(const std::string& name) co
                                        " any more: removing it needs a restart of skepd");
 }
 
-// Picks the first node-local network driver for bridges, and the first cluster-wide one for
-// overlays. Drivers that don't answer yet fill whichever of the two is still missing, bridge first.
-asio::awaitable<Result<agent::NetworkDrivers>> TaskHost::network_drivers() {
-  drivers::NetworkDriver* local = nullptr;
-  std::vector<std::string> silent;
-  for (const std::string& id : drivers_->network_ids()) {
-    SKEP_CO_TRY_ASSIGN(drivers::NetworkDriver * driver, drivers_->network(id));
-    const Result<bool> global = co_await driver->is_global();
-    if (!global) {
-      base::log_warning("node", "network driver " + id + ": " + global.error().message);
-      silent.push_back(id);
-    } else if (!*global) {
-      if (!local) local = driver;
-    } else if (overlay_driver_.empty()) {
-      overlay_driver_ = id;
+// Names the network plugins that [network_drivers] doesn't mention, each after its section.
+void TaskHost::name_network_plugins() {
+  network_plugins_ = config_.network_drivers;
+  std::set<std::string> named;
+  for (const auto& [name, plugin] : network_plugins_) named.insert(plugin);
+  for (const std::string& plugin : drivers_->network_names()) {
+    if (named.contains(plugin)) continue;
+    const std::string name = plugin.starts_with("net-") ? plugin.substr(4) : plugin;
+    if (model::is_among(name, "bridge overlay host null") || name.empty() ||
+        !network_plugins_.emplace(name, plugin).second) {
+      base::log_warning("node", "plugin " + plugin + " is not used, because the name '" + name +
+                                    "' isn't free; give it a name in [network_drivers]");
     }
   }
-  for (const std::string& id : silent) {
-    if (!local) {
-      SKEP_CO_TRY_ASSIGN(local, drivers_->network(id));
-    } else if (overlay_driver_.empty()) {
-      overlay_driver_ = id;
-    }
+}
+
+Result<agent::NetworkDrivers> TaskHost::network_drivers() {
+  std::map<std::string, drivers::NetworkDriver*> all;
+  for (const auto& [name, plugin] : network_plugins_) {
+    SKEP_TRY_ASSIGN(drivers::NetworkDriver * driver, drivers_->network(plugin));
+    all[name] = driver;
+    if (!model::is_among(name, "bridge overlay") || !driver->reported ||
+        driver->is_global() == (name == model::kOverlayDriver))
+      continue;
+    return fail(ErrorKind::precondition,
+                fmt::format("plugin {} has the scope {}, so it can't serve '{}'; change "
+                            "[network_drivers]", plugin, driver->reported->scope, name));
   }
-  drivers::NetworkDriver* overlay = nullptr;
-  if (!overlay_driver_.empty()) {
-    SKEP_CO_TRY_ASSIGN(overlay, drivers_->network(overlay_driver_));
+  const auto bridge = all.extract(model::kBridgeNetwork);
+  if (!bridge) {
+    return fail(ErrorKind::precondition,
+                "no network driver is configured for the node's bridge; add [plugins.net-bridge], "
+                "or set 'network_drivers.bridge'");
+  }
+  const auto overlay = all.extract(model::kOverlayDriver);
+  if (overlay) {
     resolver_ = dns::make_resolver(loop_, {sibling_program("skep-dns"), config_.run_dir});
     reservations_ = ports::make_reservations({sibling_program("skep-ports"), config_.run_dir});
   }
-  if (!local) {
-    co_return fail(ErrorKind::precondition,
-                   "no network driver is configured for the node's bridge; name one, e.g. "
-                   "[plugins.net-bridge]");
-  }
-  co_return agent::NetworkDrivers{*local,
-                                  overlay,
-                                  resolver_.get(),
-                                  [this] { return drivers_->lb(); },
-                                  drivers_->balancers(),
-                                  reservations_.get()};
+  return agent::NetworkDrivers{*bridge.mapped(),
+                               overlay ? overlay.mapped() : nullptr,
+                               resolver_.get(),
+                               [this] { return drivers_->lb(); },
+                               drivers_->balancers(),
+                               reservations_.get(),
+                               std::move(all)};
 }
 
 asio::awaitable<Status> TaskHost::can_encrypt() {
-  if (overlay_driver_.empty()) {
+  const auto overlay = network_plugins_.find(model::kOverlayDriver);
+  if (overlay == network_plugins_.end()) {
     co_return fail(ErrorKind::precondition,
                    "this node can't encrypt: add [plugins.net-vxlan] to its configuration");
   }
-  SKEP_CO_TRY_ASSIGN(drivers::NetworkDriver * driver, drivers_->network(overlay_driver_));
+  SKEP_CO_TRY_ASSIGN(drivers::NetworkDriver * driver, drivers_->network(overlay->second));
   SKEP_CO_TRY_ASSIGN(const drivers::NodeKey key, co_await driver->key("unused"));
   if (key.encryption_error.empty()) co_return Status();
   co_return fail(ErrorKind::precondition, key.encryption_error);
@@ -171,7 +178,8 @@ asio::awaitable<Status> TaskHost::can_encrypt() {
 
 asio::awaitable<Status> TaskHost::start_agent() {
   SKEP_CO_TRY_ASSIGN(drivers::RuntimeDriver * runtime, drivers_->runtime());
-  SKEP_CO_TRY_ASSIGN(const agent::NetworkDrivers networks, co_await network_drivers());
+  name_network_plugins();
+  SKEP_CO_TRY_ASSIGN(const agent::NetworkDrivers networks, network_drivers());
   agent::AgentOptions options;
   options.data_dir = config_.data_dir;
   options.run_dir = config_.run_dir;
@@ -276,11 +284,21 @@ model::NodeDescription TaskHost::description() const {
       model::append_item(errors, "; ", state.run.reason);
       continue;
     }
-    if (state.id == overlay_driver_) has_overlay = true;
+    for (const auto& [name, plugin] : network_plugins_) {
+      if (plugin != state.name) continue;
+      if (name == model::kOverlayDriver) {
+        has_overlay = true;
+      } else if (name == model::kBridgeNetwork ||
+                 (resolver_ && state.probe == drivers::ProbeState::ready)) {
+        const Result<drivers::NetworkDriver*> driver = drivers_->network(plugin);
+        if (!driver || !(*driver)->reported) continue;
+        plugins.push_back({model::kNetworkPluginType, name});
+        if ((*driver)->is_global()) plugins.push_back({model::kGlobalNetworkPluginType, name});
+      }
+    }
     if (state.name == drivers_->lb_choice().name) balancer = state.id;
     for (const std::string& interface : state.interfaces) {
       if (interface == "skep.runtime/1") has_runtime = true;
-      if (interface.starts_with("skep.network/")) plugins.push_back({"Network", state.id});
       if (!interface.starts_with("skep.volume/")) continue;
       if (state.id == drivers::kDockerVolumeBridge) {
         if (state.probe == drivers::ProbeState::ready) plugins.push_back({"Volume", state.name});
@@ -299,7 +317,7 @@ model::NodeDescription TaskHost::description() const {
   }
   // Overlays and published ports each need both the overlay driver and a balancer.
   if (has_overlay && !balancer.empty()) {
-    plugins.push_back({"Network", "overlay"});
+    plugins.push_back({model::kNetworkPluginType, model::kOverlayDriver});
     plugins.push_back({"Balancer", balancer});
   } else if (has_overlay && !drivers_->lb()) {
     model::append_item(errors, "; ", drivers_->lb().error().message);

@@ -59,7 +59,8 @@ class TaskHost {
  private:
   asio::awaitable<Status> start_drivers();
   Result<drivers::PluginConfig> fresh_config(const std::string& name) const;
-  asio::awaitable<Result<agent::NetworkDrivers>> network_drivers();
+  void name_network_plugins();
+  Result<agent::NetworkDrivers> network_drivers();
   asio::awaitable<Status> start_agent();
   asio::awaitable<void> probe_periodically();
   asio::awaitable<void> discover_volume_plugins();
@@ -77,7 +78,7 @@ class TaskHost {
   std::unique_ptr<drivers::DriverSet> drivers_;
   std::unique_ptr<dns::Resolver> resolver_;            // null without an overlay driver
   std::unique_ptr<ports::Reservations> reservations_;  // null without an overlay driver
-  std::string overlay_driver_;                         // the id of the overlay plugin
+  std::map<std::string, std::string> network_plugins_;  // by the driver name that each serves
   std::unique_ptr<agent::Agent> agent_;
 };
 

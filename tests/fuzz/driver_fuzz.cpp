@@ -56,7 +56,7 @@ awaitable<void> make_fuzzed_call(uint8_t choice) {
     case 10: co_await content.manifest(""); break;
     case 11: co_await content.space(); break;
     case 12: co_await files.stat({}); break;
-    case 13: co_await network.is_global(); break;
+    case 13: co_await network.capabilities(); break;
     case 14: co_await network.create({}); break;
     case 15: co_await network.endpoint_create({}); break;
     case 16: co_await network.join({}); break;

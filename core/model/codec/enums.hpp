@@ -6,12 +6,19 @@
 #include "core/model/cluster_volume.hpp"
 #include "core/model/codec/cluster.pb.h"
 #include "core/model/codec/fields.hpp"
+#include "core/model/codec/network.pb.h"
 #include "core/model/codec/node.pb.h"
 #include "core/model/codec/service.pb.h"
 #include "core/model/codec/task.pb.h"
 
 namespace skep::codec {
 
+template <>
+inline constexpr EnumTable<model::NetworkScope, proto::NetworkScope, 2>
+    kValues<model::NetworkScope> = {{
+        {model::NetworkScope::global, proto::NETWORK_SCOPE_GLOBAL},
+        {model::NetworkScope::swarm, proto::NETWORK_SCOPE_SWARM},
+    }};
 template <>
 inline constexpr EnumTable<model::PortProtocol, proto::PortProtocol, 2>
     kValues<model::PortProtocol> = {{

@@ -628,6 +628,7 @@ void fields(auto& visit, Is<model::Network> auto& value) {
   SKEP_FIELD(gateway);
   SKEP_FIELD(vxlan_id);
   SKEP_FIELD(last_address);
+  SKEP_FIELD(scope);
 }
 
 // --- volumes

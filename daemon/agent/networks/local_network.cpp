@@ -27,9 +27,10 @@ StoredEndpoint LocalNetwork::planned(SandboxId sandbox) const {
 asio::awaitable<Status> LocalNetwork::make() {
   drivers::CreateNetwork request;
   request.network = id_;
-  request.name = kName;
+  request.name = request.driver = kName;
   SKEP_CO_TRY_ASSIGN(const drivers::CreatedNetwork made, co_await driver_.create(request));
   StoredNetwork stored{id_, kName, made.handle, made.subnet, made.gateway, options_.clock()};
+  stored.maker = driver_.identity();
   if (network_ && network_->handle == made.handle) co_return Status();  // a repair
   SKEP_CO_TRY(db_.put(stored));
   network_ = std::move(stored);
@@ -86,11 +87,16 @@ asio::awaitable<Status> LocalNetwork::rejoin(StoredEndpoint endpoint, drivers::J
   co_return Status();
 }
 
+asio::awaitable<Status> LocalNetwork::replace_interface(StoredEndpoint endpoint,
+                                                        drivers::JoinEndpoint join) {
+  SKEP_CO_TRY(co_await driver_.leave(endpoint.network, endpoint.endpoint, join.netns));
+  co_return co_await rejoin(std::move(endpoint), std::move(join));
+}
+
 // Lists what the driver must restore. Includes the node's bridge even if it isn't recreated yet.
 drivers::RestorePlan LocalNetwork::plan(KnownEndpoints known) {
   restored_ = !known.endpoints.empty();
-  drivers::RestorePlan plan;
-  std::vector<std::string> ids = {id_};
+  drivers::RestorePlan plan{.ids = std::vector<std::string>()};
   std::optional<StoredNetwork> own;
   Result<std::vector<StoredNetwork>> networks = db_.networks();
   if (!networks) base::log_error("agent", networks.error().message);
@@ -100,16 +106,14 @@ drivers::RestorePlan LocalNetwork::plan(KnownEndpoints known) {
     std::ranges::stable_sort(*networks, {}, &StoredNetwork::user_defined);
     for (StoredNetwork& network : *networks) {
       if (network.name != kName && !network.user_defined) continue;  // cluster-wide
-      if (network.id != id_) ids.push_back(network.id);
-      plan.objects.push_back({network.id, network.handle});
+      driver_.add_to(plan, network.id, network.handle, network.maker);
       if (network.id == id_) own = std::move(network);
     }
   }
-  for (const StoredEndpoint& endpoint : known.endpoints) {
-    ids.push_back(endpoint.endpoint);
-    if (!endpoint.handle.empty()) plan.objects.push_back({endpoint.endpoint, endpoint.handle});
-  }
-  if (known.all && networks) plan.ids = std::move(ids);
+  if (!own) plan.ids->push_back(id_);
+  for (const StoredEndpoint& one : known.endpoints)
+    driver_.add_to(plan, one.endpoint, one.handle, one.maker);
+  if (!known.all || !networks) plan.ids.reset();
   plan.told = [this, own = std::move(own)](const std::string& id, const Status& back) {
     if (!back) base::log_warning("agent", "network object " + id + ": " + back.error().message);
     if (id != id_) return;
@@ -184,6 +188,7 @@ asio::awaitable<Result<StoredEndpoint>> create_endpoint(drivers::NetworkDriver& 
                                         endpoint.mac};
   SKEP_CO_TRY_ASSIGN(const drivers::CreatedEndpoint made, co_await driver.endpoint_create(request));
   endpoint.handle = made.handle;
+  endpoint.maker = driver.identity();
   endpoint.address = made.address;
   endpoint.mac = made.mac;
   endpoint.gateway = made.gateway;

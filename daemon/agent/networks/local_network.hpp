@@ -27,7 +27,7 @@
 
 namespace skep::agent {
 
-// create_endpoint() and remove_endpoint() work for both bridge and overlay networks, and pass on
+// create_endpoint() and remove_endpoint() work for the networks of any driver, and pass on
 // the driver's errors.
 
 // Creates the endpoint in the driver, with its address and MAC if they are set. Returns it with the
@@ -56,7 +56,9 @@ class LocalNetwork {
   // MAC if `endpoint.mac` is empty.
   asio::awaitable<Result<StoredEndpoint>> attach(StoredEndpoint endpoint,
                                                  drivers::JoinEndpoint join, std::string address);
-  // Removes an endpoint, from this bridge or from a user-defined bridge.
+  // Removes an endpoint's interface, and adds it again as `join` specifies. Its addresses stay.
+  asio::awaitable<Status> replace_interface(StoredEndpoint endpoint, drivers::JoinEndpoint join);
+  // Removes an endpoint and its interface.
   asio::awaitable<Status> detach(StoredEndpoint endpoint, std::string netns_path);
 
   // Checks the bridge and its endpoints for drift, and returns one message for each difference.

@@ -136,7 +136,7 @@ asio::awaitable<netcheck::Traffic> NetworkAudit::traffic() {
   for (const auto& [id, network] : cluster_.all()) ids.push_back(id);
   netcheck::Traffic all;
   for (const model::NetworkId id : ids) {
-    if (!wanted(id) || !cluster_.plane().balancer()) continue;
+    if (!wanted(id) || !wanted(id)->is_global() || !cluster_.plane().balancer()) continue;
     const auto stats = co_await cluster_.plane().balancer()->stats(wanted(id)->scope());
     if (!stats || !wanted(id)) continue;
     for (const drivers::LbTableStats& one : stats->tables)
@@ -192,16 +192,17 @@ asio::awaitable<NetworkAudit::Findings> NetworkAudit::check_all() {
   const auto bridge = co_await networks_.bridge.check();
   add_drift(LocalNetwork::kName, bridge, found);
   std::map<std::string, std::string> own;  // names by id
-  for (const auto& [id, network] : networks_.user_bridges.all()) own[id] = network.name;
+  for (const auto& [id, network] : networks_.user_networks.all()) own[id] = network.name;
   for (const auto& one : own) {
-    const auto drift = co_await networks_.user_bridges.check(one.first);
-    if (networks_.user_bridges.all().contains(one.first)) add_drift(one.second, drift, found);
+    const auto drift = co_await networks_.user_networks.check(one.first);
+    if (networks_.user_networks.all().contains(one.first)) add_drift(one.second, drift, found);
   }
   if (!cluster_.plane().configured()) co_return found;
   std::vector<model::NetworkId> ids;
   for (const auto& [id, network] : cluster_.all()) ids.push_back(id);
   for (const model::NetworkId id : ids) co_await check_network(id, found);
-  if (cluster_.plane().guarded() && !has_wanted_network()) {
+  const auto checks_guard = [](const auto& one) { return one.second.wanted() && one.second.is_overlay(); };
+  if (cluster_.plane().guarded() && std::ranges::none_of(cluster_.all(), checks_guard)) {
     const auto guard = co_await cluster_.plane().overlay().check(drivers::kNodesSet, "");
     add_drift(drivers::kIngressScope, guard, found);
   }
@@ -233,15 +234,18 @@ asio::awaitable<void> NetworkAudit::check_network(model::NetworkId id, Findings&
   }
   const bool set_up = network->outcome().has_value();
   if (!set_up) found.insert({name, network->outcome().error().message});
-  if (!cluster_.plane().balancer()) co_return;  // the outcome says why
-  const auto balanced = co_await cluster_.plane().balancer()->check(scope);
-  const auto overlay = co_await cluster_.plane().overlay().check(id.str(), "");
+  const Result<drivers::NetworkDriver*> driver = network->driver();
+  const bool global = network->is_global();
+  if (!driver || (global && !cluster_.plane().balancer())) co_return;  // the outcome says why
+  Result<std::vector<std::string>> balanced;
+  if (global) balanced = co_await cluster_.plane().balancer()->check(scope);
+  Result<std::vector<std::string>> own = co_await (*driver)->check(id.str(), "");
   Result<std::vector<std::string>> sockets;
   if (scope == drivers::kIngressScope) sockets = co_await cluster_.reserved().sockets().check();
   if (!wanted(id)) co_return;
   add_drift(name, sockets, found);
   // Skip not_found if the network's setup has failed: that failure was reported above.
-  for (const auto* drift : {&balanced, &overlay}) {
+  for (const auto* drift : {&balanced, &own}) {
     if (*drift || set_up || drift->error().kind != ErrorKind::not_found)
       add_drift(name, *drift, found);
   }
@@ -254,10 +258,10 @@ asio::awaitable<void> NetworkAudit::repair(std::set<std::string> names) {
     names.insert(drivers::kIngressScope);  // the balancer is attached to the bridge
   }
   std::set<std::string> resent;
-  for (const auto& [id, network] : networks_.user_bridges.all()) {
+  for (const auto& [id, network] : networks_.user_networks.all()) {
     if (names.contains(network.name)) resent.insert(id);
   }
-  for (const std::string& id : resent) warn_of_repair(co_await networks_.user_bridges.repair(id));
+  for (const std::string& id : resent) warn_of_repair(co_await networks_.user_networks.repair(id));
   for (const auto& [id, network] : cluster_.all()) {
     if (!names.contains(cluster_.name_of(id))) continue;
     cluster_.resend_nodes();

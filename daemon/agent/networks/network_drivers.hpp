@@ -1,6 +1,7 @@
 // The drivers that the agent uses to connect its tasks. Each must outlive the agent.
 //
-// The bridge driver is enough to run tasks. Overlays and published ports need all the others.
+// The bridge driver is enough to run tasks. Overlays and published ports need the overlay driver and
+// a balancer.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -23,6 +24,15 @@ struct NetworkDrivers {
   std::function<Result<drivers::BalancerDriver*>()> balancer;
   std::map<std::string, drivers::BalancerDriver*> balancers;  // all that are loaded, by name
   ports::Reservations* reservations = nullptr;                // needed with `overlay`
+  // The drivers besides "bridge" and "overlay", by name. One driver may have several names.
+  std::map<std::string, drivers::NetworkDriver*> others;
+
+  // One of `others`. Errors: not_found.
+  Result<drivers::NetworkDriver*> other(const std::string& name) const {
+    if (others.contains(name)) return others.at(name);
+    return fail(ErrorKind::not_found,
+                "this node has no network driver " + name + "; add its plugin to skepd.toml");
+  }
 };
 
 }  // namespace skep::agent

@@ -18,7 +18,7 @@ class Networks {
  public:
   virtual ~Networks() = default;
 
-  // The node-local networks ("bridge", "host", and the bridges that users have created).
+  // The node-local networks ("bridge", "host", and those that users have created).
   struct Local {
     std::string id;  // 64 hex
     std::string name;
@@ -26,7 +26,7 @@ class Networks {
     std::string subnet;
     std::string gateway;
     model::WallTime created_at;
-    bool user_defined = false;  // a user's bridge; other networks lack the fields below
+    bool user_defined = false;  // created by a user; other networks lack the fields below
     bool internal = false;
     bool attachable = false;
     model::Labels labels{};
@@ -35,16 +35,20 @@ class Networks {
     model::Labels auxiliary{};  // addresses that are never allocated, by name
   };
   virtual std::vector<Local> local_networks() const = 0;
-  // Creates a user-defined bridge and returns its id. Errors: those of UserBridges::create();
+  // Creates a local network with `spec.driver` and returns its id. Errors: those of UserNetworks::create();
   // unavailable on a node without skep's DNS resolver.
-  virtual boost::asio::awaitable<Result<std::string>> create_bridge(model::NetworkSpec spec) = 0;
-  // Removes a user-defined bridge network. Errors: not_found; conflict while a running container is
+  virtual boost::asio::awaitable<Result<std::string>> create_local(model::NetworkSpec spec) = 0;
+  // Removes a user-defined local network. Errors: not_found; conflict while a running container is
   // connected to it; any error of the network driver.
-  virtual boost::asio::awaitable<Status> remove_bridge(std::string id) = 0;
+  virtual boost::asio::awaitable<Status> remove_local(std::string id) = 0;
   // The cluster's networks as last known to this node. Empty outside a cluster.
   virtual std::vector<model::Network> cluster_networks() const = 0;
-  // Whether this node has the drivers that overlay networks need.
-  virtual bool supports_overlays() const = 0;
+  // The network drivers that work on this node, sorted by name.
+  struct Driver {
+    std::string name;     // as in `network create -d`
+    bool global = false;  // it serves only cluster networks; otherwise the default scope is local
+  };
+  virtual std::vector<Driver> drivers() const = 0;
 };
 
 }  // namespace skep::agent

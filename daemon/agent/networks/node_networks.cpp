@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "daemon/agent/errors.hpp"
 #include "daemon/agent/networks/kernel_tables.hpp"
 
 namespace skep::agent {
@@ -14,34 +15,83 @@ void show_endpoint(const StoredEndpoint& endpoint, ContainerNetwork& shown) {
   if (endpoint.cidr()) shown.address = endpoint.cidr().address.str();
   shown.prefix_length = endpoint.cidr().prefix;
   shown.mac = endpoint.mac;
-  if (!endpoint.overlay()) shown.gateway = endpoint.gateway;
+  if (!endpoint.overlay() || endpoint.default_route) shown.gateway = endpoint.gateway;
 }
 
 }  // namespace
 
 NodeNetworks::NodeNetworks(asio::any_io_executor loop, const AgentOptions& options, AgentDb& db,
                            NetworkDrivers drivers, async::CoroutineGroup& background)
-    : bridge(loop, drivers.local, db, options),
-      user_bridges(loop, drivers.local, db, options),
+    : all_drivers(drivers),
+      bridge(loop, drivers.local, db, options),
+      user_networks(loop, all_drivers, db, options),
       cluster(loop, options, db, std::move(drivers), bridge, background,
               {[this] { return sandboxes.endpoints_at(Sandboxes::Driver::overlay); },
                [this] { sandboxes.reattach(); }}),
-      sandboxes(loop, options, bridge, user_bridges, cluster),
+      sandboxes(loop, options, bridge, user_networks, cluster),
       options_(options),
       background_(background) {}
 
+NodeNetworks::~NodeNetworks() {
+  for (drivers::NetworkDriver* driver : other_drivers()) driver->forget_source();
+}
+
+std::set<drivers::NetworkDriver*> NodeNetworks::other_drivers() const {
+  std::set<drivers::NetworkDriver*> all;
+  for (const auto& [name, driver] : all_drivers.others) all.insert(driver);
+  return all;
+}
+
+// Lists what one of other_drivers() must restore, and has its calls repeated afterwards. The ids
+// include other drivers' objects, which is harmless: they only say what not to remove.
+drivers::RestorePlan NodeNetworks::plan_for(const drivers::NetworkDriver& driver) {
+  drivers::RestorePlan plan{.ids = std::vector<std::string>()};
+  for (const auto& [id, one] : user_networks.all()) driver.add_to(plan, id, one.handle, one.maker);
+  for (const auto& [id, one] : cluster.all()) {
+    driver.add_to(plan, id.str(), one.stored().handle, one.stored().maker);
+    if (one.driver().value_or(nullptr) == &driver) cluster.network(id).resend();
+  }
+  for (const auto& [id, sandbox] : sandboxes.all()) {
+    for (const StoredEndpoint& one : sandbox.endpoints)
+      driver.add_to(plan, one.endpoint, one.handle, one.maker);
+  }
+  if (!plan.objects.empty()) sandboxes.reattach();
+  if (!sandboxes.all_known()) plan.ids.reset();
+  return plan;
+}
+
 asio::awaitable<Status> NodeNetworks::start(const std::vector<StoredSandbox>& stored,
                                             bool all_known) {
-  SKEP_CO_TRY(user_bridges.load());
+  SKEP_CO_TRY(user_networks.load());
   sandboxes.load(stored, all_known);
   std::function<LocalNetwork::KnownEndpoints()> known = [this] {
     return sandboxes.endpoints_at(Sandboxes::Driver::bridge);
   };
   co_await bridge.restore(std::move(known));
   SKEP_CO_TRY(co_await cluster.start());
+  for (drivers::NetworkDriver* driver : other_drivers()) {
+    drivers::RestoreSource source = [this, driver] { return plan_for(*driver); };
+    warn_on_error(co_await driver->restore_from(std::move(source)), "networks are not restored yet");
+  }
   if (cluster.plane().configured()) background_.start(sandboxes.keep_attached());
   background_.start(sandboxes.overlay_addresses().run());
   co_return Status();
+}
+
+asio::awaitable<void> NodeNetworks::adopt_existing(std::vector<StoredSandbox> lost) {
+  co_await sandboxes.adopt_existing(std::move(lost));
+  for (drivers::NetworkDriver* driver : other_drivers()) {
+    const Status done = co_await driver->restore_done(plan_for(*driver).ids.value());
+    warn_on_error(unless_unimplemented(done), "networks are not restored yet");
+  }
+}
+
+std::vector<Networks::Driver> NodeNetworks::drivers() const {
+  std::vector<Driver> all = {{model::kBridgeNetwork}};
+  if (cluster.plane().usable()) all.push_back({.name = model::kOverlayDriver, .global = true});
+  for (const auto& [name, driver] : all_drivers.others) all.push_back({name, driver->is_global()});
+  std::ranges::sort(all, {}, &Driver::name);
+  return all;
 }
 
 void NodeNetworks::take(const NetworkChanges& changes) {
@@ -60,7 +110,7 @@ void NodeNetworks::take_nothing() {
   }
 }
 
-asio::awaitable<Result<std::string>> NodeNetworks::create_bridge(model::NetworkSpec spec) {
+asio::awaitable<Result<std::string>> NodeNetworks::create_local(model::NetworkSpec spec) {
   if (!sandboxes.has_resolver()) SKEP_CO_TRY(cluster.plane().usable());
   SubnetsInUse used;
   used.routes = machine_routes();
@@ -74,18 +124,20 @@ asio::awaitable<Result<std::string>> NodeNetworks::create_bridge(model::NetworkS
     for (const model::Subnet& one : model::subnets_of(network)) used.networks.push_back(one.subnet);
   }
   for (const auto* node : cluster.plane().directory().all<endpoints::NodeEntry>())
-    used.networks.push_back({node->address, 32});
-  co_return co_await user_bridges.create(std::move(spec), std::move(used));
+    used.routes.push_back({node->address, 32});
+  // Another driver's network may be one that the nodes are on, as with macvlan.
+  if (spec.driver != model::kBridgeNetwork && spec.subnet) used.routes.clear();
+  co_return co_await user_networks.create(std::move(spec), std::move(used));
 }
 
-asio::awaitable<Status> NodeNetworks::remove_bridge(std::string id) {
+asio::awaitable<Status> NodeNetworks::remove_local(std::string id) {
   for (const auto& [key, sandbox] : sandboxes.all()) {
     if (!sandbox.standalone || std::ranges::count(sandbox.client.zones, id) == 0) continue;
     co_return fail(ErrorKind::conflict, "network " + sandboxes.network_name(id) +
                                             " has active endpoints: container " +
                                             sandbox.standalone->name + " is on it");
   }
-  SKEP_CO_TRY(co_await user_bridges.remove(id));
+  SKEP_CO_TRY(co_await user_networks.remove(id));
   if (sandboxes.has_resolver()) cluster.plane().resolver().remove_zone(id);
   co_return Status();
 }
@@ -93,8 +145,8 @@ asio::awaitable<Status> NodeNetworks::remove_bridge(std::string id) {
 std::vector<Networks::Local> NodeNetworks::local_networks() const {
   std::vector<Local> all;
   if (std::optional<Local> own = bridge.description()) all.push_back(std::move(*own));
-  for (const auto& [id, one] : user_bridges.all()) {
-    all.push_back({id, one.name, model::kBridgeNetwork, one.subnet, one.gateway, one.created_at,
+  for (const auto& [id, one] : user_networks.all()) {
+    all.push_back({id, one.name, one.driver.empty() ? model::kBridgeNetwork : one.driver, one.subnet, one.gateway, one.created_at,
                    one.user_defined, one.internal, one.attachable, one.labels, one.options,
                    one.ip_range, one.auxiliary});
   }

@@ -14,32 +14,40 @@ class NodeNetworks final : public Networks {
   // All references must outlive this object, and it must outlive the coroutines of `background`.
   NodeNetworks(asio::any_io_executor loop, const AgentOptions& options, AgentDb& db,
                NetworkDrivers drivers, async::CoroutineGroup& background);
+  ~NodeNetworks() override;
 
   // Restores the network drivers' state after skepd has started. `stored` are the sandboxes in
   // agent.db; `all_known` is false if that database may have lost some. Fails on a database error.
   asio::awaitable<Status> start(const std::vector<StoredSandbox>& stored, bool all_known);
+  // Takes over the sandboxes that agent.db has lost (Sandboxes::adopt_existing()), and then lets all
+  // drivers remove what no sandbox uses.
+  asio::awaitable<void> adopt_existing(std::vector<StoredSandbox> lost);
   // Applies the changes to the cluster's networks that the managers have sent.
   void take(const NetworkChanges& changes);
   // Marks the node as being in no cluster and drops the cluster's networks, until the next take().
   void take_nothing();
 
   std::vector<Local> local_networks() const override;
-  asio::awaitable<Result<std::string>> create_bridge(model::NetworkSpec spec) override;
-  asio::awaitable<Status> remove_bridge(std::string id) override;
+  asio::awaitable<Result<std::string>> create_local(model::NetworkSpec spec) override;
+  asio::awaitable<Status> remove_local(std::string id) override;
   std::vector<model::Network> cluster_networks() const override { return cluster.list(); }
-  bool supports_overlays() const override { return cluster.plane().usable().has_value(); }
+  std::vector<Driver> drivers() const override;
 
   // A task's networks, as `docker inspect` shows them.
   std::vector<ContainerNetwork> shown(const Endpoints& endpoints) const;
   // A standalone container's networks, for `docker inspect`. `endpoints` is empty unless it runs.
   std::vector<ContainerNetwork> shown(const Sandbox& sandbox, const Endpoints& endpoints) const;
 
+  const NetworkDrivers all_drivers;
   LocalNetwork bridge;
-  UserBridges user_bridges;
+  UserNetworks user_networks;
   ClusterNetworks cluster;
   Sandboxes sandboxes;
 
  private:
+  std::set<drivers::NetworkDriver*> other_drivers() const;
+  drivers::RestorePlan plan_for(const drivers::NetworkDriver& driver);
+
   const AgentOptions& options_;
   async::CoroutineGroup& background_;
 };

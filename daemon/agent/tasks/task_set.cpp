@@ -95,7 +95,7 @@ asio::awaitable<void> TaskSet::adopt_existing() {
     lost.push_back(stored_sandbox_of(StoredTask{task, task.task.status}));
     if (task.task.ended()) lost.back().open_ports.clear();
   }
-  co_await node_.sandboxes.adopt_existing(std::move(lost));
+  co_await node_.networks.adopt_existing(std::move(lost));
   adoption_pending_ = false;
   const AssignmentSet wanted = std::move(*first_wanted_);  // the latest: it may have changed
   first_wanted_.reset();

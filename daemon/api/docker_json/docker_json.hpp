@@ -184,6 +184,7 @@ struct NetworkView {
   std::map<std::string, Endpoint> containers;  // by container id
   model::Labels options;
   model::Labels labels;
+  bool global = false;  // model::NetworkScope::global, which Docker shows as "swarm" too
   bool operator==(const NetworkView&) const = default;
 };
 // The view of a cluster network, without containers.
@@ -194,6 +195,7 @@ std::string network_to_json(const NetworkView& network);
 struct NetworkCreate {
   model::NetworkSpec spec;
   bool ingress = false;
+  std::string scope{};  // "local", "swarm" or "global"; empty: the driver decides
 };
 Result<NetworkCreate> parse_network_create(std::string_view json);
 // Body of POST /networks/ID/connect and /disconnect.

@@ -4,7 +4,6 @@
 // model::NetworkSpec stores the first subnet directly and any others in `more_subnets`.
 // SPDX-License-Identifier: Apache-2.0
 #include <algorithm>
-#include <array>
 #include <cctype>
 
 #include "core/base/text.hpp"
@@ -30,9 +29,6 @@ SKEP_TABLE(model::Subnet) = {
 };
 
 namespace {
-
-// Docker's drivers for node-local networks, other than bridge. skep can't create such networks.
-constexpr std::array kLocalNetworkDrivers = {"host", "ipvlan", "macvlan", "null"};
 
 void print_ipam(const NetworkView& network, Writer& out) {
   out.raw(R"({"Driver":"default","Options":null,"Config":)");
@@ -61,24 +57,27 @@ Status parse_ipam(const Json& json, model::NetworkSpec& spec, const Path& path) 
   return {};
 }
 
-// Checks that Scope fits the network's driver, so "Scope" must follow "Driver" in the field table.
-Status parse_scope(const Json& json, model::NetworkSpec& spec, const Path& path) {
-  std::string scope;
-  SKEP_TRY(Codec<std::string>::parse(json, scope, path));
+// Checks the request's Scope, as far as the driver's name alone decides.
+Status check_network_scope(const NetworkCreate& request) {
+  const std::string& scope = request.scope;
   if (scope.empty()) return {};
   if (scope != "local" && scope != "swarm" && scope != "global")
-    return wrong_value(path, "unknown value '" + scope + "', expected swarm or local");
-  const bool is_bridge = spec.driver.empty() || spec.driver == model::kBridgeNetwork;
-  if (is_bridge == (scope == "local")) return {};
+    return fail(ErrorKind::invalid,
+                "Scope: unknown value '" + scope + "', expected swarm or local");
+  if (request.spec.driver != (scope == "local" ? model::kOverlayDriver : model::kBridgeNetwork))
+    return {};
   return fail(ErrorKind::unimplemented,
               "not implemented yet: Scope " + scope + " with this driver");
 }
 
 const Rows<model::NetworkSpec> kNetworkSpecRows = {
-    {"Name", SKEP_AT(name)},         {"Driver", SKEP_AT(driver)},
-    {"Scope", &parse_scope},         {"IPAM", &parse_ipam},
-    {"Internal", SKEP_AT(internal)}, {"Attachable", SKEP_AT(attachable)},
-    {"Options", SKEP_AT(options)},   {"Labels", SKEP_AT(labels)},
+    {"Name", SKEP_AT(name)},
+    {"Driver", SKEP_AT(driver)},
+    {"IPAM", &parse_ipam},
+    {"Internal", SKEP_AT(internal)},
+    {"Attachable", SKEP_AT(attachable)},
+    {"Options", SKEP_AT(options)},
+    {"Labels", SKEP_AT(labels)},
 };
 
 }  // namespace
@@ -108,6 +107,7 @@ NetworkView cluster_network_view(const model::Network& network) {
   view.name = network.spec.name;
   view.created_at = network.meta.created_at;
   view.scope = "swarm";
+  view.global = network.scope == model::NetworkScope::global;
   view.driver = network.spec.driver;
   view.attachable = network.spec.attachable;
   view.ingress = network.ingress;
@@ -127,11 +127,10 @@ Result<NetworkCreate> parse_network_create(std::string_view text) {
   request.spec.driver.clear();
   SKEP_TRY(parse_fields(json, request.spec, Path{}, kNetworkSpecRows));
   SKEP_TRY(parse_field(json, "Ingress", request.ingress));
-  if (std::ranges::count(kLocalNetworkDrivers, request.spec.driver) != 0) {
-    return fail(ErrorKind::unimplemented, "not implemented yet: Driver " + request.spec.driver);
-  }
+  SKEP_TRY(parse_field(json, "Scope", request.scope));
   if (request.spec.driver.empty()) request.spec.driver = model::kBridgeNetwork;
-  if (request.ingress && request.spec.driver == model::kBridgeNetwork)
+  SKEP_TRY(check_network_scope(request));
+  if (request.ingress && request.spec.driver != model::kOverlayDriver)
     return fail(ErrorKind::invalid, "Ingress: needs the driver overlay");
   return request;
 }

@@ -28,10 +28,11 @@ Status parse_objects(const Json& list, const Path& path, const std::string& type
   return {};
 }
 
-Result<model::NetworkSpec> parse_overlay(std::string_view text) {
+Result<model::NetworkSpec> parse_stack_network(std::string_view text) {
   SKEP_TRY_ASSIGN(NetworkCreate asked, parse_network_create(text));
-  if (asked.spec.driver == "overlay" && !asked.ingress) return std::move(asked.spec);
-  return fail(ErrorKind::invalid, "a stack's network must be an overlay, and not the ingress");
+  if (asked.spec.driver != "bridge" && asked.scope != "local" && !asked.ingress)
+    return std::move(asked.spec);
+  return fail(ErrorKind::invalid, "a stack's network can't be local, a bridge or the ingress");
 }
 
 Status parse_deploy_field(const std::string& key, const Json& json, StackDeploy& deploy,
@@ -41,7 +42,7 @@ Status parse_deploy_field(const std::string& key, const Json& json, StackDeploy&
   if (key == "Services")
     return parse_objects(json, path, "service", change.services, &parse_service_spec);
   if (key == "Networks")
-    return parse_objects(json, path, "network", change.networks, &parse_overlay);
+    return parse_objects(json, path, "network", change.networks, &parse_stack_network);
   if (key == "Configs")
     return parse_objects(json, path, "config", change.configs, &parse_file_spec);
   if (key == "Secrets")

@@ -3,7 +3,7 @@
 // Every node can list and inspect networks, even without a quorum: a manager reads its store, and a
 // worker the list that its agent last received. Only this node's containers are shown in a network.
 //
-// Any node can create and remove its own bridge networks. Changing cluster networks needs a
+// Any node can create and remove its own local networks. Changing cluster networks needs a
 // manager; the leader checks whether a name or subnet is free, and whether a network is in use.
 // SPDX-License-Identifier: Apache-2.0
 #include <fmt/core.h>
@@ -11,6 +11,7 @@
 #include <algorithm>
 #include <set>
 
+#include "core/base/text.hpp"
 #include "core/rules/network_attachments.hpp"
 #include "core/rules/networks.hpp"
 #include "core/rules/roles.hpp"
@@ -195,12 +196,12 @@ void record_network_event(Context& context, const char* action, const NetworkVie
   context.events.record("network", action, network.id, std::move(attributes));
 }
 
-// Checks that the user may choose the subnets in `spec`. Returns a warning if an administrator's
+// Checks that the user may choose the driver and subnets in `spec`. Returns a warning if an administrator's
 // subnet overlaps a node's route, and otherwise "".
 asio::awaitable<Result<std::string>> check_subnets(Context& context, const Request& request,
                                                    const model::NetworkSpec& spec) {
   std::string warning;
-  if (!spec.subnet) co_return warning;
+  if (!spec.subnet && model::is_default_network_driver(spec.driver)) co_return warning;
   LargeRead read = co_await LargeRead::begin(context);
   SubnetBounds bounds{context.options.bridge_pools, agent::machine_routes()};
   const store::View* const store = read.store().value_or(nullptr);
@@ -220,6 +221,26 @@ Response network_created(const std::string& id, const std::string& warning) {
   return Response::json(docker_json::created_network_to_json(id, warning), 201);
 }
 
+// Whether the request is for a network of this node alone. Errors: not_found if that depends on a
+// driver that this node lacks; invalid if the driver has no local networks.
+Result<bool> asks_for_local_network(const Context& context,
+                                    const docker_json::NetworkCreate& asked) {
+  const std::string& name = asked.spec.driver;
+  if (model::is_default_network_driver(name)) return name == model::kBridgeNetwork;
+  if (!asked.scope.empty() && asked.scope != "local") return false;
+  std::string names;
+  for (const agent::Networks::Driver& driver : context.networks.drivers()) {
+    model::append_item(names, ", ", driver.name);
+    if (driver.name != name) continue;
+    if (!driver.global || asked.scope.empty()) return !driver.global;
+    return fail(ErrorKind::invalid,
+                "the driver " + name + " has no local networks; leave out --scope");
+  }
+  return fail(ErrorKind::not_found, "plugin \"" + name.substr(0, 200) +
+                                        "\" not found; this node has: " + names +
+                                        " (for a driver of other nodes, add --scope swarm)");
+}
+
 Answer create_network(Context& context, const Request& request, Exchange&) {
   SKEP_CO_TRY_ASSIGN(docker_json::NetworkCreate asked,
                      docker_json::parse_network_create(request.body));
@@ -227,11 +248,12 @@ Answer create_network(Context& context, const Request& request, Exchange&) {
     SKEP_CO_TRY(model::admin_only(request.principal, "creating the ingress network"));
   SKEP_CO_TRY_ASSIGN(const std::string warning,
                      co_await check_subnets(context, request, asked.spec));
-  if (asked.spec.driver == model::kBridgeNetwork) {
+  SKEP_CO_TRY_ASSIGN(const bool is_local, asks_for_local_network(context, asked));
+  if (is_local) {
     NetworkView made;
     made.name = asked.spec.name;
     made.driver = asked.spec.driver;
-    SKEP_CO_TRY_ASSIGN(made.id, co_await context.networks.create_bridge(std::move(asked.spec)));
+    SKEP_CO_TRY_ASSIGN(made.id, co_await context.networks.create_local(std::move(asked.spec)));
     record_network_event(context, "create", made);
     co_return network_created(made.id, warning);
   }
@@ -247,7 +269,7 @@ Answer create_network(Context& context, const Request& request, Exchange&) {
 
 asio::awaitable<Status> remove_view(Context& context, const NetworkView& view) {
   if (view.scope == "local") {
-    SKEP_CO_TRY(co_await context.networks.remove_bridge(view.id));
+    SKEP_CO_TRY(co_await context.networks.remove_local(view.id));
     record_network_event(context, "destroy", view);
     co_return Status();
   }
@@ -324,7 +346,8 @@ std::string target_of_view(const NetworkView& network) {
 }
 
 // Checks that a container may join `network` with `settings`, and sets settings.target to it.
-Status aim_at(const NetworkView& network, model::NetworkAttachment& settings) {
+Status aim_at(const model::Principal& principal, const NetworkView& network,
+              model::NetworkAttachment& settings) {
   if (network.scope != "local" && !network.attachable) {
     return fail(ErrorKind::denied, "network " + network.name +
                                        " is not manually attachable; create it with --attachable");
@@ -333,11 +356,14 @@ Status aim_at(const NetworkView& network, model::NetworkAttachment& settings) {
     return fail(ErrorKind::invalid,
                 "the network none takes no settings, and can't be combined with another");
   }
-  if (network.scope != "local" && settings.options.contains(model::kMacOption)) {
+  if (network.global && settings.options.contains(model::kMacOption)) {
     return fail(
         ErrorKind::unimplemented,
         "not implemented yet: MacAddress on an overlay; there a fixed --ip gives a fixed MAC");
   }
+  if (!predefined(network) && !model::is_default_network_driver(network.driver) &&
+      (settings.address || settings.options.contains(model::kMacOption)))
+    SKEP_TRY(model::admin_only(principal, "a fixed address on network " + network.name));
   const auto holds = [&](const model::Subnet& one) {
     return one.subnet.contains(settings.address);
   };
@@ -368,7 +394,7 @@ Answer connect_network(Context& context, const Request& request, Exchange&) {
                      docker_json::parse_network_connect(request.body));
   SKEP_CO_TRY_ASSIGN(const NetworkView view,
                      co_await find_view(context, request.parameter("id"), ""));
-  SKEP_CO_TRY(aim_at(view, asked.settings));
+  SKEP_CO_TRY(aim_at(request.principal, view, asked.settings));
   const agent::StandaloneContainer::NetworksEdit edit =
       [&](std::vector<model::NetworkAttachment>& networks, bool runs) -> Status {
     std::vector<model::NetworkAttachment> others = networks;
@@ -411,7 +437,7 @@ Answer disconnect_network(Context& context, const Request& request, Exchange&) {
 }  // namespace
 
 asio::awaitable<Status> resolve_standalone_networks(
-    Context& context, std::vector<model::NetworkAttachment>& networks) {
+    Context& context, const Request& request, std::vector<model::NetworkAttachment>& networks) {
   if (networks.empty()) co_return Status();
   const std::string first = networks.front().target;
   if (networks.size() == 1 && (model::is_node_network(first) || first == model::kNoNetwork) &&
@@ -426,7 +452,7 @@ asio::awaitable<Status> resolve_standalone_networks(
     SKEP_CO_TRY_ASSIGN(const NetworkView view, co_await find_view(context, network.target, ""));
     const bool is_bare = networks.size() == 1 && network.options.empty() && !network.address;
     if (is_bare && target_of_view(view) == model::kNoNetwork) break;  // named by its id
-    SKEP_CO_TRY(aim_at(view, network));
+    SKEP_CO_TRY(aim_at(request.principal, view, network));
     SKEP_CO_TRY(model::add_standalone_network(resolved, network));
   }
   networks = std::move(resolved);

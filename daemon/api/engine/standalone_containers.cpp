@@ -121,7 +121,8 @@ Answer create_standalone(Context& context, const Request& request, Exchange&) {
   asked.name = request.query_value("name");
   SKEP_CO_TRY(without_404(add_volumes_from(context, asked)));
   SKEP_CO_TRY(without_404(resolve_shared_network(context, request, asked.spec)));
-  const Status resolved = co_await resolve_standalone_networks(context, asked.spec.task.networks);
+  const Status resolved =
+      co_await resolve_standalone_networks(context, request, asked.spec.task.networks);
   SKEP_CO_TRY(without_404(resolved));
   const model::TaskSpec& task = asked.spec.task;
   SKEP_CO_TRY(model::validate_standalone_task(task));

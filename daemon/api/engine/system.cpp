@@ -132,10 +132,11 @@ Answer info_of_node(Context& context, const Request&, Exchange&) {
   json["DriverStatus"] =
       Json::array({Json::array({"runtime", context.containers.runtime_version()})});
   json["Plugins"] = Json{{"Volume", context.volumes.drivers()},
-                         {"Network", Json::array({"bridge"})},
+                         {"Network", Json::array()},
                          {"Authorization", nullptr},
                          {"Log", model::kLogDrivers}};
-  if (context.networks.supports_overlays()) json["Plugins"]["Network"].push_back("overlay");
+  for (const agent::Networks::Driver& driver : context.networks.drivers())
+    json["Plugins"]["Network"].push_back(driver.name);
   add_host(context, host, json);
   json["LoggingDriver"] = model::kDefaultLogDriver;
   json["Debug"] = false;

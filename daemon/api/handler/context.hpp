@@ -137,9 +137,9 @@ Result<const store::View*> need_store(const Context& context);
 
 // Looks up the networks that a client named for a new standalone container, and rewrites `networks`
 // to the form stored in its spec (core/rules/network_attachments.hpp). Errors: not_found; denied
-// (an overlay that isn't attachable); invalid.
+// (an overlay that isn't attachable, or an address that the user's role may not choose); invalid.
 asio::awaitable<Status> resolve_standalone_networks(
-    Context& context, std::vector<model::NetworkAttachment>& networks);
+    Context& context, const Request& request, std::vector<model::NetworkAttachment>& networks);
 
 // Finds the standalone container named by `reference`, or by the URL's {id} if `reference` is
 // empty. The container may be destroyed during any co_await, so use the pointer at once, for one

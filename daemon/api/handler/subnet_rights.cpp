@@ -30,6 +30,9 @@ SubnetBounds overlay_bounds(const store::View& store, std::vector<model::Cidr> b
 Result<std::string> check_chosen_subnets(const model::Principal& principal,
                                          const model::NetworkSpec& spec,
                                          const SubnetBounds& bounds) {
+  const bool may_be_lan = !model::is_default_network_driver(spec.driver);
+  if (may_be_lan)
+    SKEP_TRY(model::admin_only(principal, "a network driver other than bridge and overlay"));
   SKEP_TRY(model::validate_addressing(spec));
   std::string warning;
   if (!spec.subnet) return warning;
@@ -44,7 +47,12 @@ Result<std::string> check_chosen_subnets(const model::Principal& principal,
     if (const auto route = std::ranges::find_if(bounds.routes, overlaps);
         route != bounds.routes.end()) {
       what += " over a node's route to " + route->str();
-      warning = what + " hides the machines that have its addresses";
+      if (!may_be_lan) {
+        warning = what + " hides the machines that have its addresses";
+      } else if (!spec.ip_range) {
+        warning = "containers may get any address of " + subnet.str() +
+                  "; give the network an IP range that no other machine or DHCP server uses";
+      }
     } else if (std::ranges::any_of(bounds.pools, holds)) {
       continue;
     }

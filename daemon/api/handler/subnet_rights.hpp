@@ -30,7 +30,7 @@ SubnetBounds overlay_bounds(const store::View& store, std::vector<model::Cidr> b
 
 // Checks that the user may choose the subnets in `spec`. Only an administrator may choose one that
 // lies outside the address pools or overlaps a node's route. Returns a warning for such an overlap,
-// and otherwise "". Errors: invalid; denied.
+// and otherwise "". Any driver other than bridge and overlay needs an administrator too. Errors: invalid; denied.
 Result<std::string> check_chosen_subnets(const model::Principal& principal,
                                          const model::NetworkSpec& spec,
                                          const SubnetBounds& bounds);

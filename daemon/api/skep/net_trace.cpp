@@ -189,7 +189,7 @@ class Tracer {
       for (const auto* service : topics_.at(network->id).all<endpoints::ServiceEntry>()) {
         if (std::ranges::count(service->names, name) == 0) continue;
         if (is_on(network->id)) return no_replica(*service);
-        elsewhere = network;
+        if (network->scope == model::NetworkScope::global) elsewhere = network;
       }
     }
     if (elsewhere) return no_common_network(*elsewhere);
@@ -256,6 +256,7 @@ class Tracer {
 
   void cross(const Network& network, const endpoints::TaskEntry& task) {
     trace_.nodes.insert(task.node.id);
+    if (!model::uses_overlay_tunnels(network.spec)) return;
     trace_.entry = here_;
     trace_.exits.insert(task.node.id);
     trace_.encrypted = network.encrypted;
@@ -280,7 +281,9 @@ class Tracer {
       return Outcome::fails;
     }
     say("No service and no live task has {} on network {}.", address.str(), network.spec.name);
-    return Outcome::fails;
+    if (network.scope == model::NetworkScope::global) return Outcome::fails;
+    say("Another machine on that network could answer.");
+    return Outcome::leaves;
   }
 
   Outcome to_node(model::NodeId node) {

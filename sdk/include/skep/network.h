@@ -4,9 +4,11 @@
  * container's network namespace; join() adds an interface to it, and leave() removes the
  * interface. Kernel state outlives the host and the driver; restore() adopts it.
  *
- * A driver with the capability {"scope": "local"} serves single-node networks and allocates
- * addresses itself. A "global" driver is given its addresses. Only a global driver has peers_apply
- * and later calls.
+ * A driver with the capability {"scope": "local"} knows only its own node. It serves networks of
+ * two scopes. A local network exists on one node, and the driver chooses the addresses that the
+ * host leaves open. A swarm network has the same id and subnet on each node, and the managers
+ * choose all addresses. A "global" driver is also told about the other nodes and their endpoints,
+ * by peers_apply and the later calls.
  *
  * Each *_apply moves one numbered set of entries from base_generation to generation, by the rules
  * of apply in skep/lb.h: base 0 is the full set and may come in pages. After a restart the kernel's
@@ -32,9 +34,10 @@ extern "C" {
 /* The reply of skep.base/1 capabilities. The host sends a field that needs a capability only to a
  * driver that has it.
  * Object NetworkCapabilities:
- *   scope?            local|global = local  local: a network exists on one node, and the driver
- *                                           allocates its addresses; global: the host supplies
- *                                           them.
+ *   scope?            local|global = local  See the top of this file.
+ *   gateway?          bool                  Its networks lead to the outside. A container's first
+ *                                           such network gets the default route, which otherwise
+ *                                           stays with the node's bridge.
  *   several_subnets?  bool                  create honours more_subnets.
  *   confinement?      bool                  join honours confined.
  *   encryption?       bool                  The driver has key, and create honours encryption.
@@ -133,6 +136,8 @@ typedef struct skep_network_1 {
    *                                   the call fails. Repeating the request with or without this
    *                                   field switches the network and may change its MTU; the host
    *                                   then repeats each join.
+   *   driver?        text             The name after `network create -d`. The node's configuration
+   *                                   may give one plugin several names.
    * Reply CreatedNetwork:
    *   handle         json             The host stores it and passes it to restore. Include a
    *                                   version number.
@@ -191,6 +196,8 @@ typedef struct skep_network_1 {
    *   netns           path           The network namespace, which the host has created.
    *   interface       ifname = eth0  The wanted name.
    *   default_route?  bool = true    The namespace's default route leads to this network's gateway.
+   *                                  If false, a network that leads to the outside should still
+   *                                  carry the packets that have the endpoint's source address.
    *   isolated?       bool           On a local network: it doesn't reach other isolated endpoints.
    *                                  The driver may keep it from all endpoints.
    *   confined?       bool           On a local network: it only answers connections that come from
@@ -208,6 +215,7 @@ typedef struct skep_network_1 {
    * Errors:
    *   NOTFOUND      there is no such network or endpoint
    *   PRECONDITION  the namespace doesn't exist, or the endpoint is in another one
+   *   BUSY          another machine still uses the address
    * [changes endpoint] [10 s] */
   skep_call join;
 

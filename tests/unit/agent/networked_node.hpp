@@ -27,7 +27,6 @@ struct NetworkedNode {
 
   // Simulates the start of a session.
   void connect() {
-    const endpoints::NetworkEntry mine{{.id = net, .spec = {"app"}}, 4789};
     const endpoints::NetworkEntry ports{{.id = ingress, .spec = {"ingress"}, .ingress = true},
                                         4790};
     tell({endpoints::kDirectory, true, {self, remote.node, mine, ports}});
@@ -49,6 +48,7 @@ struct NetworkedNode {
   auto& backends() { return balancer.scopes[net.str()].entries[service.id.str()].backends; }
 
   FakeOverlay overlay;
+  FakeOverlay other;  // unused, unless a test gives it a name
   FakeBalancer balancer;
   FakeBalancer second;
   FakeBalancer* chosen = &balancer;
@@ -57,6 +57,7 @@ struct NetworkedNode {
   World world;
   const model::NetworkId net{{20, 20}};
   const model::NetworkId ingress{{21, 21}};
+  endpoints::NetworkEntry mine{{.id = net, .spec = {"app"}}, 4789};
   AssignedTask task = World::task(1);
   const endpoints::NodeEntry self{task.task.node, ip("192.0.2.1")};
   endpoints::ServiceEntry service{task.task.service, {"web", "www"}, "", ip("10.0.1.2")};

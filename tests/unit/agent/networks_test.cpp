@@ -459,7 +459,7 @@ TEST_CASE_METHOD(NetworkedNode, "a container without a network can't ask the nod
   const NodeResources node = world.agent->resources();
   model::NetworkSpec spec;
   spec.name = "front";
-  const std::string bridge = world.run(node.networks.create_bridge(spec)).value();
+  const std::string bridge = world.run(node.networks.create_local(spec)).value();
   StandaloneRequest asked;
   asked.spec.task.container.image = "httpd";
   asked.spec.task.networks = {{"none"}};
@@ -553,6 +553,62 @@ TEST_CASE_METHOD(ProbingNode, "a node whose driver can't probe says so, and accu
   CHECK(report.findings.at(0).state == netcheck::Finding::State::unchecked);
   CHECK(world.agent->description({}).clear_tunnel == model::TunnelState::unprobed);
   CHECK(world.agent->tunnel_error().empty());
+}
+
+// The task's network has the scope swarm, and the driver "lan".
+struct LanNode : NetworkedNode {
+  LanNode() {
+    world.network_drivers.others = {{"lan", &other}};
+    other.plugin_name = "net-lan";
+    mine.spec.driver = "lan";
+    mine.scope = model::NetworkScope::swarm;
+    service.virtual_ip = {};
+  }
+};
+
+TEST_CASE_METHOD(LanNode, "a swarm network reaches its own driver and DNS, but no balancer") {
+  const bool gateway = GENERATE(false, true);
+  other.reported.emplace().gateway = gateway;
+  start();
+  CHECK(other.networks == Addresses{net.str()});
+  CHECK(other.last_join.default_route == gateway);
+  CHECK(world.network.last_join.default_route != gateway);
+  CHECK(other.peers.empty());
+  CHECK(overlay.networks.empty());
+  CHECK(balancer.attached.empty());
+  CHECK(resolver.lookup("web") == Addresses{"10.0.1.4"});
+  world.runtime.end(World::id(task), 1);
+  CHECK(world.until([&] { return other.networks.empty() && other.endpoints.empty(); }));
+}
+
+TEST_CASE_METHOD(LanNode, "a second global driver is told the nodes and the peers") {
+  mine.scope = model::NetworkScope::global;
+  start();
+  CHECK(other.nodes.entries.size() == 2);
+  CHECK(other.peers[net.str()].entries.size() == 1);
+  CHECK(overlay.peers.empty());
+  CHECK(balancer.attached.size() == 1);
+}
+
+TEST_CASE_METHOD(LanNode, "a handle goes back only to the plugin that made it") {
+  start();
+  world.restart_agent();
+  CHECK(other.restored.size() == 2);
+  CHECK(overlay.restored.empty());
+  other.restored.clear();
+  world.network.restored.clear();
+  other.plugin_name = world.network.plugin_name = "a-successor";
+  world.restart_agent();
+  CHECK(other.restored.empty());
+  CHECK(world.network.restored.empty());
+}
+
+TEST_CASE_METHOD(LanNode, "a task gives up an allocated address that another machine uses") {
+  other.busy_joins = 1;
+  world.start_agent();
+  connect();
+  CHECK(world.is(task, model::TaskState::rejected));
+  CHECK(world.until([&] { return other.endpoints.empty(); }));
 }
 
 // Regression: skepd crashed at the end of `swarm join`.

@@ -290,6 +290,7 @@ Reply<std::string> FakeNetwork::join(drivers::JoinEndpoint request) {
     --busy_joins;
     co_return fail(ErrorKind::busy, "join has to wait");
   }
+  last_join = request;
   co_return request.interface;
 }
 

@@ -137,7 +137,10 @@ class FakeNetwork : public drivers::NetworkDriver {
   Reply<void> restore_from(drivers::RestoreSource source) override;
   void forget_source() override {}
   Reply<void> restore_done(std::vector<std::string> ids) override;
+  std::string identity() const override { return plugin_name; }
 
+  std::string plugin_name;
+  drivers::JoinEndpoint last_join;
   std::map<std::string, std::string> endpoints;  // endpoint -> network
   std::set<std::string> networks;
   std::set<std::string> restored;

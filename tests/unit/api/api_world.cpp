@@ -236,11 +236,13 @@ class FakeNetworks final : public agent::Networks {
 
   std::vector<Local> local_networks() const override { return world_.networks; }
   std::vector<model::Network> cluster_networks() const override { return world_.cluster_networks; }
-  bool supports_overlays() const override { return false; }
-  asio::awaitable<Result<std::string>> create_bridge(model::NetworkSpec) override {
-    co_return fail(ErrorKind::unavailable, "this world creates no bridges");
+  std::vector<Driver> drivers() const override {
+    return {{"bridge", false}, {"macvlan", false}, {"mesh", true}};
   }
-  asio::awaitable<Status> remove_bridge(std::string) override { co_return Status(); }
+  asio::awaitable<Result<std::string>> create_local(model::NetworkSpec) override {
+    co_return fail(ErrorKind::unavailable, "this world creates no local networks");
+  }
+  asio::awaitable<Status> remove_local(std::string) override { co_return Status(); }
 
  private:
   const ApiWorld& world_;

@@ -106,10 +106,23 @@ TEST_CASE("a network is created and shown as requested") {
   for (const auto& item : sent.items()) CHECK(shown.at(item.key()) == item.value());
 }
 
+TEST_CASE("a network belongs to the cluster if its driver is global or its scope is swarm") {
+  ClusterWorld world;
+  const auto create = [&](const std::string& members) {
+    return told(world.ask("POST", "/networks/create", R"({"Name":"n",)" + members + "}"));
+  };
+  CHECK(create(R"("Driver":"macvlan")") == "503 this world creates no local networks");
+  CHECK(create(R"("Driver":"macvlan","Scope":"swarm")").starts_with("201"));
+  CHECK(create(R"("Driver":"mesh")").starts_with("201"));
+  CHECK(world.cluster.created_network.driver == "mesh");
+}
+
 TEST_CASE("invalid or unimplemented network settings are rejected by name") {
   ClusterWorld world;
   const auto [members, status, words] = GENERATE(table<std::string, int, std::string>({
-      {R"("Driver":"macvlan")", 501, "Driver macvlan"},
+      {R"("Driver":"weave")", 404, "this node has: bridge, macvlan, mesh"},
+      {R"("Driver":"mesh","Scope":"local")", 400, "has no local networks"},
+      {R"("Driver":"mesh","Ingress":true)", 400, "needs the driver overlay"},
       {R"("Scope":"local")", 501, "Scope local"},
       {R"("EnableIPv6":true)", 501, "EnableIPv6"},
       {R"("EnableIPv4":false)", 501, "EnableIPv4 false"},

@@ -150,6 +150,20 @@ TEST_CASE("naming plugins replaces the default ones, and their section arrives a
   CHECK_THAT(mine.config_json, Catch::Contains("\"size\" : 3"));
 }
 
+TEST_CASE("only [network_drivers] makes another plugin the bridge") {
+  const std::string plugins = "plugins = {net-bridge.path = 'b.so', a.path = 'a.so'}\n";
+  const auto bridge_with = [&](const char* line) {
+    return base::parse_config(plugins + line, "skepd.toml").value().network_drivers.at("bridge");
+  };
+  CHECK(bridge_with("") == "net-bridge");
+  CHECK(bridge_with("network_drivers.bridge = 'a'") == "a");
+  CHECK(config_error(plugins + "network_drivers.lan = 'b'") ==
+        "skepd.toml:2: 'network_drivers.lan' needs a section [plugins.b]");
+  CHECK_THAT(config_error(plugins + "network_drivers.lan = 'net-bridge'"),
+             Catch::Contains("can't serve 'lan' too"));
+  CHECK_THAT(config_error(plugins + "network_drivers.host = 'a'"), Catch::Contains("got 'host'"));
+}
+
 TEST_CASE("an explicitly named configuration file must exist") {
   CHECK_FALSE(base::load_config("/nonexistent/skepd.toml"));
 }

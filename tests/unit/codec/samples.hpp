@@ -250,7 +250,9 @@ inline model::Network network() {
   spec.more_subnets.push_back(
       {{{0x0a000200}, 24}, {{0x0a000280}, 25}, {0x0a000201}, {{"router", "10.0.2.9"}}});
   spec.internal = true;
-  return {{{15, 16}}, kMeta, spec, true, subnet, spec.gateway, 4097, {0x0a000185}};
+  return {{{15, 16}}, kMeta,        spec,
+          true,       subnet,       spec.gateway,
+          4097,       {0x0a000185}, model::NetworkScope::swarm};
 }
 
 inline model::Config config() {

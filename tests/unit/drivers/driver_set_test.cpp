@@ -91,7 +91,7 @@ TEST_CASE_METHOD(Fixture, "each plugin's state is reported, with the reason if i
   CHECK(network.error().message.find("net-bridge") != std::string::npos);
   CHECK(set->network("good").error().kind == ErrorKind::invalid);
   CHECK(set->network("absent").error().kind == ErrorKind::unavailable);
-  CHECK(set->network_ids().empty());
+  CHECK(set->network_names().empty());
   CHECK(set->plugin("good").has_value());
 }
 

@@ -7,7 +7,7 @@
 #include "core/rules/network_attachments.hpp"
 #include "core/rules/networks.hpp"
 #include "daemon/agent/networks/cluster/host_ports.hpp"
-#include "daemon/agent/networks/container/user_bridges.hpp"
+#include "daemon/agent/networks/container/user_networks.hpp"
 #include "tests/unit/planner/world.hpp"
 
 namespace skep::test {

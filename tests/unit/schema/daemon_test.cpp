@@ -251,7 +251,7 @@ TEST_CASE("a request with a subpath and a log server matches the schema") {
 TEST_CASE("the daemon's network requests match the schemas") {
   Recording driver(nlohmann::json{{"encryption", true}});
   NetworkDriver network(driver.plugin());
-  driver.ok(network.is_global());
+  driver.ok(network.capabilities());
   const skep::drivers::CreateNetwork small{.network = "n1", .name = "bridge"};
   driver.ok(network.create(small));
   skep::drivers::CreateNetwork full = small;

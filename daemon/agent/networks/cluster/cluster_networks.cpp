@@ -95,11 +95,11 @@ void ClusterNetworks::store_directory() {
     for (const auto* node : directory.all<NodeEntry>()) page += transport::encode_entry(*node);
     for (const auto* one : directory.all<NetworkEntry>()) {
       // To keep the stored directory small, once `page` exceeds this size, further networks keep
-      // only the name from their spec. Ingress keeps all: it alone is ever set up from the stored
+      // only the name and driver from their spec. Ingress keeps all: it alone is ever set up from the stored
       // directory.
       constexpr size_t kDetailedBytesMax = 512 << 10;
       NetworkEntry brief = *one;
-      if (!brief.ingress && page.size() > kDetailedBytesMax) brief.spec = {.name = one->spec.name};
+      if (!brief.ingress && page.size() > kDetailedBytesMax) brief.spec = {one->spec.name, one->spec.driver};
       page += transport::encode_entry(brief);
     }
   }
@@ -129,16 +129,15 @@ void ClusterNetworks::use_stored_directory() {
 drivers::RestorePlan ClusterNetworks::overlay_plan() {
   resend();
   drivers::RestorePlan plan{.ids = std::vector<std::string>()};
-  const auto add = [&plan](const std::string& id, const std::string& handle) {
-    plan.ids->push_back(id);
-    if (!handle.empty()) plan.objects.push_back({id, handle});
-  };
+  const drivers::NetworkDriver& driver = plane_.overlay();
   for (const auto& [id, network] : networks_) {
-    if (network.present() || network.wanted()) add(id.str(), network.stored().handle);
+    if (network.present() || network.wanted())
+      driver.add_to(plan, id.str(), network.stored().handle, network.stored().maker);
   }
-  for (const char* probe_namespace : kProbeNamespaces) add(probe_namespace, "");
+  for (const char* probe_namespace : kProbeNamespaces) plan.ids->push_back(probe_namespace);
   const LocalNetwork::KnownEndpoints known = callbacks_.endpoints();
-  for (const StoredEndpoint& endpoint : known.endpoints) add(endpoint.endpoint, endpoint.handle);
+  for (const StoredEndpoint& one : known.endpoints)
+    driver.add_to(plan, one.endpoint, one.handle, one.maker);
   if (!known.all) plan.ids.reset();
   return plan;
 }
@@ -214,6 +213,7 @@ asio::awaitable<Status> ClusterNetworks::send_all_again() {
   for (const model::NetworkId id : ids) {
     if (!networks_.contains(id) || !networks_.at(id).wanted()) continue;
     NetworkReconciler& network = networks_.at(id);
+    if (!network.is_global()) continue;  // no balancer serves it
     network.add_user(no_sandbox);
     Status sent = co_await network.ready();
     for (int round = 1; !sent && round < kSwapRoundsMax; ++round) sent = co_await network.ready();

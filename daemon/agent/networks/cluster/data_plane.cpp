@@ -18,7 +18,13 @@ DataPlane::DataPlane(asio::any_io_executor loop, NetworkDrivers drivers, AgentDb
       find_local_(options.local_address),
       key_changed_(options.description_changed),
       balancers_(loop, drivers_.balancers, options.run_dir + "/balancers", std::move(scopes)),
-      nodes_(
+      nodes_(node_set_for(drivers_.overlay, db)),
+      locks_(std::move(loop)) {
+  for (const auto& [name, other] : drivers_.others) other_nodes_.emplace(other, node_set_for(other, db));
+}
+
+DataPlane::NodeSet DataPlane::node_set_for(drivers::NetworkDriver* driver, AgentDb& db) {
+  return NodeSet(
           directory_, db,
           [this](const auto& node) {
             const model::Ipv4 address = node.id == self_ ? local_ : node.address;
@@ -32,8 +38,8 @@ DataPlane::DataPlane(asio::any_io_executor loop, NetworkDrivers drivers, AgentDb
             entry.behind_nat = node.id == self_ && behind_nat_;
             return entry;
           },
-          [this](auto change) { return overlay().nodes_apply(std::move(change)); }),
-      locks_(std::move(loop)) {}
+          [driver](auto change) { return driver->nodes_apply(std::move(change)); });
+}
 
 DataPlane::~DataPlane() {
   if (drivers_.overlay) drivers_.overlay->forget_source();
@@ -65,6 +71,12 @@ asio::awaitable<Status> DataPlane::guard_tunnels() {
   SKEP_CO_TRY(co_await nodes_.send());
   guarded_ = true;
   co_return Status();
+}
+
+asio::awaitable<Status> DataPlane::send_nodes(drivers::NetworkDriver* driver, Nodes which) {
+  const async::NameLocks::Guard lock = co_await locks_.hold("nodes of " + driver->identity());
+  if (which == Nodes::all) other_nodes_.at(driver).mark_all();
+  co_return unless_unimplemented(co_await other_nodes_.at(driver).send());
 }
 
 // Fetches this node's WireGuard key from the driver. Never fails, so that unencrypted networks keep
@@ -107,6 +119,9 @@ asio::awaitable<void> DataPlane::end_guard() {
   if (!configured() || !informed_ || !directory_.empty()) co_return;
   guarded_ = false;
   warn_on_error(co_await nodes_.send(), "removing the tunnels' guard");
+  for (const auto& [name, other] : drivers_.others) {
+    if (other->is_global()) warn_on_error(co_await send_nodes(other, Nodes::changed), name);
+  }
 }
 
 void DataPlane::take(const endpoints::Change& change, model::NodeId self) {
@@ -125,11 +140,13 @@ void DataPlane::take(const endpoints::Change& change, model::NodeId self) {
   }
   for (const endpoints::Entry& entry : directory_.apply(change)) {
     const auto* node = std::get_if<endpoints::NodeEntry>(&entry);
-    if (node && !same.contains(node->id)) nodes_.mark(node->id.bits);
+    if (!node || same.contains(node->id)) continue;
+    nodes_.mark(node->id.bits);
+    for (auto& [other, nodes] : other_nodes_) nodes.mark(node->id.bits);
   }
   std::set<uint16_t> ports;
   for (const auto* network : directory_.all<endpoints::NetworkEntry>()) {
-    ports.insert(network->tunnel_port);
+    if (network->scope == model::NetworkScope::global) ports.insert(network->tunnel_port);
     if (network->ingress) shared_port_ = static_cast<uint16_t>(network->tunnel_port - 1);
   }
   if (std::ranges::equal(ports, tunnel_ports_)) return;

@@ -47,6 +47,14 @@ class DataPlane {
   // The overlay driver and the DNS resolver. Both require that configured() is true.
   drivers::NetworkDriver& overlay() const { return *drivers_.overlay; }
   dns::Resolver& resolver() const { return *drivers_.resolver; }
+  // A cluster network's driver, by StoredNetwork::driver. Errors: not_found.
+  Result<drivers::NetworkDriver*> driver(const std::string& name) const {
+    return name.empty() ? drivers_.overlay : drivers_.other(name);
+  }
+  // Sends the changes of the cluster's nodes to a global driver other than the overlay driver, if
+  // it has that call. With Nodes::all it sends the full set. Errors: the driver's.
+  enum class Nodes : uint8_t { changed, all };
+  asio::awaitable<Status> send_nodes(drivers::NetworkDriver* driver, Nodes which);
   // The balancers of this node; null until prepare() has chosen one.
   Balancers* balancer() { return balancers_.chosen() ? &balancers_ : nullptr; }
 
@@ -87,6 +95,9 @@ class DataPlane {
   std::optional<drivers::LbService> localized(std::optional<drivers::LbService> service) const;
 
  private:
+  using NodeSet = NumberedSet<endpoints::NodeEntry, drivers::ClusterNode>;
+
+  NodeSet node_set_for(drivers::NetworkDriver* driver, AgentDb& db);
   asio::awaitable<void> ask_for_key();
 
   NetworkDrivers drivers_;
@@ -105,7 +116,8 @@ class DataPlane {
   model::Ipv4 local_;
   model::Ipv4 seen_;
   bool behind_nat_ = false;
-  NumberedSet<endpoints::NodeEntry, drivers::ClusterNode> nodes_;
+  NodeSet nodes_;  // of the overlay driver
+  std::map<drivers::NetworkDriver*, NodeSet> other_nodes_;
   async::NameLocks locks_;
 };
 

@@ -1,4 +1,4 @@
-// Creates, updates and removes one overlay, or the ingress network, in this node's drivers. The
+// Creates, updates and removes one of the cluster's networks in this node's drivers. The
 // network's row in agent.db is written before a driver creates anything, and removed last. The
 // ingress network's row also stores the reserved published ports, in its `options` field.
 // SPDX-License-Identifier: Apache-2.0
@@ -28,11 +28,11 @@ NetworkReconciler::NetworkReconciler(const NetworkContext& context, model::Netwo
           table_, context_.db,
           [this](const auto& task) { return peer_of(task, context_.plane.self(), way_); },
           [this](auto change) {
-            return context_.plane.overlay().peers_apply(stored_.id, std::move(change));
+            return driver().value()->peers_apply(stored_.id, std::move(change));
           }),
       virtual_ips_(table_, context_.db, &virtual_ip_of,
                    [this](auto change) {
-                     return context_.plane.overlay().vips_apply(stored_.id, std::move(change));
+                     return driver().value()->vips_apply(stored_.id, std::move(change));
                    }),
       services_(
           table_, context_.db,
@@ -79,6 +79,7 @@ void NetworkReconciler::take(const endpoints::Change& change) {
   if (entry && !entry_) {
     entry_ = *entry;
     stored_.name = entry->ingress ? drivers::kIngressScope : entry->spec.name;
+    if (entry->spec.driver != model::kOverlayDriver) stored_.driver = entry->spec.driver;
   }
   feed_ = Feed::open;
   change_table(change);
@@ -160,6 +161,7 @@ bool NetworkReconciler::follow_directory() {
 // Marks the peer, virtual IP or service of a changed entry as dirty, for the next send(). Call it
 // before subsets_.settle(), while subsets_ still shows whether a removed task was a backend here.
 void NetworkReconciler::mark(const endpoints::Entry& entry) {
+  if (!is_global()) return;
   const model::IdBits key = endpoints::key_of(entry);
   const auto* task = std::get_if<endpoints::TaskEntry>(&entry);
   if (!task) {
@@ -264,7 +266,8 @@ asio::awaitable<Status> NetworkReconciler::ready() {
   const uint64_t wakes = wakes_;
   while (wakes_served_ < wakes) co_await served_.changed();
   if (outcome_) co_return Status();
-  const bool unable = encrypted() && !context_.plane.key().encryption_error.empty();
+  const bool unable = is_overlay() ? encrypted() && !context_.plane.key().encryption_error.empty()
+                                   : !is_temporary(outcome_.error().kind);
   co_return fail(unable ? ErrorKind::precondition : ErrorKind::unavailable,
                  "network " + stored_.name + ": " + outcome_.error().message);
 }
@@ -305,7 +308,16 @@ asio::awaitable<Status> NetworkReconciler::reconcile() {
     co_return Status();
   }
   if (!entry_ || context_.plane.directory().empty()) co_return Status();
+  SKEP_CO_TRY_ASSIGN(drivers::NetworkDriver * own, driver());
+  if (!is_global()) {
+    if (!std::exchange(created_, true)) SKEP_CO_TRY(co_await create());
+    co_return Status();
+  }
   SKEP_CO_TRY(co_await context_.plane.prepare());
+  if (!is_overlay()) {
+    const auto which = created_ ? DataPlane::Nodes::changed : DataPlane::Nodes::all;
+    SKEP_CO_TRY(co_await context_.plane.send_nodes(own, which));
+  }
   if (context_.plane.directory().empty()) co_return Status();  // the node has left meanwhile
   if (!std::exchange(created_, true)) SKEP_CO_TRY(co_await create());
   if (is_ingress() && (ports_due_ || !context_.reserved.settled())) co_await reserve_ports();
@@ -338,7 +350,7 @@ asio::awaitable<void> NetworkReconciler::reserve_ports() {
 
 asio::awaitable<Status> NetworkReconciler::create() {
   const model::Ipv4 local = context_.plane.own_address();
-  if (!local) {
+  if (!local && is_global()) {
     co_return fail(ErrorKind::unimplemented,
                    "not implemented yet: tunnels of a node that has joined by an IPv6 address");
   }
@@ -359,21 +371,41 @@ asio::awaitable<Status> NetworkReconciler::create() {
   // Record a new network in agent.db before the driver creates it. Skip that write for a network
   // that is already recorded, so that it can still be set up when the disk is full.
   if (stored_.handle.empty()) SKEP_CO_TRY(context_.db.put(stored_));
-  SKEP_CO_TRY_ASSIGN(const drivers::CreatedNetwork made,
-                     co_await context_.plane.overlay().create(std::move(request)));
-  if (std::exchange(stored_.handle, made.handle) != made.handle) {
+  drivers::NetworkDriver& own = *driver().value();
+  SKEP_CO_TRY_ASSIGN(const drivers::CreatedNetwork made, co_await own.create(std::move(request)));
+  if (stored_.handle != made.handle || stored_.maker != own.identity()) {
+    stored_.handle = made.handle;
+    stored_.maker = own.identity();
     SKEP_CO_TRY(context_.db.put(stored_));
   }
-  SKEP_CO_TRY_ASSIGN(std::string ingress_tunnel,
-                     co_await context_.plane.overlay().ingress_tunnel(stored_.id));
-  SKEP_CO_TRY(
-      co_await context_.plane.balancer()->ingress_tunnel_set(scope(), std::move(ingress_tunnel)));
+  if (is_global()) SKEP_CO_TRY(co_await attach_balancer());
+  co_return Status();
+}
+
+asio::awaitable<Status> NetworkReconciler::attach_balancer() {
+  const Result<std::string> tunnel = co_await driver().value()->ingress_tunnel(stored_.id);
+  if (tunnel) {
+    SKEP_CO_TRY(co_await context_.plane.balancer()->ingress_tunnel_set(scope(), *tunnel));
+  } else if (is_ingress() || tunnel.error().kind != ErrorKind::unimplemented) {
+    co_return fail(tunnel.error());
+  }
   if (!is_ingress()) co_return Status();
   // Published ports reach this node's tasks through the bridge.
   SKEP_CO_TRY_ASSIGN(const LocalNetwork::Device bridge, co_await context_.bridge.device());
   drivers::BalancerEndpoint node{
       .scope = scope(), .endpoint = "node", .interface = bridge.name, .address = bridge.address};
   co_return co_await context_.plane.balancer()->endpoint_attach(std::move(node));
+}
+
+asio::awaitable<Status> NetworkReconciler::send_virtual_ips() {
+  const Status sent = co_await virtual_ips_.send();
+  if (sent || sent.error().kind != ErrorKind::unimplemented) co_return sent;
+  for (const auto* service : table_.all<endpoints::ServiceEntry>()) {
+    if (!service->virtual_ip) continue;
+    co_return fail(ErrorKind::unimplemented,
+                   "its driver has no virtual IPs; give all its services the endpoint mode dnsrr");
+  }
+  co_return Status();
 }
 
 asio::awaitable<Status> NetworkReconciler::send() {
@@ -383,8 +415,8 @@ asio::awaitable<Status> NetworkReconciler::send() {
   // call.
   const std::set<model::TaskId> gone = gone_;
   if (!is_ingress()) {
-    SKEP_CO_TRY(co_await peers_.send());
-    SKEP_CO_TRY(co_await virtual_ips_.send());
+    SKEP_CO_TRY(unless_unimplemented(co_await peers_.send()));
+    SKEP_CO_TRY(co_await send_virtual_ips());
   }
   const Status balanced = co_await services_.send();
   // An internal error means the balancer rejected some services and applied the rest.
@@ -408,7 +440,7 @@ asio::awaitable<Status> NetworkReconciler::remove() {
   if (drivers::BalancerDriver* balancer = context_.plane.balancer()) {
     SKEP_CO_TRY(co_await balancer->release(scope()));
   }
-  SKEP_CO_TRY(co_await context_.plane.overlay().remove(stored_.id));
+  if (const auto own = driver()) SKEP_CO_TRY(co_await (*own)->remove(stored_.id));
   SKEP_CO_TRY(context_.db.remove_network(stored_.id));
   stored_.handle.clear();
   stored_.options.clear();

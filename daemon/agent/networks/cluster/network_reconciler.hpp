@@ -1,9 +1,10 @@
 // A coroutine that keeps this node's drivers in sync with the managers' list of services and tasks
-// for one overlay, or for the ingress network. Runs on the event loop.
+// for one of the cluster's networks. Runs on the event loop.
 //
-// An overlay exists here while a sandbox uses it; `ingress` exists while any port is published.
-// Each iteration ("round") creates what is missing and sends what has changed, first to the overlay
-// driver and then to the balancer. A failed round is retried with backoff.
+// A network exists here while a sandbox uses it; `ingress` exists while any port is published.
+// Each iteration ("round") creates what is missing and sends what has changed, first to the
+// network's driver and then to the balancer. A failed round is retried with backoff. Of a network
+// with the scope swarm, only the DNS resolver learns the services and tasks.
 //
 // A large update is applied to the in-memory table in parts, but reaches the drivers as a whole.
 //
@@ -71,7 +72,7 @@ class NetworkReconciler {
 
   // Waits until all changes to this network so far have reached the drivers. Requires: the caller's
   // sandbox uses the network. Errors: unavailable, with the reason; precondition if the network is
-  // encrypted and this node can't encrypt.
+  // encrypted and this node can't encrypt, or if a driver other than the overlay driver refuses it.
   asio::awaitable<Status> ready();
 
   // Whether the managers have described the network since startup.
@@ -89,6 +90,12 @@ class NetworkReconciler {
 
   bool encrypted() const { return entry_ && entry_->encrypted; }
   bool is_ingress() const;
+  // Whether the network's driver is "overlay", and whether its scope is global. Both are assumed
+  // until the opposite is known.
+  bool is_overlay() const { return stored_.driver.empty(); }
+  bool is_global() const { return !entry_ || entry_->scope == model::NetworkScope::global; }
+  // The network's driver. Errors: not_found, if this node doesn't have it.
+  Result<drivers::NetworkDriver*> driver() const { return context_.plane.driver(stored_.driver); }
   // Whether the network should exist on this node.
   bool wanted() const;
   // Whether the drivers may have state for the network.
@@ -105,6 +112,8 @@ class NetworkReconciler {
 
   asio::awaitable<Status> reconcile();
   asio::awaitable<Status> create();
+  asio::awaitable<Status> attach_balancer();
+  asio::awaitable<Status> send_virtual_ips();
   asio::awaitable<Status> send();
   asio::awaitable<Status> remove();
   asio::awaitable<void> reserve_ports();

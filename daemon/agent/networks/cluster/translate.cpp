@@ -140,14 +140,20 @@ drivers::CreateNetwork network_request(const endpoints::NetworkEntry& network, m
   for (const model::Subnet& one : model::subnets_of(network)) {
     if (one.subnet != network.subnet) more.push_back({one.subnet.str(), one.gateway.str()});
   }
-  return {.network = network.id.str(),
+  drivers::CreateNetwork request{.network = network.id.str(),
           .name = network.spec.name,
           .subnet = network.subnet.str(),
           .gateway = network.gateway.str(),
           .options = network.spec.options,
           .ingress = network.ingress,
-          .tunnel = drivers::Tunnel{network.vxlan_id, network.tunnel_port, local.str()},
-          .more_subnets = std::move(more)};
+          .more_subnets = std::move(more),
+          .driver = network.spec.driver};
+  if (network.scope == model::NetworkScope::global) {
+    request.tunnel = drivers::Tunnel{network.vxlan_id, network.tunnel_port, local.str()};
+  } else {
+    request.internal = network.spec.internal;
+  }
+  return request;
 }
 
 std::optional<drivers::Peer> peer_of(const endpoints::TaskEntry& task, model::NodeId self,

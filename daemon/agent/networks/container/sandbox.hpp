@@ -1,7 +1,8 @@
 // A sandbox is the network side of one container: a namespace, its endpoints, DNS names and ports.
 //
 // The first endpoint, usually eth0, is on the node's bridge and carries the default route and the
-// published ports. It is followed by one endpoint per overlay or user-defined bridge. A container
+// published ports. It is followed by one endpoint for each further network. The first of those whose
+// driver has the capability "gateway" takes over the default route. A container
 // that is only on internal networks still has eth0, so that a port can be published at any time,
 // but may send only replies through it. On the host network, the namespace is the node's, and the
 // single endpoint is a placeholder that no driver knows.

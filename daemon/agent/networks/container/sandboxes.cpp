@@ -28,19 +28,42 @@ StoredEndpoint planned_on(const std::string& network, SandboxId id) {
 // Builds the request to join the node's bridge. So that the bridge doesn't connect different
 // overlays, tasks with an overlay are isolated there, unless they ask for the network "bridge".
 drivers::JoinEndpoint bridge_join(const SandboxState& sandbox) {
+  const bool default_route = std::ranges::none_of(sandbox.endpoints, &StoredEndpoint::default_route);
   if (sandbox.standalone) {
     const bool apart = !model::is_on_bridge(*sandbox.spec);
     return {.netns = model::joins(*sandbox.spec, model::kNoNetwork) ? "" : sandbox.client.netns,
             .interface = sandbox.interfaces.front().name,
+            .default_route = default_route,
             .isolated = apart,
             .confined = sandbox.client.confined,
             .sealed = apart};
   }
   return {.netns = sandbox.client.netns,
           .interface = sandbox.interfaces.front().name,
+          .default_route = default_route,
           .isolated =
               sandbox.endpoints.size() > 1 && !model::joins(*sandbox.spec, model::kBridgeNetwork),
           .confined = sandbox.client.confined};
+}
+
+// Builds the request to join the network of the sandbox's endpoint at index `number`, above 0.
+drivers::JoinEndpoint network_join(const SandboxState& sandbox, size_t number) {
+  const StoredEndpoint& endpoint = sandbox.endpoints[number];
+  return {.network = endpoint.network,
+          .endpoint = endpoint.endpoint,
+          .netns = sandbox.client.netns,
+          .interface = sandbox.interfaces[number].name,
+          .default_route = endpoint.default_route,
+          .router = sandbox.spec->container.router,
+          .peers_only = !endpoint.overlay() && sandbox.client.confined};
+}
+
+// Gives an endpoint the address that the managers have chosen, and its MAC.
+void set_address(const Sandbox& sandbox, StoredEndpoint& endpoint, model::Cidr address) {
+  if (endpoint.cidr() == address) return;  // keeps the MAC of the driver's reply
+  endpoint.address = address.str();
+  endpoint.mac = model::chosen_mac(*sandbox.spec, endpoint.network);
+  if (endpoint.mac.empty()) endpoint.mac = model::mac_of(address.address);
 }
 
 model::OverlayEndpoint address_request(const SandboxState& sandbox,
@@ -133,8 +156,7 @@ Endpoints Sandboxes::reserve(const Sandbox& sandbox) {
   if (sandbox.on_host()) endpoints.front().network = model::kHostNetwork;
   for (const model::NetworkAddress& one : sandbox.addresses) {
     endpoints.push_back(planned_on(one.network.str(), id));
-    endpoints.back().address = one.address.str();
-    endpoints.back().mac = mac_of(one.address.address);
+    set_address(sandbox, endpoints.back(), one.address);
   }
   if (sandbox.standalone) {
     for (const std::string& network : model::user_networks_of(*sandbox.spec))
@@ -206,6 +228,7 @@ asio::awaitable<Result<Endpoints>> Sandboxes::attach(SandboxId id) {
     if (!guarded)
       co_return fail(ErrorKind::unavailable, "guarding the tunnels: " + guarded.error().message);
   }
+  if (sandbox.endpoints.front().handle.empty()) choose_gateway(sandbox);
   const drivers::JoinEndpoint join = bridge_join(sandbox);
   sandbox.endpoints.front().mac = model::chosen_mac(*sandbox.spec, model::kBridgeNetwork);
   SKEP_CO_TRY_ASSIGN(sandbox.endpoints.front(),
@@ -238,35 +261,83 @@ bool Sandboxes::uses_resolver(const SandboxState& sandbox) const {
                             std::filesystem::exists(resolver_mark(sandbox.id), missing));
 }
 
+Result<drivers::NetworkDriver*> Sandboxes::driver_of(const StoredEndpoint& endpoint) {
+  if (!endpoint.overlay()) return user_networks_.driver_of(endpoint.network);
+  if (!has_resolver()) return fail(ErrorKind::not_found, "this node has no overlay driver");
+  return cluster_.network(*endpoint.overlay()).driver();
+}
+
+bool Sandboxes::has_other_driver(const StoredEndpoint& endpoint) const {
+  if (const auto id = endpoint.overlay())
+    return cluster_.all().contains(*id) && !cluster_.all().at(*id).is_overlay();
+  const auto local = user_networks_.all().find(endpoint.network);
+  return local != user_networks_.all().end() && !local->second.driver.empty();
+}
+
+// Marks the first endpoint that can take the default route from the bridge, unless one is marked.
+// Returns whether it has marked one.
+bool Sandboxes::choose_gateway(SandboxState& sandbox) {
+  if (std::ranges::any_of(sandbox.endpoints, &StoredEndpoint::default_route)) return false;
+  for (StoredEndpoint& endpoint : sandbox.endpoints) {
+    if (!has_other_driver(endpoint) || sandbox.attachment_to(endpoint.network).internal) continue;
+    const drivers::NetworkDriver* driver = driver_of(endpoint).value_or(nullptr);
+    endpoint.default_route = driver && driver->reported && driver->reported->gateway;
+    if (endpoint.default_route) return true;
+  }
+  return false;
+}
+
+// Takes the default route from the bridge, for a network that was unknown when that was joined.
+asio::awaitable<Status> Sandboxes::move_default_route(SandboxState& sandbox) {
+  if (!choose_gateway(sandbox)) co_return Status();
+  co_return co_await bridge_.replace_interface(sandbox.endpoints.front(), bridge_join(sandbox));
+}
+
 asio::awaitable<Status> Sandboxes::attach_networks(SandboxState& sandbox) {
-  DataPlane& plane = cluster_.plane();
-  const auto is_overlay = [](const StoredEndpoint& one) { return one.overlay().has_value(); };
-  if (std::ranges::any_of(sandbox.endpoints, is_overlay)) SKEP_CO_TRY(co_await plane.prepare());
   for (size_t number = 1; number < sandbox.endpoints.size(); ++number) {
-    StoredEndpoint& endpoint = sandbox.endpoints[number];
-    if (!is_overlay(endpoint)) {
-      SKEP_CO_TRY(co_await join_user_bridge(sandbox, number));
-      continue;
-    }
-    if (sandbox.standalone) SKEP_CO_TRY(co_await claim_address(sandbox, number));
-    SKEP_CO_TRY(co_await cluster_.network(endpoint.overlay().value()).ready());
-    SKEP_CO_TRY_ASSIGN(endpoint, co_await create_endpoint(plane.overlay(), endpoint));
-    const drivers::JoinEndpoint join{.network = endpoint.network,
-                                     .endpoint = endpoint.endpoint,
-                                     .netns = sandbox.client.netns,
-                                     .interface = sandbox.interfaces[number].name,
-                                     .default_route = false,
-                                     .router = sandbox.spec->container.router};
-    SKEP_CO_TRY_ASSIGN(const std::string interface, co_await plane.overlay().join(join));
-    SKEP_CO_TRY(
-        co_await namespaces_.set_sysctls(sandbox.id.str(), sandbox.interfaces[number].sysctls));
-    const drivers::BalancerEndpoint balanced{endpoint.network, endpoint.endpoint, join.netns,
-                                             interface,        endpoint.address,  endpoint.mac,
-                                             sandbox.id.str()};
-    SKEP_CO_TRY(co_await plane.balancer()->endpoint_attach(balanced));
+    const StoredEndpoint& endpoint = sandbox.endpoints[number];
+    const bool again = sandbox.attached && !endpoint.handle.empty();
+    const auto join = endpoint.overlay() ? &Sandboxes::join_cluster_network : &Sandboxes::join_user_network;
+    const Status joined = co_await (this->*join)(sandbox, number);
+    if (joined) continue;
+    if (!again || !has_other_driver(endpoint)) co_return joined;
+    // One broken driver must not keep a running container from its other networks, or from DNS.
+    // The audit reports and repairs this endpoint.
+    warn_on_error(joined, "task " + sandbox.id.str());
   }
   if (!uses_resolver(sandbox)) co_return Status();
-  co_return co_await plane.resolver().attach(sandbox.client);
+  co_return co_await cluster_.plane().resolver().attach(sandbox.client);
+}
+
+asio::awaitable<Status> Sandboxes::join_cluster_network(SandboxState& sandbox, size_t number) {
+  DataPlane& plane = cluster_.plane();
+  if (!plane.configured()) co_return plane.usable();
+  StoredEndpoint& endpoint = sandbox.endpoints[number];
+  NetworkReconciler& network = cluster_.network(endpoint.overlay().value());
+  if (network.is_global()) SKEP_CO_TRY(co_await plane.prepare());
+  if (sandbox.standalone) SKEP_CO_TRY(co_await claim_address(sandbox, number));
+  SKEP_CO_TRY(co_await network.ready());
+  SKEP_CO_TRY_ASSIGN(drivers::NetworkDriver * driver, network.driver());
+  SKEP_CO_TRY(co_await move_default_route(sandbox));
+  SKEP_CO_TRY_ASSIGN(StoredEndpoint made, co_await create_endpoint(*driver, endpoint));
+  if (made.cidr() != endpoint.cidr()) {
+    co_return fail(ErrorKind::internal, "the driver of network " + network.stored().name +
+                                            " didn't take the address " + endpoint.address);
+  }
+  endpoint = std::move(made);
+  const drivers::JoinEndpoint join = network_join(sandbox, number);
+  Result<std::string> interface = co_await driver->join(join);
+  // Only a fixed address is worth waiting for. Any other task fails, and the next gets another.
+  if (!interface && interface.error().kind == ErrorKind::busy && !network.is_global() &&
+      !sandbox.attachment_to(endpoint.network).address)
+    interface.error().kind = ErrorKind::conflict;
+  if (!interface) co_return fail(interface.error());
+  SKEP_CO_TRY(co_await namespaces_.set_sysctls(sandbox.id.str(), sandbox.interfaces[number].sysctls));
+  if (!network.is_global()) co_return Status();
+  const drivers::BalancerEndpoint balanced{endpoint.network, endpoint.endpoint, join.netns,
+                                           *interface,       endpoint.address,  endpoint.mac,
+                                           sandbox.id.str()};
+  co_return co_await plane.balancer()->endpoint_attach(balanced);
 }
 
 asio::awaitable<Status> Sandboxes::release(SandboxId id) {
@@ -295,25 +366,26 @@ asio::awaitable<Status> Sandboxes::drop_endpoint(SandboxId id, size_t number) {
   SandboxState& sandbox = sandboxes_.at(id);
   const StoredEndpoint endpoint = sandbox.endpoints[number];
   const std::optional<model::NetworkId> overlay = endpoint.overlay();
+  drivers::BalancerDriver* balancer = cluster_.plane().balancer();
+  if (overlay && balancer)
+    SKEP_CO_TRY(co_await balancer->endpoint_detach(endpoint.network, endpoint.endpoint));
+  // If the driver is no longer configured, the interface goes with the namespace.
+  if (const auto driver = driver_of(endpoint))
+    SKEP_CO_TRY(co_await remove_endpoint(**driver, endpoint, sandbox.client.netns));
   if (!overlay) {
-    SKEP_CO_TRY(co_await bridge_.detach(endpoint, sandbox.client.netns));
-    if (has_resolver() && user_bridges_.all().contains(endpoint.network)) {
+    if (has_resolver() && user_networks_.all().contains(endpoint.network)) {
       dns::ZoneChange change{endpoint.network, network_name(endpoint.network)};
       change.remove.push_back(sandbox.id.str());
       cluster_.plane().resolver().change(std::move(change));
     }
   } else if (cluster_.plane().configured()) {
-    if (drivers::BalancerDriver* balancer = cluster_.plane().balancer()) {
-      SKEP_CO_TRY(co_await balancer->endpoint_detach(endpoint.network, endpoint.endpoint));
-    }
-    SKEP_CO_TRY(
-        co_await remove_endpoint(cluster_.plane().overlay(), endpoint, sandbox.client.netns));
     cluster_.network(*overlay).remove_user(id);
     if (sandbox.standalone) overlay_addresses_.drop(sandbox.standalone->id, *overlay);
   }
   sandbox.endpoints.erase(sandbox.endpoints.begin() + static_cast<std::ptrdiff_t>(number));
   if (sandbox.standalone) describe(sandbox);
-  co_return Status();
+  if (!endpoint.default_route || !sandbox.attached) co_return Status();
+  co_return co_await bridge_.replace_interface(sandbox.endpoints.front(), bridge_join(sandbox));
 }
 
 asio::awaitable<Result<bool>> Sandboxes::is_sending(SandboxId id) {
@@ -326,8 +398,8 @@ asio::awaitable<Result<bool>> Sandboxes::is_sending(SandboxId id) {
 }
 
 std::string Sandboxes::network_name(const std::string& network) const {
-  const auto bridge = user_bridges_.all().find(network);
-  if (bridge != user_bridges_.all().end()) return bridge->second.name;
+  const auto bridge = user_networks_.all().find(network);
+  if (bridge != user_networks_.all().end()) return bridge->second.name;
   const std::optional<model::NetworkId> overlay = model::NetworkId::parse(network);
   return overlay ? cluster_.name_of(*overlay) : network;
 }
@@ -466,7 +538,7 @@ void Sandboxes::announce(const SandboxState& sandbox) {
     if (endpoint.address.empty() || !has_resolver()) continue;
     if (endpoint.overlay()) {
       overlay_addresses_.keep(address_request(sandbox, endpoint));
-    } else if (user_bridges_.all().contains(endpoint.network)) {
+    } else if (user_networks_.all().contains(endpoint.network)) {
       name_on_bridge(sandbox, endpoint);
     }
   }
@@ -479,11 +551,11 @@ void Sandboxes::name_on_bridge(const SandboxState& sandbox, const StoredEndpoint
   cluster_.plane().resolver().change(std::move(change));
 }
 
-asio::awaitable<Status> Sandboxes::join_user_bridge(SandboxState& sandbox, size_t number) {
+asio::awaitable<Status> Sandboxes::join_user_network(SandboxState& sandbox, size_t number) {
   if (!has_resolver()) co_return cluster_.plane().usable();
   StoredEndpoint& endpoint = sandbox.endpoints[number];
-  const auto network = user_bridges_.all().find(endpoint.network);
-  if (network == user_bridges_.all().end())
+  const auto network = user_networks_.all().find(endpoint.network);
+  if (network == user_networks_.all().end())
     co_return fail(ErrorKind::not_found, "network " + endpoint.network + " not found");
   if (endpoint.address.empty()) {
     std::vector<model::Ipv4> taken;
@@ -496,14 +568,9 @@ asio::awaitable<Status> Sandboxes::join_user_bridge(SandboxState& sandbox, size_
     SKEP_CO_TRY_ASSIGN(endpoint.address, choose_bridge_address(network->second, fixed, taken));
     endpoint.mac = model::chosen_mac(*sandbox.spec, endpoint.network);
   }
-  const drivers::JoinEndpoint join{.network = endpoint.network,
-                                   .endpoint = endpoint.endpoint,
-                                   .netns = sandbox.client.netns,
-                                   .interface = sandbox.interfaces[number].name,
-                                   .default_route = false,
-                                   .router = sandbox.spec->container.router,
-                                   .peers_only = sandbox.client.confined};
-  SKEP_CO_TRY_ASSIGN(endpoint, co_await user_bridges_.attach(endpoint, join));
+  SKEP_CO_TRY(co_await move_default_route(sandbox));
+  const drivers::JoinEndpoint join = network_join(sandbox, number);
+  SKEP_CO_TRY_ASSIGN(endpoint, co_await user_networks_.attach(endpoint, join));
   name_on_bridge(sandbox, endpoint);
   co_return co_await namespaces_.set_sysctls(sandbox.id.str(), sandbox.interfaces[number].sysctls);
 }
@@ -514,8 +581,7 @@ asio::awaitable<Status> Sandboxes::claim_address(SandboxState& sandbox, size_t n
   Result<model::Cidr> address = fail(ErrorKind::not_found, "this node has left its cluster");
   if (!cluster_.alone) address = co_await overlay_addresses_.claim(request);
   if (!address) co_return fail(address.error().within("network " + network_name(endpoint.network)));
-  endpoint.address = address->str();
-  endpoint.mac = model::mac_of(address->address);
+  set_address(sandbox, endpoint, *address);
   NetworkReconciler& network = cluster_.network(request.network);
   const auto deadline = base::mono_time() + kDescriptionWaitMax;
   while (!network.described() && base::mono_time() < deadline)
@@ -562,7 +628,6 @@ asio::awaitable<Result<Endpoints>> Sandboxes::change_networks(SandboxId id, mode
 asio::awaitable<Status> Sandboxes::reshape(SandboxId id,
                                            std::shared_ptr<const model::TaskSpec> wanted) {
   SandboxState& sandbox = sandboxes_.at(id);
-  const drivers::JoinEndpoint before = bridge_join(sandbox);
   if (uses_resolver(sandbox))
     SKEP_CO_TRY(mark_resolver(id));  // programs remember their name server
   for (size_t number = sandbox.endpoints.size() - 1; number > 0; --number) {
@@ -573,6 +638,7 @@ asio::awaitable<Status> Sandboxes::reshape(SandboxId id,
     if (std::ranges::count(sandbox.endpoints, network, &StoredEndpoint::network) == 0)
       sandbox.endpoints.push_back(planned_on(network, id));
   }
+  const drivers::JoinEndpoint before = bridge_join(sandbox);
   sandbox.spec = wanted;
   describe(sandbox);
   const drivers::JoinEndpoint join = bridge_join(sandbox);

@@ -14,7 +14,7 @@
 #include "daemon/agent/networks/container/network_namespace.hpp"
 #include "daemon/agent/networks/container/overlay_addresses.hpp"
 #include "daemon/agent/networks/container/sandbox_ports.hpp"
-#include "daemon/agent/networks/container/user_bridges.hpp"
+#include "daemon/agent/networks/container/user_networks.hpp"
 
 namespace skep::agent {
 
@@ -22,10 +22,10 @@ class Sandboxes {
  public:
   // The references must outlive this object.
   Sandboxes(asio::any_io_executor loop, const AgentOptions& options, LocalNetwork& bridge,
-            UserBridges& user_bridges, ClusterNetworks& cluster)
+            UserNetworks& user_networks, ClusterNetworks& cluster)
       : options_(options),
         bridge_(bridge),
-        user_bridges_(user_bridges),
+        user_networks_(user_networks),
         cluster_(cluster),
         overlay_addresses_(loop, options, [this] { reattach(); }),
         locks_(loop),
@@ -82,6 +82,8 @@ class Sandboxes {
 
   // All sandboxes of this node, each from its reserve() until its release().
   const std::map<SandboxId, SandboxState>& all() const { return sandboxes_; }
+  // Whether all() is complete; see load().
+  bool all_known() const { return all_known_; }
   bool knows(SandboxId id) const { return sandboxes_.contains(id); }
   std::string namespace_path(SandboxId id) const { return namespaces_.path(id.str()); }
   // Whether this node can provide containers with skep's DNS resolver at 127.0.0.11.
@@ -113,6 +115,13 @@ class Sandboxes {
   bool uses_resolver(const SandboxState& sandbox) const;
   // Connects the sandbox to the DNS resolver, and to all its networks except the node's bridge.
   asio::awaitable<Status> attach_networks(SandboxState& sandbox);
+  asio::awaitable<Status> join_cluster_network(SandboxState& sandbox, size_t number);
+  // The driver of the endpoint's network. Errors: not_found, if this node doesn't have it.
+  Result<drivers::NetworkDriver*> driver_of(const StoredEndpoint& endpoint);
+  // Whether that driver is neither "bridge" nor "overlay".
+  bool has_other_driver(const StoredEndpoint& endpoint) const;
+  bool choose_gateway(SandboxState& sandbox);
+  asio::awaitable<Status> move_default_route(SandboxState& sandbox);
   // Removes the sandbox's endpoint at index `number`, which must not be 0 (the node's bridge).
   asio::awaitable<Status> drop_endpoint(SandboxId id, size_t number);
   asio::awaitable<Status> attach_all_again();
@@ -124,14 +133,14 @@ class Sandboxes {
   // Tells the resolver and the leader the names and addresses of the sandbox.
   void announce(const SandboxState& sandbox);
   void name_on_bridge(const SandboxState& sandbox, const StoredEndpoint& endpoint);
-  asio::awaitable<Status> join_user_bridge(SandboxState& sandbox, size_t number);
+  asio::awaitable<Status> join_user_network(SandboxState& sandbox, size_t number);
   asio::awaitable<Status> claim_address(SandboxState& sandbox, size_t number);
   asio::awaitable<Status> attach_standalone_again(SandboxState& sandbox);
   asio::awaitable<Status> reshape(SandboxId id, std::shared_ptr<const model::TaskSpec> wanted);
 
   const AgentOptions& options_;
   LocalNetwork& bridge_;
-  UserBridges& user_bridges_;
+  UserNetworks& user_networks_;
   ClusterNetworks& cluster_;
   NetworkNamespaces namespaces_{options_.run_dir + "/netns"};
   OverlayAddresses overlay_addresses_;

@@ -1,6 +1,6 @@
-// Creates and removes user-defined bridges, and chooses their subnets and addresses.
+// Creates and removes users' local networks, and chooses their subnets and addresses.
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/agent/networks/container/user_bridges.hpp"
+#include "daemon/agent/networks/container/user_networks.hpp"
 
 #include <algorithm>
 #include <utility>
@@ -16,39 +16,43 @@
 namespace skep::agent {
 namespace {
 
-constexpr const char* kBridgesLock = "bridges";
+constexpr const char* kNetworksLock = "networks";
 constexpr uint8_t kChosenBridgePrefix = 20;
 
-Status validate_bridge(const model::NetworkSpec& spec) {
+Status validate_local(const model::NetworkSpec& spec) {
   SKEP_TRY(model::validate_network_spec(spec));
   if (model::is_node_network(spec.name) || spec.name == model::kNoNetwork ||
       spec.name == drivers::kIngressScope) {
     return fail(ErrorKind::denied, spec.name + " is a pre-defined network and cannot be created");
   }
   const auto lacks = [](const std::string& what) {
-    return fail(ErrorKind::unimplemented, "not implemented yet: " + what + " of a bridge network");
+    return fail(ErrorKind::unimplemented, "not implemented yet: " + what + " of a local network");
   };
   if (!spec.more_subnets.empty()) return lacks("a second subnet");
+  if (spec.driver != model::kBridgeNetwork) return {};  // the driver checks its own options
   for (const auto& [key, value] : spec.options) {
     if (key != model::kMtuOption) return lacks("the option " + key.substr(0, 200));
   }
   return {};
 }
 
-drivers::CreateNetwork bridge_request(const StoredNetwork& network) {
+drivers::CreateNetwork local_request(const StoredNetwork& network) {
   drivers::CreateNetwork request;
   request.network = network.id;
   request.name = network.name;
   request.subnet = network.subnet;
   request.gateway = network.gateway;
-  request.internal = true;
+  const bool is_bridge = network.driver.empty();
+  request.driver = is_bridge ? model::kBridgeNetwork : network.driver;
+  request.internal = is_bridge || network.internal;
+  if (!is_bridge) request.options = network.options;
   const auto mtu = network.options.find(std::string(model::kMtuOption));
   if (mtu != network.options.end())
     request.mtu = model::parse_number<uint32_t>(mtu->second).value_or(0);
   return request;
 }
 
-tl::unexpected<Error> no_such_bridge(const std::string& id) {
+tl::unexpected<Error> no_local_network(const std::string& id) {
   return fail(ErrorKind::not_found, "network " + id + " not found");
 }
 
@@ -90,7 +94,7 @@ Result<std::string> choose_bridge_address(const StoredNetwork& network, model::I
                                          network.name + "; choose another");
   }
   if (fixed) return model::Cidr{fixed, subnet.prefix}.str();
-  if (!network.ip_range && network.auxiliary.empty()) return std::string();
+  if (network.driver.empty() && !network.ip_range && network.auxiliary.empty()) return std::string();
   allocator::NumberPool free = allocator::host_addresses(
       {.spec = {.ip_range = network.ip_range, .auxiliary = network.auxiliary},
        .subnet = subnet,
@@ -103,11 +107,21 @@ Result<std::string> choose_bridge_address(const StoredNetwork& network, model::I
                                         "; stop a container, or choose an address with --ip");
 }
 
-UserBridges::UserBridges(asio::any_io_executor loop, drivers::NetworkDriver& driver, AgentDb& db,
+UserNetworks::UserNetworks(asio::any_io_executor loop, const NetworkDrivers& drivers, AgentDb& db,
                          const AgentOptions& options)
-    : driver_(driver), db_(db), options_(options), locks_(std::move(loop)) {}
+    : drivers_(drivers), db_(db), options_(options), locks_(std::move(loop)) {}
 
-Status UserBridges::load() {
+Result<drivers::NetworkDriver*> UserNetworks::driver_of(const StoredNetwork& network) const {
+  if (network.driver.empty()) return &drivers_.local;
+  return drivers_.other(network.driver);
+}
+
+Result<drivers::NetworkDriver*> UserNetworks::driver_of(const std::string& id) const {
+  if (!networks_.contains(id)) return &drivers_.local;  // it answers not_found
+  return driver_of(networks_.at(id));
+}
+
+Status UserNetworks::load() {
   SKEP_TRY_ASSIGN(const std::vector<StoredNetwork> rows, db_.networks());
   for (const StoredNetwork& row : rows) {
     if (row.user_defined) networks_[row.id] = row;
@@ -115,10 +129,10 @@ Status UserBridges::load() {
   return {};
 }
 
-asio::awaitable<Result<std::string>> UserBridges::create(model::NetworkSpec spec,
+asio::awaitable<Result<std::string>> UserNetworks::create(model::NetworkSpec spec,
                                                          SubnetsInUse used) {
-  SKEP_CO_TRY(validate_bridge(spec));
-  const async::NameLocks::Guard lock = co_await locks_.hold(kBridgesLock);
+  SKEP_CO_TRY(validate_local(spec));
+  const async::NameLocks::Guard lock = co_await locks_.hold(kNetworksLock);
   if (networks_.size() >= kCountMax) {
     co_return fail(ErrorKind::exhausted, "a node can have at most " + std::to_string(kCountMax) +
                                              " bridge networks; remove unused ones");
@@ -135,6 +149,12 @@ asio::awaitable<Result<std::string>> UserBridges::create(model::NetworkSpec spec
   network.name = spec.name;
   network.subnet = subnet.str();
   network.gateway = spec.gateway ? spec.gateway.str() : "";
+  if (spec.driver != model::kBridgeNetwork) {
+    network.driver = spec.driver;
+    if (!spec.gateway) network.gateway = model::Ipv4{subnet.address.bits + 1}.str();
+  }
+  SKEP_CO_TRY_ASSIGN(drivers::NetworkDriver * driver, driver_of(network));
+  network.maker = driver->identity();
   network.created_at = options_.clock();
   network.user_defined = true;
   network.internal = spec.internal;
@@ -143,43 +163,54 @@ asio::awaitable<Result<std::string>> UserBridges::create(model::NetworkSpec spec
   network.auxiliary = std::move(spec.auxiliary);
   network.labels = std::move(spec.labels);
   network.options = std::move(spec.options);
-  const drivers::CreateNetwork request = bridge_request(network);
-  SKEP_CO_TRY_ASSIGN(const drivers::CreatedNetwork made, co_await driver_.create(request));
+  const drivers::CreateNetwork request = local_request(network);
+  SKEP_CO_TRY_ASSIGN(const drivers::CreatedNetwork made, co_await driver->create(request));
   network.handle = made.handle;
   network.gateway = made.gateway;
   if (const Status stored = db_.put(network); !stored) {
-    SKEP_CO_TRY(co_await driver_.remove(network.id));
+    SKEP_CO_TRY(co_await driver->remove(network.id));
     co_return fail(stored.error());
   }
   networks_[network.id] = network;
   co_return network.id;
 }
 
-asio::awaitable<Status> UserBridges::remove(std::string id) {
-  const async::NameLocks::Guard lock = co_await locks_.hold(kBridgesLock);
-  if (!networks_.contains(id)) co_return no_such_bridge(id);
-  SKEP_CO_TRY(co_await driver_.remove(id));
+asio::awaitable<Status> UserNetworks::remove(std::string id) {
+  const async::NameLocks::Guard lock = co_await locks_.hold(kNetworksLock);
+  if (!networks_.contains(id)) co_return no_local_network(id);
+  if (const auto driver = driver_of(id)) SKEP_CO_TRY(co_await (*driver)->remove(id));
   SKEP_CO_TRY(db_.remove_network(id));
   networks_.erase(id);
   co_return Status();
 }
 
-asio::awaitable<Status> UserBridges::repair(std::string id) {
-  const async::NameLocks::Guard lock = co_await locks_.hold(kBridgesLock);
-  if (!networks_.contains(id)) co_return no_such_bridge(id);
-  const drivers::CreateNetwork request = bridge_request(networks_.at(id));
-  SKEP_CO_TRY(co_await driver_.create(request));
-  co_return Status();
+asio::awaitable<Status> UserNetworks::repair(std::string id) {
+  const async::NameLocks::Guard lock = co_await locks_.hold(kNetworksLock);
+  if (!networks_.contains(id)) co_return no_local_network(id);
+  const drivers::CreateNetwork request = local_request(networks_.at(id));
+  SKEP_CO_TRY_ASSIGN(drivers::NetworkDriver * driver, driver_of(id));
+  SKEP_CO_TRY_ASSIGN(const drivers::CreatedNetwork made, co_await driver->create(request));
+  StoredNetwork& network = networks_.at(id);
+  if (network.handle == made.handle && network.maker == driver->identity()) co_return Status();
+  network.handle = made.handle;
+  network.maker = driver->identity();
+  co_return db_.put(network);
 }
 
-asio::awaitable<Result<StoredEndpoint>> UserBridges::attach(StoredEndpoint endpoint,
+asio::awaitable<Result<std::vector<std::string>>> UserNetworks::check(std::string id) const {
+  SKEP_CO_TRY_ASSIGN(drivers::NetworkDriver * driver, driver_of(id));
+  co_return co_await driver->check(id, "");
+}
+
+asio::awaitable<Result<StoredEndpoint>> UserNetworks::attach(StoredEndpoint endpoint,
                                                             drivers::JoinEndpoint join) {
-  Result<StoredEndpoint> made = co_await create_endpoint(driver_, endpoint);
+  SKEP_CO_TRY_ASSIGN(drivers::NetworkDriver * driver, driver_of(endpoint.network));
+  Result<StoredEndpoint> made = co_await create_endpoint(*driver, endpoint);
   if (!made && made.error().kind == ErrorKind::not_found) {  // the driver couldn't restore it
     SKEP_CO_TRY(co_await repair(endpoint.network));
-    made = co_await create_endpoint(driver_, endpoint);
+    made = co_await create_endpoint(*driver, endpoint);
   }
-  if (made) SKEP_CO_TRY(co_await driver_.join(join));
+  if (made) SKEP_CO_TRY(co_await driver->join(join));
   co_return made;
 }
 
