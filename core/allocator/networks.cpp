@@ -7,6 +7,7 @@
 
 #include <algorithm>
 
+#include "core/rules/network_attachments.hpp"
 #include "core/rules/networks.hpp"
 
 namespace skep::allocator {
@@ -200,6 +201,44 @@ Cidr next_host(const model::Network& network, const NumberPool& free, model::Ipv
   }
   SKEP_ASSERT(static_cast<bool>(host), "every free address is in a subnet of its network");
   return host;
+}
+
+Status check_fixed_addresses(const store::View& view, const model::ServiceSpec& spec) {
+  for (const model::NetworkAttachment& attachment : spec.task.networks) {
+    const model::Ipv4 address = attachment.address;
+    if (!address) continue;
+    const store::Row<model::Network> network = view.network(model::network_of(attachment));
+    const auto refused = [&](ErrorKind kind, const std::string& why) {
+      return fail(kind, "network " + network->spec.name + ": " + why);
+    };
+    if (network->scope != model::NetworkScope::swarm)
+      return refused(ErrorKind::invalid,
+                     "its driver has no fixed addresses for services; use the service's name");
+    if (!model::choosable_address(*network, address)) {
+      return refused(ErrorKind::invalid,
+                     address.str() +
+                         " is reserved or outside the subnet; choose another address in " +
+                         network->subnet.str());
+    }
+    const auto node = view.first<model::Node>([&](const model::Node& one) {
+      return std::ranges::count(model::known_addresses(one), address) > 0;
+    });
+    if (node) {
+      return refused(ErrorKind::conflict, address.str() + " belongs to node " +
+                                              node->description.hostname +
+                                              "; choose another address");
+    }
+    for (const char* option : {model::kAddressOption, model::kMacOption}) {
+      const std::string value = model::label_value(attachment.options, option);
+      for (const auto& owner :
+           view.tagged<model::Service>(store::fixed_address_tag(attachment.target, value))) {
+        if (owner->name == spec.name) continue;
+        return refused(ErrorKind::conflict,
+                       value + " belongs to service " + owner->name + "; choose another address");
+      }
+    }
+  }
+  return {};
 }
 
 store::Row<model::Network> ingress_network(const store::View& view) {

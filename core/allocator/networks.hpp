@@ -37,6 +37,11 @@ NumberPool host_addresses(const model::Network& network);
 // in the first subnet that isn't full. Requires: `free` is a non-empty subset of host_addresses().
 model::Cidr next_host(const model::Network& network, const NumberPool& free, model::Ipv4 last);
 
+// Checks that the service may have the fixed addresses and MACs in `spec`. A task or container that
+// happens to have such an address is no error: the service's task waits for it. Requires: the spec's
+// networks are resolved and exist. Errors: invalid; conflict (a node or another service has it).
+Status check_fixed_addresses(const store::View& view, const model::ServiceSpec& spec);
+
 // The cluster's ingress network; null if it was removed.
 store::Row<model::Network> ingress_network(const store::View& view);
 

@@ -24,6 +24,7 @@ class NumberPool {
 
   // The first free number above `last`, else the lowest. It stays free until it is removed.
   std::optional<uint32_t> next_after(uint32_t last) const;
+  bool contains(uint32_t number) const { return next_after(number - 1) == number; }
   bool empty() const { return ranges_.empty(); }
   // Counts the free numbers, in time linear in the number of ranges.
   uint64_t size() const;

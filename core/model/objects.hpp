@@ -422,7 +422,8 @@ struct NetworkAttachment {
   // Whether the network is internal. Copied from the network when the spec is stored, so that the
   // spec alone tells whether a task may connect to the outside. Not shown in the API.
   bool internal = false;
-  Ipv4 address = {};  // standalone containers only: the user's choice; none: any
+  // The user's choice; none: any. A service's is copied from kAddressOption when the spec is stored.
+  Ipv4 address = {};
   bool operator==(const NetworkAttachment&) const = default;
 };
 

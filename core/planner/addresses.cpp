@@ -11,6 +11,11 @@
 // freed addresses first, since one may be restarting with a fixed address. They wait only briefly:
 // their node withdraws the request, because a user is waiting for the answer.
 //
+// On a network of the scope swarm, an address may have several holders: a node whose own address it
+// is, a service that has fixed it, and that service's old and new task. The two tasks don't use it
+// at once, because such a service is stop-first. If the old task's node is down, only the network
+// driver can tell whether the address is still in use.
+//
 // The rules: docs/semantics.md#addresses
 // SPDX-License-Identifier: Apache-2.0
 #include <algorithm>
@@ -52,6 +57,31 @@ std::vector<NetworkAddress> addresses_of_overlay_endpoints(const store::Row<mode
   return all;
 }
 
+// The fixed addresses in the service's current spec, each as a /32. `service` may be null.
+std::vector<NetworkAddress> fixed_addresses_of(const store::View& view,
+                                               const store::Row<model::Service>& service) {
+  std::vector<NetworkAddress> all;
+  const store::Row<model::ServiceSpec> spec = service ? view.spec_of(*service) : nullptr;
+  if (!spec) return all;
+  for (const model::NetworkAttachment& network : spec->task.networks) {
+    if (network.address) all.push_back({model::network_of(network), {network.address, 32}});
+  }
+  return all;
+}
+
+// Names `holder` if it keeps `task` from getting its fixed address. Otherwise returns "".
+std::string rival_for_address(const store::View& view, const Task& task, model::IdBits holder) {
+  if (const store::Row<model::Node> node = view.node({holder}))
+    return "node " + node->description.hostname + " or one of its containers";
+  const store::Row<Task> other = view.task({holder});
+  if (!other) return "";
+  const bool is_predecessor = other->service == task.service && other->slot == task.slot &&
+                              other->desired < model::TaskState::remove;
+  const store::Row<model::Node> host = view.node(other->node);
+  if (is_predecessor || (host && host->is_down())) return "";
+  return "task " + other->service_name + "." + other->slot.str();
+}
+
 // Whether `node` has used up its share of the network's addresses for standalone containers. This
 // keeps an untrusted worker from taking them all: beyond kAlwaysGranted, it gets another address
 // only while more are free than it holds. Managers have no limit.
@@ -84,32 +114,48 @@ class Addresses final : public Module {
     if (follow_task(view, change)) due_.insert(Claim(change.row()));
   }
 
-  void on_network(const store::View&, const Change<model::Network>& change) override {
+  void on_network(const store::View& view, const Change<model::Network>& change) override {
     if (!change.before) {
       Pool& pool = pools_[change.after->id];
       pool.free = allocator::host_addresses(*change.after);
       pool.last = change.after->last_address;
       pool.ended_max = std::clamp<size_t>(pool.free.size() / 8, 3, 32);
+      if (change.after->scope != model::NetworkScope::swarm) return;
+      lans_[change.after->id] = {change.after, pool.free, {}};
+      view.each_node([&](const store::Row<model::Node>& node) {
+        for (const NetworkAddress& own : with_own_addresses(node, {})) {
+          if (own.network == change.after->id) hold(node->id.bits, own);
+        }
+      });
     } else if (!change.after) {
       Pool& pool = pools_[change.before->id];
       for (const auto& [service, count] : pool.tasks) due_.insert(Claim(service));
       for (const Claim claim : pool.waiting) due_.insert(claim);
       for (const auto& [node, tasks] : pool.ended) over_limit_.erase({change.before->id, node});
       pools_.erase(change.before->id);
+      if (lans_.erase(change.before->id) != 0) retry_blocked();
     }
   }
 
-  void on_service(const store::View&, const Change<model::Service>& change) override {
+  void on_service(const store::View& view, const Change<model::Service>& change) override {
     const auto& [before, after] = change;
-    follow_holder(before ? before->virtual_ips : List(), after ? after->virtual_ips : List());
+    const model::ServiceId id = change.row().id;
+    follow_holder(id.bits, before ? before->virtual_ips : List(),
+                  after ? after->virtual_ips : List());
     if (before && after && before->spec_version == after->spec_version) return;
-    due_.insert(Claim(change.row().id));
+    due_.insert(Claim(id));
+    const List fixed = fixed_addresses_of(view, after);
+    follow_holder(id.bits, std::exchange(fixed_[id], fixed), fixed);
+    if (fixed.empty()) fixed_.erase(id);
   }
 
   void on_node(const store::View& view, const Change<model::Node>& change) override {
     const List held = addresses_of_overlay_endpoints(change.after);
-    follow_holder(addresses_of_overlay_endpoints(change.before), held);
     const model::NodeId id = change.row().id;
+    follow_holder(id.bits,
+                  with_own_addresses(change.before, addresses_of_overlay_endpoints(change.before)),
+                  with_own_addresses(change.after, held));
+    if (change.after && change.after->is_down()) retry_blocked();
     waiting_nodes_.erase(id);
     if (!change.after)
       return view.each_task_of_node(id, [&](const auto& task) { due_.insert(Claim(*task)); });
@@ -121,7 +167,10 @@ class Addresses final : public Module {
   void decide(store::Draft& draft, model::WallTime now, Batch& batch) override {
     if (!freed_.empty()) delayed_.emplace_back(now + kAddressReuseDelay, std::exchange(freed_, {}));
     const std::set<model::NetworkId> refilled = reuse_freed(now);
-    if (!refilled.empty()) due_nodes_ = waiting_nodes_;
+    if (!refilled.empty()) {
+      due_nodes_ = waiting_nodes_;
+      retry_blocked();
+    }
     for (const model::NodeId id : std::exchange(due_nodes_, {})) {
       if (const store::Row<model::Node> node = draft.node(id))
         serve_overlay_endpoints(draft, *node);
@@ -143,7 +192,8 @@ class Addresses final : public Module {
   }
 
   std::optional<model::WallTime> next_deadline() const override {
-    if (delayed_.empty() || (waits_for_.empty() && waiting_nodes_.empty())) return std::nullopt;
+    if (delayed_.empty() || (waits_for_.empty() && waiting_nodes_.empty() && blocked_.empty()))
+      return std::nullopt;
     return delayed_.front().first;
   }
 
@@ -167,19 +217,41 @@ class Addresses final : public Module {
     std::map<model::NodeId, std::set<std::pair<model::WallTime, model::TaskId>>> ended;
     size_t ended_max = 0;  // the limit on `ended` for one worker, once the network is full
   };
+  // What a network of the scope swarm has besides its Pool.
+  struct Lan {
+    store::Row<model::Network> network;
+    allocator::NumberPool range;  // the addresses that are free whenever they have no holder
+    std::map<model::Ipv4, std::set<model::IdBits>> holders;  // tasks, services and nodes
+  };
+
+  // Adds to `list` the node's own addresses that lie in networks. `node` may be null.
+  List with_own_addresses(const store::Row<model::Node>& node, List list) const {
+    if (!node) return list;
+    for (const auto& [id, lan] : lans_) {
+      for (const model::Ipv4 own : model::known_addresses(*node)) {
+        if (const model::Cidr host = model::choosable_address(*lan.network, own))
+          list.push_back({id, host});
+      }
+    }
+    return list;
+  }
+
+  void retry_blocked() {
+    for (const Claim& claim : blocked_) due_.insert(claim);
+  }
 
   // Records a task's change. Returns whether the task may need to get or return addresses.
   bool follow_task(const store::View& view, const Change<Task>& change) {
     const Task& task = change.row();
     const bool due =
-        waits_for_.contains(Claim(task)) ||
+        waits_for_.contains(Claim(task)) || blocked_.contains(Claim(task)) ||
         (change.after && (needs_addresses(view, task) || returns_addresses(view, task)));
     follow_ended(change);
     const List none;
     const List& before = change.before ? change.before->addresses : none;
     const List& after = change.after ? change.after->addresses : none;
     if (before == after) return due;
-    follow_holder(before, after);
+    follow_holder(task.id.bits, before, after);
     for (const NetworkAddress& address : after) {
       if (Pool* pool = pool_of(address.network)) ++pool->tasks[task.service];
     }
@@ -229,13 +301,22 @@ class Addresses final : public Module {
     }
   }
 
-  void follow_holder(const List& before, const List& after) {
+  void follow_holder(model::IdBits holder, const List& before, const List& after) {
     for (const NetworkAddress& held : before) {
-      if (std::ranges::find(after, held) == after.end()) freed_.push_back(held);
+      if (std::ranges::find(after, held) != after.end()) continue;
+      freed_.push_back(held);
+      Lan* lan = lan_of(held.network);
+      if (lan == nullptr) continue;
+      std::set<model::IdBits>& holders = lan->holders[held.address.address];
+      holders.erase(holder);
+      if (holders.empty()) lan->holders.erase(held.address.address);
     }
-    for (const NetworkAddress& held : after) {
-      if (Pool* pool = pool_of(held.network)) pool->free.remove(held.address.address.bits);
-    }
+    for (const NetworkAddress& held : after) hold(holder, held);
+  }
+
+  void hold(model::IdBits holder, const NetworkAddress& held) {
+    if (Pool* pool = pool_of(held.network)) pool->free.remove(held.address.address.bits);
+    if (Lan* lan = lan_of(held.network)) lan->holders[held.address.address].insert(holder);
   }
 
   // Puts freed addresses whose reuse delay has passed back into the pools. Returns their networks.
@@ -245,7 +326,11 @@ class Addresses final : public Module {
       for (const NetworkAddress& freed : delayed_.front().second) {
         Pool* pool = pool_of(freed.network);
         if (pool == nullptr) continue;
-        pool->free.add(freed.address.address.bits);
+        const model::Ipv4 address = freed.address.address;
+        const Lan* lan = lan_of(freed.network);
+        if (lan == nullptr ||
+            (lan->range.contains(address.bits) && !lan->holders.contains(address)))
+          pool->free.add(address.bits);
         refilled.insert(freed.network);
       }
     }
@@ -253,6 +338,7 @@ class Addresses final : public Module {
   }
 
   void serve(store::Draft& draft, Claim claim) {
+    blocked_.erase(claim);
     if (const auto waited = waits_for_.extract(claim)) {
       if (Pool* pool = pool_of(waited.mapped())) pool->waiting.erase(claim);
     }
@@ -271,7 +357,7 @@ class Addresses final : public Module {
       for (const model::NetworkId network : model::overlays_of(spec->task)) {
         if (const NetworkAddress* kept = model::address_on(held, network)) {
           service.virtual_ips.push_back(*kept);
-        } else if (available(network, Claim(service.id))) {
+        } else if (!lans_.contains(network) && available(network, Claim(service.id))) {
           service.virtual_ips.push_back(take(draft, network));
         }
       }
@@ -293,15 +379,52 @@ class Addresses final : public Module {
     if (!needs_addresses(draft, task)) return;
     const store::Row<model::ServiceSpec> spec = draft.spec_of(task);
     task.addresses.clear();  // an update may have changed its spec before placement
-    const std::vector<model::NetworkId> overlays = model::overlays_of(spec->task);
-    for (const model::NetworkId network : overlays) {
-      if (available(network, Claim(task))) continue;
-      task.status.set_pending_error(why_no_address(draft, network));
+    for (const model::NetworkAttachment& attachment : spec->task.networks) {
+      if (model::is_node_network(attachment.target)) continue;
+      const std::string why = wait_for_address(draft, task, attachment);
+      if (why.empty()) continue;
+      task.status.set_pending_error(why);
       return draft.put(std::move(task));
     }
-    for (const model::NetworkId network : overlays) task.addresses.push_back(take(draft, network));
+    for (const model::NetworkAttachment& attachment : spec->task.networks) {
+      const model::NetworkId network = model::network_of(attachment);
+      if (attachment.address) {
+        task.addresses.push_back(
+            {network, model::choosable_address(*draft.network(network), attachment.address)});
+        hold(task.id.bits, task.addresses.back());
+      } else if (!model::is_node_network(attachment.target)) {
+        task.addresses.push_back(take(draft, network));
+      }
+    }
     task.status.set_pending_error();
     draft.put(std::move(task));
+  }
+
+  // If the task can't get its address on this network now, queues it and returns the reason.
+  std::string wait_for_address(const store::View& view, const Task& task,
+                               const model::NetworkAttachment& attachment) {
+    const model::NetworkId network = model::network_of(attachment);
+    const Lan* lan = lan_of(network);
+    if (!attachment.address || lan == nullptr)
+      return available(network, Claim(task)) ? "" : why_no_address(view, network);
+    if (!lan->holders.contains(attachment.address)) return "";
+    for (const model::IdBits holder : lan->holders.at(attachment.address)) {
+      const std::string rival = rival_for_address(view, task, holder);
+      if (rival.empty()) continue;
+      blocked_.insert(Claim(task));
+      return "waiting for the address " + attachment.address.str() + ", which is in use by " +
+             rival;
+    }
+    return "";
+  }
+
+  // Whether nothing holds an address that a container asks for. Only the scope swarm has such
+  // addresses outside the IP range. Requires: the network exists.
+  bool is_unused(model::NetworkId network, model::Ipv4 address) {
+    const Lan* lan = lan_of(network);
+    if (lan != nullptr && !lan->range.contains(address.bits))
+      return !lan->holders.contains(address);
+    return pool_of(network)->free.contains(address.bits);
   }
 
   void serve_overlay_endpoints(store::Draft& draft, model::Node node) {
@@ -315,16 +438,14 @@ class Addresses final : public Module {
         [](const model::OverlayEndpoint& endpoint) { return endpoint.asked.bits != 0; });
     for (model::OverlayEndpoint& endpoint : overlay_endpoints) {
       Pool* pool = pool_of(endpoint.network);
-      if (endpoint.address || pool == nullptr || pool->free.empty()) continue;
+      if (endpoint.address || pool == nullptr) continue;
       if (has_its_share(node, endpoint.network, pool->free)) continue;
       if (!endpoint.asked) {
-        endpoint.address = take(draft, endpoint.network).address;
-      } else if (pool->free.next_after(endpoint.asked.bits - 1) == endpoint.asked.bits) {
-        pool->free.remove(endpoint.asked.bits);
-        for (const model::Subnet& one : model::subnets_of(*draft.network(endpoint.network))) {
-          if (one.subnet.contains(endpoint.asked))
-            endpoint.address = {endpoint.asked, one.subnet.prefix};
-        }
+        if (!pool->free.empty()) endpoint.address = take(draft, endpoint.network).address;
+      } else if (is_unused(endpoint.network, endpoint.asked)) {
+        endpoint.address =
+            model::choosable_address(*draft.network(endpoint.network), endpoint.asked);
+        if (endpoint.address) hold(node.id.bits, {endpoint.network, endpoint.address});
       }
       served = served || static_cast<bool>(endpoint.address);
     }
@@ -357,7 +478,16 @@ class Addresses final : public Module {
     return found == pools_.end() ? nullptr : &found->second;
   }
 
+  // Returns null unless the network exists and has the scope swarm.
+  Lan* lan_of(model::NetworkId network) {
+    const auto found = lans_.find(network);
+    return found == lans_.end() ? nullptr : &found->second;
+  }
+
   std::map<model::NetworkId, Pool> pools_;
+  std::map<model::NetworkId, Lan> lans_;
+  std::map<model::ServiceId, List> fixed_;  // the addresses that services have reserved
+  std::set<Claim> blocked_;                 // tasks whose fixed address has another holder
   DueSet<Claim> due_;
   std::set<std::pair<model::NetworkId, model::NodeId>> over_limit_;  // above Pool::ended_max
   std::set<model::NodeId> waiting_nodes_;  // nodes with a container that lacks its overlay address

@@ -12,6 +12,7 @@
 #include "core/requests/feature_level.hpp"
 #include "core/requests/requests.hpp"
 #include "core/rules/encryption.hpp"
+#include "core/rules/network_attachments.hpp"
 #include "core/rules/networks.hpp"
 #include "core/rules/validate.hpp"
 #include "core/store/transaction_codec.hpp"
@@ -232,6 +233,7 @@ Status set_overlay_endpoints(store::Draft& draft, model::NodeId id,
 Status resolve_networks(const store::View& view, model::TaskSpec& task) {
   std::set<model::NetworkId> seen;
   for (model::NetworkAttachment& attachment : task.networks) {
+    attachment.address = model::fixed_address_of(attachment);
     if (model::is_node_network(attachment.target)) continue;
     SKEP_TRY(model::refuse_local_network(attachment.target));
     SKEP_TRY_ASSIGN(const store::Row<model::Network> network, find_target(view, attachment));

@@ -41,7 +41,7 @@ Status set_overlay_endpoints(store::Draft& draft, model::NodeId id,
                              model::IdSource& ids);
 
 // Replaces each network's name or id prefix in `task` with the id, and copies the network's
-// `internal` flag. Errors: not_found, denied (the network "none"), invalid (ingress, an ambiguous
+// `internal` flag and the fixed address. Errors: not_found, denied (the network "none"), invalid (ingress, an ambiguous
 // prefix, a network given twice).
 Status resolve_networks(const store::View& view, model::TaskSpec& task);
 

@@ -256,6 +256,7 @@ Result<model::ServiceId> create_service(store::Draft& draft, model::ServiceSpec 
   }
   SKEP_TRY(spec_is_readable(draft, spec));
   SKEP_TRY(resolve_networks(draft, spec.task));
+  SKEP_TRY(allocator::check_fixed_addresses(draft, spec));
   SKEP_TRY(store::files_exist(draft, spec.task.container));
   SKEP_TRY(update::check_dependencies(draft, spec));
   SKEP_TRY(allocator::check_stored_bytes(draft, allocator::Storing::more));
@@ -342,6 +343,7 @@ Status update_service(store::Draft& draft, model::ServiceId id, uint64_t version
   }
   SKEP_TRY(spec_is_readable(draft, spec));
   SKEP_TRY(resolve_networks(draft, spec.task));
+  SKEP_TRY(allocator::check_fixed_addresses(draft, spec));
   SKEP_TRY(store::files_exist(draft, spec.task.container));
   if (dependency_names(spec) != dependency_names(*present))
     SKEP_TRY(update::check_dependencies(draft, spec));

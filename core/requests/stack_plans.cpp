@@ -10,6 +10,7 @@
 #include "core/model/limits.hpp"
 #include "core/requests/stack_requests.hpp"
 #include "core/rules/files.hpp"
+#include "core/rules/network_attachments.hpp"
 #include "core/rules/networks.hpp"
 #include "core/store/transaction_codec.hpp"
 
@@ -204,8 +205,16 @@ Result<std::vector<std::string>> plan_deploy(const store::View& view, model::Sta
   }
   for (model::ServiceSpec& spec : wanted.services) {
     for (model::NetworkAttachment& attachment : spec.task.networks) {
-      if (const auto network = view.network_by_name(attachment.target))
-        attachment.target = network->id.str();
+      const store::Row<model::Network> network = view.network_by_name(attachment.target);
+      if (!network) continue;
+      attachment.target = network->id.str();
+      // A Compose file doesn't say whether an external network is an overlay.
+      if (network->spec.driver != model::kOverlayDriver ||
+          attachment.options.erase(model::kAddressOption) == 0)
+        continue;
+      attachment.options.erase(model::kMacOption);
+      warnings.push_back("the fixed address of " + spec.name + " is ignored on the overlay " +
+                         network->spec.name + "; use the service's name");
     }
   }
   wanted.base = read_stack(view, wanted.stack).fingerprint;

@@ -77,6 +77,44 @@ Status validate_chosen_mac(const std::string& mac) {
 
 }  // namespace
 
+Ipv4 fixed_address_of(const NetworkAttachment& network) {
+  return Ipv4::parse(label_value(network.options, kAddressOption)).value_or(Ipv4());
+}
+
+bool has_fixed_address(const TaskSpec& task) {
+  return std::ranges::any_of(task.networks, [](const NetworkAttachment& network) {
+    return network.options.contains(kAddressOption);
+  });
+}
+
+Status validate_fixed_addresses(const ServiceSpec& spec) {
+  for (const NetworkAttachment& network : spec.task.networks) {
+    if (network.options.contains(kAddressOption) && !fixed_address_of(network))
+      return wrong_attachment_option("skep.address must be an address such as 192.168.1.53");
+    if (!network.options.contains(kMacOption)) continue;
+    // A driver can find out whether a lost node still uses an address, but not a MAC.
+    if (!fixed_address_of(network))
+      return wrong_attachment_option("skep.mac needs skep.address too");
+    const std::string& mac = network.options.at(kMacOption);
+    if (mac != lower_case(mac)) return wrong_attachment_option("write skep.mac in lower case");
+    SKEP_TRY(validate_chosen_mac(mac));
+  }
+  if (!has_fixed_address(spec.task)) return {};
+  const auto* replicated = std::get_if<Replicated>(&spec.mode);
+  if (replicated == nullptr || replicated->replicas > 1) {
+    return fail(ErrorKind::invalid,
+                "Mode: only one task can have a fixed address; use a replicated service with one "
+                "replica, or remove the address");
+  }
+  const auto starts_first = [](const std::optional<UpdateConfig>& config) {
+    return config && config->order == UpdateOrder::start_first;
+  };
+  if (!starts_first(spec.update) && !starts_first(spec.rollback)) return {};
+  return fail(ErrorKind::invalid,
+              std::string(starts_first(spec.update) ? "Update" : "Rollback") +
+                  "Config.Order: only one task can have a fixed address; use stop-first");
+}
+
 Status validate_attachment_options(const std::vector<NetworkAttachment>& networks) {
   std::set<std::string> taken = {"lo", "all", "default"};  // names that the kernel uses
   for (const NetworkAttachment& network : networks) {
@@ -85,8 +123,10 @@ Status validate_attachment_options(const std::vector<NetworkAttachment>& network
       if (is_node_network(network.target))
         return wrong_attachment_option("the network " + network.target + " takes no options");
       if (key == kInterfaceNameOption || key == kInterfaceSysctlsOption) continue;
+      if (key == kAddressOption || key == kMacOption) continue;  // see validate_fixed_addresses()
       return wrong_attachment_option("'" + key.substr(0, 200) + "' is unknown; the options are " +
-                                     kInterfaceNameOption + " and " + kInterfaceSysctlsOption);
+                                     kInterfaceNameOption + ", " + kInterfaceSysctlsOption +
+                                     ", skep.address and skep.mac");
     }
     TaskInterface interface = {chosen_interface_name(network)};
     const std::string& name = interface.name;
@@ -153,6 +193,8 @@ Status add_standalone_network(std::vector<NetworkAttachment>& networks, NetworkA
     if (links->second.size() > kLinksBytesMax)
       return fail(ErrorKind::invalid, "Links: more than 16 KiB on one network");
   }
+  if (added.options.contains(kAddressOption))
+    return fail(ErrorKind::invalid, "skep.address is for services; use --ip");
   if (added.options.contains(kMacOption)) SKEP_TRY(validate_chosen_mac(added.options[kMacOption]));
   if (next.networks.empty()) next.networks.push_back({kBridgeNetwork});
   std::erase_if(next.networks, [&](const NetworkAttachment& one) {

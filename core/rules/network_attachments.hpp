@@ -5,8 +5,8 @@
 //   com.docker.network.endpoint.ifname    the interface's name
 //   com.docker.network.endpoint.sysctls   "net.ipv4.conf.IFNAME.log_martians=1,..."
 //
-// All other options are only stored, as in Docker. An unknown option with the same prefix is
-// refused as a typing mistake.
+// skep adds skep.address and skep.mac. All other options are only stored, as in Docker. An unknown
+// option with one of these prefixes is refused as a typing mistake.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -17,6 +17,16 @@ namespace skep::model {
 
 inline constexpr const char* kInterfaceNameOption = "com.docker.network.endpoint.ifname";
 inline constexpr const char* kInterfaceSysctlsOption = "com.docker.network.endpoint.sysctls";
+
+// The option that holds a service's fixed address on a network of the scope swarm.
+inline constexpr const char* kAddressOption = "skep.address";
+// The address in the attachment's kAddressOption; none if that is absent or invalid.
+Ipv4 fixed_address_of(const NetworkAttachment& network);
+// Whether a service's task has a fixed address on any network.
+bool has_fixed_address(const TaskSpec& task);
+// Checks the form of a service's fixed addresses and MACs, and that it then never runs two tasks at
+// once. Errors: invalid.
+Status validate_fixed_addresses(const ServiceSpec& spec);
 
 // A task's interface on one network.
 struct TaskInterface {
@@ -52,7 +62,7 @@ inline constexpr const char* kLinksOption = "skep.links";
 // The container's `--link` entries on this network, each as "NAME:ALIAS".
 std::vector<std::string> links_of(const NetworkAttachment& network);
 
-// The option that holds `--mac-address`, in lower case.
+// The option that holds `--mac-address` or a service's fixed MAC, in lower case.
 inline constexpr const char* kMacOption = "skep.mac";
 // The MAC that the user chose for the network `target`; empty if none was chosen.
 std::string chosen_mac(const TaskSpec& container, const std::string& target);

@@ -129,6 +129,10 @@ Ipv4 tunnel_address(const Node& node) {
   return advertised ? advertised : seen_address(node);
 }
 
+std::array<Ipv4, 3> known_addresses(const Node& node) {
+  return {seen_address(node), advertised_address(node), node.data_path};
+}
+
 bool is_remote_unicast(Ipv4 address) {
   const uint32_t first_byte = address.bits >> 24;
   return first_byte != 0 && first_byte != 127 && first_byte < 224;
@@ -154,6 +158,16 @@ std::vector<Subnet> subnets_of(const Network& network) {
   for (Subnet& one : all) one.gateway = gateway_of(one);
   all.insert(all.begin(), Subnet{network.subnet, spec.ip_range, network.gateway, spec.auxiliary});
   return all;
+}
+
+Cidr choosable_address(const Network& network, Ipv4 address) {
+  const auto reserves = [&](const auto& entry) { return entry.second == address.str(); };
+  for (const Subnet& one : subnets_of(network)) {
+    if (is_host_of(one.subnet, address) && address != one.gateway &&
+        std::ranges::none_of(one.auxiliary, reserves))
+      return {address, one.subnet.prefix};
+  }
+  return {};
 }
 
 Result<uint32_t> asked_vxlan_id(const NetworkSpec& spec) {
@@ -321,6 +335,11 @@ NetworkId network_of(const NetworkAttachment& attachment) {
 }
 
 bool has_addresses_for(const Task& task, const TaskSpec& spec) {
+  for (const NetworkAttachment& network : spec.networks) {
+    if (!network.address) continue;
+    const NetworkAddress* held = address_on(task.addresses, network_of(network));
+    if (held == nullptr || held->address.address != network.address) return false;
+  }
   return std::ranges::equal(task.addresses, overlays_of(spec), {}, &NetworkAddress::network);
 }
 

@@ -5,6 +5,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
+#include <array>
+
 #include "core/base/result.hpp"
 #include "core/model/objects.hpp"
 
@@ -54,6 +56,8 @@ Ipv4 seen_address(const Node& node);
 Ipv4 advertised_address(const Node& node);
 // Where other nodes send the node's tunnel packets (decision 0065). None if it has no IPv4 address.
 Ipv4 tunnel_address(const Node& node);
+// The IPv4 addresses by which the managers know the node. Some may be equal, or none.
+std::array<Ipv4, 3> known_addresses(const Node& node);
 // Whether another machine can have this address: it isn't loopback, multicast or reserved.
 bool is_remote_unicast(Ipv4 address);
 
@@ -62,6 +66,9 @@ Result<Cidr> parse_pool(const std::string& text, uint32_t subnet_size);
 
 // The network's subnets in the order of their use, each with its gateway.
 std::vector<Subnet> subnets_of(const Network& network);
+// Returns `address` with its prefix length if a user may choose it on `network`, and otherwise none.
+// It may be outside the IP range, but can't be a gateway or an auxiliary address.
+Cidr choosable_address(const Network& network, Ipv4 address);
 // The VXLAN id that the options ask for; 0 if none. Errors: invalid.
 Result<uint32_t> asked_vxlan_id(const NetworkSpec& spec);
 
@@ -103,7 +110,7 @@ std::vector<PortConfig> host_ports_of(const ServiceSpec& spec);
 
 // The id of the network that a stored attachment refers to; none for "host" and "bridge".
 NetworkId network_of(const NetworkAttachment& attachment);
-// Whether the task has exactly one address for each overlay of `spec`.
+// Whether the task has exactly one address for each overlay of `spec`, and each fixed one.
 bool has_addresses_for(const Task& task, const TaskSpec& spec);
 // Returns the entry of `addresses` that is on `network`, or null if there is none.
 const NetworkAddress* address_on(const std::vector<NetworkAddress>& addresses, NetworkId network);

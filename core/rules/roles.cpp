@@ -13,6 +13,7 @@
 #include "core/rules/encryption.hpp"
 #include "core/rules/local_volumes.hpp"
 #include "core/rules/log_drivers.hpp"
+#include "core/rules/network_attachments.hpp"
 #include "core/rules/networks.hpp"
 #include "core/rules/validate.hpp"
 
@@ -122,6 +123,7 @@ std::string_view host_access(const ContainerSpec& container) {
 
 std::string_view host_access(const TaskSpec& task) {
   if (joins(task, kHostNetwork)) return "the host network";
+  if (has_fixed_address(task)) return "a fixed address";
   if (is_chosen(task.log_driver)) {
     // A log server counts as host access: the user could make the node write the container's
     // output, as root, to any socket or address.

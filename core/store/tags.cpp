@@ -5,6 +5,7 @@
 
 #include "core/base/text.hpp"
 #include "core/rules/constraint.hpp"
+#include "core/rules/network_attachments.hpp"
 #include "core/rules/networks.hpp"
 #include "core/store/view.hpp"
 
@@ -20,6 +21,10 @@ std::string stack_tag(std::string_view stack) {
 
 std::string port_tag(model::Port port) {
   return "port " + model::port_text(port);
+}
+
+std::string fixed_address_tag(const std::string& network, const std::string& address) {
+  return "fixed " + network + " " + address;
 }
 
 std::string hostname_suffix(model::NodeId id) {
@@ -49,6 +54,12 @@ Tags tags_of(const View& view, const model::Service& service) {
   if (!spec) return tags;
   for (const model::PortConfig& port : spec->task.host_ports)
     tags.push_back(port.published ? port_tag(port.on_node()) : std::string(kNodeChoosesPortTag));
+  for (const model::NetworkAttachment& network : spec->task.networks) {
+    for (const char* option : {model::kAddressOption, model::kMacOption}) {
+      if (network.options.contains(option))
+        tags.push_back(fixed_address_tag(network.target, network.options.at(option)));
+    }
+  }
   const std::string stack = model::stack_name(spec->labels);
   if (!stack.empty()) tags.push_back(stack_tag(stack));
   if (!spec->task.placement) return tags;

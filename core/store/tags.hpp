@@ -32,6 +32,8 @@ std::string name_tag(std::string_view name);
 std::string stack_tag(std::string_view stack);
 // The tag of the services that publish this port, in ingress or host mode.
 std::string port_tag(model::Port port);
+// The tag of the service that has this fixed address or MAC on the network with this id.
+std::string fixed_address_tag(const std::string& network, const std::string& address);
 
 // The next tags let the leader check the names that a node claims (core/requests/node_claims.hpp).
 // Case doesn't matter in any of them.

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "core/allocator/capacity.hpp"
+#include "core/allocator/networks.hpp"
 #include "core/allocator/ports.hpp"
 #include "core/rules/networks.hpp"
 #include "core/store/files.hpp"
@@ -28,6 +29,7 @@ Status roll_back(store::Draft& draft, const model::Service& service, Afterwards 
   if (const Status files = store::files_exist(draft, previous->task.container); !files) {
     return fail(files.error().within("the previous spec can't run any more"));
   }
+  SKEP_TRY(allocator::check_fixed_addresses(draft, *previous));
   SKEP_TRY(allocator::check_capacity(draft, draft.spec_of(service).get(), *previous));
   model::Service changed = service;
   SKEP_TRY_ASSIGN(changed.ports, allocator::allocate_ports(draft, service.id, *previous));

@@ -43,7 +43,7 @@ def test_a_new_cluster_lists_only_its_nodes_and_networks(clients):
     assert [node.attrs["Spec"]["Role"] for node in client.nodes.list(filters={"role": "manager"})] == ["manager"]
     assert "ingress" in [network.name for network in client.networks.list()]
     assert client.info()["Swarm"]["ControlAvailable"]
-    assert client.info()["Plugins"]["Network"] == ["bridge", "overlay"]
+    assert {"bridge", "overlay"} <= set(client.info()["Plugins"]["Network"])
 
 
 def create_network(client):

@@ -412,7 +412,7 @@ void fields(auto& visit, Is<model::NetworkAttachment> auto& value) {
   SKEP_FIELD(aliases);
   SKEP_FIELD(options);
   SKEP_FIELD(internal);
-  SKEP_FIELD(address);  // never set in a service
+  SKEP_FIELD(address);
 }
 
 void fields(auto& visit, Is<model::TaskSpec> auto& value) {

@@ -9,6 +9,7 @@
 #include <utility>
 
 #include "core/rules/local_volumes.hpp"
+#include "core/rules/network_attachments.hpp"
 #include "core/rules/validate.hpp"
 #include "daemon/agent/containers/log_request.hpp"
 #include "daemon/agent/errors.hpp"
@@ -331,7 +332,7 @@ asio::awaitable<void> TaskController::prepare_step() {
 
 asio::awaitable<Status> TaskController::prepare() {
   if (!usable_) co_return usable_;
-  if (must_leave_volumes_to_predecessor()) co_return co_await container_.prefetch();
+  if (must_yield_to_predecessor()) co_return co_await container_.prefetch();
   if (!stored_.assigned.task.volumes.empty()) {
     SKEP_CO_TRY(co_await container_.prefetch());
     SKEP_CO_TRY(co_await await_cluster_volumes());
@@ -365,8 +366,9 @@ bool TaskController::has_lost_a_volume() const {
                              });
 }
 
-bool TaskController::must_leave_volumes_to_predecessor() const {
-  return stored_.assigned.task.desired == TaskState::ready &&
+bool TaskController::must_yield_to_predecessor() const {
+  if (stored_.assigned.task.desired != TaskState::ready) return false;
+  return model::has_fixed_address(*stored_.assigned.spec) ||
          std::ranges::any_of(
              container_.config().spec.container.mounts,
              [this](const model::Mount& mount) { return node_.volumes.may_be_exclusive(mount); });

@@ -419,6 +419,8 @@ class Tracer {
     const std::string end = fmt::format("{} at {}{}", row ? label(*row) : "container " + task.name,
                                         task.address.str(), port ? ":" + port_text(*port) : "");
     if (task.node.id == here_) return end + " on the same node";
+    if (!model::uses_overlay_tunnels(network.spec))
+      return end + " on " + hostname(task.node.id) + ", through the driver " + network.spec.driver;
     const int clear_port = network.tunnel_port - (network.ingress ? 1 : 0);
     return fmt::format("{} on {}, through the {}tunnel to {}:{}/udp", end, hostname(task.node.id),
                        network.encrypted ? "encrypted " : "", task.node.address.str(),

@@ -187,8 +187,15 @@ TEST_CASE("deploy can neither create nor update a service that reaches beyond it
   CHECK(needs_admin(R"("Privileges":{"Seccomp":{"Mode":"unconfined"}},)"));
   CHECK(needs_admin(R"("Privileges":{"AppArmor":{"Mode":"disabled"}},)"));
   CHECK(needs_admin("", R"("Networks":[{"Target":"host"}],)"));
+  CHECK(needs_admin("",
+                    R"("Networks":[{"Target":"lan","DriverOpts":{"skep.address":"10.0.0.5"}}],)"));
   CHECK(needs_admin(
       "", R"("LogDriver":{"Name":"syslog","Options":{"syslog-address":"unix:///run/x"}},)"));
+}
+
+TEST_CASE("deploy can't create a network on the nodes' LAN") {
+  RolesWorld world;
+  CHECK(world.needs_admin("/networks/create", R"({"Name":"lan","Driver":"macvlan"})"));
 }
 
 TEST_CASE("deploy can't reach beyond its containers through a stack either") {
