@@ -14,6 +14,7 @@
 #include "core/model/label_settings.hpp"
 #include "core/model/stack.hpp"
 #include "core/rules/image_reference.hpp"
+#include "core/rules/network_attachments.hpp"
 
 namespace skep::compose {
 namespace {
@@ -24,6 +25,18 @@ void drop_own_labels(Json& object) {
   for (const char* own : {model::kStackLabel, model::kStackFileLabel, kImageLabel})
     object["labels"].erase(own);
   if (object["labels"].empty()) object.erase("labels");
+}
+
+// Writes an entry of a service's `networks`. Compose has its own keys for two of the options.
+void export_attachment(Json use, Json& out) {
+  const auto move_option = [&](const char* option, const char* key) {
+    if (!use["DriverOpts"].contains(option)) return;
+    out[key] = use["DriverOpts"][option];
+    use["DriverOpts"].erase(option);
+  };
+  move_option(model::kAddressOption, "ipv4_address");
+  move_option(model::kMacOption, "mac_address");
+  read_fields(kAttachmentFields, use, out);
 }
 
 class Exporter {
@@ -67,6 +80,12 @@ class Exporter {
       if (network.at("Id") != id) continue;
       Json object;
       read_fields(kNetworkFields, network, object);
+      if (const Json& driver = value_at(network, "/Driver");
+          driver.is_string() && driver != model::kOverlayDriver) {
+        object["driver"] = driver;
+        for (const Json& subnet : value_at(network, "/IPAM/Config"))
+          read_fields(kSubnetFields, subnet, object["ipam"]["config"].emplace_back());
+      }
       for (const auto& option : value_at(network, "/Options").items()) {
         if (!option.key().ends_with("vxlanid_list"))
           object["driver_opts"][option.key()] = option.value();
@@ -169,7 +188,7 @@ class Exporter {
     for (const Json& port : value_at(spec, "/EndpointSpec/Ports"))
       read_fields(kPortFields, port, out["ports"].emplace_back());
     for (const Json& use : value_at(task, "/Networks"))
-      read_fields(kAttachmentFields, use, out["networks"][define_network(use.at("Target"))]);
+      export_attachment(use, out["networks"][define_network(use.at("Target"))]);
     export_storage(container, out);
     read_fields(kTaskFields, task, out);
     if (const Json& swap = value_at(task, "/Resources/SwapBytes"); swap.is_number())

@@ -5,6 +5,7 @@
 
 #include "compose/short_forms.hpp"
 #include "compose/translator.hpp"
+#include "core/base/text.hpp"
 #include "core/rules/network_attachments.hpp"
 #include "core/rules/networks.hpp"
 
@@ -43,6 +44,23 @@ Result<std::vector<std::string>> host_names(const ServiceDraft& service) {
   return names;
 }
 
+// Whether the file gives the network a driver that isn't translated to an overlay.
+bool has_other_driver(const Node& network) {
+  const std::string& driver = network["driver"].text;
+  return !driver.empty() && !model::is_default_network_driver(driver);
+}
+
+// Translates the fixed address and MAC in `use`, an entry of the service's `networks`. The service's
+// own mac_address goes with its first fixed address.
+void translate_fixed_address(const Node& service, const Node& use, Json& attachment) {
+  if (use["ipv4_address"].text.empty()) return;
+  attachment["DriverOpts"][model::kAddressOption] = use.take("ipv4_address").text;
+  const Node& owner = use["mac_address"] ? use : service;
+  if (owner["mac_address"].text.empty() || owner["mac_address"].taken) return;
+  attachment["DriverOpts"][model::kMacOption] =
+      model::replace_all(model::lower_case(owner.take("mac_address").text), "-", ":");
+}
+
 }  // namespace
 
 Status translate_networks(Translator& stack) {
@@ -52,17 +70,15 @@ Status translate_networks(Translator& stack) {
     const Node& driver = network.take("driver");
     if (driver.text == "bridge") {
       stack.notes["becomes an overlay, which reaches all nodes"].insert("network " + network.key);
-    } else if (driver && driver.text != "overlay") {
-      return driver.at.refuse("a cluster has no " + driver.text +
-                              " networks; remove the driver, or use network_mode: host");
     }
     if (network.take("enable_ipv4").text == "false")
       return network.at.refuse("networks have no IPv6 yet; remove enable_ipv4");
     Json& json = stack_overlay(stack, name);
+    if (has_other_driver(network)) json["Driver"] = driver.text;
     write_fields(kNetworkFields, network, json);
     for (const Node& option : network["driver_opts"]) {
-      option.taken =
-          option.key == "encrypted" || option.key.starts_with("com.docker.network.driver.");
+      option.taken = has_other_driver(network) || option.key == "encrypted" ||
+                     option.key.starts_with("com.docker.network.driver.");
       if (option.taken) json["Options"][option.key] = option.text;
     }
     if (network["ipam.driver"].text == "default") network.take("ipam.driver");
@@ -100,8 +116,11 @@ Status translate_network_attachments(ServiceDraft& service) {
     joined[mode.text];
   }
   for (const Node& use : service.node["networks"]) {
-    Json& json = joined[(*stack.project.tree["networks"].find(use.key))["name"].text];
+    const Node& network = *stack.project.tree["networks"].find(use.key);
+    Json& json = joined[network["name"].text];
     write_fields(kAttachmentFields, use, json);
+    if (has_other_driver(network) || network["external"].is_true())
+      translate_fixed_address(service.node, use, json);
     if (use["interface_name"])
       json["DriverOpts"][model::kInterfaceNameOption] = use.take("interface_name").text;
   }
