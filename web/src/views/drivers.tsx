@@ -1,5 +1,6 @@
 // The view of each node's drivers, with the reason if a driver isn't serving.
 // SPDX-License-Identifier: Apache-2.0
+import { useGet } from "../api/hooks";
 import type { Node } from "../api/types";
 import { count, printable } from "../format";
 import { Badge, Empty, Heading, Loaded } from "../parts/basics";
@@ -8,6 +9,7 @@ import { Table } from "../parts/lists";
 
 type Condition = { state: string; reason: string };
 type Driver = Condition & { name: string; version: string; interfaces: string[]; probe: Condition; restarts: number };
+type Reported = { Description?: { Engine?: { Plugins?: { Type: string; Name: string }[] } } };
 
 function state(driver: Driver) {
   if (driver.state !== "serving") return <Badge tone="critical" text={driver.state} />;
@@ -15,7 +17,7 @@ function state(driver: Driver) {
 }
 
 /** A node's drivers, as `skep plugin ls` shows them. */
-export const NodeDrivers = ({ node }: { node: Node }) => (
+const Plugins = ({ node }: { node: Node }) => (
   <Loaded answer={useNodeGet<{ plugins: Driver[]; lb: { used: string | null } }>(node, "/skep/v1/plugins")}>
     {({ plugins, lb }) => (
       <Table
@@ -46,6 +48,19 @@ export const NodeDrivers = ({ node }: { node: Node }) => (
     )}
   </Loaded>
 );
+
+/** A node's drivers, and the names that `network create -d` accepts there. */
+export function NodeDrivers({ node }: { node: Node }) {
+  const answer = useGet<Reported>(`/nodes/${node.ID}`, { version: node.Version });
+  const reported = answer.data?.Description?.Engine?.Plugins ?? [];
+  const names = reported.filter(({ Type }) => Type === "Network").map(({ Name }) => Name);
+  return (
+    <>
+      <Plugins node={node} />
+      {names.length > 0 && <p>Network drivers by name: {printable(names.join(", "))}</p>}
+    </>
+  );
+}
 
 /** The view at #/drivers. */
 export const Drivers = () => (
