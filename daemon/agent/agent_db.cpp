@@ -57,7 +57,8 @@ static void from_json(const nlohmann::json& in, std::optional<State>& state) {
 
 namespace skep::agent {
 
-SKEP_STORED_FIELDS(StoredEndpoint, network, endpoint, handle, address, mac, gateway, maker, default_route)
+SKEP_STORED_FIELDS(StoredEndpoint, network, endpoint, handle, address, mac, gateway, maker,
+                   default_route)
 SKEP_STORED_FIELDS(StoredContainer, endpoints, intended, handle, image_config, health)
 SKEP_STORED_FIELDS(StoredTask, assigned.service_labels, container, error_source)
 SKEP_STORED_FIELDS(StandaloneSpec, restart, restarts_max, auto_remove, stdin_once, exposed_ports,

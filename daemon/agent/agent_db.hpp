@@ -41,7 +41,7 @@ struct StoredEndpoint {
   std::string address;  // CIDR
   std::string mac;
   std::string gateway;
-  std::string maker{};  // NetworkDriver::identity() of the driver that returned the handle
+  std::string maker{};         // NetworkDriver::identity() of the driver that returned the handle
   bool default_route = false;  // it has taken the default route from the node's bridge
 
   // The id of the endpoint's cluster network; nullopt on a local network, whose id has another form.
@@ -93,8 +93,8 @@ struct StoredNetwork {
   model::Labels options{};
   model::Cidr ip_range{};     // the part of the subnet to allocate from; none: all
   model::Labels auxiliary{};  // addresses that are never allocated, by name
-  std::string driver{};  // as in `network create -d`; empty for "bridge" and "overlay"
-  std::string maker{};  // NetworkDriver::identity() of the driver that returned the handle
+  std::string driver{};       // as in `network create -d`; empty for "bridge" and "overlay"
+  std::string maker{};        // NetworkDriver::identity() of the driver that returned the handle
 };
 
 // A volume's lifecycle stage. The row is written before each driver call, so the next start can

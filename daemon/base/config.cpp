@@ -299,13 +299,15 @@ Status read_network_drivers(const toml::table& table, std::string_view origin, C
     if (!is_plugin_name(name) || model::is_among(name, "host null")) {
       return error_at(origin, node,
                       "a network driver's name consists of a-z, 0-9 and '-', and can't be host or "
-                      "null; got '" + name + "'");
+                      "null; got '" +
+                          name + "'");
     }
     std::string& plugin = config.network_drivers[name];
     SKEP_TRY(section.text(key.str(), plugin));
     if (!config.plugins.contains(plugin)) {
-      return error_at(origin, node,
-                      fmt::format("'network_drivers.{}' needs a section [plugins.{}]", name, plugin));
+      return error_at(
+          origin, node,
+          fmt::format("'network_drivers.{}' needs a section [plugins.{}]", name, plugin));
     }
   }
   for (const auto& [name, plugin] : config.network_drivers) {
@@ -321,7 +323,8 @@ Status read_network_drivers(const toml::table& table, std::string_view origin, C
 }
 
 // Reads which plugins are loaded, and which of them are the balancers and network drivers.
-Status read_drivers(Section& top, const toml::table& root, std::string_view origin, Config& config) {
+Status read_drivers(Section& top, const toml::table& root, std::string_view origin,
+                    Config& config) {
   SKEP_TRY_ASSIGN(const toml::table* plugins, top.table("plugins"));
   if (plugins) {
     config.plugins.clear();

@@ -142,7 +142,8 @@ Result<agent::NetworkDrivers> TaskHost::network_drivers() {
       continue;
     return fail(ErrorKind::precondition,
                 fmt::format("plugin {} has the scope {}, so it can't serve '{}'; change "
-                            "[network_drivers]", plugin, driver->reported->scope, name));
+                            "[network_drivers]",
+                            plugin, driver->reported->scope, name));
   }
   const auto bridge = all.extract(model::kBridgeNetwork);
   if (!bridge) {
@@ -155,12 +156,9 @@ Result<agent::NetworkDrivers> TaskHost::network_drivers() {
     resolver_ = dns::make_resolver(loop_, {sibling_program("skep-dns"), config_.run_dir});
     reservations_ = ports::make_reservations({sibling_program("skep-ports"), config_.run_dir});
   }
-  return agent::NetworkDrivers{*bridge.mapped(),
-                               overlay ? overlay.mapped() : nullptr,
-                               resolver_.get(),
-                               [this] { return drivers_->lb(); },
-                               drivers_->balancers(),
-                               reservations_.get(),
+  return agent::NetworkDrivers{*bridge.mapped(),      overlay ? overlay.mapped() : nullptr,
+                               resolver_.get(),       [this] { return drivers_->lb(); },
+                               drivers_->balancers(), reservations_.get(),
                                std::move(all)};
 }
 

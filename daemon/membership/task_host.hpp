@@ -76,8 +76,8 @@ class TaskHost {
   async::Signal drivers_changed_;
   std::set<std::string> docker_plugins_;  // found so far, even if their driver couldn't be added
   std::unique_ptr<drivers::DriverSet> drivers_;
-  std::unique_ptr<dns::Resolver> resolver_;            // null without an overlay driver
-  std::unique_ptr<ports::Reservations> reservations_;  // null without an overlay driver
+  std::unique_ptr<dns::Resolver> resolver_;             // null without an overlay driver
+  std::unique_ptr<ports::Reservations> reservations_;   // null without an overlay driver
   std::map<std::string, std::string> network_plugins_;  // by the driver name that each serves
   std::unique_ptr<agent::Agent> agent_;
 };

@@ -201,7 +201,9 @@ asio::awaitable<NetworkAudit::Findings> NetworkAudit::check_all() {
   std::vector<model::NetworkId> ids;
   for (const auto& [id, network] : cluster_.all()) ids.push_back(id);
   for (const model::NetworkId id : ids) co_await check_network(id, found);
-  const auto checks_guard = [](const auto& one) { return one.second.wanted() && one.second.is_overlay(); };
+  const auto checks_guard = [](const auto& one) {
+    return one.second.wanted() && one.second.is_overlay();
+  };
   if (cluster_.plane().guarded() && std::ranges::none_of(cluster_.all(), checks_guard)) {
     const auto guard = co_await cluster_.plane().overlay().check(drivers::kNodesSet, "");
     add_drift(drivers::kIngressScope, guard, found);

@@ -71,7 +71,8 @@ asio::awaitable<Status> NodeNetworks::start(const std::vector<StoredSandbox>& st
   SKEP_CO_TRY(co_await cluster.start());
   for (drivers::NetworkDriver* driver : other_drivers()) {
     drivers::RestoreSource source = [this, driver] { return plan_for(*driver); };
-    warn_on_error(co_await driver->restore_from(std::move(source)), "networks are not restored yet");
+    warn_on_error(co_await driver->restore_from(std::move(source)),
+                  "networks are not restored yet");
   }
   if (cluster.plane().configured()) background_.start(sandboxes.keep_attached());
   background_.start(sandboxes.overlay_addresses().run());
@@ -146,9 +147,9 @@ std::vector<Networks::Local> NodeNetworks::local_networks() const {
   std::vector<Local> all;
   if (std::optional<Local> own = bridge.description()) all.push_back(std::move(*own));
   for (const auto& [id, one] : user_networks.all()) {
-    all.push_back({id, one.name, one.driver.empty() ? model::kBridgeNetwork : one.driver, one.subnet, one.gateway, one.created_at,
-                   one.user_defined, one.internal, one.attachable, one.labels, one.options,
-                   one.ip_range, one.auxiliary});
+    all.push_back({id, one.name, one.driver.empty() ? model::kBridgeNetwork : one.driver,
+                   one.subnet, one.gateway, one.created_at, one.user_defined, one.internal,
+                   one.attachable, one.labels, one.options, one.ip_range, one.auxiliary});
   }
   all.push_back({.id = sha256_hex("network none of " + options_.node_name),
                  .name = model::kNoNetwork,

@@ -99,7 +99,8 @@ void ClusterNetworks::store_directory() {
       // directory.
       constexpr size_t kDetailedBytesMax = 512 << 10;
       NetworkEntry brief = *one;
-      if (!brief.ingress && page.size() > kDetailedBytesMax) brief.spec = {one->spec.name, one->spec.driver};
+      if (!brief.ingress && page.size() > kDetailedBytesMax)
+        brief.spec = {one->spec.name, one->spec.driver};
       page += transport::encode_entry(brief);
     }
   }

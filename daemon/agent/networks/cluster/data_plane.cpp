@@ -20,25 +20,26 @@ DataPlane::DataPlane(asio::any_io_executor loop, NetworkDrivers drivers, AgentDb
       balancers_(loop, drivers_.balancers, options.run_dir + "/balancers", std::move(scopes)),
       nodes_(node_set_for(drivers_.overlay, db)),
       locks_(std::move(loop)) {
-  for (const auto& [name, other] : drivers_.others) other_nodes_.emplace(other, node_set_for(other, db));
+  for (const auto& [name, other] : drivers_.others)
+    other_nodes_.emplace(other, node_set_for(other, db));
 }
 
 DataPlane::NodeSet DataPlane::node_set_for(drivers::NetworkDriver* driver, AgentDb& db) {
   return NodeSet(
-          directory_, db,
-          [this](const auto& node) {
-            const model::Ipv4 address = node.id == self_ ? local_ : node.address;
-            drivers::ClusterNode entry{
-                node.id.str(), address.str(), {tunnel_ports_.begin(), tunnel_ports_.end()}};
-            // `shared_port` is a second UDP port for the ingress tunnel's packets. A node outside a
-            // cluster, whose address is 127.0.0.1, leaves that port free.
-            if (model::is_remote_unicast(node.address)) entry.shared_port = shared_port_;
-            entry.public_key = node.public_key;
-            if (node.inner_address) entry.inner_address = node.inner_address.str();
-            entry.behind_nat = node.id == self_ && behind_nat_;
-            return entry;
-          },
-          [driver](auto change) { return driver->nodes_apply(std::move(change)); });
+      directory_, db,
+      [this](const auto& node) {
+        const model::Ipv4 address = node.id == self_ ? local_ : node.address;
+        drivers::ClusterNode entry{
+            node.id.str(), address.str(), {tunnel_ports_.begin(), tunnel_ports_.end()}};
+        // `shared_port` is a second UDP port for the ingress tunnel's packets. A node outside a
+        // cluster, whose address is 127.0.0.1, leaves that port free.
+        if (model::is_remote_unicast(node.address)) entry.shared_port = shared_port_;
+        entry.public_key = node.public_key;
+        if (node.inner_address) entry.inner_address = node.inner_address.str();
+        entry.behind_nat = node.id == self_ && behind_nat_;
+        return entry;
+      },
+      [driver](auto change) { return driver->nodes_apply(std::move(change)); });
 }
 
 DataPlane::~DataPlane() {

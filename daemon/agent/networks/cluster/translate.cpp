@@ -141,13 +141,13 @@ drivers::CreateNetwork network_request(const endpoints::NetworkEntry& network, m
     if (one.subnet != network.subnet) more.push_back({one.subnet.str(), one.gateway.str()});
   }
   drivers::CreateNetwork request{.network = network.id.str(),
-          .name = network.spec.name,
-          .subnet = network.subnet.str(),
-          .gateway = network.gateway.str(),
-          .options = network.spec.options,
-          .ingress = network.ingress,
-          .more_subnets = std::move(more),
-          .driver = network.spec.driver};
+                                 .name = network.spec.name,
+                                 .subnet = network.subnet.str(),
+                                 .gateway = network.gateway.str(),
+                                 .options = network.spec.options,
+                                 .ingress = network.ingress,
+                                 .more_subnets = std::move(more),
+                                 .driver = network.spec.driver};
   if (network.scope == model::NetworkScope::global) {
     request.tunnel = drivers::Tunnel{network.vxlan_id, network.tunnel_port, local.str()};
   } else {

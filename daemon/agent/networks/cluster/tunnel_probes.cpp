@@ -70,7 +70,8 @@ void TunnelProbes::follow_directory(Lane& lane, const endpoints::Change* change)
   drivers::Tunnel tunnel{0, 0, plane.own_address().str()};
   lane.mtu_needed = 0;
   for (const auto* network : plane.directory().all<endpoints::NetworkEntry>()) {
-    if (network->spec.driver != model::kOverlayDriver || network->encrypted != lane.encrypted) continue;
+    if (network->spec.driver != model::kOverlayDriver || network->encrypted != lane.encrypted)
+      continue;
     tunnel.port = network->tunnel_port - (network->ingress ? 1 : 0);
     lane.mtu_needed = std::max(lane.mtu_needed, mtu_needed_by(network->spec));
   }
@@ -217,7 +218,8 @@ void TunnelProbes::conclude(Lane& lane, const Status& called) {
   const probes::Losses losses = lane.wanted ? lane.survey.losses() : probes::Losses();
   for (auto& [id, network] : networks_) {
     const auto* entry = context_.plane.directory().find<endpoints::NetworkEntry>(id.bits);
-    if (entry != nullptr && network.is_overlay() && entry->encrypted == lane.encrypted) network.withdraw(losses);
+    if (entry != nullptr && network.is_overlay() && entry->encrypted == lane.encrypted)
+      network.withdraw(losses);
   }
   advanced_.notify();
 }

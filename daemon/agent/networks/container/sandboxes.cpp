@@ -28,7 +28,8 @@ StoredEndpoint planned_on(const std::string& network, SandboxId id) {
 // Builds the request to join the node's bridge. So that the bridge doesn't connect different
 // overlays, tasks with an overlay are isolated there, unless they ask for the network "bridge".
 drivers::JoinEndpoint bridge_join(const SandboxState& sandbox) {
-  const bool default_route = std::ranges::none_of(sandbox.endpoints, &StoredEndpoint::default_route);
+  const bool default_route =
+      std::ranges::none_of(sandbox.endpoints, &StoredEndpoint::default_route);
   if (sandbox.standalone) {
     const bool apart = !model::is_on_bridge(*sandbox.spec);
     return {.netns = model::joins(*sandbox.spec, model::kNoNetwork) ? "" : sandbox.client.netns,
@@ -297,7 +298,8 @@ asio::awaitable<Status> Sandboxes::attach_networks(SandboxState& sandbox) {
   for (size_t number = 1; number < sandbox.endpoints.size(); ++number) {
     const StoredEndpoint& endpoint = sandbox.endpoints[number];
     const bool again = sandbox.attached && !endpoint.handle.empty();
-    const auto join = endpoint.overlay() ? &Sandboxes::join_cluster_network : &Sandboxes::join_user_network;
+    const auto join =
+        endpoint.overlay() ? &Sandboxes::join_cluster_network : &Sandboxes::join_user_network;
     const Status joined = co_await (this->*join)(sandbox, number);
     if (joined) continue;
     if (!again || !has_other_driver(endpoint)) co_return joined;
@@ -332,7 +334,8 @@ asio::awaitable<Status> Sandboxes::join_cluster_network(SandboxState& sandbox, s
       !sandbox.attachment_to(endpoint.network).address)
     interface.error().kind = ErrorKind::conflict;
   if (!interface) co_return fail(interface.error());
-  SKEP_CO_TRY(co_await namespaces_.set_sysctls(sandbox.id.str(), sandbox.interfaces[number].sysctls));
+  SKEP_CO_TRY(
+      co_await namespaces_.set_sysctls(sandbox.id.str(), sandbox.interfaces[number].sysctls));
   if (!network.is_global()) co_return Status();
   const drivers::BalancerEndpoint balanced{endpoint.network, endpoint.endpoint, join.netns,
                                            *interface,       endpoint.address,  endpoint.mac,

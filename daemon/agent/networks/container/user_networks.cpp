@@ -94,7 +94,8 @@ Result<std::string> choose_bridge_address(const StoredNetwork& network, model::I
                                          network.name + "; choose another");
   }
   if (fixed) return model::Cidr{fixed, subnet.prefix}.str();
-  if (network.driver.empty() && !network.ip_range && network.auxiliary.empty()) return std::string();
+  if (network.driver.empty() && !network.ip_range && network.auxiliary.empty())
+    return std::string();
   allocator::NumberPool free = allocator::host_addresses(
       {.spec = {.ip_range = network.ip_range, .auxiliary = network.auxiliary},
        .subnet = subnet,
@@ -108,7 +109,7 @@ Result<std::string> choose_bridge_address(const StoredNetwork& network, model::I
 }
 
 UserNetworks::UserNetworks(asio::any_io_executor loop, const NetworkDrivers& drivers, AgentDb& db,
-                         const AgentOptions& options)
+                           const AgentOptions& options)
     : drivers_(drivers), db_(db), options_(options), locks_(std::move(loop)) {}
 
 Result<drivers::NetworkDriver*> UserNetworks::driver_of(const StoredNetwork& network) const {
@@ -130,7 +131,7 @@ Status UserNetworks::load() {
 }
 
 asio::awaitable<Result<std::string>> UserNetworks::create(model::NetworkSpec spec,
-                                                         SubnetsInUse used) {
+                                                          SubnetsInUse used) {
   SKEP_CO_TRY(validate_local(spec));
   const async::NameLocks::Guard lock = co_await locks_.hold(kNetworksLock);
   if (networks_.size() >= kCountMax) {
@@ -203,7 +204,7 @@ asio::awaitable<Result<std::vector<std::string>>> UserNetworks::check(std::strin
 }
 
 asio::awaitable<Result<StoredEndpoint>> UserNetworks::attach(StoredEndpoint endpoint,
-                                                            drivers::JoinEndpoint join) {
+                                                             drivers::JoinEndpoint join) {
   SKEP_CO_TRY_ASSIGN(drivers::NetworkDriver * driver, driver_of(endpoint.network));
   Result<StoredEndpoint> made = co_await create_endpoint(*driver, endpoint);
   if (!made && made.error().kind == ErrorKind::not_found) {  // the driver couldn't restore it

@@ -44,7 +44,7 @@ class UserNetworks {
 
   // The references must outlive this object.
   UserNetworks(asio::any_io_executor loop, const NetworkDrivers& drivers, AgentDb& db,
-              const AgentOptions& options);
+               const AgentOptions& options);
 
   // Loads the networks from agent.db. Fails if the database can't be read.
   Status load();
