@@ -33,6 +33,9 @@ inline constexpr Nanoseconds kNodeLossGraceDefault = std::chrono::seconds(30);
 inline constexpr const char* kDependsOnLabel = "skep.depends-on";
 // Service label: what a slot does when it can't run on the node that has its local volumes.
 inline constexpr std::string_view kVolumesLabel = "skep.volumes";
+// Label of a global service: with the value "stay", it also runs on drained and paused nodes. A
+// storage plugin needs that, because it unmounts the volumes of the tasks that leave.
+inline constexpr std::string_view kOnDrainLabel = "skep.on-drain";
 
 enum class VolumePolicy : uint8_t {
   pin,   // the slot waits for that node
@@ -52,6 +55,7 @@ struct LabelSettings {
   std::optional<Nanoseconds> node_loss_grace;  // absent: the default depends on the task
   std::optional<VolumePolicy> volume_policy;   // absent: the default depends on the mode
   std::vector<Dependency> dependencies;        // in the label's order
+  bool stays_on_drain = false;
   bool operator==(const LabelSettings&) const = default;
 };
 

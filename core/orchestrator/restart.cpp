@@ -139,7 +139,10 @@ bool is_open(const store::View& view, const model::Service& service, model::Slot
 bool must_leave_node(const store::View& view, const Task& task) {
   const store::Row<model::Node> node = view.node(task.node);
   if (!node || node->spec.availability == model::NodeAvailability::pause) return false;
-  if (node->is_drained()) return true;
+  if (node->is_drained()) {
+    const store::Row<model::Service> service = view.service(task.service);
+    return !service || !view.spec_of(*service)->settings.stays_on_drain;
+  }
   return !task.slot.node && model::node_fit(*view.spec_of(task), *node) == model::NodeFit::stop;
 }
 

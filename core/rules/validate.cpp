@@ -47,6 +47,7 @@ constexpr std::array kKnownReservedLabels = {kProgressDeadlineLabel,
                                              kRouterLabel,
                                              kAllowLabel,
                                              kVolumesLabel,
+                                             kOnDrainLabel,
                                              kAnonymousVolumesLabel,
                                              kAddressLabel,
                                              std::string_view(kWrittenForLabel),
@@ -57,6 +58,7 @@ constexpr std::array<std::string_view, 3> kChoiceLabels[] = {
     {kApiLabel, "host", "read"},
     {kWrittenForLabel, "machine", "swarm"},
     {kAnonymousVolumesLabel, "keep", "remove"},
+    {kOnDrainLabel, "stay", "stop"},
 };
 
 tl::unexpected<Error> refuse(std::string_view field, std::string_view why) {
@@ -429,6 +431,10 @@ Result<LabelSettings> parse_label_settings(const ServiceSpec& spec) {
   SKEP_TRY_ASSIGN(settings.node_loss_grace, duration_label(spec.labels, kNodeLossGraceLabel));
   SKEP_TRY_ASSIGN(settings.volume_policy, parse_volume_policy(spec));
   SKEP_TRY_ASSIGN(settings.dependencies, parse_dependencies(spec.labels));
+  const auto on_drain = spec.labels.find(std::string(kOnDrainLabel));
+  settings.stays_on_drain = on_drain != spec.labels.end() && on_drain->second == "stay";
+  if (settings.stays_on_drain && !std::holds_alternative<Global>(spec.mode))
+    return refuse_label(*on_drain, "that needs the mode global");
   return settings;
 }
 

@@ -23,8 +23,10 @@ const model::NodeDescription& description_of(const Offer& offer) {
   return offer.load.node->description;
 }
 
-bool is_available(const Demand&, const Offer& offer) {
-  return takes_tasks(*offer.load.node);
+bool is_available(const Demand& demand, const Offer& offer) {
+  const model::Node& node = *offer.load.node;
+  if (!demand.spec->settings.stays_on_drain) return takes_tasks(node);
+  return node.is_ready() && !node.description.takes_no_tasks;
 }
 
 bool has_few_enough_tasks(const Demand&, const Offer& offer) {
