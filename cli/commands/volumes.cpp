@@ -31,6 +31,26 @@ struct ClusterVolumeOptions {
   std::optional<std::string> type;
 };
 
+Result<Json> volume_secret_value(const std::string& text) {
+  const size_t equals = text.find('=');
+  if (equals == std::string::npos) return fail(ErrorKind::invalid, "expected KEY=SECRET");
+  Json secret;
+  secret["Key"] = text.substr(0, equals);
+  secret["Secret"] = text.substr(equals + 1);
+  return secret;
+}
+
+Result<Json> topology_value(const std::string& text) {
+  const Strings segments = model::split(text, ',');
+  for (const std::string& segment : segments) {
+    if (segment.find('=') == std::string::npos)
+      return fail(ErrorKind::invalid, "expected KEY=VALUE, or several with commas between them");
+  }
+  Json topology;
+  add_pairs(topology["Segments"], segments);
+  return topology;
+}
+
 // The options of `volume create`; the first two are also those of `volume update`. The JSON
 // pointers are relative to ClusterVolumeSpec.
 constexpr OptionRow kVolumeSpecOptions[] = {
@@ -45,6 +65,12 @@ constexpr OptionRow kVolumeSpecOptions[] = {
      "Cluster volume: on one node at a time (single, default), or on many (multi)"},
     {"--sharing", Takes::text, "/AccessMode/Sharing",
      "Cluster volume: between tasks; none (default), readonly, onewriter or all"},
+    {"--secret", Takes::list, "/Secrets", "Cluster volume: a secret for its driver, as KEY=SECRET",
+     "map", &volume_secret_value},
+    {"--topology-required", Takes::list, "/AccessibilityRequirements/Requisite",
+     "Cluster volume: where it must be reachable, such as zone=a", "list", &topology_value},
+    {"--topology-preferred", Takes::list, "/AccessibilityRequirements/Preferred",
+     "Cluster volume: where it should be reachable", "list", &topology_value},
 };
 
 // Docker's ClusterVolumeSpec with the options that were given; null if none was. Errors: invalid.
@@ -109,8 +135,6 @@ Result<int> list_snapshots(const std::string& name, const Daemon& daemon) {
 void add_cluster_volume_options(const Command& command, ClusterVolumeOptions& values) {
   values.table.declare(command, kVolumeSpecOptions);
   command.text("--type", values.type, "string", "Cluster volume: only mount is supported");
-  for (const char* name : {"--secret", "--topology-preferred", "--topology-required"})
-    command.unbuilt(name, "string", "secrets and topologies of cluster volumes");
 }
 
 // Fills the columns of a listing's `row` from `volume`, which has a ClusterVolume.

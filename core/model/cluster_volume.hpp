@@ -34,6 +34,19 @@ inline constexpr std::array<std::string_view, 4> kVolumeSharings = {"none", "rea
 // A mount whose source is "group:NAME" gets any one volume of the volume group NAME.
 inline constexpr std::string_view kVolumeGroupPrefix = "group:";
 
+// A part of the cluster, such as a zone: the nodes whose ClusterDriver::topology has all segments.
+struct Topology {
+  Labels segments;
+  bool operator==(const Topology&) const = default;
+};
+
+// A secret of the cluster that a volume's driver gets.
+struct VolumeSecret {
+  std::string key;     // the driver's name for it
+  std::string secret;  // the secret's name; a request may give its id
+  bool operator==(const VolumeSecret&) const = default;
+};
+
 // The user's settings for a cluster volume. After its creation, only `availability` and
 // `required_bytes` can be changed.
 struct ClusterVolumeSpec {
@@ -47,6 +60,9 @@ struct ClusterVolumeSpec {
   NodeAvailability availability = NodeAvailability::active;  // as for a node
   int64_t required_bytes = 0;                                // 0: the driver chooses
   int64_t limit_bytes = 0;                                   // 0: none
+  std::vector<VolumeSecret> secrets{};
+  std::vector<Topology> required{};   // the storage makes it reachable in at least one of these
+  std::vector<Topology> preferred{};  // the best first
   bool operator==(const ClusterVolumeSpec&) const = default;
 
   // Whether only one node may attach the volume at a time. That includes unshared volumes: a task
@@ -134,6 +150,7 @@ struct VolumeSnapshot {
   WallTime created_at{};
   StorageState state = StorageState::creating;
   VolumeFailure failure{};
+  std::string source{};  // JSON by which the driver finds it; may be empty
   bool operator==(const VolumeSnapshot&) const = default;
 };
 
@@ -157,6 +174,11 @@ struct ClusterVolume {
   // The "group:NAME" mounts for which this volume was chosen, each as "SERVICE.SLOT:TARGET". Later
   // tasks of those slots get the same volume.
   std::vector<std::string> owners{};
+  bool managers_only = false;          // no worker may be its controller
+  std::vector<Topology> accessible{};  // where nodes can reach it; empty: everywhere
+  // These two are never stored. The leader fills them in for a node (store::add_driver_inputs()).
+  Labels secret_data{};  // by VolumeSecret::key
+  std::string source{};  // of the snapshot that the option "from" names
   bool operator==(const ClusterVolume&) const = default;
 };
 
@@ -239,9 +261,10 @@ enum class StepOutcome : uint32_t {
 struct VolumeReport {
   VolumeStep step;
   StepOutcome outcome = StepOutcome::done;
-  std::string text{};          // the error; else the JSON that create or attach returned
+  std::string text{};          // the error; else the JSON from create, attach or snapshot
   int64_t capacity_bytes = 0;  // from create and expand; 0: unknown
   bool staged_late = false;  // for discard: a late stage may have taken the disk from the next node
+  std::vector<Topology> accessible{};  // from create
 };
 
 }  // namespace skep::model

@@ -88,6 +88,10 @@ struct ClusterDriver {
   std::string storage_node{};  // the storage's name for the node; empty: its id
   bool single_node = false;    // each of its volumes is for one node at a time
   VolumeFence fence = VolumeFence::none;
+  bool managers_only = false;  // only managers may be the controller of its volumes
+  bool attaches = false;       // only its attach, never its stage, gives a node a volume
+  bool is_waiting = false;     // it can't work yet, and doesn't know `storage_node` or `topology`
+  std::map<std::string, std::string> topology{};  // the node's location, such as its zone
   bool operator==(const ClusterDriver&) const = default;
 };
 

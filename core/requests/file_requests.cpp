@@ -71,6 +71,16 @@ bool uses_file(const store::View& view, const model::Service& service, const mod
   return used;
 }
 
+Status check_no_volume_has(const store::View& view, const std::string& secret) {
+  std::string user;
+  view.each<model::ClusterVolume>([&](const store::Row<model::ClusterVolume>& volume) {
+    if (std::ranges::count(volume->spec.secrets, secret, &model::VolumeSecret::secret) > 0)
+      user = volume->spec.name;
+  });
+  if (user.empty()) return {};
+  return fail(ErrorKind::invalid, "secret '" + secret + "' is in use by volume " + user);
+}
+
 }  // namespace
 
 template <class File>
@@ -114,6 +124,9 @@ Status remove_file(store::Draft& draft, store::IdOf<File> id) {
     return fail(ErrorKind::invalid, std::string(kind.noun) + " '" + file.spec.name +
                                         "' is in use by the following service" +
                                         (users > 1 ? "s: " : ": ") + names);
+  }
+  if constexpr (std::is_same_v<File, model::Secret>) {
+    SKEP_TRY(check_no_volume_has(draft, file.spec.name));
   }
   draft.erase(id);
   return {};

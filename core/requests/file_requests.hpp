@@ -31,7 +31,8 @@ Status update_file(store::Draft& draft, store::IdOf<File> id, uint64_t version,
                    model::FileSpec spec);
 
 // Removes a config or secret, even if tasks that are being stopped still use it. Errors: not_found;
-// invalid if a service may still start a task that uses it (the message names such services).
+// invalid if a service may still start a task that uses it (the message names such services), or
+// if a cluster volume has it.
 template <class File>
 Status remove_file(store::Draft& draft, store::IdOf<File> id);
 

@@ -22,6 +22,7 @@ constexpr size_t kProtectedIdPrefixMin = 4;
 // Names are limited because they are copied into the rows of tasks and volumes. With
 // store::hostname_suffix(), a host name has at most 255 bytes.
 constexpr size_t kClaimedNameBytesMax = 248;
+constexpr size_t kTopologySegmentsMax = 16;
 
 // Removes overlong names from `claimed`, the description that a node has sent of itself. Returns
 // whether there were any. An overlong host name is replaced by the node's stored host name, or by
@@ -29,7 +30,11 @@ constexpr size_t kClaimedNameBytesMax = 248;
 bool drop_long_names(const model::Node& node, model::NodeDescription& claimed) {
   const auto is_long = [](const std::string& name) { return name.size() > kClaimedNameBytesMax; };
   size_t dropped = std::erase_if(claimed.cluster_drivers, [&](const model::ClusterDriver& driver) {
-    return is_long(driver.name) || is_long(driver.id) || is_long(driver.storage_node);
+    for (const auto& [key, value] : driver.topology) {
+      if (is_long(key) || is_long(value)) return true;
+    }
+    return driver.topology.size() > kTopologySegmentsMax || is_long(driver.name) ||
+           is_long(driver.id) || is_long(driver.storage_node);
   });
   dropped += std::erase_if(claimed.resources.generic, [&](const model::GenericResource& unit) {
     return is_long(unit.kind) || is_long(unit.name);

@@ -24,6 +24,7 @@ using model::VolumeAttachment;
 // The size limit for a new volume's row. It is small, since every driver call rewrites the row.
 constexpr size_t kNewVolumeBytesMax = 16 * 1024;
 constexpr size_t kSnapshotsMax = 128;
+constexpr size_t kVolumeSecretsBytesMax = 64 * 1024;  // they are sent with every change of the row
 
 Status check_sizes(const model::ClusterVolumeSpec& spec) {
   if (spec.required_bytes < 0 || spec.limit_bytes < 0)
@@ -33,9 +34,32 @@ Status check_sizes(const model::ClusterVolumeSpec& spec) {
   return {};
 }
 
+// Checks a new volume's secrets, and replaces their ids by names.
+Status resolve_volume_secrets(const store::View& view, std::vector<model::VolumeSecret>& secrets) {
+  std::ranges::sort(secrets, {}, &model::VolumeSecret::key);
+  std::string_view last_key;
+  size_t bytes = 0;
+  for (model::VolumeSecret& one : secrets) {
+    if (one.key == last_key || one.secret.empty())
+      return fail(ErrorKind::invalid, "give each secret as KEY=SECRET, with a key of its own");
+    last_key = one.key;
+    store::Row<model::Secret> row = view.by_name<model::Secret>(one.secret);
+    if (!row) row = view.get(model::SecretId::parse(one.secret).value_or(model::SecretId()));
+    if (!row) return fail(ErrorKind::invalid, "secret not found: " + one.secret);
+    if (!row->spec.templating.empty())
+      return fail(ErrorKind::invalid,
+                  "secret " + one.secret + " is a template, which needs a task");
+    one.secret = row->spec.name;
+    bytes += row->spec.data.size();
+  }
+  if (bytes <= kVolumeSecretsBytesMax) return {};
+  return fail(ErrorKind::too_large, "a cluster volume's secrets are limited to 64 KiB");
+}
+
 Result<model::VolumeId> create_volume(store::Draft& draft, model::ClusterVolumeSpec spec,
                                       model::IdSource& ids) {
   SKEP_TRY(check_sizes(spec));
+  SKEP_TRY(resolve_volume_secrets(draft, spec.secrets));
   const std::optional<model::ClusterDriver> driver = store::cluster_driver(draft, spec.driver);
   if (!driver) {
     return fail(ErrorKind::not_found, "no node has a driver \"" +
@@ -51,7 +75,9 @@ Result<model::VolumeId> create_volume(store::Draft& draft, model::ClusterVolumeS
   if (known && known->spec == spec && known->state != StorageState::removing) return known->id;
   SKEP_TRY(store::check_new_volume_name(draft, spec.name));
   SKEP_TRY(allocator::check_stored_bytes(draft, allocator::Storing::more));
-  const ClusterVolume volume{.id = {ids.next()}, .spec = std::move(spec)};
+  ClusterVolume volume{.id = {ids.next()}, .spec = std::move(spec)};
+  // A worker must not get a volume's secrets just by claiming to have its driver.
+  volume.managers_only = driver->managers_only || !volume.spec.secrets.empty();
   if (store::encoded_bytes(store::upsert(volume)) > kNewVolumeBytesMax)
     return fail(ErrorKind::too_large,
                 "a cluster volume's options and labels are limited to 16 KiB");
@@ -178,7 +204,7 @@ Status remove_snapshot(ClusterVolume& volume, const std::string& name) {
   if (one->failure.given_up) {
     volume.snapshots.erase(one);
   } else {
-    *one = {name, one->created_at, StorageState::removing};
+    *one = {name, one->created_at, StorageState::removing, {}, one->source};
   }
   return {};
 }

@@ -26,7 +26,8 @@ NodeFit node_fit(const ServiceSpec& spec, const Node& node) {
   const bool stays = spec.settings.stays_on_drain;
   if (node.is_drained() && !stays) return NodeFit::stop;
   if (!satisfies_constraints(node, spec.task)) return NodeFit::stop;
-  const bool open = (stays || node.spec.availability == NodeAvailability::active) && node.is_ready();
+  const bool open =
+      (stays || node.spec.availability == NodeAvailability::active) && node.is_ready();
   return open ? NodeFit::run : NodeFit::hold;
 }
 

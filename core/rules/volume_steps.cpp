@@ -12,6 +12,7 @@ namespace {
 
 constexpr size_t kStepErrorBytesMax = 1024;
 constexpr size_t kStepReplyBytesMax = 16 * 1024;  // a reply is stored in the row
+constexpr size_t kSnapshotReplyBytesMax = 1024;   // a row has many snapshots
 
 struct Transition {
   AttachmentState from;
@@ -82,8 +83,19 @@ void report_to_snapshot(ClusterVolume& volume, const VolumeReport& report) {
   } else if (one->state == StorageState::removing) {
     volume.snapshots.erase(one);
   } else {
-    *one = {one->name, one->created_at, StorageState::ready};
+    *one = {one->name, one->created_at, StorageState::ready, {}, report.text};
   }
+}
+
+// About how many bytes a successful report adds to the volume's row.
+size_t reply_bytes(const VolumeReport& report) {
+  constexpr size_t kEntryBytes = 8;
+  size_t bytes = report.text.size() + kEntryBytes * report.accessible.size();
+  for (const Topology& topology : report.accessible) {
+    for (const auto& [key, value] : topology.segments)
+      bytes += kEntryBytes + key.size() + value.size();
+  }
+  return bytes;
 }
 
 }  // namespace
@@ -145,9 +157,12 @@ std::optional<ClusterVolume> after_report(ClusterVolume volume, NodeId worker,
         {{volume.id, VolumeAction::stage, worker, own->epoch, own->capacity_bytes}, worker});
   const auto due = std::ranges::find(all, report.step, &DueStep::step);
   if (due == all.end() || due->worker != worker) return volume;
-  if (report.outcome == StepOutcome::done && report.text.size() > kStepReplyBytesMax) {
-    const VolumeReport refusal{report.step, StepOutcome::invalid,
-                               "the driver's reply is over 16 KiB"};
+  const size_t bytes_max =
+      report.step.action == VolumeAction::snapshot ? kSnapshotReplyBytesMax : kStepReplyBytesMax;
+  if (report.outcome == StepOutcome::done && reply_bytes(report) > bytes_max) {
+    const VolumeReport refusal{
+        report.step, StepOutcome::invalid,
+        "the driver's reply is over " + std::to_string(bytes_max / 1024) + " KiB"};
     return after_report(std::move(volume), worker, refusal, now);
   }
   const bool failed = report.outcome != StepOutcome::done;
@@ -162,7 +177,10 @@ std::optional<ClusterVolume> after_report(ClusterVolume volume, NodeId worker,
     return std::nullopt;
   } else {
     const bool is_new = std::exchange(volume.state, StorageState::ready) == StorageState::creating;
-    if (is_new) volume.handle = report.text;
+    if (is_new) {
+      volume.handle = report.text;
+      volume.accessible = report.accessible;
+    }
     // `create` may have found an existing volume on the storage, smaller than requested. Record its
     // real size, so that an `expand` follows.
     volume.capacity_bytes = is_new && report.capacity_bytes > 0
@@ -226,8 +244,22 @@ const ClusterDriver* cluster_driver_of(const Node& node, std::string_view name) 
 
 bool can_use_driver(const Node& node, std::string_view name) {
   const ClusterDriver* driver = cluster_driver_of(node, name);
-  return driver &&
+  return driver && !driver->is_waiting &&
          std::ranges::count(node.description.plugins, EnginePlugin{"Volume", driver->name}) > 0;
+}
+
+bool is_in_topology(const Node& node, const ClusterVolume& volume) {
+  if (volume.accessible.empty()) return true;
+  const ClusterDriver* driver = cluster_driver_of(node, volume.spec.driver);
+  return driver && std::ranges::any_of(volume.accessible, [&](const Topology& part) {
+           return std::includes(driver->topology.begin(), driver->topology.end(),
+                                part.segments.begin(), part.segments.end());
+         });
+}
+
+std::string no_controller_text(const ClusterVolume& volume) {
+  if (!volume.managers_only) return "no node with the driver " + volume.spec.driver + " is ready";
+  return "the driver " + volume.spec.driver + " is ready on no manager; see skep plugin ls there";
 }
 
 std::string release_advice(const ClusterVolume& volume, const VolumeAttachment& holder) {

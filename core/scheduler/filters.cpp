@@ -65,6 +65,19 @@ bool has_volume_drivers(const Demand& demand, const Offer& offer) {
          });
 }
 
+bool has_no_waiting_driver(const Demand& demand, const Offer& offer) {
+  return std::ranges::none_of(demand.volumes.drivers, [&](const std::string& name) {
+    const model::ClusterDriver* driver = model::cluster_driver_of(*offer.load.node, name);
+    return driver && driver->is_waiting;
+  });
+}
+
+bool reaches_volumes(const Demand& demand, const Offer& offer) {
+  return std::ranges::all_of(demand.volumes.zoned, [&](const auto& volume) {
+    return model::is_in_topology(*offer.load.node, *volume);
+  });
+}
+
 bool can_have_volumes(const Demand& demand, const Offer& offer) {
   const model::NodeId node = offer.load.node->id;
   return (!demand.volumes.only || demand.volumes.only == node) &&
@@ -181,6 +194,7 @@ struct Filter {
 constexpr Filter kFilters[] = {
     {&is_available, "{} not available for new tasks"},
     {&has_resources, "insufficient resources on {}"},
+    {&has_no_waiting_driver, "a volume driver isn't ready on {}, see skep plugin ls there"},
     {&has_volume_drivers, "missing plugin on {}"},
     {&meets_constraints, "scheduling constraints not satisfied on {}"},
     {&has_platform, "unsupported platform on {}"},
@@ -193,6 +207,7 @@ constexpr Filter kFilters[] = {
     {&has_tunnels, "no working tunnel to other nodes on {}"},
     {&has_encryption, "an encrypted network needs WireGuard on {}"},
     {&can_have_volumes, "a volume can't be used on {}"},
+    {&reaches_volumes, "{} outside a volume's topology"},
     {&has_few_enough_tasks, "the limit of 10000 tasks is reached on {}"},
     {&has_little_enough_weight, "too many tasks with large specs on {}"},
 };

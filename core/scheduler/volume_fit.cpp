@@ -123,6 +123,7 @@ Result<VolumeFit> with_volume(const store::View& view, const Task& task, uint32_
   fit.volumes.push_back({volume.id, volume.spec.name, mount});
   fit.users += count_users(volume);
   fit.drivers.insert(volume.spec.driver);
+  if (!volume.accessible.empty()) fit.zoned.push_back(view.get(volume.id));
   return fit;
 }
 
@@ -287,6 +288,7 @@ Result<store::Row<ClusterVolume>> VolumeChooser::volume_of(const Task& task,
                                task.id.bits.low ^ static_cast<uint64_t>(now_.unix_ns)}},
                        .spec = {name, driver->name, options.driver->options, options.labels}};
   volume.spec.sharing = model::VolumeSharing::all;
+  volume.managers_only = driver->managers_only;
   for (model::Labels* texts : {&volume.spec.options, &volume.spec.labels}) {
     for (auto& [key, text] : *texts) {
       if (text.empty()) continue;

@@ -25,6 +25,7 @@ struct VolumeFit {
   std::string why_only;            // a sentence, if a volume is the reason
   model::NodeId preferred;         // a node that has one of the volumes already
   size_t users = 0;                // the count of volume users; a placement copies them all
+  std::vector<store::Row<model::ClusterVolume>> zoned{};  // those that only some nodes can reach
 
   bool is_empty() const { return volumes.empty() && barred.empty(); }
 };

@@ -29,6 +29,21 @@ std::optional<model::ClusterDriver> cluster_driver(const View& view, std::string
   return found;
 }
 
+void add_driver_inputs(const View& view, model::ClusterVolume& volume) {
+  for (const model::VolumeSecret& one : volume.spec.secrets) {
+    if (const Row<model::Secret> secret = view.by_name<model::Secret>(one.secret))
+      volume.secret_data[one.key] = secret->spec.data;
+  }
+  const auto from = volume.spec.options.find("from");
+  if (volume.state != model::StorageState::creating || from == volume.spec.options.end()) return;
+  const std::string name = from->second.substr(0, from->second.find('@'));
+  const Row<model::ClusterVolume> origin = volume_named(view, name);
+  if (!origin || origin->spec.driver != volume.spec.driver) return;
+  for (const model::VolumeSnapshot& one : origin->snapshots) {
+    if (name + "@" + one.name == from->second) volume.source = one.source;
+  }
+}
+
 bool is_silent(const View& view, model::NodeId id) {
   const Row<model::Node> node = view.node(id);
   return !node || node->is_down();

@@ -15,6 +15,10 @@ Row<model::ClusterVolume> volume_named(const View& view, std::string_view name);
 // The cluster volume driver `name`, as some node reports it, preferably a manager. Scans the nodes.
 std::optional<model::ClusterDriver> cluster_driver(const View& view, std::string_view name);
 
+// Adds what the driver needs from other rows to a copy of a volume: the data of its secrets and,
+// during its creation, the snapshot that it copies. The result must not be stored or shown.
+void add_driver_inputs(const View& view, model::ClusterVolume& volume);
+
 // Whether the node is down or was removed.
 bool is_silent(const View& view, model::NodeId node);
 

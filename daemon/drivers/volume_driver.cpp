@@ -5,6 +5,8 @@
 #include <nlohmann/json.hpp>
 #include <utility>
 
+#include "sdk/host/utf8.hpp"
+
 namespace skep::drivers {
 namespace {
 
@@ -28,7 +30,29 @@ asio::awaitable<Status> keep_reply(Client::Reply<CreatedVolume> call, model::Vol
   SKEP_CO_TRY_ASSIGN(const CreatedVolume made, co_await std::move(call));
   report.text = made.handle;
   report.capacity_bytes = made.capacity_bytes.value_or(0);
+  for (const Topology& part : made.accessible) report.accessible.push_back({part.segments});
   co_return Status();
+}
+
+std::vector<Topology> topologies_for_driver(const std::vector<model::Topology>& parts) {
+  std::vector<Topology> all;
+  for (const model::Topology& part : parts) all.push_back({part.segments});
+  return all;
+}
+
+// Refuses the settings of a new volume that its driver would ignore, or would get damaged.
+Status check_volume_settings(const model::ClusterVolume& volume, const VolumeCapabilities& has) {
+  const ClusterCapabilities cluster = has.cluster.value_or(ClusterCapabilities());
+  const model::ClusterVolumeSpec& spec = volume.spec;
+  if (!cluster.secrets && !spec.secrets.empty())
+    return fail(ErrorKind::invalid, "the driver " + spec.driver + " takes no secrets");
+  if (!cluster.topology && !(spec.required.empty() && spec.preferred.empty()))
+    return fail(ErrorKind::invalid, "the driver " + spec.driver + " takes no topology");
+  for (const auto& [key, data] : volume.secret_data) {
+    if (!host::is_utf8(data))
+      return fail(ErrorKind::invalid, "the secret for the key " + key + " must be UTF-8 text");
+  }
+  return {};
 }
 
 }  // namespace
@@ -63,9 +87,17 @@ asio::awaitable<Result<std::optional<model::ClusterDriver>>> VolumeDriver::clust
   driver.single_node = has.cluster->nodes != "multi";
   if (has.cluster->fence == "volume") driver.fence = model::VolumeFence::volume;
   if (has.cluster->fence == "node") driver.fence = model::VolumeFence::node;
+  driver.managers_only = has.cluster->managers_only;
+  driver.attaches = has.cluster->attaches;
   const Result<VolumeNode> own = co_await node_info();
-  if (!own && own.error().kind != ErrorKind::unimplemented) co_return fail(own.error());
-  if (own) driver.storage_node = own->node;
+  if (own) {
+    driver.storage_node = own->node;
+    driver.topology = own->topology;
+  } else if (own.error().kind == ErrorKind::precondition) {
+    driver.is_waiting = true;
+  } else if (own.error().kind != ErrorKind::unimplemented) {
+    co_return fail(own.error());
+  }
   co_return driver;
 }
 
@@ -75,10 +107,16 @@ asio::awaitable<Status> VolumeDriver::call_step(const model::ClusterVolume& volu
   const model::VolumeStep& step = report.step;
   const std::string& name = volume.spec.name;
   const auto capacity = step.capacity_bytes > 0 ? std::optional(step.capacity_bytes) : std::nullopt;
-  const SnapshotVolume of_snapshot{name, volume.handle, step.snapshot};
+  const int64_t limit_bytes = volume.spec.limit_bytes;
+  const auto limit = limit_bytes > 0 ? std::optional(limit_bytes) : std::nullopt;
+  const model::Labels& secrets = volume.secret_data;
+  SnapshotVolume of_snapshot{name, volume.handle, step.snapshot, "", secrets};
+  for (const model::VolumeSnapshot& one : volume.snapshots) {
+    if (one.name == step.snapshot) of_snapshot.source = one.source;
+  }
   // Pass the volume's current epoch (a counter that orders its attachments) rather than step.epoch:
   // an attachment to another node may have raised it since this step was requested.
-  AttachVolume on_node{name, volume.handle, "", static_cast<int64_t>(volume.epoch)};
+  AttachVolume on_node{name, volume.handle, "", static_cast<int64_t>(volume.epoch), secrets};
   std::string context;
   if (const model::VolumeAttachment* one = attachment_of(volume, step.node)) {
     on_node.node = one->driver.storage_node.empty() ? one->node.str() : one->driver.storage_node;
@@ -87,30 +125,41 @@ asio::awaitable<Status> VolumeDriver::call_step(const model::ClusterVolume& volu
   const bool fenced = step.action == Action::force_detach;
   switch (step.action) {
     case Action::create:
-      return keep_reply(VolumeClient::create({.volume = name,
-                                              .options = volume.spec.options,
-                                              .capacity_bytes = capacity,
-                                              .cluster = true}),
-                        report);
+      return keep_reply(
+          VolumeClient::create({.volume = name,
+                                .options = volume.spec.options,
+                                .capacity_bytes = capacity,
+                                .secrets = secrets,
+                                .cluster = true,
+                                .multi_node = !volume.spec.is_for_one_node(),
+                                .limit_bytes = limit,
+                                .required = topologies_for_driver(volume.spec.required),
+                                .preferred = topologies_for_driver(volume.spec.preferred),
+                                .source = volume.source}),
+          report);
     case Action::expand:
-      return keep_reply(expand({name, volume.handle, step.capacity_bytes}), report.capacity_bytes);
+      return keep_reply(expand({name, volume.handle, step.capacity_bytes, limit, secrets}),
+                        report.capacity_bytes);
     case Action::remove:
-      return VolumeClient::remove({.volume = name, .handle = volume.handle, .cluster = true});
+      return VolumeClient::remove(
+          {.volume = name, .handle = volume.handle, .cluster = true, .secrets = secrets});
     case Action::snapshot:
-      return snapshot(of_snapshot);
+      return keep_reply(snapshot(of_snapshot), report.text);
     case Action::remove_snapshot:
       return remove_snapshot(of_snapshot);
     case Action::attach:
       return keep_reply(attach(on_node), report.text);
     case Action::detach:
     case Action::force_detach:
-      return detach({name, volume.handle, on_node.node, on_node.epoch, /*force=*/fenced, fenced});
+      return detach(
+          {name, volume.handle, on_node.node, on_node.epoch, /*force=*/fenced, fenced, secrets});
     case Action::fence:
       return fence(on_node);
     case Action::unfence:
       return unfence(on_node);
     case Action::stage:
-      return stage({name, volume.handle, volume.spec.options, context, capacity, on_node.epoch});
+      return stage(
+          {name, volume.handle, volume.spec.options, context, capacity, on_node.epoch, secrets});
     case Action::unstage:
     case Action::discard:
       return unstage({name, volume.handle, step.action == Action::discard});
@@ -122,6 +171,10 @@ asio::awaitable<Status> VolumeDriver::call_step(const model::ClusterVolume& volu
 
 asio::awaitable<Result<model::VolumeReport>> VolumeDriver::perform(
     const model::ClusterVolume& volume, const model::VolumeStep& step) {
+  if (step.action == Action::create) {
+    SKEP_CO_TRY_ASSIGN(const VolumeCapabilities has, co_await capabilities());
+    SKEP_CO_TRY(check_volume_settings(volume, has));
+  }
   model::VolumeReport report;
   report.step = step;
   const Status done = co_await call_step(volume, report);

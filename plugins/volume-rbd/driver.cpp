@@ -163,13 +163,14 @@ class RbdVolumes final : public sdk::VolumeDriver {
     return std::max(wanted, present);
   }
 
-  void snapshot(const sdk::SnapshotVolume& request) override {
+  json snapshot(const sdk::SnapshotVolume& request) override {
     const std::string name = snapshot_name(request);
     if (is_new(ceph_->metadata(request.volume))) {
       throw Failure(SKEP_E_INVALID,
                     "volume " + request.volume + " was never used and has no data to keep");
     }
     ceph_->rbd({"snap", "create", name, "--no-progress"}, EEXIST);
+    return nullptr;  // Ceph finds it by its name
   }
 
   void remove_snapshot(const sdk::SnapshotVolume& request) override {

@@ -122,7 +122,7 @@ def test_a_bad_volume_is_refused():
     bad(400, "DriverOpts: expected an object", "POST /volumes/create", {"Name": "data", "DriverOpts": ["a"]})
     bad(400, "too short", "POST /volumes/create", {"Name": "x"})
     bad(404, 'plugin "ceph" not found', "POST /volumes/create", {"Name": "data", "Driver": "ceph"})
-    bad(501, "Secrets", "POST /volumes/create", {"Name": "data", "ClusterVolumeSpec": {"Secrets": [{"Key": "k"}]}})
+    bad(400, "KEY=SECRET", "POST /volumes/create", {"Name": "data", "ClusterVolumeSpec": {"Secrets": [{"Key": "k"}]}})
     bad(400, "only one value is expected", 'POST /volumes/prune?filters={"all":["1","true"]}')
     bad(400, r"invalid filter 'dangling=\[yes\]'", 'GET /volumes?filters={"dangling":["yes"]}')
     bad(404, "^get a/b: no such volume$", "DELETE /volumes/a/b")

@@ -187,6 +187,10 @@ void fields(auto& visit, Is<model::ClusterDriver> auto& value) {
   SKEP_FIELD(storage_node);
   SKEP_FIELD(single_node);
   SKEP_FIELD(fence);
+  SKEP_FIELD(managers_only);
+  SKEP_FIELD(attaches);
+  SKEP_FIELD(is_waiting);
+  SKEP_FIELD(topology);
 }
 
 void fields(auto& visit, Is<model::NodeDescription> auto& value) {
@@ -645,6 +649,15 @@ void fields(auto& visit, Is<model::VolumeClaim> auto& value) {
   visit(OrNone{value.moved_task}, SKEP_WIRE(moved_task));
 }
 
+void fields(auto& visit, Is<model::Topology> auto& value) {
+  SKEP_FIELD(segments);
+}
+
+void fields(auto& visit, Is<model::VolumeSecret> auto& value) {
+  SKEP_FIELD(key);
+  SKEP_FIELD(secret);
+}
+
 void fields(auto& visit, Is<model::ClusterVolumeSpec> auto& value) {
   SKEP_FIELD(name);
   SKEP_FIELD(driver);
@@ -656,6 +669,9 @@ void fields(auto& visit, Is<model::ClusterVolumeSpec> auto& value) {
   SKEP_FIELD(availability);
   SKEP_FIELD(required_bytes);
   SKEP_FIELD(limit_bytes);
+  SKEP_FIELD(secrets);
+  SKEP_FIELD(required);
+  SKEP_FIELD(preferred);
 }
 
 void fields(auto& visit, Is<model::VolumeFailure> auto& value) {
@@ -689,6 +705,7 @@ void fields(auto& visit, Is<model::VolumeSnapshot> auto& value) {
   SKEP_FIELD_AS(created_at, created_at_unix_ns);
   SKEP_FIELD(state);
   SKEP_FIELD(failure);
+  SKEP_FIELD(source);
 }
 
 void fields(auto& visit, Is<model::ClusterVolume> auto& value) {
@@ -704,6 +721,10 @@ void fields(auto& visit, Is<model::ClusterVolume> auto& value) {
   SKEP_FIELD(attachments);
   SKEP_FIELD(snapshots);
   SKEP_FIELD(owners);
+  SKEP_FIELD(managers_only);
+  SKEP_FIELD(accessible);
+  SKEP_FIELD(secret_data);
+  SKEP_FIELD(source);
 }
 
 void fields(auto& visit, Is<model::VolumeChange> auto& value) {
@@ -743,6 +764,7 @@ void fields(auto& visit, Is<model::VolumeReport> auto& value) {
   SKEP_FIELD(text);
   SKEP_FIELD(capacity_bytes);
   SKEP_FIELD(staged_late);
+  SKEP_FIELD(accessible);
 }
 
 // --- configs and secrets

@@ -73,6 +73,10 @@ class VolumePass {
       return one.state == AttachmentState::waiting && one.users.empty();
     });
     choose_controller();
+    if (needs_controller && !volume_.controller && volume_.managers_only) {
+      for (VolumeAttachment& one : volume_.attachments)
+        one.wait_reason = model::no_controller_text(volume_);
+    }
     return volume_;
   }
 
@@ -144,10 +148,17 @@ class VolumePass {
     const model::ClusterDriver* driver = model::cluster_driver_of(*node, volume_.spec.driver);
     if (!driver) {
       one.wait_reason = one.hostname + " lacks the driver " + volume_.spec.driver;
+    } else if (driver->is_waiting) {
+      one.wait_reason = "its driver isn't ready on " + one.hostname + "; see skep plugin ls there";
+    } else if (!model::is_in_topology(*node, volume_)) {
+      // The users were placed before the storage had said where the new volume is.
+      one.wait_reason = one.hostname + " is outside its topology";
+      for (const VolumeUser& user : one.users) displaced.insert(user.id);
     } else if (driver->fence == VolumeFence::node && is_fenced(one.node)) {
       one.wait_reason = one.hostname + " is fenced until it has dropped its former volumes";
     } else {
       one.driver = *driver;
+      one.driver.topology.clear();  // keeps the row small
       enter(one, AttachmentState::attaching);
     }
   }
@@ -230,6 +241,7 @@ class VolumePass {
         !model::can_use_driver(*node, volume_.spec.driver)) {
       return std::nullopt;
     }
+    if (volume_.managers_only && node->role != model::NodeRole::manager) return std::nullopt;
     return is_fenced(node->id) ? 2 : node->role == model::NodeRole::manager ? 0 : 1;
   }
 

@@ -56,7 +56,8 @@ Status place_lease(const store::View& view, VolumeLease& lease) {
   view.each_node([&](const store::Row<model::Node>& node) {
     const model::VolumeAttachment* one = attachment_of(*volume, node->id);
     const int rank = one ? (one->is_revoked() ? 0 : 3 + one->has_access()) : node->manager ? 2 : 1;
-    if (rank <= best || !node->is_ready() || !model::can_use_driver(*node, volume->spec.driver)) {
+    if (rank <= best || !node->is_ready() || !model::can_use_driver(*node, volume->spec.driver) ||
+        !model::is_in_topology(*node, *volume)) {
       return;
     }
     best = rank;

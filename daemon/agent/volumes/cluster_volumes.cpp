@@ -94,7 +94,7 @@ asio::awaitable<Result<model::VolumeReport>> ClusterVolumes::perform(
     SKEP_CO_TRY(table_.keep(std::move(row)));
   }
   const std::optional<model::ClusterDriver>& traits = (*owner)->cluster;
-  if (step.action == VolumeAction::stage && traits && traits->single_node &&
+  if (step.action == VolumeAction::stage && traits && traits->single_node && !traits->attaches &&
       traits->fence == model::VolumeFence::volume)
     co_return co_await stage_and_confirm(**owner, volume, step);
   SKEP_CO_TRY_ASSIGN(model::VolumeReport report,

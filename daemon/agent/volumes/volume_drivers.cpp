@@ -21,6 +21,8 @@ namespace {
 
 // How long a caller waits for a driver that is restoring its volumes after startup.
 constexpr std::chrono::seconds kReadyWait{10};
+// How often a driver is asked whether it still waits for something, such as its plugin's socket.
+constexpr std::chrono::milliseconds kWaitingDriverPause{500};
 constexpr int64_t kPageVolumes = 256;
 constexpr size_t kPagesMax = 4096;  // a million volumes; guards against an endless listing
 
@@ -136,6 +138,7 @@ asio::awaitable<void> VolumeDrivers::restore(Driver& driver) {
       driver.ready = done.has_value();
       driver.changed.notify();
       if (done) on_ready_();
+      if (done && driver.cluster && driver.cluster->is_waiting) refresh_all();
     }
     if (done && driver.withheld.empty() && !driver.outdated) {
       backoff.reset();
@@ -293,7 +296,11 @@ void VolumeDrivers::refresh_all() {
 // Rereads the driver's capabilities; the old ones stay valid meanwhile. A failure needs no warning,
 // because the driver's health probe reports it.
 asio::awaitable<void> VolumeDrivers::refresh(Driver& driver) {
-  const Status read = co_await read_cluster_support(driver);
+  Status read = co_await read_cluster_support(driver);
+  while (read && driver.cluster && driver.cluster->is_waiting) {
+    co_await async::sleep_for(kWaitingDriverPause);
+    read = co_await read_cluster_support(driver);
+  }
   if (!read) base::log_debug("agent", "driver " + driver.named.name + ": " + read.error().message);
   driver.refreshing = false;
 }

@@ -42,10 +42,26 @@ const Rows<model::ClusterVolumeSpec> kCapacityRangeRows = {
     {"LimitBytes", SKEP_AT(limit_bytes)},
 };
 
+SKEP_TABLE(model::Topology) = {
+    {"Segments", SKEP_AT(segments)},
+};
+
+SKEP_TABLE(model::VolumeSecret) = {
+    {"Key", SKEP_AT(key)},
+    {"Secret", SKEP_AT(secret)},
+};
+
+const Rows<model::ClusterVolumeSpec> kAccessibilityRows = {
+    {"Requisite", SKEP_AT(required), Show::if_not_empty},
+    {"Preferred", SKEP_AT(preferred), Show::if_not_empty},
+};
+
 SKEP_TABLE(model::ClusterVolumeSpec) = {
     {"Group", SKEP_AT(group), Show::if_not_empty},
     {"AccessMode", &kAccessModeRows},
     {"CapacityRange", &kCapacityRangeRows},
+    {"AccessibilityRequirements", &kAccessibilityRows, Show::if_not_empty},
+    {"Secrets", SKEP_AT(secrets), Show::if_not_empty},
     {"Availability", SKEP_AT(availability)},
 };
 
@@ -125,6 +141,7 @@ std::string cluster_volume_to_json(const model::ClusterVolume& volume,
       out.object("Info", [&] {
         out.field("CapacityBytes", volume.capacity_bytes);
         out.field("VolumeID", volume.spec.name);
+        out.field("AccessibleTopology", volume.accessible, Show::if_not_empty);
       });
     });
     out.field("CreatedAt", volume.meta.created_at);

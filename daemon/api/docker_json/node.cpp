@@ -23,11 +23,26 @@ const Rows<NodeView> kEngineRows = {
     {"Plugins", SKEP_AT(node.description.plugins)},
 };
 
+// Lists the node's drivers that have a topology, where Docker lists its CSI plugins.
+void print_topologies(const NodeView& view, Writer& out) {
+  std::vector<model::ClusterDriver> located = view.node.description.cluster_drivers;
+  std::erase_if(located,
+                [](const model::ClusterDriver& driver) { return driver.topology.empty(); });
+  out.list(located, [&](const model::ClusterDriver& driver) {
+    out.object([&] {
+      out.field("PluginName", driver.name);
+      out.field("NodeID", driver.storage_node);
+      out.object("AccessibleTopology", [&] { out.field("Segments", driver.topology); });
+    });
+  });
+}
+
 const Rows<NodeView> kDescriptionRows = {
     {"Hostname", SKEP_AT(node.description.hostname)},
     {"Platform", SKEP_AT(node.description.platform)},
     {"Resources", &kResourceRows},
     {"Engine", &kEngineRows},
+    {"CSIInfo", &print_topologies, Show::if_not_empty},
     {"TLSInfo", SKEP_AT(trust), Show::if_not_null},
 };
 

@@ -4,7 +4,7 @@
 //
 // Why some features of services are missing:
 // - Credential specs and their runtime configs have no use on Linux.
-// - Plugin tasks, secret drivers and CSI settings need Docker's plugins; skep has drivers instead.
+// - Plugin tasks and secret drivers need Docker's plugins; skep has drivers instead.
 // - Network attachment tasks aren't needed in skep.
 // - SCTP ports and image mounts are rarely used, and not planned.
 // SPDX-License-Identifier: Apache-2.0
@@ -37,9 +37,7 @@ constexpr std::array kUnsupported = {
     Unsupported{"FileSpec", "Driver"},
     Unsupported{"Mount", "ImageOptions"},
     Unsupported{"Mount", "ClusterOptions"},
-    Unsupported{"ClusterVolumeSpec", "AccessibilityRequirements"},
     Unsupported{"ClusterVolumeSpec", "AccessMode.MountVolume"},
-    Unsupported{"ClusterVolumeSpec", "Secrets"},
     Unsupported{"Network", "EnableIPv4", Refuse::when_false},
     Unsupported{"Network", "EnableIPv6"},
     Unsupported{"Network", "ConfigOnly"},

@@ -9,6 +9,7 @@
 
 #include "core/rules/mounts.hpp"
 #include "core/rules/roles.hpp"
+#include "core/rules/volume_steps.hpp"
 #include "core/store/volumes.hpp"
 #include "daemon/agent/volumes/volumes.hpp"
 #include "daemon/api/docker_json/docker_json.hpp"
@@ -77,8 +78,7 @@ std::string delay_of(const ClusterVolume& volume, const model::VolumeFailure& er
   for (const model::VolumeAttachment& one : volume.attachments) {
     if (!one.wait_reason.empty()) return one.wait_reason;
   }
-  return volume.controller ? "the storage has not answered yet"
-                           : "no node with the driver " + volume.spec.driver + " is ready";
+  return volume.controller ? "the storage has not answered yet" : model::no_controller_text(volume);
 }
 
 // Writes `change` and waits until it is complete. Returns the volume's row, or null if it is gone.

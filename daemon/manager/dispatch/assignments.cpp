@@ -7,6 +7,7 @@
 #include "core/model/codec/codec.hpp"
 #include "core/model/codec/common.hpp"
 #include "core/store/files.hpp"
+#include "core/store/volumes.hpp"
 #include "daemon/transport/node_rpc.pb.h"
 
 namespace skep::manager {
@@ -71,6 +72,8 @@ size_t AssignmentFeed::add_volume(rpc::AssignmentsItem& item) {
   }
   model::ClusterVolume volume = *row;
   if (volume.controller != node_) volume.attachments = {*attachment_of(*row, node_)};
+  if (volume.controller == node_ || volume.attachments[0].has_access())
+    store::add_driver_inputs(sources_.view, volume);
   proto::ClusterVolume* out = item.add_volumes();
   codec::encode(volume, out);
   return out->ByteSizeLong();

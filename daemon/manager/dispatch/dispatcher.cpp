@@ -167,8 +167,14 @@ Result<model::NodeDescription> read_description(proto::NodeDescription sent) {
     escape(plugin.mutable_type());
     escape(plugin.mutable_name());
   }
-  for (proto::ClusterDriver& driver : *sent.mutable_cluster_drivers())
+  for (proto::ClusterDriver& driver : *sent.mutable_cluster_drivers()) {
     escape(driver.mutable_name());
+    escape(driver.mutable_storage_node());
+    for (proto::KeyValue& segment : *driver.mutable_topology()) {
+      escape(segment.mutable_key());
+      escape(segment.mutable_value());
+    }
+  }
   const size_t bytes = sent.ByteSizeLong();
   if (bytes <= kDescriptionBytesMax) return codec::decode(sent);
   return fail(

@@ -16,6 +16,7 @@
 #include <thread>
 
 #include "sdk/conformance/child.hpp"
+#include "sdk/os/process.hpp"
 
 namespace skep::conformance {
 namespace {
@@ -144,6 +145,15 @@ class VolumeKind : public Kind {
 
   Result<int64_t> count(Run& run, Driver& driver, const std::string& id) const override {
     if (!is_single_node(driver)) return Kind::count(run, driver, id);
+    std::vector<std::string> command =
+        run.fact("volume", json::object()).value("exists_command", std::vector<std::string>());
+    if (!command.empty()) {
+      command.push_back(id);
+      const os::Result<os::Exit> ended = os::run({command});
+      SKEP_TRY(
+          run.that(ended && ended->status <= 1, "exists_command exits with 0 or 1", "it failed"));
+      return ended->status == 0 ? 1 : 0;
+    }
     const Outcome got = driver.call(volume("get"), {{"volume", id}});
     if (got.status == SKEP_E_NOTFOUND) return 0;
     SKEP_TRY(run.ok(got));

@@ -28,6 +28,9 @@
  * (which stays ready), capabilities, node_info, restore, restore_done, unpublish and
  * unstage{discard}. restore_done never deletes or unmounts a cluster volume.
  *
+ * "secrets" are those that the user gave to a cluster volume. Only a driver with the capability
+ * "secrets" gets any.
+ *
  * An absent stage, unstage, attach, detach or unfence counts as success. Without node_info, a node
  * is named by its id.
  *
@@ -49,7 +52,16 @@ extern "C" {
  *   nodes   single|multi = single    How many nodes can use a volume at a time. With single, every
  *                                    volume is a cluster volume.
  *   fence?  none|volume|node = none  What a fence cuts a node off from: one volume, or all of the
- *                                    driver's. With none, the driver can't fence. */
+ *                                    driver's. With none, the driver can't fence.
+ *   managers_only?  bool             Controller calls come on managers only.
+ *   attaches?       bool             Only attach gives a node a volume. So a late stage can't take it
+ *                                    from another node, and the host needn't guard against that.
+ *   secrets?        bool             A volume may have secrets.
+ *   topology?       bool             create heeds the required and preferred topologies. */
+
+/* A part of the cluster, such as a zone. It holds the nodes whose node_info has all its segments.
+ * Object Topology:
+ *   segments  map */
 
 /* The reply of skep.base/1 capabilities.
  * Object VolumeCapabilities:
@@ -81,10 +93,19 @@ typedef struct skep_volume_1 {
    *   secrets?         secrets
    *   cluster?         bool     It is a cluster volume. The call is then a controller call, and
    *                             adopts a volume that the storage has already.
+   *   multi_node?      bool     Several nodes may use this cluster volume at a time.
+   *   limit_bytes?     int 1..  The greatest capacity that the user accepts. Default: any.
+   *   required?        [Topology]
+   *                             It must be reachable from at least one of these.
+   *   preferred?       [Topology]
+   *                             Where it should be reachable, the best first.
+   *   source?          json     If the option "from" is VOLUME@SNAPSHOT: what snapshot returned.
    * Reply CreatedVolume:
    *   handle           json     The host stores it and passes it back. Include a version number.
    *   capacity_bytes?  int 0..  The most it can hold, in bytes; may be more than was asked for.
    *                             Default: no limit of its own.
+   *   accessible?      [Topology]
+   *                             Where a cluster volume is reachable. Default: on every node.
    * Errors:
    *   EXISTS         the name exists with other arguments
    *   INVALID        an option that the driver does not know, or a bad value; the message names it
@@ -101,6 +122,7 @@ typedef struct skep_volume_1 {
    *   handle?   json
    *   force?    bool  Remove it even if its data can't be reached.
    *   cluster?  bool  It is a cluster volume, and this is a controller call.
+   *   secrets?  secrets
    * Errors:
    *   BUSY  it is in use; the message names a holder
    * [changes volume] [120 s] [removes] */
@@ -195,6 +217,7 @@ typedef struct skep_volume_1 {
    *   capacity_bytes?  int 1..    The capacity that create or expand returned last. Default:
    *                               unknown.
    *   epoch?           epoch = 0
+   *   secrets?         secrets
    * Errors:
    *   NOTFOUND      there is no such volume
    *   PRECONDITION  the storage refuses this node because it is fenced; it means nothing else
@@ -217,7 +240,10 @@ typedef struct skep_volume_1 {
    *
    * Reply VolumeNode:
    *   node       id    The driver's own name for this node.
-   *   topology?  map   The node's location, in driver-specific terms.
+   *   topology?  map   The node's location, in driver-specific terms; at most 16 segments.
+   * Errors:
+   *   PRECONDITION  the driver waits for something, such as a service of the cluster; the node gets
+   *                 no new volumes of it, and the host keeps asking
    * [reads] [optional] */
   skep_call node_info;
 
@@ -228,6 +254,7 @@ typedef struct skep_volume_1 {
    *   handle    json
    *   node      id         The name that node_info returned on that node.
    *   epoch?    epoch = 0
+   *   secrets?  secrets
    * Reply:
    *   context?  json       Data for stage on that node.
    * Errors:
@@ -245,6 +272,7 @@ typedef struct skep_volume_1 {
    *   epoch?   epoch = 0
    *   force?   bool       Detach even if the node has not released it.
    *   fenced?  bool       The node is known not to write any more.
+   *   secrets?  secrets
    * Errors:
    *   PRECONDITION  force without fenced, since the node may still write; or the epoch is late
    * [changes volume] [120 s] [optional] [removes] [controller] */
@@ -256,6 +284,8 @@ typedef struct skep_volume_1 {
    *   volume          id
    *   handle          json
    *   capacity_bytes  int 1..  The requested capacity.
+   *   limit_bytes?    int 1..  As in create.
+   *   secrets?        secrets
    * Reply:
    *   capacity_bytes  int 0..  The new capacity.
    * Errors:
@@ -288,6 +318,10 @@ typedef struct skep_volume_1 {
    *   volume    id
    *   handle    json
    *   snapshot  id    Its name, chosen by the user and unique for this volume.
+   *   source?   json  For remove_snapshot: what snapshot returned, unless that reply was lost.
+   *   secrets?  secrets
+   * Reply:
+   *   source?   json  Identifies the snapshot for create and remove_snapshot; at most 1 KiB.
    * Errors:
    *   NOTFOUND  there is no such volume
    * [changes volume] [120 s] [optional] [controller] */

@@ -88,9 +88,10 @@ class Disks : public VolumeDriver {
       note(request.volume, "bytes", request.capacity_bytes);
     return noted(request.volume, "bytes");
   }
-  void snapshot(const SnapshotVolume& request) override {
+  json snapshot(const SnapshotVolume& request) override {
     if (!fs::create_directory(disk(request.volume) / request.snapshot) && wrong("snapshots-once"))
       throw Failure(SKEP_E_EXISTS, "the snapshot exists");
+    return nullptr;
   }
 
  protected:

@@ -43,9 +43,10 @@ TEST_CASE("any option of cluster volumes makes one") {
 
 TEST_CASE("what cluster volumes lack, or an unconfirmed release, never reaches the daemon") {
   FakeDaemon daemon;
-  for (const std::string option : {"secret", "topology-preferred", "topology-required", "type"})
-    CHECK(run_skep(daemon, "volume create --" + option + " block data")
-              .starts_with("not implemented"));
+  CHECK(run_skep(daemon, "volume create --type block data").starts_with("not implemented"));
+  for (const std::string option : {"--secret", "--topology-preferred", "--topology-required"})
+    CHECK(run_skep(daemon, "volume create " + option + " a data")
+              .starts_with(option + ": expected KEY="));
   CHECK(run_skep(daemon, "volume create --limit-bytes much data").starts_with("--limit-bytes: "));
   CHECK(run_skep(daemon, "volume update data") ==
         "give --availability or --required-bytes\nexit 1\n");

@@ -144,6 +144,7 @@ TEST_CASE("a cluster volume and a hold round-trip, and an unknown state is refus
                                     "busy",
                                     failure,
                                     1};
+  const Topology zone{Labels{{"zone", "a"}}};
   const ClusterVolumeSpec spec{"data",
                                "rbd",
                                {{"size", "1G"}},
@@ -153,7 +154,10 @@ TEST_CASE("a cluster volume and a hold round-trip, and an unknown state is refus
                                VolumeSharing::all,
                                NodeAvailability::drain,
                                1,
-                               2};
+                               2,
+                               {VolumeSecret{"key", "token"}},
+                               {zone},
+                               {zone}};
   const ClusterVolume volume{{{1, 2}},
                              samples::task().meta,
                              spec,
@@ -164,8 +168,12 @@ TEST_CASE("a cluster volume and a hold round-trip, and an unknown state is refus
                              {{3, 4}},
                              5,
                              {attachment},
-                             {{"monday", {9}, StorageState::ready, failure}},
-                             {"db.1:/data"}};
+                             {{"monday", {9}, StorageState::ready, failure, "7"}},
+                             {"db.1:/data"},
+                             true,
+                             {zone},
+                             {{"key", "data"}},
+                             "7"};
   survives<proto::ClusterVolume>(volume);
   sample_is_full<proto::ClusterVolume>(volume);
   const VolumeLease hold{{{1, 2}}, volume.meta, {"data"}, {{3, 4}}, "a move",

@@ -70,8 +70,15 @@ inline model::Node node() {
   n.description.data_path = n.data_path = {0x0a000008};
   n.description.clear_tunnel = model::TunnelState::probed;
   n.description.encrypted_tunnel = model::TunnelState::cut_off;
-  n.description.cluster_drivers = {
-      {"rbd", "volume-rbd", "10.0.0.1", true, model::VolumeFence::node}};
+  n.description.cluster_drivers = {{"rbd",
+                                    "volume-rbd",
+                                    "10.0.0.1",
+                                    true,
+                                    model::VolumeFence::node,
+                                    true,
+                                    true,
+                                    true,
+                                    {{"zone", "a"}}}};
   n.status = {
       model::NodeState::disconnected, "heartbeat failure", "10.0.0.7", {1'700'000'000}, {9}};
   n.role = model::NodeRole::manager;

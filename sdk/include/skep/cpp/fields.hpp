@@ -50,6 +50,8 @@ class Secrets {
     if (const std::string* value = find(name)) return *value;
     throw Failure(SKEP_E_INVALID, "\"secrets." + name + "\" is missing");
   }
+  // All secrets by name, for a driver that passes them on. Borrowed from this object.
+  const TextMap& all() const noexcept { return values_; }
   void put(const std::string& name, const std::string& value) { values_[name] = value; }
 
  private:
