@@ -3,7 +3,7 @@
 # The libraries that it depends on are read from the binaries, so that list can't go stale.
 install(TARGETS skep skepd skep-dns skep-plugin-host skep-plugin-test skep-ports skep-socket DESTINATION bin COMPONENT node)
 install(TARGETS lb-ebpf lb-ipvs net-bridge net-vxlan runtime-containerd skep-log skep-log-forward skep-archive
-  volume-local volume-rbd volume-rexray DESTINATION lib/skep/plugins COMPONENT node)
+  volume-csi volume-local volume-rbd volume-rexray DESTINATION lib/skep/plugins COMPONENT node)
 install(PROGRAMS packaging/docker DESTINATION lib/skep COMPONENT node)
 install(FILES packaging/skep-guard.service packaging/skepd.service DESTINATION lib/systemd/system COMPONENT node)
 install(FILES packaging/50-skep.conf DESTINATION lib/sysctl.d COMPONENT node)

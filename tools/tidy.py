@@ -436,7 +436,7 @@ def check_guard(path):
 # ---- protobuf --------------------------------------------------------------------------------------------
 
 # These mirror a third party's field numbers and are documented upstream.
-PROTO_FOREIGN = {"plugins/runtime-containerd/proto/cri.proto"}
+PROTO_FOREIGN = {"plugins/runtime-containerd/proto/cri.proto", "plugins/volume-csi/csi.proto"}
 PROTO_FIELD = re.compile(r"^\s*(repeated |optional )?[\w.]+ \w+ = \d+( \[[^\]]*\])?;")
 
 

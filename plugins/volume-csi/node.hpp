@@ -1,0 +1,43 @@
+// A CSI volume on this node. The plugin mounts it once, however many tasks use it.
+//
+// Its folder holds `staging` and `target`, which are CSI's two paths, and the file `handle`, which
+// exists only while the mount is complete. The kernel is asked whether a mount exists: the plugin
+// runs in another mount namespace, so its success doesn't prove that. Methods throw Failure.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include "client.hpp"
+
+namespace skep::volume_csi {
+
+class NodeVolume {
+ public:
+  // `plugin` must outlive this object. `folder` need not exist.
+  NodeVolume(const Client& plugin, std::filesystem::path folder)
+      : plugin_(plugin), folder_(std::move(folder)) {}
+
+  // The root of the volume's file system.
+  std::filesystem::path target() const { return folder_ / "target"; }
+  // The folder that tasks get. The root may have lost+found, which databases refuse.
+  std::filesystem::path data() const { return target() / "data"; }
+  // Whether tasks can use data(). Needs neither the plugin nor the storage.
+  bool is_ready() const;
+  // The handle with which it was mounted. Requires: is_ready().
+  json handle() const;
+
+  // Mounts the volume, or completes an interrupted mount.
+  void mount(const sdk::StageVolume& request) const;
+  // Grows the file system to the volume's capacity. Is cheap if that was done before.
+  void grow(const sdk::StageVolume& request) const;
+  // Undoes as much of mount() as was done, and removes the folder.
+  void unmount(const sdk::UnstageVolume& request) const;
+
+ private:
+  std::filesystem::path staging() const { return folder_ / "staging"; }
+  void unmount_path(const char* method, const std::string& id, const std::string& path) const;
+
+  const Client& plugin_;
+  std::filesystem::path folder_;
+};
+
+}  // namespace skep::volume_csi
