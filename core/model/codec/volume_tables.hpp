@@ -1,0 +1,140 @@
+// The field tables of volumes. They are a part of tables.cpp, which alone includes this file.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include "core/model/codec/enums.hpp"
+#include "core/model/codec/fields.hpp"
+
+namespace skep::codec {
+
+void fields(auto& visit, Is<model::VolumeClaim> auto& value) {
+  visit(OrNone{value.id}, SKEP_WIRE(id));
+  SKEP_FIELD(meta);
+  SKEP_FIELD(service);
+  SKEP_FIELD(slot);
+  SKEP_FIELD(volume);
+  visit(OrNone{value.node}, SKEP_WIRE(node));
+  SKEP_FIELD(hostname);
+  SKEP_FIELD(former_hostname);
+  visit(OrNone{value.moved_task}, SKEP_WIRE(moved_task));
+}
+
+void fields(auto& visit, Is<model::Topology> auto& value) {
+  SKEP_FIELD(segments);
+}
+
+void fields(auto& visit, Is<model::VolumeSecret> auto& value) {
+  SKEP_FIELD(key);
+  SKEP_FIELD(secret);
+}
+
+void fields(auto& visit, Is<model::ClusterVolumeSpec> auto& value) {
+  SKEP_FIELD(name);
+  SKEP_FIELD(driver);
+  SKEP_FIELD(options);
+  SKEP_FIELD(labels);
+  SKEP_FIELD(group);
+  SKEP_FIELD(scope);
+  SKEP_FIELD(sharing);
+  SKEP_FIELD(availability);
+  SKEP_FIELD(required_bytes);
+  SKEP_FIELD(limit_bytes);
+  SKEP_FIELD(secrets);
+  SKEP_FIELD(required);
+  SKEP_FIELD(preferred);
+}
+
+void fields(auto& visit, Is<model::VolumeFailure> auto& value) {
+  SKEP_FIELD(error);
+  SKEP_FIELD(failures);
+  SKEP_FIELD(given_up);
+}
+
+void fields(auto& visit, Is<model::VolumeUser> auto& value) {
+  SKEP_FIELD(id);
+  SKEP_FIELD(use);
+  SKEP_FIELD(state);
+}
+
+void fields(auto& visit, Is<model::VolumeAttachment> auto& value) {
+  SKEP_FIELD(node);
+  SKEP_FIELD(hostname);
+  SKEP_FIELD(driver);
+  SKEP_FIELD(state);
+  SKEP_FIELD(epoch);
+  SKEP_FIELD(context);
+  SKEP_FIELD(capacity_bytes);
+  SKEP_FIELD(users);
+  SKEP_FIELD(wait_reason);
+  SKEP_FIELD(failure);
+  SKEP_FIELD(refusals);
+}
+
+void fields(auto& visit, Is<model::VolumeSnapshot> auto& value) {
+  SKEP_FIELD(name);
+  SKEP_FIELD_AS(created_at, created_at_unix_ns);
+  SKEP_FIELD(state);
+  SKEP_FIELD(failure);
+  SKEP_FIELD(source);
+}
+
+void fields(auto& visit, Is<model::ClusterVolume> auto& value) {
+  SKEP_FIELD(id);
+  SKEP_FIELD(meta);
+  SKEP_FIELD(spec);
+  SKEP_FIELD(state);
+  SKEP_FIELD(handle);
+  SKEP_FIELD(capacity_bytes);
+  SKEP_FIELD(failure);
+  visit(OrNone{value.controller}, SKEP_WIRE(controller));
+  SKEP_FIELD(epoch);
+  SKEP_FIELD(attachments);
+  SKEP_FIELD(snapshots);
+  SKEP_FIELD(owners);
+  SKEP_FIELD(managers_only);
+  SKEP_FIELD(accessible);
+  SKEP_FIELD(secret_data);
+  SKEP_FIELD(source);
+}
+
+void fields(auto& visit, Is<model::VolumeChange> auto& value) {
+  SKEP_FIELD(kind);
+  visit(OrNone{value.volume}, SKEP_WIRE(volume));
+  SKEP_FIELD(version);
+  SKEP_FIELD(spec);
+  SKEP_FIELD(snapshot);
+  SKEP_FIELD(force);
+}
+
+void fields(auto& visit, Is<model::VolumeLease> auto& value) {
+  visit(OrNone{value.id}, SKEP_WIRE(id));
+  SKEP_FIELD(meta);
+  SKEP_FIELD(volumes);
+  visit(OrNone{value.node}, SKEP_WIRE(node));
+  SKEP_FIELD(purpose);
+  SKEP_FIELD(stops_users);
+  SKEP_FIELD(writes);
+  SKEP_FIELD_AS(expires_at, expires_at_unix_ns);
+  visit(OrNone{value.cluster_volume}, SKEP_WIRE(cluster_volume));
+}
+
+void fields(auto& visit, Is<model::VolumeStep> auto& value) {
+  SKEP_FIELD(volume);
+  SKEP_FIELD(action);
+  visit(OrNone{value.node}, SKEP_WIRE(node));
+  SKEP_FIELD(epoch);
+  SKEP_FIELD(capacity_bytes);
+  visit(OrNone{value.user}, SKEP_WIRE(user));
+  SKEP_FIELD(snapshot);
+}
+
+void fields(auto& visit, Is<model::VolumeReport> auto& value) {
+  SKEP_FIELD(step);
+  SKEP_FIELD(outcome);
+  SKEP_FIELD(text);
+  SKEP_FIELD(capacity_bytes);
+  SKEP_FIELD(staged_late);
+  SKEP_FIELD(accessible);
+}
+
+}  // namespace skep::codec
