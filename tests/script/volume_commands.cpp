@@ -62,13 +62,15 @@ model::NodeId VolumeScript::node(std::istream& words) const {
 Status VolumeScript::add_drivers(store::Draft& draft, std::istream& words) {
   model::VolumeFence fence{};
   const std::string kind = next_word(words);
-  if (kind != "plain") read_enum(fence, kind, {"none", "volume", "node"});
+  if (kind != "plain" && kind != "zoned") read_enum(fence, kind, {"none", "volume", "node"});
   for (size_t index = 0; index < world_.nodes(); ++index) {
     model::Node row = *draft.node(world_.node(index));
     for (const std::string name : {"disk", "share"}) {
       row.description.plugins.push_back({"Volume", name});
       if (kind != "plain")
         row.description.cluster_drivers.push_back({name, name, "", name == "disk", fence});
+      if (kind != "zoned") continue;
+      row.description.cluster_drivers.back().topology["zone"] = row.description.hostname;
     }
     draft.put(std::move(row));
   }
@@ -157,6 +159,9 @@ std::string VolumeScript::steps(std::istream& words) {
       text += " " + attachment_of(*volume, step.node)->hostname;
     text += "\n";
     model::VolumeReport report{step};
+    const auto* driver = model::cluster_driver_of(*view.node(next->worker), volume->spec.driver);
+    if (driver && !driver->topology.empty())
+      report.accessible.emplace_back().segments["zone"] = "node2";
     if (action == odd && has_failed.insert(step.volume).second) report = {step, outcome, "no luck"};
     world_.ask(requests::report_volume, next->worker, report, world_.now());
   }

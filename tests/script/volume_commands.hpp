@@ -2,6 +2,8 @@
 //
 //   driver none|volume|node            nodes get the drivers "disk" and "share", with that fence
 //   driver plain                       the same, but without cluster volumes
+//   driver zoned                       without a fence; each node is a zone, and
+//                                      new volumes land in that of node 2
 //   volume create NAME KEY=VALUE...    keys: driver, group, scope, sharing, availability, bytes
 //   volume update NAME KEY=VALUE...
 //   volume rm|forget|release NAME      `forget` is `rm --force`
