@@ -107,7 +107,7 @@ Result<Json> stopped_copy(const Json& service, const Json& tasks,
   bool has_bind = false, by_slot = false;
   for (const Json& mount : array_at(spec, kMountsPath)) {
     const std::string type = text_at(mount, "/Type"), source = text_at(mount, "/Source");
-    if (type == "cluster") return cannot("it has a CSI volume, and skep has other drivers");
+    if (type == "cluster") return cannot("it has a CSI volume, which skep can't take over");
     if (source.find(".ID") != source.npos)
       return cannot("the name " + source + " depends on an id, which would change");
     if (type == "volume" && source.empty())
