@@ -80,7 +80,7 @@ soak() {
     fetch_dockerd
     fetch_firewalls iptables libip4tc2 libip6tc2
   fi
-  ! grep -qE 'tests/apps|^import images' "$file" || python3 tests/apps/base_layer.py
+  ! grep -qE 'tests/apps|^import images|^from failover ' "$file" || python3 tests/apps/base_layer.py
   say "$name at $(git describe --always --dirty)"
   as_root tests/isolated.sh "${command[@]}"
 }

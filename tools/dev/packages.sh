@@ -48,6 +48,7 @@ links and images that unit tests make: iproute2 busybox-static
 node_test_packages="
 $run_packages
 tests on real nodes: python3-pytest jq tmux bpftool gcc
+the CSI plugin of the tests: python3-grpcio python3-protobuf e2fsprogs
 backups as stock tar reads and writes them: zstd
 certificates as a client reads them: openssl
 encrypted networks on a kernel without WireGuard: wireguard-go
