@@ -133,6 +133,7 @@ Result<Exit> run(Command command, const RunOptions& options) {
   Result<Child> child = spawn(command);
   if (!child) return tl::unexpected(child.error());
   if (const int exceeded = wait_within_bounds(*child, output->get(), options)) {
+    if (command.own_session) killpg(child->pid(), SIGKILL);
     child->kill();
     if (options.reap_later) options.reap_later(child->release().release());
     return cant("finish", command.arguments[0], exceeded);

@@ -80,7 +80,7 @@ struct Exit {
   std::string output;  // of the streams that are kCaptured
 };
 // Runs a program to its end. If it exceeds the timeout or the output limit it is killed, and the
-// error is ETIMEDOUT or EFBIG.
+// error is ETIMEDOUT or EFBIG. With own_session, its whole process group is killed.
 Result<Exit> run(Command command, const RunOptions& options = {});
 
 // Builds an argv or envp array that points into `texts`. Call it before a fork: it allocates.
