@@ -469,7 +469,9 @@ json BridgeDriver::join(const json& request) {
   net::VethPair pair = pair_of(network, endpoint.id);
   pair.netns = in.at("netns").text(1);
   pair.interface = {interface, network.mtu, endpoint.mac, with_prefix(network, endpoint.address)};
-  if (default_route) pair.interface.gateway = to_text(network.gateway);
+  if (default_route || !network.internal) pair.interface.gateway = to_text(network.gateway);
+  // Published ports must answer through the bridge, even if another network has the default route.
+  if (!default_route && !network.internal) pair.interface.gateway_source = pair.interface.address;
   restrict_pair(network, in, pair);
   net::connect_pair(node().netlink, pair);
   net::add_entry(node().netlink, neighbour_of(endpoint));

@@ -8,6 +8,7 @@
 #include <linux/ipv6.h>
 #include <linux/pkt_cls.h>
 #include <netlink/msg.h>
+#include <netlink/route/rule.h>
 
 #include <algorithm>
 #include <cstring>
@@ -41,6 +42,46 @@ void add_subnet_route(nl_sock* socket, int link, const std::string& cidr, const 
   rtnl_route_add_nexthop(route.get(), hop);  // takes over `hop`
   const int error = rtnl_route_add(socket, route.get(), NLM_F_CREATE);
   if (-error != NLE_EXIST) require(error, "the route of ", cidr);
+}
+
+// The routing table for packets from the address `cidr`. Its number is the address itself.
+uint32_t table_of(const std::string& cidr) {
+  return ntohl(inet_addr(cidr.substr(0, cidr.find('/')).c_str()));
+}
+
+// Routes the packets from spec.gateway_source through spec.gateway. A strict rp_filter follows the
+// same rule. The rule outlives the link, but has no effect without the link's route.
+void route_by_source(Netlink& netlink, int link, const LinkSpec& spec) {
+  constexpr uint32_t kPriority = 32000;  // shortly before the main table
+  const std::string& source = spec.gateway_source;
+  const auto must = [&](int error) {
+    if (-error != NLE_EXIST) require(error, "routing (CONFIG_IP_MULTIPLE_TABLES) from ", source);
+  };
+  netlink.add_default_route(link, spec.gateway, table_of(source));
+  const Route own_subnet(checked(rtnl_route_alloc()));
+  must(rtnl_route_set_dst(own_subnet.get(), subnet_of(source).get()));
+  must(rtnl_route_set_type(own_subnet.get(), RTN_THROW));  // leaves it to the main table
+  rtnl_route_set_table(own_subnet.get(), table_of(source));
+  const std::unique_ptr<rtnl_rule, Freer<rtnl_rule_put>> rule(checked(rtnl_rule_alloc()));
+  must(rtnl_rule_set_src(rule.get(), parse(source.substr(0, source.find('/')), AF_INET).get()));
+  rtnl_rule_set_prio(rule.get(), kPriority);
+  rtnl_rule_set_action(rule.get(), FR_ACT_TO_TBL);
+  rtnl_rule_set_table(rule.get(), table_of(source));
+  netlink.request([&](nl_sock* socket) {
+    must(rtnl_route_add(socket, own_subnet.get(), NLM_F_EXCL));
+    must(rtnl_rule_add(socket, rule.get(), NLM_F_EXCL));
+  });
+}
+
+bool has_source_rule(Netlink& netlink, const std::string& source) {
+  nl_cache* list = nullptr;
+  netlink.request([&](nl_sock* socket) {
+    require(rtnl_rule_alloc_cache(socket, AF_INET, &list), "the list of routing rules");
+  });
+  bool found = false;
+  consume<rtnl_rule>(
+      list, [&](rtnl_rule* rule) { found |= rtnl_rule_get_table(rule) == table_of(source); });
+  return found;
 }
 
 std::vector<std::string> addresses_of(const LinkSpec& spec) {
@@ -198,7 +239,11 @@ int correct_link(Netlink& netlink, const LinkSpec& spec) {
     netlink.request(
         [&](nl_sock* socket) { add_subnet_route(socket, link.index, subnet, spec.address); });
   }
-  if (!spec.gateway.empty()) netlink.add_default_route(link.index, spec.gateway);
+  if (!spec.gateway_source.empty()) {
+    route_by_source(netlink, link.index, spec);
+  } else if (!spec.gateway.empty()) {
+    netlink.add_default_route(link.index, spec.gateway);
+  }
   for (const auto& [address, mac] : spec.neighbours) add_entry(netlink, {link.index, address, mac});
   return link.index;
 }
@@ -232,11 +277,12 @@ void LinkSnapshot::read_routes(nl_sock* socket) {
     rtnl_route* route = nullptr;
     if (rtnl_route_parse(nlmsg_hdr(message.get()), &route) < 0) continue;
     const Route owner(route);
-    if (rtnl_route_get_table(route) != RT_TABLE_MAIN || rtnl_route_get_nnexthops(route) != 1)
-      continue;
+    if (rtnl_route_get_nnexthops(route) != 1) continue;
     rtnl_nexthop* const hop = rtnl_route_nexthop_n(route, 0);
     const nl_addr* const gateway = rtnl_route_nh_get_gateway(hop);
-    if (gateway == nullptr) {
+    if (rtnl_route_get_table(route) != RT_TABLE_MAIN) {
+      if (gateway) source_gateways_.emplace(rtnl_route_nh_get_ifindex(hop), text_of(gateway));
+    } else if (gateway == nullptr) {
       subnets_.emplace(rtnl_route_nh_get_ifindex(hop), text_of(rtnl_route_get_dst(route)));
     } else if (nl_addr_get_prefixlen(rtnl_route_get_dst(route)) == 0) {
       gateways_.emplace(rtnl_route_nh_get_ifindex(hop), text_of(gateway));
@@ -317,7 +363,12 @@ bool LinkSnapshot::compare(const LinkSpec& spec, const std::string& subject, Dri
     need(subnets_, "route to", text_of(subnet_of(address).get()));
   }
   for (const std::string& subnet : spec.more_subnets) need(subnets_, "route to", subnet);
-  if (!spec.gateway.empty()) need(gateways_, "default route via", spec.gateway);
+  if (!spec.gateway_source.empty()) {
+    need(source_gateways_, "route for replies via", spec.gateway);
+    if (!has_source_rule(netlink_, spec.gateway_source)) report("lacks its routing rule");
+  } else if (!spec.gateway.empty()) {
+    need(gateways_, "default route via", spec.gateway);
+  }
   for (const auto& [address, mac] : spec.neighbours) {
     if (drift.size() == reported && !has_entry({link.index, address, mac}))
       report("lacks the neighbour " + address);

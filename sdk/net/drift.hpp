@@ -40,6 +40,9 @@ struct LinkSpec {
   FrameFilter egress = {};
   std::map<std::string, std::string> neighbours = {};  // permanent: address to MAC
   std::string mac_behind = {};  // of the port: it has the bridge's static entry for this MAC
+  // If set, `gateway` isn't the default route. It only carries the packets from this address (with
+  // prefix) to other subnets, so that replies leave by the link on which their requests came.
+  std::string gateway_source = {};
 };
 
 // Makes an existing interface match `spec`, and returns its index. Throws UNAVAILABLE if the
@@ -73,6 +76,7 @@ class LinkSnapshot {
   std::set<std::pair<int, std::string>> addresses_;
   std::set<std::pair<int, std::string>> subnets_;
   std::set<std::pair<int, std::string>> gateways_;
+  std::set<std::pair<int, std::string>> source_gateways_;  // in tables other than the main one
   std::set<std::pair<int, int>> switches_on_;
   std::set<int> ipv6_on_;
 };

@@ -211,14 +211,15 @@ void Netlink::add_address(int index, const std::string& cidr) {
   if (-error != NLE_EXIST) require(error, "the address ", cidr);
 }
 
-void Netlink::add_default_route(int index, const std::string& gateway) {
+void Netlink::add_default_route(int index, const std::string& gateway,
+                                std::optional<uint32_t> table) {
   const std::lock_guard lock(mutex_);
   const Route route(checked(rtnl_route_alloc()));
   const Address everywhere = parse("0.0.0.0/0", AF_INET);
   const Address via = parse(gateway, AF_INET);
   require(rtnl_route_set_dst(route.get(), everywhere.get()), "the default route");
   require(rtnl_route_set_family(route.get(), AF_INET), "the default route");
-  rtnl_route_set_table(route.get(), RT_TABLE_MAIN);
+  rtnl_route_set_table(route.get(), table.value_or(RT_TABLE_MAIN));
   rtnl_route_set_protocol(route.get(), RTPROT_STATIC);
   rtnl_route_set_scope(route.get(), RT_SCOPE_UNIVERSE);
   rtnl_nexthop* hop = checked(rtnl_route_nh_alloc());

@@ -90,9 +90,9 @@ class Netlink {
   void make_port(int link, int bridge);
   // Turns a flag of a bridge port on or off. `attribute` is one of the kernel's IFLA_BRPORT_*.
   void set_port_switch(int link, int attribute, bool on);
-  // These succeed if the address or route already exists.
+  // These succeed if the address or route already exists. The default `table` is the main one.
   void add_address(int index, const std::string& cidr);
-  void add_default_route(int index, const std::string& gateway);
+  void add_default_route(int index, const std::string& gateway, std::optional<uint32_t> table = {});
 
   // Calls `send` with the locked socket, for a netlink request that this class has no method for.
   template <class Send>
