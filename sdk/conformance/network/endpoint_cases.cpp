@@ -163,8 +163,11 @@ Status drift(Run& run) {
   SKEP_TRY(run.ok(before));
   SKEP_TRY(run.that(before.field("drift").empty(), "no drift of what was just made", before));
   if (interfaces_here() == not_the_drivers) {
-    SKEP_TRY(take_away(run, *driver, net, {one}));
-    return run.skip("the driver has no links in the node's namespace that could be set down");
+    // As with macvlan, the driver's only link is the one in the container.
+    SKEP_TRY(inside_netns(one.netns, [] {
+      set_new_ones_down({"lo"});
+      return Status();
+    }));
   }
   set_new_ones_down(not_the_drivers);
   const Outcome after = driver->call(network("check"), named(net, one));

@@ -11,6 +11,7 @@
 #include "sdk/conformance/namespaces.hpp"
 #include "sdk/conformance/network/probe.hpp"
 #include "sdk/conformance/network/traffic.hpp"
+#include "sdk/conformance/network/wiring.hpp"
 
 namespace skep::conformance {
 namespace {
@@ -64,7 +65,14 @@ std::vector<Step> global_steps() {
 class NetworkKind : public Kind {
  public:
   std::string_view name() const override { return "network"; }
-  Status prepare(Run& run) const override { return network_possible(run); }
+  Status prepare(Run& run) const override {
+    if (!profile(run).value("lan", false)) return network_possible(run);
+    SKEP_TRY(wiring_possible(run));
+    SKEP_TRY_ASSIGN(const std::string lan, scratch_netns(run, "lan"));
+    SKEP_TRY(run_ip(kNodeNetns, fmt::format("link add {} up type veth peer name eth0 netns \"{}\"",
+                                            kLanInterface, lan)));
+    return run_ip(lan, "link set eth0 up");
+  }
 
   Result<Object> object(Run& run, int number) const override {
     Object made;

@@ -4,6 +4,7 @@
 // A driver works in its process's network namespace, which is new for each case (namespaces.hpp).
 // In the profile (the user's JSON file about the driver), "network" may have {"subnets": "10.213",
 // "create": {..}}: the first two bytes of the test subnets, and extra fields for `create`.
+// With "lan": true, the node has an interface `lan0`, for a driver that needs a parent.
 //
 // An overlay ("global") driver is also given a gateway, a tunnel that ends at 127.0.0.1, and its
 // endpoints' addresses. Only global_cases.cpp has a second node.

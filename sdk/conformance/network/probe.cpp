@@ -88,7 +88,7 @@ std::vector<std::string> made_here() {
   const std::vector<InterfaceSeen> interfaces = interfaces_seen();
   if (interfaces.empty()) found.emplace_back("no list of interfaces");  // loopback is always there
   for (const InterfaceSeen& one : interfaces) {
-    if (one.name != "lo") found.push_back("the interface " + one.name);
+    if (one.name != "lo" && one.name != kLanInterface) found.push_back("the interface " + one.name);
   }
   return found;
 }

@@ -13,6 +13,9 @@
 
 namespace skep::conformance {
 
+// The interface that the kit gives the node if the profile asks for it. made_here() leaves it out.
+inline constexpr const char* kLanInterface = "lan0";
+
 struct InterfaceSeen {
   std::string name;
   bool up = false;
