@@ -2,7 +2,7 @@
 #
 # The libraries that it depends on are read from the binaries, so that list can't go stale.
 install(TARGETS skep skepd skep-dns skep-plugin-host skep-plugin-test skep-ports skep-socket DESTINATION bin COMPONENT node)
-install(TARGETS lb-ebpf lb-ipvs net-bridge net-vxlan runtime-containerd skep-log skep-log-forward skep-archive
+install(TARGETS lb-ebpf lb-ipvs net-bridge net-cni net-vxlan runtime-containerd skep-log skep-log-forward skep-archive
   volume-csi volume-local volume-rbd volume-rexray DESTINATION lib/skep/plugins COMPONENT node)
 install(PROGRAMS packaging/docker DESTINATION lib/skep COMPONENT node)
 install(FILES packaging/skep-guard.service packaging/skepd.service DESTINATION lib/systemd/system COMPONENT node)
@@ -32,7 +32,7 @@ set(CPACK_DEBIAN_PACKAGE_SHLIBDEPS ON)
 set(CPACK_DEBIAN_PACKAGE_DEPENDS "containerd | containerd.io, ca-certificates, nftables, passwd, procps, tini")
 set(CPACK_DEBIAN_PACKAGE_BREAKS "runc (<< 1.1)")  # it would leave the mounts below a read-only one writable
 set(CPACK_DEBIAN_PACKAGE_RECOMMENDS "apparmor, kmod")
-set(CPACK_DEBIAN_PACKAGE_SUGGESTS "ceph-common, e2fsprogs")  # for volume-rbd
+set(CPACK_DEBIAN_PACKAGE_SUGGESTS "ceph-common, e2fsprogs, containernetworking-plugins")  # for volume-rbd and net-cni
 set(CPACK_DEBIAN_PACKAGE_CONTROL_EXTRA postinst prerm postrm triggers)
 list(TRANSFORM CPACK_DEBIAN_PACKAGE_CONTROL_EXTRA PREPEND ${CMAKE_CURRENT_LIST_DIR}/)
 set(CPACK_DEBIAN_PACKAGE_CONTROL_STRICT_PERMISSION ON)

@@ -72,6 +72,10 @@ subnet = "172.30.0.0/16"
 bridge = "skep0"
 [plugins.net-vxlan]
 path = {}
+[plugins.net-cni]
+path = {}
+[plugins.net-cni.config]
+config_dir = {}
 [plugins.volume-local]
 path = {}
 )";
@@ -79,7 +83,7 @@ path = {}
   return fmt::format(kText, quoted(node.dir / "data"), quoted(node.run_dir()), node.name,
                      quoted(node.api_socket()), plugin("runtime-containerd"),
                      quoted(node.containerd_socket()), plugin("net-bridge"), plugin("net-vxlan"),
-                     plugin("volume-local"));
+                     plugin("net-cni"), quoted(node.dir / "net-cni"), plugin("volume-local"));
 }
 
 std::string rbd_toml(const Layout& layout) {

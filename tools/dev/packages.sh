@@ -52,6 +52,7 @@ the CSI plugin of the tests: python3-grpcio python3-protobuf e2fsprogs
 backups as stock tar reads and writes them: zstd
 certificates as a client reads them: openssl
 encrypted networks on a kernel without WireGuard: wireguard-go
+macvlan and ipvlan networks: containernetworking-plugins
 "
 client_packages='
 the Engine API as Python and Ansible speak it: python3-docker
