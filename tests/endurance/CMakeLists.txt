@@ -18,6 +18,9 @@ add_test(NAME integration.dns COMMAND bash ${integration}/dns/isolated.sh $<TARG
 set_tests_properties(integration.dns PROPERTIES TIMEOUT 120 SKIP_RETURN_CODE 77)
 add_test(NAME integration.net_bridge COMMAND net_bridge_test)
 set_tests_properties(integration.net_bridge PROPERTIES TIMEOUT 300 SKIP_RETURN_CODE 77)
+add_test(NAME integration.net_cni COMMAND ${Python3_EXECUTABLE} -B ${integration}/net_cni/net_cni_test.py)
+set_tests_properties(integration.net_cni PROPERTIES
+  TIMEOUT 300 SKIP_RETURN_CODE 77 ENVIRONMENT SKEP_PLUGINS=${SKEP_PLUGIN_OUTPUT_DIRECTORY})
 skep_isolated_test(integration.runtime_plugin.recovery 300 $<TARGET_FILE:runtime_plugin_test>
   --filenames-as-tags "[#recovery_test]")
 skep_isolated_test(runtime_conformance 600 ${Python3_EXECUTABLE}
@@ -25,6 +28,8 @@ skep_isolated_test(runtime_conformance 600 ${Python3_EXECUTABLE}
 
 # The conformance kit over further drivers, and in further modes.
 skep_conformance_test(overlay_conformance network net-vxlan process)
+skep_conformance_test(cni_conformance network net-cni process)
+skep_conformance_test(cni_conformance_in_process network net-cni in-process)
 add_test(NAME integration.lb_ebpf.conformance--in-process COMMAND skep-plugin-test $<TARGET_FILE:lb-ebpf> --in-process)
 function(volume_local_conformance profile)
   add_test(NAME integration.volume_local.${profile}${ARGN}

@@ -20,3 +20,8 @@ set_tests_properties(vm_swap PROPERTIES RUN_SERIAL ON)
 add_test(NAME vm_ipvs COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/run --cpus 1 --timeout 2300
   python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/ipvs_test.py)
 set_tests_properties(vm_ipvs PROPERTIES SKIP_RETURN_CODE 77 TIMEOUT 2400)
+
+# net-cni with ipvlan and VLANs.
+add_test(NAME vm_ipvlan COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/run --slow 5 --cpus 1 --timeout 900
+  python3 -B ${CMAKE_SOURCE_DIR}/tests/integration/net_cni/net_cni_test.py OtherKernel)
+set_tests_properties(vm_ipvlan PROPERTIES SKIP_RETURN_CODE 77 TIMEOUT 1000)

@@ -1,5 +1,5 @@
 # Runs the conformance kit on the shipped drivers, against their real backends. tests/endurance runs
-# it in process and on net-vxlan too, and the runtime driver's own test, which takes minutes.
+# it in process and on the other network drivers too, and the runtime driver's own test, which takes minutes.
 #
 # The kit checks the contract. These programs provide the environment (a private containerd,
 # registry and network namespace) and check it for leaks afterwards.

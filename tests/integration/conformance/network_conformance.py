@@ -17,6 +17,7 @@ import tempfile
 SKIPPED = 77
 PROFILES = {
     "net-bridge": {"config": {"subnet": "172.31.7.0/24", "bridge": "skepkit0", "mtu": 1400}},
+    "net-cni": {"network": {"lan": True, "create": {"driver": "macvlan", "options": {"parent": "lan0"}}}},
     "net-vxlan": {},
 }
 LOOKS = {
@@ -36,7 +37,7 @@ def main(kit, host, driver, mode, *options):
     if os.geteuid() != 0:
         print("SKIP: needs root, for network namespaces")
         return SKIPPED
-    for program in ("ip", "nft", "unshare"):
+    for program in ("ip", "nft", "unshare", *(["/usr/lib/cni/macvlan"] if driver.endswith("net-cni.so") else [])):
         if shutil.which(program) is None:
             print(f"SKIP: needs {program}, which is not installed")
             return SKIPPED
