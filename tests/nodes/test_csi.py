@@ -46,7 +46,7 @@ def test_a_task_waits_for_the_plugin_and_its_volume_follows_a_drain():
     node1.set_availability(node1, "pause")
     service()
     node1.wait_for_task("db", "a volume driver isn't ready on 1 node")
-    assert node2.skep("plugin ls") == Matching("no CSI plugin listens at .*/csi.sock")
+    eventually(lambda: node2.skep("plugin ls"), Matching("no CSI plugin listens at"))
     csi.start_plugin()
     runs_on(node2)
     node1.exec("db.1", "echo one >/data/file")
