@@ -18,6 +18,7 @@ namespace {
 
 constexpr std::chrono::milliseconds kProbeInterval{50};
 constexpr int kProbes = 4;
+constexpr const char* kWayOut = "; free it, or choose another address or --ip-range";
 
 // ARP about one address on one link.
 class ArpSocket {
@@ -79,7 +80,7 @@ class ArpSocket {
     if (!probes && !same(packet.arp_spa, probe_.arp_tpa)) return;
     const net::Address mac(net::checked(nl_addr_build(AF_LLC, packet.arp_sha, ETH_ALEN)));
     throw sdk::Failure(SKEP_E_BUSY, "address " + address_ + " is in use on the LAN, by " +
-                                        net::text_of(mac.get()));
+                                        net::text_of(mac.get()) + kWayOut);
   }
 
   const std::string address_;
@@ -99,7 +100,8 @@ void refuse_own_address(const std::string& address) {
     net::require(rtnl_addr_alloc_cache(socket, &list), "the list of addresses");
     net::consume<rtnl_addr>(list, [&](rtnl_addr* own) {
       if ((net::text_of(rtnl_addr_get_local(own)) + "/").starts_with(address + "/"))
-        throw sdk::Failure(SKEP_E_BUSY, "address " + address + " is in use by the node itself");
+        throw sdk::Failure(SKEP_E_BUSY,
+                           "address " + address + " is in use by the node itself" + kWayOut);
     });
   });
 }
