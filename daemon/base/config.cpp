@@ -150,7 +150,7 @@ bool is_plugin_name(std::string_view name) {
 Status read_limits(const toml::table& table, std::string path, std::string_view origin,
                    PluginSection& plugin) {
   Section section(table, std::move(path), origin);
-  SKEP_TRY(section.size("address_space", host::kAddressSpaceMin, plugin.address_space_bytes));
+  SKEP_TRY(section.size("memory", host::kMemoryMin, plugin.memory_bytes));
   SKEP_TRY(section.count("open_files", host::kOpenFilesMin, plugin.open_files));
   return section.nothing_else();
 }
@@ -547,7 +547,7 @@ full_below = "512m"
 # file; [plugins.NAME.config] goes to the driver, which says what it understands. A driver runs in a
 # process of its own (isolation = "process"), but for the shipped runtime, network and balancer
 # drivers, which are as trusted as skepd itself (isolation = "in-process"). [plugins.NAME.limits]
-# bounds that process: address_space = "512m" (or "none"), open_files = 1024. debug = true maps the
+# bounds that process: memory = "512m" (or "none"), open_files = 1024. debug = true maps the
 # file from its path, so that a debugger finds symbols.
 [plugins.runtime-containerd]
 path = "runtime-containerd.so"

@@ -28,7 +28,7 @@ struct PluginSection {
   std::string isolation;  // "process", "in-process" or empty
   bool debug = false;     // mapped from its path, so that a debugger finds symbols
   // Limits for the plugin's process.
-  int64_t address_space_bytes = int64_t{512} << 20;  // 0: none
+  int64_t memory_bytes = int64_t{512} << 20;  // 0: none
   int64_t open_files = 1024;
 };
 

@@ -50,7 +50,7 @@ drivers::PluginConfig plugin_config(const base::PluginSection& section) {
   if (section.isolation == "process") plugin.isolation = drivers::Isolation::process;
   if (section.isolation == "in-process") plugin.isolation = drivers::Isolation::in_process;
   plugin.debug = section.debug;
-  plugin.limits.address_space_bytes = section.address_space_bytes;
+  plugin.limits.memory_bytes = section.memory_bytes;
   plugin.limits.open_files = section.open_files;
   return plugin;
 }

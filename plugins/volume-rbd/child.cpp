@@ -35,10 +35,9 @@ std::optional<int> run_child(const std::function<int()>& body, std::chrono::seco
   return child.wait();
 }
 
-// Raises the rlimits and executes the program. Ceph's programs would abort under the limits that
-// the plugin host sets for a driver.
+// Executes the program. A Ceph client has a socket for each storage daemon, so it may need more than
+// the usual 1 024 descriptors.
 int execute(const std::vector<char*>& arguments) {
-  os::raise_limit(RLIMIT_AS);
   os::raise_limit(RLIMIT_NOFILE);
   execvp(arguments[0], arguments.data());
   return kCantRun;

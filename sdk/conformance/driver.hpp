@@ -82,7 +82,7 @@ struct CallOptions {
 // Settings for a new instance, other than its configuration.
 struct LoadOptions {
   host::HostShape shape;
-  int64_t address_space_bytes = int64_t{512} << 20;
+  int64_t memory_bytes = int64_t{512} << 20;
   // Map the path itself instead of a sealed copy, so that a debugger finds symbols.
   bool debug = false;
 };

@@ -35,7 +35,7 @@ class HelperProcess : public Engine, private host::HelperEvents {
     wanted.log_level = SKEP_LOG_DEBUG;
     wanted.shape = options.shape;
     wanted.debug = options.debug;
-    wanted.limits.address_space_bytes = options.address_space_bytes;
+    wanted.limits.memory_bytes = options.memory_bytes;
     SKEP_TRY_ASSIGN(helper_, host::Helper::spawn(file, plugin.identity, wanted, *this));
     const bool told =
         step_until([this] { return ready_ || refusal_ || gone_; }, Clock::now() + kLoadTimeout);

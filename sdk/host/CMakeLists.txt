@@ -15,7 +15,7 @@ set_source_files_properties(helper.cpp note.cpp spawner.cpp worker_pool.cpp
 # The helper is kept small: our code is linked in, and it uses neither OpenSSL nor fmt. libstdc++ stays shared on
 # purpose: an exception that escapes a driver can be caught only by the copy that threw it.
 skep_library(skep_plugin_process
-  SOURCES process/link.cpp process/output.cpp process/server.cpp process/threads.cpp
+  SOURCES process/link.cpp process/memory_watch.cpp process/output.cpp process/server.cpp process/threads.cpp
   LINK skep_plugin_host_lib)
 add_executable(skep-plugin-host process/main.cpp)
 target_link_libraries(skep-plugin-host PRIVATE skep_plugin_process)

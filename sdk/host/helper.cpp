@@ -45,6 +45,8 @@ tl::unexpected<Error> failed(const std::string& what) {
 }
 
 std::string how_it_ended(const siginfo_t& info) {
+  if (info.si_code == CLD_EXITED && info.si_status == kExitOverMemory)
+    return "used more memory than its limits.memory allows";
   if (info.si_code == CLD_EXITED) return "exited with code " + std::to_string(info.si_status);
   const char* name = sigdescr_np(info.si_status);
   return "killed by signal " + std::to_string(info.si_status) + " (" +
@@ -431,7 +433,7 @@ Result<std::unique_ptr<Helper>> Helper::spawn(const CheckedFile& file,
   hello.cgroup = options.limits.cgroup;
   hello.load_path = options.debug;
   hello.core_dump = options.limits.core_dump;
-  hello.address_space_bytes = options.limits.address_space_bytes;
+  hello.memory_bytes = options.limits.memory_bytes;
   hello.open_files = options.limits.open_files;
   hello.log_level = options.log_level;
   hello.shape = options.shape;

@@ -10,13 +10,16 @@
 
 namespace skep::host {
 
-// The lowest RLIMIT_AS allowed. Most goes to 4 MiB thread stacks; starting takes 10 MiB.
-inline constexpr int64_t kAddressSpaceMin = int64_t{32} << 20;  // bytes
+// The lowest limits allowed.
+inline constexpr int64_t kMemoryMin = int64_t{32} << 20;  // bytes
 inline constexpr int64_t kOpenFilesMin = 16;
 
+// The exit code of a helper that has exceeded HelperLimits::memory_bytes.
+inline constexpr int kExitOverMemory = 93;
+
 struct HelperLimits {
-  int64_t address_space_bytes = int64_t{512} << 20;  // RLIMIT_AS; 0: none
-  int64_t open_files = 1024;                         // RLIMIT_NOFILE
+  int64_t memory_bytes = int64_t{512} << 20;  // see process/memory_watch.hpp; 0: none
+  int64_t open_files = 1024;                  // RLIMIT_NOFILE
   bool core_dump = false;
   std::string cgroup;  // folder of a cgroup to enter before the library is mapped; empty: none
 };

@@ -213,7 +213,7 @@ std::string to_body(const Hello& hello) {
   packer.text(hello.cgroup);
   packer.number(hello.load_path ? 1 : 0);
   packer.number(hello.core_dump ? 1 : 0);
-  packer.number(static_cast<uint64_t>(hello.address_space_bytes));
+  packer.number(static_cast<uint64_t>(hello.memory_bytes));
   packer.number(static_cast<uint64_t>(hello.open_files));
   packer.number(static_cast<uint64_t>(hello.log_level));
   packer.number(hello.shape.abi_minor);
@@ -236,7 +236,7 @@ bool from_body(std::string_view body, Hello& hello) {
   hello.cgroup = unpacker.text();
   hello.load_path = unpacker.number() != 0;
   hello.core_dump = unpacker.number() != 0;
-  unpacker.number(hello.address_space_bytes);
+  unpacker.number(hello.memory_bytes);
   unpacker.number(hello.open_files);
   unpacker.number(hello.log_level);
   unpacker.number(hello.shape.abi_minor);

@@ -134,7 +134,7 @@ struct Hello {
   std::string cgroup;
   bool load_path = false;  // map `path` itself, not descriptor 4
   bool core_dump = false;
-  int64_t address_space_bytes = 0;
+  int64_t memory_bytes = 0;
   int64_t open_files = 0;
   int32_t log_level = SKEP_LOG_INFO;
   HostShape shape;

@@ -22,6 +22,7 @@
 #include <utility>
 
 #include "sdk/host/process/link.hpp"
+#include "sdk/host/process/memory_watch.hpp"
 #include "sdk/host/process/output.hpp"
 #include "sdk/host/process/server.hpp"
 #include "sdk/host/wire.hpp"
@@ -33,7 +34,7 @@ using namespace skep::host;
 
 constexpr int kHostSocket = 3;
 constexpr int kDriverFile = 4;
-constexpr int kArenasMax = 2;  // each malloc arena reserves 64 MiB of address space
+constexpr int kArenasMax = 2;  // each malloc arena keeps free memory of its own
 
 tl::unexpected<Error> failed(const std::string& what) {
   return fail(ErrorKind::internal, "init_failed: the helper process could not " + what + " (" +
@@ -66,10 +67,9 @@ Status apply_limits(const Hello& hello) {
   if (!hello.cgroup.empty()) SKEP_TRY(enter_cgroup(hello.cgroup));
   if (!hello.core_dump) SKEP_TRY(limit(RLIMIT_CORE, "core dumps", 0));
   if (hello.open_files > 0) SKEP_TRY(limit(RLIMIT_NOFILE, "open files", hello.open_files));
-#ifndef SKEP_SANITIZED  // sanitizers reserve terabytes
-  if (hello.address_space_bytes > 0) {
-    SKEP_TRY(limit(RLIMIT_AS, "address space", hello.address_space_bytes));
-  }
+#ifndef SKEP_SANITIZED  // sanitizers multiply the memory that a driver needs
+  if (hello.memory_bytes > 0 && !watch_memory(hello.memory_bytes))
+    return failed("watch its memory");
 #endif
   return {};
 }

@@ -1,5 +1,5 @@
-// Starts the threads of a driver's helper process. They get small stacks, because 33 default-sized
-// ones would use half of its address space limit. They never exit and are never joined.
+// Starts the threads of a driver's helper process. Their stacks have a fixed size, whatever the
+// stack limit of skepd is. They never exit and are never joined.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -88,9 +88,13 @@ skep_status exits(Instance&, skep_op*) {
   _exit(0);
 }
 skep_status eats_memory(Instance&, skep_op*) {
-  // Not written to: the limit counts addresses, and some machines take seconds to back a GiB.
-  std::vector<std::unique_ptr<char[]>> eaten;
-  for (;;) eaten.push_back(std::make_unique_for_overwrite<char[]>(size_t{16} << 20));
+  // Only 64 MiB, so that a broken limit doesn't harm the machine. The loop keeps using CPU time.
+  static std::vector<char> eaten(size_t{64} << 20, 1);
+  for (volatile char* const first = eaten.data();;) *first = 2;
+}
+// Runs a program that fails if it has inherited a limit on its memory.
+skep_status runs_a_program(Instance&, skep_op*) {
+  _exit(std::system("test $(ulimit -v) = unlimited && test $(ulimit -d) = unlimited") != 0);
 }
 skep_status hangs(Instance&, skep_op*) {
   wait_forever();
@@ -280,6 +284,7 @@ constexpr Way kWays[] = {
     {"\"stack_overflow\"", overflows_stack},
     {"\"exit\"", exits},
     {"\"memory_bomb\"", eats_memory},
+    {"\"run_program\"", runs_a_program},
     {"\"hang\"", hangs},
     {"\"spin\"", spins},
     {"\"garbage\"", writes_garbage},

@@ -81,18 +81,18 @@ TEST_CASE("a plugin's isolation is parsed and validated") {
   const auto config = base::parse_config(
       "balancers = [\"b\", \"a\"]\n[plugins.a]\npath = \"a.so\"\nisolation = \"in-process\"\n"
       "debug = true\n[plugins.b]\npath = \"b.so\"\n[plugins.b.limits]\n"
-      "address_space = \"4g\"\nopen_files = 64\n"
-      "[plugins.c]\npath = \"c.so\"\n[plugins.c.limits]\naddress_space = \"none\"\n",
+      "memory = \"4g\"\nopen_files = 64\n"
+      "[plugins.c]\npath = \"c.so\"\n[plugins.c.limits]\nmemory = \"none\"\n",
       "skepd.toml");
   REQUIRE(config);
   CHECK(config->balancers == std::vector<std::string>{"b", "a"});
   CHECK(config->plugins.at("a").isolation == "in-process");
   CHECK(config->plugins.at("a").debug);
-  CHECK(config->plugins.at("a").address_space_bytes == int64_t{512} << 20);
+  CHECK(config->plugins.at("a").memory_bytes == int64_t{512} << 20);
   CHECK(config->plugins.at("b").isolation.empty());
-  CHECK(config->plugins.at("b").address_space_bytes == int64_t{4} << 30);
+  CHECK(config->plugins.at("b").memory_bytes == int64_t{4} << 30);
   CHECK(config->plugins.at("b").open_files == 64);
-  CHECK(config->plugins.at("c").address_space_bytes == 0);
+  CHECK(config->plugins.at("c").memory_bytes == 0);
 
   const std::string plugin = "[plugins.x]\npath = \"x.so\"\n";
   CHECK(config_error(plugin + "isolation = \"none\"\n") ==
@@ -100,16 +100,16 @@ TEST_CASE("a plugin's isolation is parsed and validated") {
   CHECK_THAT(config_error(plugin + "debug = 1\n"), Catch::Contains("must be true or false"));
   const std::string limits = plugin + "[plugins.x.limits]\n";
   for (const char* size : {"512", "m", "0m", "5t", "-1g", "9999999999g"}) {
-    CHECK_THAT(config_error(limits + "address_space = \"" + size + "\"\n"),
+    CHECK_THAT(config_error(limits + "memory = \"" + size + "\"\n"),
                Catch::Contains("must be a size"));
   }
   for (const char* size : {"1k", "16m", "31m"}) {
-    CHECK(config_error(limits + "address_space = \"" + size + "\"\n") ==
-          "skepd.toml:4: 'plugins.x.limits.address_space' must be \"32m\" at least, or a driver's "
+    CHECK(config_error(limits + "memory = \"" + size + "\"\n") ==
+          "skepd.toml:4: 'plugins.x.limits.memory' must be \"32m\" at least, or a driver's "
           "process can't start; got \"" +
               std::string(size) + "\"");
   }
-  CHECK(base::parse_config(limits + "address_space = \"32m\"\n", "skepd.toml").has_value());
+  CHECK(base::parse_config(limits + "memory = \"32m\"\n", "skepd.toml").has_value());
   CHECK_THAT(config_error(limits + "open_files = 2\n"), Catch::Contains("from 16 on"));
   CHECK_THAT(config_error(limits + "open_files = \"2\"\n"), Catch::Contains("from 16 on"));
   CHECK_THAT(config_error(limits + "cpus = 2\n"), Catch::Contains("unknown key"));

@@ -10,7 +10,3 @@ skep_suite(drivers_test plugin_note_test.cpp plugin_test.cpp driver_set_test.cpp
     fake-new-host fake-differs fake-no-note fake-undefined
   TEST drivers)
 set_tests_properties(drivers PROPERTIES COST 70)  # the longest suite starts first
-# Address space limits don't work with sanitizers, which reserve terabytes.
-if(CMAKE_CXX_FLAGS MATCHES "-fsanitize=")
-  target_compile_definitions(drivers_test PRIVATE SKEP_SANITIZED)
-endif()

@@ -178,7 +178,6 @@ TEST_CASE_METHOD(Supervised,
                Row{"null_write", ErrorKind::plugin_lost, "signal 11", true},
                Row{"stack_overflow", ErrorKind::plugin_lost, "signal 11", true},
                Row{"exit", ErrorKind::plugin_lost, "exited with code 0", true},
-               Row{"memory_bomb", ErrorKind::internal, "bad_alloc", false},
                Row{"hang", ErrorKind::deadline, "did not finish misbehave within", true},
                Row{"spin", ErrorKind::deadline, "did not finish misbehave within", true},
                Row{"garbage", ErrorKind::plugin_lost, "", true},
@@ -186,15 +185,9 @@ TEST_CASE_METHOD(Supervised,
                Row{"bad_utf8", ErrorKind::internal, "UTF-8", false},
                Row{"return_nonsense", ErrorKind::internal, "", false});
   INFO(row.way);
-#ifdef SKEP_SANITIZED
-  if (row.way == std::string_view("memory_bomb")) {
-    skep::testing::skip("a sanitizer reserves terabytes of addresses, so no bomb can be limited");
-  }
-#endif
   open("fake-crashes");
   const pid_t first = plugin->report().pid;
   CHECK(first > 0);
-  // Long enough for the memory bomb to reach its limit on a busy machine.
   const auto limit = row.kind == ErrorKind::deadline ? 1500ms : 30'000ms;
   const Reply reply = call(misbehave, "\"" + std::string(row.way) + "\"", within(limit));
   REQUIRE_FALSE(reply.has_value());

@@ -39,9 +39,6 @@ const Row deadly[] = {
 const Row survived[] = {
     {"throw", "the driver threw an exception: over the wall"},
     {"throw_int", "the driver threw something that is not a std::exception"},
-#ifndef SKEP_SANITIZED
-    {"memory_bomb", "the driver threw an exception: std::bad_alloc"},
-#endif
     {"bad_utf8", "the driver gave a reply that is not UTF-8"},
     {"too_much", "the driver gave a reply of 67108865 bytes, over the limit of 67108864"},
     {"end_nonsense", "the driver completed with status 77, which is not a final status (what?)"},
@@ -102,7 +99,7 @@ TEST_CASE("faults have the same outcome for every kind of driver", "[endurance]"
 TEST_CASE("a recoverable fault becomes the call's error, and the helper keeps serving") {
   for (const Row& row : survived) {
     INFO(row.way);
-    ReadyDriver driver("fake-crashes", {.limits = {.address_space_bytes = 512 << 20}});
+    ReadyDriver driver("fake-crashes");
     const End end = driver.misbehave(row.way);
     CHECK(end.status == SKEP_E_INTERNAL);
     CHECK(end.error == row.end);
@@ -111,12 +108,17 @@ TEST_CASE("a recoverable fault becomes the call's error, and the helper keeps se
   }
 }
 
+TEST_CASE("a helper's memory has a limit, which the programs that it runs don't inherit") {
 #ifdef SKEP_SANITIZED
-TEST_CASE("a helper's memory has a limit") {
-  skep::testing::skip(
-      "a sanitizer reserves terabytes of addresses, so a helper's can't be limited");
-}
+  skep::testing::skip("a helper's memory isn't watched under a sanitizer");
 #endif
+  for (const Row& row : {Row{"memory_bomb", "used more memory than its limits.memory allows"},
+                         Row{"run_program", "exited with code 0"}}) {
+    ReadyDriver driver("fake-crashes", {.limits = {.memory_bytes = skep::host::kMemoryMin}});
+    CHECK(driver.misbehave(row.way).status == SKEP_E_PLUGIN_LOST);
+    CHECK(driver.how_lost() == row.end);
+  }
+}
 
 TEST_CASE("an invalid completion is detected in the helper and logged") {
   ReadyDriver driver("fake-crashes");

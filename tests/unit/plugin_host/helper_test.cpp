@@ -216,16 +216,13 @@ TEST_CASE("metrics arrive aggregated, and output arrives line by line") {
   CHECK(lines == std::set<std::string>{"to standard error", "to standard output", "bad ? byte"});
 }
 
-TEST_CASE("a helper has five descriptors, limits, and the name of its plugin") {
-  ReadyDriver driver("fake-crashes",
-                     {.limits = {.address_space_bytes = 300 << 20, .open_files = 77}});
+TEST_CASE(
+    "a helper without a memory watch has five descriptors, limits, and the name of its plugin") {
+  ReadyDriver driver("fake-crashes", {.limits = {.memory_bytes = 0, .open_files = 77}});
   CHECK(driver.misbehave("look_around").reply == "0 1 2 3c 4c ");
   const std::string process = "/proc/" + std::to_string(driver.helper->pid());
   const std::string limits = read_or_empty(process + "/limits");
   CHECK(limits.find("Max open files            77 ") != std::string::npos);
-#ifndef SKEP_SANITIZED
-  CHECK(limits.find("Max address space         314572800 ") != std::string::npos);
-#endif
   CHECK(limits.find("Max core file size        0 ") != std::string::npos);
   CHECK(read_or_empty(process + "/comm") == "skep:fake-crash\n");
 }
@@ -234,7 +231,7 @@ TEST_CASE("a helper starts with the lowest allowed limits and serves concurrent 
   const char* const plugin = GENERATE("fake-behaviour", "fake-throws");  // in C, in C++
   skep::host::HelperOptions options;
   options.limits.open_files = skep::host::kOpenFilesMin;
-  options.limits.address_space_bytes = skep::host::kAddressSpaceMin;
+  options.limits.memory_bytes = skep::host::kMemoryMin;
   ReadyDriver driver(plugin, options);
   if (std::string(plugin) == "fake-behaviour") {  // the other one has no slow call
     for (const char* key : {"a", "b", "c", "d", "e", "f", "g", "h"}) {

@@ -79,7 +79,7 @@ TEST_CASE("hello and ready round-trip, and fail if a byte is missing") {
   hello.path = "/p";
   hello.cgroup = "/c";
   hello.load_path = true;
-  hello.address_space_bytes = int64_t{5} << 30;
+  hello.memory_bytes = int64_t{5} << 30;
   hello.open_files = 7;
   hello.shape.table_size = 64;
   hello.identity = {1, 0, 0, "id", "v", {"skep.base/1", "skep.volume/1"}};
