@@ -19,7 +19,7 @@
 namespace wrong_driver {
 
 const char* const interfaces = SKEP_BASE_1 " " SKEP_NETWORK_1;
-const char* const config_schema = ::config_schema;
+const char* const config_schema = PluginOptions().config_schema;
 
 namespace {
 
@@ -48,7 +48,7 @@ class Networks final : public Bridges {
       throw Failure(SKEP_E_INTERNAL, "no table can be made");
     }
     if (!wrong("remove-keeps-the-bridge")) return;
-    ip_({"link", "add", interface_name(bridge_mark, network), "group", group, "type", "bridge"});
+    ip({"link", "add", bridge_of(network), "type", "bridge"});
   }
 
   CreatedNetwork create(const CreateNetwork& request) override {
@@ -65,9 +65,7 @@ class Networks final : public Bridges {
 
   void leave(const std::string& network, const std::string& endpoint,
              const std::string& netns) override {
-    if (wrong("leave-wants-the-namespace") && !netns.empty()) {
-      const Inside inside(netns);
-    }
+    if (wrong("leave-wants-the-namespace") && !netns.empty()) ip({"link"}, netns);
     if (wrong("removes-only-what-it-remembers") && !knows(endpoint)) return;
     Bridges::leave(network, endpoint, netns);
   }
@@ -82,7 +80,7 @@ class Networks final : public Bridges {
 
   void restore(const RestoreNetworkObject& request) override {
     if (!request.handle.is_null()) remember(request.id);
-    const bool endpoint = request.handle.is_object() && request.handle.contains("endpoint");
+    const bool endpoint = request.handle.is_object() && request.handle.contains("address");
     if (wrong("restored-addresses-are-free") && endpoint) return;
     Bridges::restore(request);
   }
@@ -104,7 +102,7 @@ class Networks final : public Bridges {
     for (const ListedEndpoint& other : list().endpoints) {
       if (other.network != request.network || other.endpoint == request.endpoint) continue;
       reply.address = other.address;
-      reply.handle["address"] = other.address.substr(0, other.address.find('/'));
+      reply.handle["address"] = other.address;
       Bridges::restore({request.endpoint, reply.handle});
       break;
     }
@@ -120,7 +118,6 @@ class Networks final : public Bridges {
     return remembered_.contains(id);
   }
 
-  Ip ip_;
   std::mutex lock_;                   // guards what follows
   std::set<std::string> remembered_;  // made or restored, by this process
 };
@@ -150,7 +147,7 @@ CreatedEndpoint Networks::endpoint_create(const CreateEndpoint& request) {
 }
 
 std::string Networks::join(const JoinEndpoint& request) {
-  if (wrong("join-is-not-idempotent") && exists(interface_name(port_mark, request.endpoint))) {
+  if (wrong("join-is-not-idempotent") && interface_exists(port_of(request.endpoint))) {
     throw Failure(SKEP_E_EXISTS, "endpoint " + request.endpoint + " has joined");
   }
   JoinEndpoint where = request;
@@ -158,13 +155,11 @@ std::string Networks::join(const JoinEndpoint& request) {
   if (wrong("joins-the-wrong-namespace")) where.netns = "/proc/thread-self/ns/net";
   const std::string interface = Bridges::join(where);
   if (wrong("ports-are-isolated")) {
-    ip_({"link", "set", interface_name(port_mark, request.endpoint), "type", "bridge_slave",
-         "isolated", "on"});
+    ip({"link", "set", port_of(request.endpoint), "type", "bridge_slave", "isolated", "on"});
   }
-  const Inside inside(where.netns);
-  if (wrong("join-leaves-it-down")) ip_({"link", "set", interface, "down"});
-  if (wrong("join-without-a-route")) ip_({"route", "del", "default"});
-  if (wrong("join-without-the-address")) ip_({"address", "flush", "dev", interface});
+  if (wrong("join-leaves-it-down")) ip({"link", "set", interface, "down"}, where.netns);
+  if (wrong("join-without-a-route")) ip({"route", "del", "default"}, where.netns);
+  if (wrong("join-without-the-address")) ip({"address", "flush", "dev", interface}, where.netns);
   return interface;
 }
 

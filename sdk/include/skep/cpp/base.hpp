@@ -68,6 +68,8 @@ class BaseDriver : public Driver {
   const void* interface(std::string_view) noexcept final { return nullptr; }
 
  protected:
+  // Place::run_dir. It is set just before configure() is called.
+  const std::string& run_directory() const { return run_directory_; }
   // Throws unless the driver is configured. Volume, network and balancer operations call it first.
   void check_in_service() const {
     if (!configured_) throw Failure(SKEP_E_PRECONDITION, "configure must precede any operation");
@@ -125,6 +127,7 @@ class BaseDriver : public Driver {
       throw Failure(SKEP_E_PRECONDITION,
                     "the driver is already configured; use reconfigure to change it");
     }
+    run_directory_ = place.run_dir;
     configure(config, place);
     configured_with_ = request;
     configured_ = true;
@@ -158,6 +161,7 @@ class BaseDriver : public Driver {
 
   std::mutex configuring_;
   json configured_with_;
+  std::string run_directory_;
   std::atomic<bool> configured_ = false;
 };
 

@@ -1,5 +1,5 @@
 // A network driver in C++: derive from NetworkDriver, override its operations, and export the class
-// with SKEP_PLUGIN.
+// with SKEP_PLUGIN. Most drivers are shorter with simple_network.hpp, which builds on this file.
 //
 // skep/network.h specifies each operation. The C++ structs and methods are in
 // network_operations.hpp, which is generated from it.
@@ -77,6 +77,13 @@ struct Ipv4Subnet {
     return text_of(address) + "/" + std::to_string(prefix);
   }
 };
+
+// The MAC that skep gives an endpoint by default: 02:42, followed by its IPv4 address.
+inline std::string mac_of_address(uint32_t address) {
+  std::array<char, 18> mac{};
+  std::snprintf(mac.data(), mac.size(), "02:42:%02x:%02x:%02x:%02x", address >> 24, address >> 16 & 255, address >> 8 & 255, address & 255);
+  return mac.data();
+}
 
 // Derives an interface name from a network or endpoint id: at most 15 bytes, and stable across
 // restarts. The chance of a collision among 300 ids is 1e-10. `mark` is a three-letter prefix.
