@@ -1,6 +1,6 @@
 # The SDK as a component: cmake --install out/build --prefix PREFIX --component sdk
 #
-# Included at the end of the build, when all program targets exist. The SDK consists of headers and two CMake files, so
+# Included at the end of the build, when all program targets exist. The SDK consists of sources and CMake files, so
 # only the programs and the drivers are machine-dependent.
 include(GNUInstallDirs)
 include(CMakePackageConfigHelpers)
@@ -19,7 +19,7 @@ write_basic_package_version_file(${CMAKE_BINARY_DIR}/skep-sdkConfigVersion.cmake
   COMPATIBILITY SameMinorVersion)
 install(FILES ${CMAKE_BINARY_DIR}/skep-sdkConfig.cmake
   ${CMAKE_BINARY_DIR}/skep-sdkConfigVersion.cmake ${skep_sdk_source}/cmake/skep_add_plugin.cmake
-  ${skep_sdk_source}/cmake/plugin.map DESTINATION ${skep_sdk_cmake} COMPONENT sdk)
+  ${skep_sdk_source}/cmake/plugin.map ${skep_sdk_source}/cmake/toolbox.cmake DESTINATION ${skep_sdk_cmake} COMPONENT sdk)
 
 install(DIRECTORY ${skep_sdk_source}/include/skep ${SKEP_GENERATED}/include/skep DESTINATION ${CMAKE_INSTALL_INCLUDEDIR}
   COMPONENT sdk FILES_MATCHING PATTERN "*.h" PATTERN "*.hpp")
@@ -27,6 +27,8 @@ install(DIRECTORY ${SKEP_GENERATED}/schema/ DESTINATION ${SKEP_SDK_SHARE}/schema
   COMPONENT sdk FILES_MATCHING PATTERN "*.json")
 install(DIRECTORY ${skep_sdk_source}/examples
   DESTINATION ${SKEP_SDK_SHARE} COMPONENT sdk PATTERN examples/CMakeLists.txt EXCLUDE)
+install(DIRECTORY ${skep_sdk_source}/os ${skep_sdk_source}/net DESTINATION ${SKEP_SDK_SHARE}/toolbox/sdk
+  COMPONENT sdk PATTERN CMakeLists.txt EXCLUDE PATTERN fail.hpp EXCLUDE)
 if(EXISTS ${CMAKE_SOURCE_DIR}/docs/drivers)
   install(DIRECTORY ${CMAKE_SOURCE_DIR}/docs/drivers DESTINATION ${SKEP_SDK_SHARE}/docs COMPONENT sdk)
 endif()
