@@ -2,8 +2,9 @@
 set_directory_properties(PROPERTIES EXCLUDE_FROM_ALL ON)
 add_subdirectory(conformance)
 
-foreach(name balancer_guide driver_guide)
-  skep_isolated_test(release_${name} 1800 bash ${CMAKE_CURRENT_SOURCE_DIR}/${name}_test.sh)
+skep_isolated_test(release_driver_guide 1800 bash ${CMAKE_CURRENT_SOURCE_DIR}/driver_guide_test.sh)
+foreach(name balancer network)
+  skep_isolated_test(release_${name}_guide 1800 bash ${CMAKE_CURRENT_SOURCE_DIR}/guide_chapter_test.sh ${name})
 endforeach()
 skep_isolated_test(release_upgrade 1800 /usr/bin/python3 -B -m pytest ${CMAKE_SOURCE_DIR}/tests/nodes/release_upgrade.py)
 set_tests_properties(release_upgrade PROPERTIES RUN_SERIAL ON)  # no request may fail
@@ -25,5 +26,5 @@ foreach(name installed_sdk package)
 endforeach()
 
 # Some reconfigure the build folder, from which the others install.
-set_tests_properties(release_balancer_guide release_driver_guide release_installed_sdk release_package
+set_tests_properties(release_balancer_guide release_driver_guide release_network_guide release_installed_sdk release_package
   PROPERTIES RESOURCE_LOCK build_folder)

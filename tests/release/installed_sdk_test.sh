@@ -89,6 +89,12 @@ for file in "$work"/built/*net-ip*.so; do
   unshare -n bash -euc 'strangers "$1"' strangers "$file" || fail "${file##*/} takes away what is not its own"
 done
 
+# A copy of a shipped driver builds with the CMake file that the network guide shows.
+cp -r "$tree/plugins/net-cni" my-cni
+sed -n '/```cmake/,/```$/ { /```/!p }' "$tree/docs/drivers/network.md" >my-cni/CMakeLists.txt
+(cmake -S my-cni -B my-cni/build && cmake --build my-cni/build) >copy.log 2>&1 ||
+  { cat copy.log >&2; fail "a copy of net-cni does not build"; }
+
 # A request for another version is rejected.
 mkdir "$work/newer"
 cat >"$work/newer/CMakeLists.txt" <<'TEXT'

@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
-# Tests the balancer guide: its driver builds out of tree against an installed SDK and carries the conformance kit's
-# traffic.
+# guide_chapter_test.sh NAME: follows the chapter NAME.md of the drivers' guide, out of tree and against an installed SDK.
+# Run it under tests/isolated.sh, which also removes the playground of a chapter that fails.
 # SPDX-License-Identifier: Apache-2.0
 source "$(dirname "$0")/../integration/lib.sh"
-for tool in cmake python3 c++ ip nsenter; do
+for tool in cmake python3 c++ ip nsenter patch; do
   command -v $tool >/dev/null || skip "$tool is not installed"
 done
 ((EUID == 0)) || skip "network namespaces need root"
@@ -13,4 +13,4 @@ trap 'rm -rf "$home"' EXIT
 cmake --install "$tree/out/build" --prefix "$home/skep-sdk" --component sdk >/dev/null
 # A build without optimisation takes half the time.
 env -u CC -u CXX -u CMAKE_PREFIX_PATH CMAKE_BUILD_TYPE=None \
-  python3 "$tree/tests/release/driver_guide.py" "$tree/docs/drivers/balancer.md" --folder "$home" --with cpp
+  python3 "$tree/tests/release/driver_guide.py" "$tree/docs/drivers/$1.md" --folder "$home" --with cpp
