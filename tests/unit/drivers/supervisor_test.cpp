@@ -26,7 +26,6 @@
 #include "tests/fakes/plugins/keeper.h"
 #include "tests/unit/drivers/open_plugin.hpp"
 #include "tests/unit/drivers/run.hpp"
-#include "tests/unit/skip.hpp"
 
 namespace {
 
