@@ -21,15 +21,17 @@ configure() {
 
 # build [TARGET...]: everything when none is named.
 build() {
+  local step=compile
   mkdir -p out
-  configure
-  say "building ${*:-everything}"
   if [[ ${SKEP_PAGE:-ON} != OFF && " ${*:-skepd} " == *" skepd "* ]]; then
-    compile_with_page "$@"
+    upgrade_headers_for "$page_packages${later_packages:-}"
+    step=compile_with_page
   else
     install_missing "${later_packages:-}"
-    compile "$@"
   fi
+  configure
+  say "building ${*:-everything}"
+  $step "$@"
 }
 
 compile() { cmake --build out/build --parallel "$(nproc)" ${1:+--target "$@"}; }

@@ -109,6 +109,19 @@ install_missing() {
   install_without_starting "${missing[@]}"
 }
 
+# upgrade_headers_for PACKAGES: installing a program may upgrade headers too, as bpftool does those of the kernel. Under a
+# running compiler that invalidates the precompiled headers. So this makes those upgrades before the build begins.
+upgrade_headers_for() {
+  local missing headers
+  type -P apt-get >/dev/null || return 0  # install_missing explains
+  read -ra missing < <(missing_of "$1" | sed 's/.*: //' | xargs)
+  ((${#missing[@]})) || return 0
+  as_root apt-get update -qq
+  mapfile -t headers < <(apt-get install --simulate --no-install-recommends "${missing[@]}" |
+    awk '$1 == "Inst" && $2 ~ /-dev$/ && $3 ~ /^\[/ { print $2 }')
+  ((${#headers[@]} == 0)) || install_without_starting "${headers[@]}"
+}
+
 # Debian starts the services of containerd, docker-registry and Ceph on installation. The playground runs its own, so a
 # temporary policy-rc.d prevents that. An existing policy-rc.d is left in place. The servers that this installation
 # has enabled for the next boot are disabled again.
