@@ -78,7 +78,7 @@ usual_tests() {
 node_tests() {
   install_missing "$node_test_packages$client_packages"
   build_in_units
-  build "${programs[@]}" tests/fakes/all tests/nodes/all
+  build "${programs[@]}" tests/fakes/{clock,disk,plugins,storage}/all tests/nodes/all
   fetch_docker_client
   python3 tests/apps/base_layer.py
   as_root env SKEP="$PWD/out/bin/skep" tests/isolated.sh /usr/bin/python3 -B -m pytest tests/nodes "$@"
