@@ -90,6 +90,15 @@ def test_a_refused_network_says_why_and_leaves_nothing():
     assert "bad" not in node1.docker("network ls --format {{.Name}}") and not links(node1)
 
 
+@pytest.mark.parametrize("script, message", [
+    ("exit 3", "exit code 3"), ("kill $$", "killed by signal 15"), ("yes", "it printed more than 16 MiB"),
+    pytest.param("sleep 987 & wait", "it ran past its deadline", marks=pytest.mark.endurance)])
+def test_a_drivers_program_that_misbehaves_is_reported_and_ended(script, message):
+    node1.docker("network create -d lan bad -o", f"run={script}", fails=f"sh: {message}")
+    eventually(lambda: node1.run("pgrep -xf 'yes|sleep 987'", check=False), "")
+    assert node1.get("/skep/v1/plugins/net-lan")["restarts"] == 0
+
+
 def test_containers_talk_on_a_local_network():
     node2.docker("network create -d lan --subnet 10.49.0.0/24 near")
     assert node2.docker("network inspect -f '{{.Driver}} {{.Scope}}' near") == "lan local"

@@ -4,6 +4,8 @@
 // Its configuration sets the scope. As a local driver it finds other nodes by multicast, if the
 // network has the option `vni`. As a global one it sends only to the nodes that peers_apply has
 // named. It never forgets such a node, and has no virtual IPs.
+//
+// The option `run` is a shell script, with which tests make run_program() fail.
 // SPDX-License-Identifier: Apache-2.0
 #include <cstdlib>
 
@@ -40,7 +42,8 @@ class Tunnels final : public Bridges {
 
  private:
   void validate(CreateNetwork& network) override {
-    only_known_options(network.options, {"vni"});
+    only_known_options(network.options, {"vni", "run"});
+    if (network.options.contains("run")) run_program({"sh"}, {.input = network.options["run"]});
     network.mtu = 1450;
   }
 
