@@ -136,7 +136,7 @@ asio::awaitable<netcheck::Traffic> NetworkAudit::traffic() {
   for (const auto& [id, network] : cluster_.all()) ids.push_back(id);
   netcheck::Traffic all;
   for (const model::NetworkId id : ids) {
-    if (!wanted(id) || !wanted(id)->is_global() || !cluster_.plane().balancer()) continue;
+    if (!wanted(id) || !wanted(id)->is_balanced() || !cluster_.plane().balancer()) continue;
     const auto stats = co_await cluster_.plane().balancer()->stats(wanted(id)->scope());
     if (!stats || !wanted(id)) continue;
     for (const drivers::LbTableStats& one : stats->tables)
@@ -237,10 +237,10 @@ asio::awaitable<void> NetworkAudit::check_network(model::NetworkId id, Findings&
   const bool set_up = network->outcome().has_value();
   if (!set_up) found.insert({name, network->outcome().error().message});
   const Result<drivers::NetworkDriver*> driver = network->driver();
-  const bool global = network->is_global();
-  if (!driver || (global && !cluster_.plane().balancer())) co_return;  // the outcome says why
+  const bool has_balancer = network->is_balanced();
+  if (!driver || (has_balancer && !cluster_.plane().balancer())) co_return;  // the outcome says why
   Result<std::vector<std::string>> balanced;
-  if (global) balanced = co_await cluster_.plane().balancer()->check(scope);
+  if (has_balancer) balanced = co_await cluster_.plane().balancer()->check(scope);
   Result<std::vector<std::string>> own = co_await (*driver)->check(id.str(), "");
   Result<std::vector<std::string>> sockets;
   if (scope == drivers::kIngressScope) sockets = co_await cluster_.reserved().sockets().check();

@@ -214,7 +214,7 @@ asio::awaitable<Status> ClusterNetworks::send_all_again() {
   for (const model::NetworkId id : ids) {
     if (!networks_.contains(id) || !networks_.at(id).wanted()) continue;
     NetworkReconciler& network = networks_.at(id);
-    if (!network.is_global()) continue;  // no balancer serves it
+    if (!network.is_balanced()) continue;
     network.add_user(no_sandbox);
     Status sent = co_await network.ready();
     for (int round = 1; !sent && round < kSwapRoundsMax; ++round) sent = co_await network.ready();

@@ -384,11 +384,10 @@ asio::awaitable<Status> NetworkReconciler::create() {
 
 asio::awaitable<Status> NetworkReconciler::attach_balancer() {
   const Result<std::string> tunnel = co_await driver().value()->ingress_tunnel(stored_.id);
-  if (tunnel) {
-    SKEP_CO_TRY(co_await context_.plane.balancer()->ingress_tunnel_set(scope(), *tunnel));
-  } else if (is_ingress() || tunnel.error().kind != ErrorKind::unimplemented) {
-    co_return fail(tunnel.error());
-  }
+  lacks_tunnel_ = !tunnel && !is_ingress() && tunnel.error().kind == ErrorKind::unimplemented;
+  if (lacks_tunnel_) co_return Status();
+  if (!tunnel) co_return fail(tunnel.error());
+  SKEP_CO_TRY(co_await context_.plane.balancer()->ingress_tunnel_set(scope(), *tunnel));
   if (!is_ingress()) co_return Status();
   // Published ports reach this node's tasks through the bridge.
   SKEP_CO_TRY_ASSIGN(const LocalNetwork::Device bridge, co_await context_.bridge.device());
@@ -398,8 +397,10 @@ asio::awaitable<Status> NetworkReconciler::attach_balancer() {
 }
 
 asio::awaitable<Status> NetworkReconciler::send_virtual_ips() {
-  const Status sent = co_await virtual_ips_.send();
-  if (sent || sent.error().kind != ErrorKind::unimplemented) co_return sent;
+  if (is_balanced()) {
+    const Status sent = co_await virtual_ips_.send();
+    if (sent || sent.error().kind != ErrorKind::unimplemented) co_return sent;
+  }
   for (const auto* service : table_.all<endpoints::ServiceEntry>()) {
     if (!service->virtual_ip) continue;
     co_return fail(ErrorKind::unimplemented,
@@ -417,6 +418,10 @@ asio::awaitable<Status> NetworkReconciler::send() {
   if (!is_ingress()) {
     SKEP_CO_TRY(unless_unimplemented(co_await peers_.send()));
     SKEP_CO_TRY(co_await send_virtual_ips());
+  }
+  if (!is_balanced()) {
+    gone_.clear();
+    co_return Status();
   }
   const Status balanced = co_await services_.send();
   // An internal error means the balancer rejected some services and applied the rest.

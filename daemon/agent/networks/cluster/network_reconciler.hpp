@@ -94,6 +94,8 @@ class NetworkReconciler {
   // until the opposite is known.
   bool is_overlay() const { return stored_.driver.empty(); }
   bool is_global() const { return !entry_ || entry_->scope == model::NetworkScope::global; }
+  // Whether the balancer serves the network. It needs the driver's ingress_tunnel for that.
+  bool is_balanced() const { return is_global() && !lacks_tunnel_; }
   // The network's driver. Errors: not_found, if this node doesn't have it.
   Result<drivers::NetworkDriver*> driver() const { return context_.plane.driver(stored_.driver); }
   // Whether the network should exist on this node.
@@ -150,7 +152,8 @@ class NetworkReconciler {
   bool ports_due_ = true;         // the ports to reserve may have changed
   bool has_host_ports_ = false;   // at the last reserve_ports(); the node's description lists some
   bool present_ = false;
-  bool created_ = false;  // by this skepd, in the running drivers
+  bool created_ = false;       // by this skepd, in the running drivers
+  bool lacks_tunnel_ = false;  // the driver has no ingress_tunnel
   uint64_t wakes_ = 0;
   uint64_t wakes_served_ = 0;  // wakes before the start of the last finished round
   Status outcome_;             // the result of the last finished reconciliation

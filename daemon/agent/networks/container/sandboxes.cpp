@@ -336,7 +336,7 @@ asio::awaitable<Status> Sandboxes::join_cluster_network(SandboxState& sandbox, s
   if (!interface) co_return fail(interface.error());
   SKEP_CO_TRY(
       co_await namespaces_.set_sysctls(sandbox.id.str(), sandbox.interfaces[number].sysctls));
-  if (!network.is_global()) co_return Status();
+  if (!network.is_balanced()) co_return Status();
   const drivers::BalancerEndpoint balanced{endpoint.network, endpoint.endpoint, join.netns,
                                            *interface,       endpoint.address,  endpoint.mac,
                                            sandbox.id.str()};
