@@ -5,12 +5,17 @@
 
 #include <filesystem>
 
+#include "core/base/text.hpp"
 #include "daemon/drivers/docker_plugins.hpp"
 
 namespace skep::membership {
 namespace {
 
 namespace fs = std::filesystem;
+
+constexpr std::string_view kShippedDrivers =
+    "lb-ebpf lb-ipvs net-bridge net-cni net-vxlan runtime-containerd "
+    "volume-csi volume-local volume-rbd volume-rexray";
 
 fs::path own_program() {
   std::error_code error;
@@ -44,7 +49,9 @@ drivers::PluginConfig plugin_config(const base::PluginSection& section) {
       fs::path(section.path).is_absolute() ? fs::path(section.path) : shipped / section.path;
   plugin.path = path.string();
   std::error_code error;
-  plugin.shipped = fs::equivalent(path.parent_path(), shipped, error);
+  // The folder isn't enough: third parties install their drivers there too.
+  plugin.shipped = fs::equivalent(path.parent_path(), shipped, error) &&
+                   model::is_among(path.stem().string(), kShippedDrivers);
   if (!section.sha256.empty()) plugin.sha256 = section.sha256;
   plugin.config = section.config_json;
   if (section.isolation == "process") plugin.isolation = drivers::Isolation::process;
