@@ -263,7 +263,15 @@ std::string forward_chain(const std::vector<Firewall::Rule>& rules, const std::s
   // already enabled, and expects its containers' packets to be forwarded.
   for (const char* const name : {"docker*", "br-*"})
     chain += std::string("iifname \"") + name + "\" meta iifkind \"bridge\" accept\n";
-  return chain + "}\n";
+  // Accept frames that another driver's bridge only switches, which bridge-nf-call-iptables brings
+  // here. They leave by the bridge that they came from, although no route leads there. nftables
+  // can compare two interfaces only through a set.
+  chain +=
+      "meta iifkind \"bridge\" fib daddr . iif oif missing update @same_bridge { iif . iif } "
+      "iif . oif @same_bridge accept\n";
+  return "set same_bridge { type iface_index . iface_index; flags dynamic; timeout 1m; size 4096; "
+         "}\n" +
+         chain + "}\n";
 }
 
 }  // namespace
