@@ -1,6 +1,5 @@
 #!/usr/bin/env bash
 # guide_chapter_test.sh NAME: follows the chapter NAME.md of the drivers' guide, out of tree and against an installed SDK.
-# Run it under tests/isolated.sh, which also removes the playground of a chapter that fails.
 # SPDX-License-Identifier: Apache-2.0
 source "$(dirname "$0")/../integration/lib.sh"
 for tool in cmake python3 c++ ip nsenter patch; do
@@ -9,7 +8,8 @@ done
 ((EUID == 0)) || skip "network namespaces need root"
 
 home=$(mktemp -d /var/tmp/guide-XXXXXX)
-trap 'rm -rf "$home"' EXIT
+export SKEP_PLAYGROUND_DIR=/var/tmp/my-playground  # as in the guide
+trap 'playground down >&2; rm -rf "$home"' EXIT
 cmake --install "$tree/out/build" --prefix "$home/skep-sdk" --component sdk >/dev/null
 # A build without optimisation takes half the time.
 env -u CC -u CXX -u CMAKE_PREFIX_PATH CMAKE_BUILD_TYPE=None \
