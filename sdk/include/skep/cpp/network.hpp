@@ -81,7 +81,8 @@ struct Ipv4Subnet {
 // The MAC that skep gives an endpoint by default: 02:42, followed by its IPv4 address.
 inline std::string mac_of_address(uint32_t address) {
   std::array<char, 18> mac{};
-  std::snprintf(mac.data(), mac.size(), "02:42:%02x:%02x:%02x:%02x", address >> 24, address >> 16 & 255, address >> 8 & 255, address & 255);
+  std::snprintf(mac.data(), mac.size(), "02:42:%02x:%02x:%02x:%02x", address >> 24,
+                address >> 16 & 255, address >> 8 & 255, address & 255);
   return mac.data();
 }
 

@@ -84,7 +84,8 @@ int wait_for_program(pid_t child, Check check) {
 // Throws Failure: SKEP_E_INTERNAL with the program's first error line if it fails or can't start,
 // SKEP_E_EXHAUSTED if it keeps printing beyond 16 MiB, or as end_if_unwanted() does. Messages quote
 // the command, so pass secrets as input. [any-thread] [may-block]
-inline std::string run_program(std::vector<std::string> command, const ProgramOptions& options = {}) {
+inline std::string run_program(std::vector<std::string> command,
+                               const ProgramOptions& options = {}) {
   constexpr size_t output_bytes_max = 16 << 20;
   constexpr int64_t spare_ms = 200;  // to kill the program and answer in time
   std::vector<char*> arguments;
@@ -116,7 +117,8 @@ inline std::string run_program(std::vector<std::string> command, const ProgramOp
         errno = 0;
       }
     }
-    const char* const reason = errno == 0 ? "can't enter the network namespace" : strerrordesc_np(errno);
+    const char* const reason =
+        errno == 0 ? "can't enter the network namespace" : strerrordesc_np(errno);
     _exit(write(STDERR_FILENO, reason, strlen(reason)) < 0 ? 126 : 127);
   }
   const int status = detail::wait_for_program(child, [&] {

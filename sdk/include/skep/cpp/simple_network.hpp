@@ -112,7 +112,8 @@ class SimpleNetworkDriver : public NetworkDriver {
     if ((!request.address.empty() && request.address != made.address) ||
         (!request.mac.empty() && request.mac != made.mac))
       throw Failure(SKEP_E_EXISTS, "endpoint " + made.endpoint + " exists with other arguments");
-    const json handle = {{"version", 1}, {"network", made.network}, {"address", made.address}, {"mac", made.mac}};
+    const json handle = {
+        {"version", 1}, {"network", made.network}, {"address", made.address}, {"mac", made.mac}};
     return {handle, made.address, made.mac, network.spec.gateway};
   }
 
@@ -134,7 +135,8 @@ class SimpleNetworkDriver : public NetworkDriver {
       if (before->netns == request.netns) {
         wanted.interface = before->interface;
       } else if (std::filesystem::exists(before->netns)) {
-        throw Failure(SKEP_E_PRECONDITION, "endpoint " + request.endpoint + " is in another namespace");
+        throw Failure(SKEP_E_PRECONDITION,
+                      "endpoint " + request.endpoint + " is in another namespace");
       } else {
         undo(record);
       }
@@ -223,36 +225,46 @@ class SimpleNetworkDriver : public NetworkDriver {
 
   // The fields that can't change while the network exists.
   static json handle_of(const CreateNetwork& spec) {
-    return {{"version", 1}, {"subnet", spec.subnet}, {"gateway", spec.gateway}, {"mtu", spec.mtu},
-            {"options", spec.options}, {"internal", spec.internal}, {"driver", spec.driver}};
+    return {{"version", 1},         {"subnet", spec.subnet},   {"gateway", spec.gateway},
+            {"mtu", spec.mtu},      {"options", spec.options}, {"internal", spec.internal},
+            {"driver", spec.driver}};
   }
 
-  static uint32_t host_in(const Ipv4Subnet& subnet, const std::string& text, const std::string& member) {
+  static uint32_t host_in(const Ipv4Subnet& subnet, const std::string& text,
+                          const std::string& member) {
     const uint32_t address = Ipv4Subnet::number_of(text.substr(0, text.find('/'))).value_or(0);
     if (subnet.is_host(address)) return address;
-    throw Failure(SKEP_E_INVALID, "\"" + member + "\" must be a host's address in " + subnet.text());
+    throw Failure(SKEP_E_INVALID,
+                  "\"" + member + "\" must be a host's address in " + subnet.text());
   }
 
   // Fills in the lowest free address and a MAC that follows from it, unless the host has chosen.
   static CreateEndpoint with_addresses(const Network& network, CreateEndpoint endpoint) {
     const Ipv4Subnet subnet = Ipv4Subnet::read(network.spec.subnet, "subnet");
     std::set<uint32_t> taken = {host_in(subnet, network.spec.gateway, "gateway")};
-    for (const auto& [id, other] : network.endpoints) taken.insert(host_in(subnet, other.address, "address"));
+    for (const auto& [id, other] : network.endpoints)
+      taken.insert(host_in(subnet, other.address, "address"));
     if (endpoint.address.empty()) {
       uint32_t free = subnet.first + 1;
       while (taken.contains(free)) ++free;
-      if (!subnet.is_host(free)) throw Failure(SKEP_E_EXHAUSTED, "no address is left in subnet " + subnet.text());
+      if (!subnet.is_host(free))
+        throw Failure(SKEP_E_EXHAUSTED, "no address is left in subnet " + subnet.text());
       endpoint.address = subnet.text_of_host(free);
     }
     const uint32_t address = host_in(subnet, endpoint.address, "address");
-    if (taken.contains(address)) throw Failure(SKEP_E_PRECONDITION, "address " + endpoint.address + " is taken");
+    if (taken.contains(address))
+      throw Failure(SKEP_E_PRECONDITION, "address " + endpoint.address + " is taken");
     if (endpoint.mac.empty()) endpoint.mac = mac_of_address(address);
     return endpoint;
   }
 
   // A record is a file with a JoinedEndpoint. That of a network has only the network's id.
-  Path network_record(const std::string& id) const { return run_directory() + "/" + interface_name("net", id) + ".made"; }
-  Path endpoint_record(const std::string& id) const { return run_directory() + "/" + interface_name("end", id) + ".made"; }
+  Path network_record(const std::string& id) const {
+    return run_directory() + "/" + interface_name("net", id) + ".made";
+  }
+  Path endpoint_record(const std::string& id) const {
+    return run_directory() + "/" + interface_name("end", id) + ".made";
+  }
   static std::optional<JoinedEndpoint> read_record(const Path& record) {
     if (!std::filesystem::exists(record)) return std::nullopt;
     const auto fields = json::parse(std::ifstream(record)).get<std::array<std::string, 4>>();
