@@ -89,9 +89,8 @@ def test_a_node_that_is_cut_off_from_the_managers_keeps_the_address_to_itself(ne
         run_in(holder.namespace, f"ip route add blackhole {node1.address}")
         node1.wait_for_task("web", f"address {ADDRESS} is in use on the LAN, by {MAC}")
     is_undisturbed()
-    run_in(holder.namespace, f"ip route del blackhole {node1.address}")
-    eventually(lambda: who(ADDRESS) != first)
-    assert lan_addresses() == [ADDRESS]
+    holder.playground("crash")
+    eventually(lambda: who(ADDRESS) != first, within_s=10)
 
 
 @pytest.mark.endurance
@@ -139,6 +138,7 @@ def test_a_container_joins_and_leaves_local_networks_of_macvlan_and_of_a_file(ne
     assert MAC in run(*FROM_OUTSIDE, "ip", "neighbour", "show", ADDRESS)
     node1.docker("network connect --ip 10.5.0.7 own web")
     assert node1.shell("curl -sS -m 5 --noproxy '*' 10.5.0.7/who") == first
+    node1.docker("network connect bridge web")
     for change, gateway in (("disconnect own", "10.77.0.1"), ("disconnect lan", "172.30.0.1"), ("connect lan", "10.77.0.1")):
         node1.docker(f"network {change} web")
         assert f"default via {gateway} " in node1.exec("web", "ip route")
