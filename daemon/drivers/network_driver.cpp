@@ -26,7 +26,9 @@ std::string NetworkDriver::identity() const {
 void NetworkDriver::add_to(RestorePlan& plan, const std::string& id, const std::string& handle,
                            const std::string& maker) const {
   plan.ids.value().push_back(id);
-  if (!handle.empty() && maker == identity()) plan.objects.push_back({id, handle});
+  // Earlier versions recorded no maker.
+  if (!handle.empty() && (maker.empty() || maker == identity()))
+    plan.objects.push_back({id, handle});
 }
 
 asio::awaitable<Result<CreatedNetwork>> NetworkDriver::create(CreateNetwork request) {

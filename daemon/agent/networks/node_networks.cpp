@@ -46,14 +46,17 @@ std::set<drivers::NetworkDriver*> NodeNetworks::other_drivers() const {
 // include other drivers' objects, which is harmless: they only say what not to remove.
 drivers::RestorePlan NodeNetworks::plan_for(const drivers::NetworkDriver& driver) {
   drivers::RestorePlan plan{.ids = std::vector<std::string>()};
-  for (const auto& [id, one] : user_networks.all()) driver.add_to(plan, id, one.handle, one.maker);
+  const auto add = [&](const std::string& id, const auto& stored) {
+    // A handle without a maker belongs to the bridge driver or the overlay driver.
+    driver.add_to(plan, id, stored.maker.empty() ? "" : stored.handle, stored.maker);
+  };
+  for (const auto& [id, one] : user_networks.all()) add(id, one);
   for (const auto& [id, one] : cluster.all()) {
-    driver.add_to(plan, id.str(), one.stored().handle, one.stored().maker);
+    add(id.str(), one.stored());
     if (one.driver().value_or(nullptr) == &driver) cluster.network(id).resend();
   }
   for (const auto& [id, sandbox] : sandboxes.all()) {
-    for (const StoredEndpoint& one : sandbox.endpoints)
-      driver.add_to(plan, one.endpoint, one.handle, one.maker);
+    for (const StoredEndpoint& one : sandbox.endpoints) add(one.endpoint, one);
   }
   if (!plan.objects.empty()) sandboxes.reattach();
   if (!sandboxes.all_known()) plan.ids.reset();

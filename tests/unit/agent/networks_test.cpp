@@ -560,6 +560,7 @@ struct LanNode : NetworkedNode {
   LanNode() {
     world.network_drivers.others = {{"lan", &other}};
     other.plugin_name = "net-lan";
+    world.network.plugin_name = "net-bridge";
     mine.spec.driver = "lan";
     mine.scope = model::NetworkScope::swarm;
     service.virtual_ip = {};
@@ -601,6 +602,16 @@ TEST_CASE_METHOD(LanNode, "a handle goes back only to the plugin that made it") 
   world.restart_agent();
   CHECK(other.restored.empty());
   CHECK(world.network.restored.empty());
+}
+
+// Regression: after an upgrade, a new container got the bridge address of a running one.
+TEST_CASE_METHOD(LanNode, "the bridge gets back the handles that were stored without a maker") {
+  world.network.plugin_name = "";
+  start();
+  world.network.plugin_name = "net-bridge";
+  world.restart_agent();
+  CHECK(world.network.restored.size() == 2);
+  CHECK(other.restored.size() == 2);
 }
 
 TEST_CASE_METHOD(LanNode, "a task gives up an allocated address that another machine uses") {
