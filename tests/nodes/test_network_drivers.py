@@ -137,6 +137,20 @@ def test_a_standalone_container_joins_a_cluster_network(network):
 
 
 @pytest.mark.endurance
+def test_a_fixed_address_passes_to_the_next_task_on_the_same_node():
+    """Regression: the driver still had the old task's endpoint, so the new task was rejected."""
+    node1.docker("network create -d lan --scope swarm --subnet 10.53.0.0/24 fixed")
+    create_service("fixed", "--network name=fixed,driver-opt=skep.address=10.53.0.9 --constraint node.role==manager")
+    for _ in range(3):
+        old = node1.container("fixed")
+        node1.docker("service update -d --force fixed")
+        eventually(lambda: node1.container("fixed") != old)
+        assert "Rejected" not in node1.docker("service ps fixed")
+    node1.docker("service rm fixed")
+    eventually(lambda: node1.docker("network rm fixed"))
+
+
+@pytest.mark.endurance
 def test_a_stack_names_a_driver_and_its_options():
     services = {role: {"image": HTTPD, "networks": ["own"], "stop_grace_period": "0s",
                        "deploy": {"placement": {"constraints": [f"node.role=={role}"]}}} for role in ("manager", "worker")}

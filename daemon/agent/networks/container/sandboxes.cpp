@@ -67,6 +67,18 @@ void set_address(const Sandbox& sandbox, StoredEndpoint& endpoint, model::Cidr a
   if (endpoint.mac.empty()) endpoint.mac = model::mac_of(address.address);
 }
 
+// Whether a driver has created an endpoint with the network and address of `wanted`.
+bool is_address_held(const std::map<SandboxId, SandboxState>& sandboxes,
+                     const StoredEndpoint& wanted) {
+  for (const auto& [id, sandbox] : sandboxes) {
+    for (const StoredEndpoint& one : sandbox.endpoints) {
+      if (one.network == wanted.network && one.address == wanted.address && !one.handle.empty())
+        return true;
+    }
+  }
+  return false;
+}
+
 model::OverlayEndpoint address_request(const SandboxState& sandbox,
                                        const StoredEndpoint& endpoint) {
   const model::Ipv4 held = endpoint.cidr().address;
@@ -319,6 +331,11 @@ asio::awaitable<Status> Sandboxes::join_cluster_network(SandboxState& sandbox, s
   if (network.is_global()) SKEP_CO_TRY(co_await plane.prepare());
   if (sandbox.standalone) SKEP_CO_TRY(co_await claim_address(sandbox, number));
   SKEP_CO_TRY(co_await network.ready());
+  // A task reports its end before it releases its endpoints, so its successor may be early.
+  const model::Ipv4 fixed = sandbox.attachment_to(endpoint.network).address;
+  if (fixed && !sandbox.standalone && endpoint.handle.empty() &&
+      is_address_held(sandboxes_, endpoint))
+    co_return fail(ErrorKind::busy, "waiting for the previous task to release " + fixed.str());
   SKEP_CO_TRY_ASSIGN(drivers::NetworkDriver * driver, network.driver());
   SKEP_CO_TRY(co_await move_default_route(sandbox));
   SKEP_CO_TRY_ASSIGN(StoredEndpoint made, co_await create_endpoint(*driver, endpoint));
@@ -330,8 +347,7 @@ asio::awaitable<Status> Sandboxes::join_cluster_network(SandboxState& sandbox, s
   const drivers::JoinEndpoint join = network_join(sandbox, number);
   Result<std::string> interface = co_await driver->join(join);
   // Only a fixed address is worth waiting for. Any other task fails, and the next gets another.
-  if (!interface && interface.error().kind == ErrorKind::busy && !network.is_global() &&
-      !sandbox.attachment_to(endpoint.network).address)
+  if (!interface && interface.error().kind == ErrorKind::busy && !network.is_global() && !fixed)
     interface.error().kind = ErrorKind::conflict;
   if (!interface) co_return fail(interface.error());
   SKEP_CO_TRY(
