@@ -151,6 +151,16 @@ def test_a_fixed_address_passes_to_the_next_task_on_the_same_node():
 
 
 @pytest.mark.endurance
+@with_containers
+def test_a_service_that_cant_have_its_virtual_ip_stops_no_other():
+    create_service("balanced", "--network peers")
+    node1.wait_for_task("balanced", "dnsrr")
+    create_service("direct", "--network peers --endpoint-mode dnsrr")
+    eventually(lambda: node1.running("direct"))
+    node1.docker("service rm balanced direct")
+
+
+@pytest.mark.endurance
 def test_a_stack_names_a_driver_and_its_options():
     services = {role: {"image": HTTPD, "networks": ["own"], "stop_grace_period": "0s",
                        "deploy": {"placement": {"constraints": [f"node.role=={role}"]}}} for role in ("manager", "worker")}

@@ -236,6 +236,10 @@ asio::awaitable<void> NetworkAudit::check_network(model::NetworkId id, Findings&
   }
   const bool set_up = network->outcome().has_value();
   if (!set_up) found.insert({name, network->outcome().error().message});
+  for (const auto* service : network->table().all<endpoints::ServiceEntry>()) {
+    if (const Status served = network->check_virtual_ip(service->id); !served)
+      found.insert({name, served.error().message});
+  }
   const Result<drivers::NetworkDriver*> driver = network->driver();
   const bool has_balancer = network->is_balanced();
   if (!driver || (has_balancer && !cluster_.plane().balancer())) co_return;  // the outcome says why

@@ -153,7 +153,8 @@ Sandbox sandbox_of(const AssignedTask& assigned) {
   return {.id = SandboxId{assigned.task.id.bits},
           .spec = assigned.spec,
           .addresses = assigned.task.addresses,
-          .stack = stack == assigned.service_labels.end() ? "" : stack->second};
+          .stack = stack == assigned.service_labels.end() ? "" : stack->second,
+          .service = assigned.task.service};
 }
 
 StoredSandbox stored_sandbox_of(const StoredTask& stored) {

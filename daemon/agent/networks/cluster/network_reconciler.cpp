@@ -397,16 +397,19 @@ asio::awaitable<Status> NetworkReconciler::attach_balancer() {
 }
 
 asio::awaitable<Status> NetworkReconciler::send_virtual_ips() {
-  if (is_balanced()) {
-    const Status sent = co_await virtual_ips_.send();
-    if (sent || sent.error().kind != ErrorKind::unimplemented) co_return sent;
-  }
-  for (const auto* service : table_.all<endpoints::ServiceEntry>()) {
-    if (!service->virtual_ip) continue;
-    co_return fail(ErrorKind::unimplemented,
-                   "its driver has no virtual IPs; give all its services the endpoint mode dnsrr");
-  }
-  co_return Status();
+  Status sent;
+  if (is_balanced()) sent = co_await virtual_ips_.send();
+  lacks_virtual_ips_ = !is_balanced() || (!sent && sent.error().kind == ErrorKind::unimplemented);
+  co_return unless_unimplemented(sent);
+}
+
+Status NetworkReconciler::check_virtual_ip(model::ServiceId id) const {
+  if (!lacks_virtual_ips_) return {};
+  const auto* service = table_.find<endpoints::ServiceEntry>(id.bits);
+  if (!service || !service->virtual_ip) return {};
+  return fail(ErrorKind::precondition,
+              "the driver of network " + stored_.name +
+                  " has no virtual IPs; give its services the endpoint mode dnsrr");
 }
 
 asio::awaitable<Status> NetworkReconciler::send() {

@@ -74,6 +74,8 @@ class NetworkReconciler {
   // sandbox uses the network. Errors: unavailable, with the reason; precondition if the network is
   // encrypted and this node can't encrypt, or if a driver other than the overlay driver refuses it.
   asio::awaitable<Status> ready();
+  // Fails with `precondition` if the service has a virtual IP, and the driver can't serve one.
+  Status check_virtual_ip(model::ServiceId id) const;
 
   // Whether the managers have described the network since startup.
   bool described() const { return entry_.has_value(); }
@@ -152,8 +154,9 @@ class NetworkReconciler {
   bool ports_due_ = true;         // the ports to reserve may have changed
   bool has_host_ports_ = false;   // at the last reserve_ports(); the node's description lists some
   bool present_ = false;
-  bool created_ = false;       // by this skepd, in the running drivers
-  bool lacks_tunnel_ = false;  // the driver has no ingress_tunnel
+  bool lacks_virtual_ips_ = false;  // the driver lacks ingress_tunnel or vips_apply
+  bool created_ = false;            // by this skepd, in the running drivers
+  bool lacks_tunnel_ = false;       // the driver has no ingress_tunnel
   uint64_t wakes_ = 0;
   uint64_t wakes_served_ = 0;  // wakes before the start of the last finished round
   Status outcome_;             // the result of the last finished reconciliation

@@ -36,6 +36,7 @@ struct Sandbox {
   std::vector<model::NetworkAddress> addresses{};  // on overlays, if the managers have chosen them
   std::string stack{};                             // this stack's names win a clash in DNS
   std::optional<Names> standalone{};               // set for a standalone container
+  model::ServiceId service{};                      // set for a task
 
   bool on_host() const { return model::joins(*spec, model::kHostNetwork); }
   // The spec's settings for this network; empty if the spec doesn't name it.

@@ -331,6 +331,7 @@ asio::awaitable<Status> Sandboxes::join_cluster_network(SandboxState& sandbox, s
   if (network.is_global()) SKEP_CO_TRY(co_await plane.prepare());
   if (sandbox.standalone) SKEP_CO_TRY(co_await claim_address(sandbox, number));
   SKEP_CO_TRY(co_await network.ready());
+  if (!sandbox.attached) SKEP_CO_TRY(network.check_virtual_ip(sandbox.service));
   // A task reports its end before it releases its endpoints, so its successor may be early.
   const model::Ipv4 fixed = sandbox.attachment_to(endpoint.network).address;
   if (fixed && !sandbox.standalone && endpoint.handle.empty() &&
