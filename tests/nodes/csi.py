@@ -31,17 +31,24 @@ def load_driver(*settings):
         node.configure("", 'services_may_use = ["privileged"]')
         node.configure("plugins.csi", f'path = "{PLUGINS.resolve()}/volume-csi.so"')
         node.configure("plugins.csi.config", "\n".join(['controller_socket = "controller.sock"', *settings]))
+        shutil.copy(node.config, STORE / node.name)
         node.restart()
 
 
+def reload_driver(node):
+    """Call it after a crashed node's start, for which the playground writes a new skepd.toml."""
+    shutil.copy(STORE / node.name, node.config)
+    node.restart()
+
+
 def start_plugin():
-    folder = DIR + "/{{.Node.Hostname}}/run/plugins/csi"
+    folder = DIR + "/{{.Node.Hostname}}/run/plugins"  # also serves a second instance of the driver
     binds = [f"--mount=type=bind,src={path},dst={path},readonly" for path in ("/usr", "/lib", "/lib64") if Path(path).exists()]
     binds += [f"--mount=type=bind,src={path},dst={path}" for path in ("/dev", STORE)]
     binds += [f"--mount=type=bind,src={folder},dst={folder},bind-propagation=rshared"]
     for name, flags in (("csi", ""), ("controller", "--constraint node.role==manager")):
         node1.skep(f"service create -d --name {name} {flags} --mode global -l skep.privileged=true -l skep.on-drain=stay "
-                   f"--network host --stop-signal KILL --restart-delay 1s -e SOCKET={folder}/{name}.sock",
+                   f"--network host --stop-signal KILL --restart-delay 1s -e SOCKET={folder}/csi/{name}.sock",
                    "-e", "NODE={{.Node.Hostname}}", "-e", "PATH=/usr/sbin:/usr/bin", *binds, BUSYBOX,
                    "sh", "-c", 'exec "$@" $SOCKET $NODE', "sh", *PLUGIN)
 

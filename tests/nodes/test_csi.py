@@ -16,6 +16,13 @@ from traffic import replicas
 pytestmark = [pytest.mark.cluster(2), csi.NEEDS]
 
 
+@pytest.fixture(autouse=True)
+def explain_a_failure():
+    yield
+    if node1.skep("volume ls -q"):
+        print(node1.skep("service ps --no-trunc db csi", check=False), node1.skep("volume inspect data", check=False))
+
+
 def service(flags="", source="data"):
     node1.skep(f"service create -d --name db -l skep.node-loss-grace=1s --restart-delay 1s --stop-signal KILL {flags} "
                f"--mount type=volume,target=/data,volume-driver=csi,source={source} httpd")
@@ -121,6 +128,29 @@ def test_a_task_says_how_the_plugin_fails_and_runs_once_it_works(method, kind, m
 
 
 @with_plugin
+def test_a_half_mounted_volume_is_removed_without_a_trace():
+    with csi.fault("NodePublishVolume", "garbage"):
+        service()
+        node1.wait_for_task("db", "NodePublishVolume gave an invalid reply")
+        assert csi.writers()
+        remove_all()
+
+
+@with_plugin
+def test_a_second_plugin_has_its_own_name_and_settings():
+    config = 'socket = "../csi/csi.sock", multi_node = true, name_prefix = "other-"'
+    node1.configure("plugins.share", f'path = "{PLUGINS.resolve()}/volume-csi.so"\nconfig = {{ {config} }}')
+    node1.restart()
+    eventually(lambda: node1.skep("volume create -d share --scope multi --sharing all common"))
+    node1.skep("volume create -d share plain", fails="create it with --scope")
+    service("--mount type=cluster,source=common,target=/common")
+    runs_on(node1)
+    assert sorted(link.parent.name for link in csi.links()) == ["data", "other-common"]
+    assert csi.mounted(node1) == ["data"]
+    remove_all()
+
+
+@with_plugin
 def test_no_worker_stands_in_for_the_managers_controller():
     with csi.fault("CreateVolume", "garbage"):
         node1.skep("volume create -d csi data", fails="tried from node1")  # that is the second try
@@ -134,6 +164,7 @@ def test_a_task_gets_its_volume_again_after_its_node_has_booted():
     node1.exec("db.1", "echo one | dd of=/data/file conv=fsync")
     for how in ("kill", "crash"):
         node2.restart(how)
+        csi.reload_driver(node2)
         eventually(lambda: node1.exec("db.1", "cat /data/file"), "one")
     remove_all()
 
@@ -166,6 +197,7 @@ def test_a_plugin_whose_unpublish_does_nothing_never_has_two_writers():
         runs_on(node1)
         assert node1.exec("db.1", "cat /data/file") == "one"
         node2.playground("start")
+        csi.reload_driver(node2)
         remove_all()
 
 
