@@ -55,7 +55,8 @@ Status join_network(Run& run, GlobalNode& node, size_t host) {
 }
 
 Status introduce(Run& run, GlobalNode& node, const GlobalNode& other, int64_t generation) {
-  SKEP_TRY(run.ok(node.apply("nodes_apply", 0, generation, {node.as_node(), other.as_node()})));
+  if (node.driver.has(network("nodes_apply")))
+    SKEP_TRY(run.ok(node.apply("nodes_apply", 0, generation, {node.as_node(), other.as_node()})));
   return run.ok(node.apply("peers_apply", 0, generation, json::array({other.as_peer()})));
 }
 
@@ -94,6 +95,7 @@ Status peers_come_and_go(Run& run, GlobalNode& near, GlobalNode& far) {
 }
 
 Status only_nodes_may_send(Run& run, GlobalNode& near, GlobalNode& far) {
+  if (!near.driver.has(network("nodes_apply"))) return run.skip("the driver has no nodes_apply");
   run.when("the sender's node was removed by nodes_apply");
   SKEP_TRY(run.ok(near.apply("nodes_apply", 1, 2, {}, {far.name})));
   SKEP_TRY(check_unreached(run, far, near));
@@ -105,6 +107,7 @@ Status only_nodes_may_send(Run& run, GlobalNode& near, GlobalNode& far) {
 // Tests that without a balancer, a connection to a virtual IP is refused. Getting a refusal also
 // proves that the ARP request for that address was answered.
 Status virtual_ips_refuse(Run& run, GlobalNode& near, GlobalNode&) {
+  if (!near.driver.has(network("vips_apply"))) return run.skip("the driver has no vips_apply");
   const std::string vip = host_address(near.net.create, 100);
   const auto refuses = [&](std::chrono::milliseconds timeout) {
     const auto called = Servers().call(near.station(), vip, Servers::kPort, timeout);
@@ -129,6 +132,8 @@ Status check_ingress_tunnel(Run& run, GlobalNode& node, const std::string& id) {
 }
 
 Status ingress_tunnels_exist(Run& run, GlobalNode& near, GlobalNode&) {
+  if (!near.driver.has(network("ingress_tunnel")))
+    return run.skip("the driver has no ingress_tunnel");
   SKEP_TRY(check_ingress_tunnel(run, near, near.net.id));
   json ingress = with_tunnel(network_request(run, 1), 1);
   ingress["ingress"] = true;
@@ -203,6 +208,7 @@ Status on_two_nodes(Run& run, GlobalCase check) {
   SKEP_TRY(wiring_possible(run));
   SKEP_TRY_ASSIGN(Driver* const driver, run.started());
   if (!is_global(*driver)) return run.skip("the driver's networks are local");
+  if (!driver->has(network("peers_apply"))) return run.skip("the driver has no peers_apply");
   SKEP_TRY_ASSIGN(const Station neighbour, connect_neighbour(run));
   Plugin far_plugin = run.plugin();
   SKEP_TRY_ASSIGN(far_plugin.host_program, host_program_in(run, neighbour.netns));

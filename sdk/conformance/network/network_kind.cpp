@@ -42,7 +42,7 @@ std::string host_cidr(const json& create, size_t host) {
 
 // The lifecycle steps that only an overlay has: its *_apply operations. Each request is a full
 // state (not a delta) that contains a single entry.
-std::vector<Step> global_steps() {
+std::vector<Step> global_steps(const Driver& driver) {
   const auto full_set = [](const Object& object, json entry, size_t host) {
     entry["address"] = host_address(object.memory.at("create"), host);
     return json{{"network", object.id},
@@ -58,8 +58,10 @@ std::vector<Step> global_steps() {
   const auto vips = [full_set](const Object& object) {
     return full_set(object, {{"service", "web"}}, 4);
   };
-  return {{Step::Place::up, &network("peers_apply"), peers, {}},
-          {Step::Place::up, &network("vips_apply"), vips, {}}};
+  std::vector<Step> steps = {{Step::Place::up, &network("peers_apply"), peers, {}},
+                             {Step::Place::up, &network("vips_apply"), vips, {}}};
+  std::erase_if(steps, [&](const Step& step) { return !driver.has(*step.operation); });
+  return steps;
 }
 
 class NetworkKind : public Kind {
@@ -116,7 +118,7 @@ class NetworkKind : public Kind {
         {Place::down, &network("endpoint_remove"), of_endpoint, {}},
         {Place::down, &network("remove"), of_network, {}},
     };
-    if (global) std::ranges::move(global_steps(), std::inserter(steps, steps.begin() + 1));
+    if (global) std::ranges::move(global_steps(driver), std::inserter(steps, steps.begin() + 1));
     return steps;
   }
 
