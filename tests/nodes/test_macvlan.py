@@ -125,6 +125,14 @@ def test_a_stack_keeps_its_interface_through_a_restart_of_skepd_and_gets_a_lost_
 
 
 @pytest.mark.endurance
+def test_a_container_on_a_local_network_skips_an_address_that_is_in_use(new_cluster):
+    new_cluster(1)
+    node1.docker("network create -d macvlan --subnet 10.77.0.0/24 --gateway 10.77.0.254 -o parent=eth0 lan")
+    node1.docker(f"run -d --network lan {HTTPD}")
+    assert lan_addresses() == ["10.77.0.2"]  # the LAN's router has the first address
+
+
+@pytest.mark.endurance
 def test_a_container_joins_and_leaves_local_networks_of_macvlan_and_of_a_file(new_cluster):
     new_cluster(1)
     (node1.folder / "net-cni").mkdir()

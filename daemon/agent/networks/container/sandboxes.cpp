@@ -20,6 +20,8 @@ namespace {
 constexpr size_t kShortContainerId = 12;
 // How long to wait for an overlay's settings, which the leader sends when it grants an address.
 constexpr std::chrono::seconds kDescriptionWaitMax{10};
+// How many addresses of a local network a container skips because other machines use them.
+constexpr size_t kBusyAddressesMax = 32;
 
 StoredEndpoint planned_on(const std::string& network, SandboxId id) {
   return {network, sha256_hex("endpoint " + network + " of " + id.str())};
@@ -65,6 +67,18 @@ void set_address(const Sandbox& sandbox, StoredEndpoint& endpoint, model::Cidr a
   endpoint.address = address.str();
   endpoint.mac = model::chosen_mac(*sandbox.spec, endpoint.network);
   if (endpoint.mac.empty()) endpoint.mac = model::mac_of(address.address);
+}
+
+// The addresses that this node's sandboxes have on a network.
+std::vector<model::Ipv4> addresses_on(const std::map<SandboxId, SandboxState>& sandboxes,
+                                      const std::string& network) {
+  std::vector<model::Ipv4> all;
+  for (const auto& [id, sandbox] : sandboxes) {
+    for (const StoredEndpoint& one : sandbox.endpoints) {
+      if (one.network == network) all.push_back(one.cidr().address);
+    }
+  }
+  return all;
 }
 
 // Whether a driver has created an endpoint with the network and address of `wanted`.
@@ -577,20 +591,31 @@ asio::awaitable<Status> Sandboxes::join_user_network(SandboxState& sandbox, size
   const auto network = user_networks_.all().find(endpoint.network);
   if (network == user_networks_.all().end())
     co_return fail(ErrorKind::not_found, "network " + endpoint.network + " not found");
-  if (endpoint.address.empty()) {
-    std::vector<model::Ipv4> taken;
-    for (const auto& [id, other] : sandboxes_) {
-      for (const StoredEndpoint& one : other.endpoints) {
-        if (one.network == endpoint.network) taken.push_back(one.cidr().address);
-      }
-    }
-    const model::Ipv4 fixed = sandbox.attachment_to(endpoint.network).address;
-    SKEP_CO_TRY_ASSIGN(endpoint.address, choose_bridge_address(network->second, fixed, taken));
-    endpoint.mac = model::chosen_mac(*sandbox.spec, endpoint.network);
-  }
+  const StoredNetwork settings = network->second;
+  const model::Ipv4 fixed = sandbox.attachment_to(endpoint.network).address;
+  const bool may_try_another = !fixed && endpoint.handle.empty() && has_other_driver(endpoint);
   SKEP_CO_TRY(co_await move_default_route(sandbox));
   const drivers::JoinEndpoint join = network_join(sandbox, number);
-  SKEP_CO_TRY_ASSIGN(endpoint, co_await user_networks_.attach(endpoint, join));
+  std::vector<model::Ipv4> busy;  // in use by other machines on that network
+  while (true) {
+    if (endpoint.address.empty()) {
+      std::vector<model::Ipv4> taken = addresses_on(sandboxes_, endpoint.network);
+      taken.insert(taken.end(), busy.begin(), busy.end());
+      SKEP_CO_TRY_ASSIGN(endpoint.address, choose_bridge_address(settings, fixed, taken));
+      endpoint.mac = model::chosen_mac(*sandbox.spec, endpoint.network);
+    }
+    Result<StoredEndpoint> made = co_await user_networks_.attach(endpoint, join);
+    if (made) {
+      endpoint = std::move(*made);
+      break;
+    }
+    if (!may_try_another || made.error().kind != ErrorKind::busy ||
+        busy.size() == kBusyAddressesMax)
+      co_return fail(made.error());
+    SKEP_CO_TRY(co_await remove_endpoint(*driver_of(endpoint).value(), endpoint, join.netns));
+    busy.push_back(endpoint.cidr().address);
+    endpoint.address.clear();
+  }
   name_on_bridge(sandbox, endpoint);
   co_return co_await namespaces_.set_sysctls(sandbox.id.str(), sandbox.interfaces[number].sysctls);
 }
