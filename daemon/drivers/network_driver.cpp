@@ -37,8 +37,8 @@ asio::awaitable<Result<CreatedNetwork>> NetworkDriver::create(CreateNetwork requ
   if (request.encryption)
     SKEP_CO_TRY(co_await need(&NetworkCapabilities::encryption, "encryption"));
   if (request.internal)
-    SKEP_CO_TRY(
-        co_await need(&NetworkCapabilities::separation, "internal or user-defined networks"));
+    SKEP_CO_TRY(co_await need(&NetworkCapabilities::separation,
+                              request.driver == "bridge" ? "user-defined bridges" : "--internal"));
   co_return co_await NetworkClient::create(std::move(request));
 }
 

@@ -27,7 +27,10 @@ struct Unsupported {
   std::string_view type_name;
   std::string_view path;
   Refuse refuse = Refuse::when_set;
+  const char* advice = "";  // ends the error message
 };
+
+constexpr const char* kNoConfigNetworks = "; create one network with --scope swarm instead";
 
 constexpr std::array kUnsupported = {
     Unsupported{"ConfigReference", "Runtime", Refuse::when_present},
@@ -40,8 +43,8 @@ constexpr std::array kUnsupported = {
     Unsupported{"ClusterVolumeSpec", "AccessMode.MountVolume"},
     Unsupported{"Network", "EnableIPv4", Refuse::when_false},
     Unsupported{"Network", "EnableIPv6"},
-    Unsupported{"Network", "ConfigOnly"},
-    Unsupported{"Network", "ConfigFrom"},
+    Unsupported{"Network", "ConfigOnly", Refuse::when_set, kNoConfigNetworks},
+    Unsupported{"Network", "ConfigFrom", Refuse::when_set, kNoConfigNetworks},
     Unsupported{"Network", "IPAM.Driver", Refuse::unless_default},
     Unsupported{"Network", "IPAM.Options"},
     Unsupported{"Port", "Protocol", Refuse::sctp},
@@ -90,7 +93,7 @@ Status refuse_unsupported(std::string_view type_name, const Json& json) {
     const Json* value = find_path(json, entry.path);
     if (value && refused(*value, entry.refuse)) {
       return fail(ErrorKind::unimplemented, "not implemented yet: " + std::string(entry.path) +
-                                                std::string(detail(entry.refuse)));
+                                                std::string(detail(entry.refuse)) + entry.advice);
     }
   }
   return {};
