@@ -61,7 +61,7 @@ extern "C" {
 
 /* A part of the cluster, such as a zone. It holds the nodes whose node_info has all its segments.
  * Object Topology:
- *   segments  map */
+ *   segments  map  For example {"zone": "a"}. */
 
 /* The reply of skep.base/1 capabilities.
  * Object VolumeCapabilities:

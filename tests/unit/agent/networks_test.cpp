@@ -459,6 +459,7 @@ TEST_CASE_METHOD(NetworkedNode, "a container without a network can't ask the nod
   const NodeResources node = world.agent->resources();
   model::NetworkSpec spec;
   spec.name = "front";
+  spec.driver = "bridge";
   const std::string bridge = world.run(node.networks.create_local(spec)).value();
   StandaloneRequest asked;
   asked.spec.task.container.image = "httpd";

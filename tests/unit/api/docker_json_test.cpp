@@ -490,8 +490,10 @@ TEST_CASE("unimplemented features are rejected in any spelling") {
   }
   CHECK(parse_swarm_init(R"({"spec":{"caconfig":{"signingcacert":"x"}}})").error().message ==
         "not implemented yet: Spec.CAConfig.SigningCACert");
-  CHECK(parse_volume_create(R"({"clustervolumespec":{"secrets":[{}]}})").error().kind ==
-        ErrorKind::unimplemented);
+  CHECK(
+      parse_volume_create(R"({"clustervolumespec":{"accessmode":{"mountvolume":{"fstype":"x"}}}})")
+          .error()
+          .kind == ErrorKind::unimplemented);
 }
 
 TEST_CASE("swarm and node bodies are case-insensitive") {

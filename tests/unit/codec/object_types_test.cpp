@@ -340,8 +340,9 @@ TEST_CASE("a volume report round-trips with all fields set") {
   const model::VolumeStep step{{{1, 2}}, model::VolumeAction::stage, {{3, 4}}, 5, 6, {{7, 8}},
                                "monday"};
   proto::VolumeReport message;
-  codec::encode(model::VolumeReport{step, model::StepOutcome::refused, "fenced", 9, true},
-                &message);
+  model::VolumeReport report{step, model::StepOutcome::refused, "fenced", 9, true};
+  report.accessible.emplace_back().segments["zone"] = "a";
+  codec::encode(report, &message);
   every_field_is_set(message);
   const model::VolumeReport back = codec::decode(message).value();
   CHECK((back.step == step));
