@@ -67,6 +67,19 @@ class Forwarding(unittest.TestCase):
             self.node.create_networks()
             self.assert_dropped(self.client, self.server)
 
+    def test_a_foreign_bridge_switches_frames_but_the_node_does_not_route_for_it(self):
+        self.node.run("""sysctl -qew net.bridge.bridge-nf-call-iptables=1
+            ip link add foreign up type bridge; ip address add 192.168.61.1/24 dev foreign""")
+        one, two = Namespace(), Namespace()
+        for number, guest in enumerate((one, two), 2):
+            guest.address = f"192.168.62.{number}"
+            self.node.run(f"ip link add port{number} up master foreign type veth peer name eth0 netns {guest.name}")
+            guest.run(f"""ip address add {guest.address}/24 dev eth0; ip address add 192.168.61.{number}/24 dev eth0
+                ip link set eth0 up; ip route add default via 192.168.61.1""")
+        self.assert_connects(one, two)
+        self.assert_dropped(one, self.server)
+        self.assert_dropped(one, self.task)
+
     def test_forwarding_is_switched_off_with_the_last_network(self):
         self.remove_network()
         self.assertEqual(self.node.run(f"cat {SWITCH}"), "0\n")
