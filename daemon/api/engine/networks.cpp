@@ -12,6 +12,7 @@
 #include <set>
 
 #include "core/base/text.hpp"
+#include "core/model/stack.hpp"
 #include "core/rules/network_attachments.hpp"
 #include "core/rules/networks.hpp"
 #include "core/rules/roles.hpp"
@@ -228,6 +229,8 @@ Result<bool> asks_for_local_network(const Context& context,
   const std::string& name = asked.spec.driver;
   if (model::is_default_network_driver(name)) return name == model::kBridgeNetwork;
   if (!asked.scope.empty() && asked.scope != "local") return false;
+  // `docker stack deploy` names no scope, and its services can use only a network of the cluster.
+  if (asked.scope.empty() && asked.spec.labels.contains(model::kStackLabel)) return false;
   std::string names;
   for (const agent::Networks::Driver& driver : context.networks.drivers()) {
     model::append_item(names, ", ", driver.name);
