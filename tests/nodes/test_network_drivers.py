@@ -114,7 +114,7 @@ def test_a_service_has_networks_of_three_drivers_and_runs_only_where_they_are():
         node1.docker(f"network create {options} --attachable --subnet {prefix}0/24 {name}")
     create_service("web", "--replicas 3 --replicas-max-per-node 1 --endpoint-mode dnsrr --network " + " --network ".join(NETWORKS))
     web_talks_on_all_networks()
-    node1.wait_for_task("web", "^Pending .*no lan or mesh network driver on 1 node")
+    node1.wait_for_task("web", "^Pending .*no lan network driver on 1 node")
     assert not node3.processes()
 
 
@@ -206,6 +206,7 @@ def test_a_kill_disturbs_no_container_and_drift_is_repaired_afterwards(victim):
 @with_containers
 def test_the_networks_return_after_a_power_cut():
     node2.restart("crash")
+    load_drivers(node2)  # the playground writes skepd.toml anew at each boot
     eventually(lambda: node2.docker("start one two"))
     everything_talks()
 
