@@ -249,6 +249,7 @@ def test_a_link_has_no_more_rights_than_its_maker_and_ends_with_them():
     for maker, query in ((bob, "role=admin"), (bob, "user=ann"), (ann, "user=bob&role=admin")):
         assert ask("POST", f"{UI}/links?{query}", over=maker).status == 403, query
     for prefix in ("", f"/skep/v1/nodes/{node1.name}/engine", f"/skep/v1/nodes/{node2.name}/engine"):
+        eventually(lambda: ask("GET", f"{prefix}/info", log_in()).status, 200)  # the node has reconnected since the restart
         assert ask("POST", f"{prefix}{UI}/links", log_in()).status == 403, prefix
     for name, maker, query in (("ann", ann, "user=bob"), ("bob", bob, "")):
         link, unused = (ask("POST", f"{UI}/links?{query}", over=maker).data["Link"] for _ in range(2))
