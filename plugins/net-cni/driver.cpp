@@ -54,14 +54,6 @@ std::string without_prefix(const std::string& address) {
   return address.substr(0, address.find('/'));
 }
 
-// The default MAC for an address, as in Docker: 02:42 and the address's four bytes.
-std::string default_mac(uint32_t address) {
-  std::string mac = "02:42";
-  for (int shift = 28; shift >= 0; shift -= 4)
-    mac.append(shift % 8 == 0 ? "" : ":").push_back("0123456789abcdef"[address >> shift & 15]);
-  return mac;
-}
-
 template <class Entry>
 Entry entry_of(const std::map<std::string, Entry>& table, const std::string& id) {
   if (!table.contains(id)) throw Failure(SKEP_E_NOTFOUND, "there is no network or endpoint " + id);
@@ -325,13 +317,13 @@ class CniDriver final : public sdk::NetworkDriver {
     if (!subnet.is_host(address))
       throw Failure(SKEP_E_INVALID, "\"address\" must be in " + network.subnet);
     endpoint.address = subnet.text_of_host(address);
-    if (endpoint.mac.empty()) endpoint.mac = default_mac(address);
+    if (endpoint.mac.empty()) endpoint.mac = sdk::mac_of_address(address);
     if (ether_addr mac{};
         !ether_aton_r(endpoint.mac.c_str(), &mac) || mac.ether_addr_octet[0] % 2 != 0)
       throw Failure(SKEP_E_INVALID, "\"mac\" must be a unicast MAC address");
     if (!network.shares_mac()) return;
     const std::string shared = prepare_parent(network, group_).mac;
-    if (endpoint.mac != default_mac(address) && endpoint.mac != shared)
+    if (endpoint.mac != sdk::mac_of_address(address) && endpoint.mac != shared)
       throw Failure(SKEP_E_INVALID, "this network's containers have the MAC of " + network.parent +
                                         "; remove the fixed MAC");
     endpoint.mac = shared;
