@@ -137,10 +137,7 @@ asio::awaitable<void> LocalNetwork::end_restore(std::vector<std::string> endpoin
   }
   ids.push_back(id_);  // recreated by now, if it wasn't restored
   const Status done = co_await driver_.restore_done(std::move(ids));
-  if (!done && done.error().kind != ErrorKind::unimplemented) {
-    base::log_warning("agent",
-                      "the network driver did not end its restore: " + done.error().message);
-  }
+  warn_on_error(unless_unimplemented(done), "the network driver did not end its restore");
 }
 
 asio::awaitable<Result<StoredEndpoint>> LocalNetwork::adopt(StoredEndpoint endpoint,

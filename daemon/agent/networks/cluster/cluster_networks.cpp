@@ -8,6 +8,7 @@
 
 #include "core/base/base64.hpp"
 #include "core/rules/networks.hpp"
+#include "daemon/agent/errors.hpp"
 #include "daemon/agent/networks/cluster/served_ports.hpp"
 #include "daemon/agent/networks/cluster/translate.hpp"
 #include "daemon/base/clock.hpp"
@@ -31,8 +32,7 @@ constexpr std::chrono::seconds kLargeDirectoryPeriod{30};
 constexpr int kSwapRoundsMax = 4;
 
 void warn_of_restore(const Status& done) {
-  if (done || done.error().kind == ErrorKind::unimplemented) return;
-  base::log_warning("agent", "cluster networks are not restored yet: " + done.error().message);
+  warn_on_error(unless_unimplemented(done), "cluster networks are not restored yet");
 }
 
 }  // namespace
