@@ -314,11 +314,7 @@ std::vector<std::string> DriverSet::network_names() const {
 std::vector<DriverSet::VolumeMember> DriverSet::volumes() {
   std::vector<VolumeMember> all;
   for (const auto& member : members_) {
-    if (!member->volume) continue;
-    // volume-csi is loaded once for each CSI plugin, so its id doesn't tell them apart.
-    const DriverState& state = member->state;
-    all.push_back(
-        {state.id == "volume-csi" ? state.name : state.id, state.name, member->volume.get()});
+    if (member->volume) all.push_back({member->state.id, member->state.name, member->volume.get()});
   }
   return all;
 }

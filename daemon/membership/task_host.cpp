@@ -46,6 +46,12 @@ std::string local_volumes_folder(const base::Config& config, const std::string& 
   return config.data_dir + "/plugins/" + name + "/volumes";
 }
 
+// Whether the volume driver with this id is loaded once for each Docker or CSI plugin. Users know
+// it only by its configured name, because the id doesn't tell the instances apart.
+bool is_volume_adapter(std::string_view id) {
+  return id == drivers::kDockerVolumeBridge || id == "volume-csi";
+}
+
 std::string machine_hostname() {
   std::array<char, 256> name{};
   if (gethostname(name.data(), name.size() - 1) != 0) return "localhost";
@@ -200,7 +206,7 @@ asio::awaitable<Status> TaskHost::start_agent() {
   options.report_volume = events_.report_volume;
   std::vector<agent::NamedVolumeDriver> volumes;
   for (const drivers::DriverSet::VolumeMember& member : drivers_->volumes()) {
-    const std::string& name = member.id == drivers::kDockerVolumeBridge ? member.name : member.id;
+    const std::string& name = is_volume_adapter(member.id) ? member.name : member.id;
     volumes.push_back({model::volume_driver_name(name), member.name, member.driver});
     if (member.id == model::kLocalVolumePlugin) local_name = member.name;
   }
@@ -303,8 +309,9 @@ model::NodeDescription TaskHost::description() const {
         continue;
       }
       // Users may refer to the driver by its plugin id or by its configured name.
-      plugins.push_back({"Volume", model::volume_driver_name(state.id)});
-      if (state.name != state.id) plugins.push_back({"Volume", state.name});
+      const std::string& id = is_volume_adapter(state.id) ? state.name : state.id;
+      plugins.push_back({"Volume", model::volume_driver_name(id)});
+      if (state.name != id) plugins.push_back({"Volume", state.name});
     }
   }
   for (const char* name : model::kLogDrivers) {
