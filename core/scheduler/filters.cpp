@@ -121,7 +121,7 @@ bool is_below_limit(const Demand& demand, const Offer& offer) {
   return demand.copies_max == 0 || offer.copies < demand.copies_max;
 }
 
-// The first network driver that the task needs and the node lacks; null if there is none.
+// Returns the name of a network driver that the node lacks for this task, or null if it has all.
 const std::string* missing_network_driver(const Demand& demand, const Offer& offer) {
   for (const auto& [name, scope] : demand.network_drivers) {
     if (model::scope_of_driver(description_of(offer), name) != scope) return &name;
