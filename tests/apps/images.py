@@ -34,7 +34,7 @@ OCI = "application/vnd.oci.image."
 ARCHITECTURE = {"x86_64": "amd64", "aarch64": "arm64"}[platform.machine()]
 PATH = "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
-# An entry of a layer is one of these, or the text of a file of root's. A file that begins with "#!" is executable.
+# An entry of a layer is one of these, or the text or bytes of a file of root's. Scripts and programs are executable.
 Folder = collections.namedtuple("Folder", "owner mode", defaults=(0o755,))
 Link = collections.namedtuple("Link", "target")
 App = collections.namedtuple("App", "config files")
@@ -85,8 +85,8 @@ def archive_of(files):
             elif isinstance(entry, Link):
                 header.type, header.linkname = tarfile.SYMTYPE, entry.target
             else:
-                data = entry.encode()
-                header.size, header.mode = len(data), 0o755 if entry.startswith("#!") else 0o644
+                data = entry if isinstance(entry, bytes) else entry.encode()
+                header.size, header.mode = len(data), 0o755 if data.startswith((b"#!", b"\x7fELF")) else 0o644
             archive.addfile(header, io.BytesIO(data))
     return out.getvalue()
 

@@ -18,7 +18,8 @@ import shutil
 
 import pytest
 
-pytest.register_assert_rewrite("chaos", "encrypted", "harness", "traffic", "volume_files")
+pytest.register_assert_rewrite("chaos", "encrypted", "harness", "machines", "traffic", "volume_files")
+import machines
 from harness import DOCKER, Cluster, log_tails
 from traffic import Load
 
@@ -107,6 +108,15 @@ def new_cluster(shared):
     return Cluster
 
 
+@pytest.fixture(scope="module")
+def boot():
+    """`boot(*systems)` returns new guests, which stay until the file's last test has ended: see machines.py."""
+    if os.geteuid() != 0 or os.uname().machine != "x86_64":
+        pytest.skip("guests need root on an x86-64 machine")
+    yield machines.boot
+    machines.remove_all()
+
+
 @pytest.fixture
 def load():
     """`with load(port, nodes) as client` requests a published port through these nodes, `rate` times a second.
@@ -121,6 +131,8 @@ def pytest_runtest_makereport():
     report = (yield).get_result()
     if report.failed:
         report.sections.extend(log_tails())
+        for machine in machines.all_machines():
+            report.sections.extend(machine.log_tails())
 
 
 def pytest_terminal_summary(terminalreporter, config):
