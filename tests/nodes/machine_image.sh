@@ -55,7 +55,7 @@ add_kernel() {
   version=$(ls root/lib/modules)
   depmod -b root "$version"
   cp "root/boot/vmlinuz-$version" kernel
-  mkdir -p early/{dev,modules,root}
+  mkdir -p early/{dev,disk,modules}
   install busybox early
   for module in $(modprobe -d root -S "$version" --show-depends -a virtio_pci virtio_blk ext4 |
     awk '$1 == "insmod" && !seen[$2]++ { print $2 }'); do
@@ -68,12 +68,12 @@ add_kernel() {
 /busybox date -s @$((slow_since + ($(/busybox date +%s) - slow_since) / slow))
 for module in /modules/*; do /busybox insmod $module; done
 /busybox mount -t devtmpfs dev /dev
-/busybox mount -t ext4 /dev/vda /root
-echo "ssh-ed25519 $key" >/root/etc/ssh/authorized_keys
+/busybox mount -t ext4 /dev/vda /disk
+echo "ssh-ed25519 $key" >/disk/etc/ssh/authorized_keys
 echo -e "[Match]\nName=eth0\n[Network]\nAddress=$address/24\nGateway=$gateway\nDNS=$gateway\nLinkLocalAddressing=no" \
-  >/root/etc/systemd/network/eth0.network
-[ -e /root/etc/hostname ] || { echo $name >/root/etc/hostname; echo $address $name >>/root/etc/hosts; }
-exec /busybox switch_root /root /sbin/init
+  >/disk/etc/systemd/network/eth0.network
+[ -e /disk/etc/hostname ] || { echo $name >/disk/etc/hostname; echo $address $name >>/disk/etc/hosts; }
+exec /busybox switch_root /disk /sbin/init
 INIT
   (cd early && find . | cpio -o -H newc --quiet) >initrd
 }
