@@ -16,6 +16,7 @@
 
 #include "cli/clock.hpp"
 #include "cli/values.hpp"
+#include "core/base/text.hpp"
 #include "core/base/time_text.hpp"
 #include "core/rules/image_reference.hpp"
 #include "sdk/os/fail.hpp"
@@ -27,6 +28,7 @@ namespace {
 struct ImagePushOptions {
   std::optional<std::string> input;
   std::optional<std::string> from;
+  bool append = false;
 };
 
 Result<Json> push_from_engine(const Daemon& daemon, const std::string& path,
@@ -49,10 +51,11 @@ Result<Json> push_from_engine(const Daemon& daemon, const std::string& path,
 
 // Stores the image `name` on the managers. `name` must have a tag: asked to export a name without
 // one, Docker would export every image of the repository.
-Result<Json> push_to_managers(const Daemon& daemon, const ImagePushOptions& options,
-                              const std::string& name) {
-  const std::string path = std::string(kStoredImagesPath) + "/" + url_escape(name);
-  const std::string with_archive = path + "?load=1";
+Result<Json> upload_image(const Daemon& daemon, const ImagePushOptions& options,
+                          const std::string& name) {
+  const std::string path = std::string(kStoredImagesPath) + "/" + url_escape(name) +
+                           (options.append ? "?append=1" : "?append=0");
+  const std::string with_archive = path + "&load=1";
   if (options.input == "-") return daemon.upload_file(with_archive, STDIN_FILENO);
   if (options.input) {
     const Descriptor file(::open(options.input->c_str(), O_RDONLY | O_CLOEXEC));
@@ -69,6 +72,15 @@ Result<Json> push_to_managers(const Daemon& daemon, const ImagePushOptions& opti
   return push_from_engine(daemon, with_archive, from, name);
 }
 
+// Does the same, and prints the manager's warning.
+Result<Json> push_to_managers(const Daemon& daemon, const ImagePushOptions& options,
+                              const std::string& name) {
+  Result<Json> pushed = upload_image(daemon, options, name);
+  const std::string warning = pushed ? text_at(*pushed, "/Warning") : "";
+  if (!warning.empty()) std::fprintf(stderr, "WARNING: %s\n", warning.c_str());
+  return pushed;
+}
+
 }  // namespace
 
 Status push_image(const Daemon& daemon, const std::string& from, const std::string& image) {
@@ -82,10 +94,12 @@ void add_image_push(const Command& group, const Daemon& daemon) {
       group.command("push", "Give an image to the managers, for all nodes", "NAME[:TAG]");
   ImagePushOptions& options = command.own<ImagePushOptions>();
   command.text("-i,--input", options.input, "string",
-               "Read an archive as `docker save` writes it (- for standard input)");
+               "Read an archive of `docker save`, or an OCI archive (- for standard input)");
   command.text("--from", options.from, "string",
                "A Docker socket, or 'manager' for the manager's own image (default: "
                "/var/run/docker.sock if it exists, else manager)");
+  command.flag("--append", options.append,
+               "Add a platform to the stored image, instead of replacing the image");
   command.run([&](const Strings& arguments) -> Result<int> {
     if (options.input && options.from) {
       return fail(ErrorKind::invalid, "--input and --from exclude each other");
@@ -109,16 +123,17 @@ Result<int> list_stored_images(const ListingOptions& listing, bool no_trunc, con
     row["ID"] = name + "@" + digest;
     row["Name"] = image.value("Replaced", false) ? name + " (replaced)" : name;
     row["Digest"] = no_trunc ? digest : short_id(digest);
+    Strings platforms;
+    for (const Json& one : array_at(image, "/Platforms")) platforms.push_back(text_at(one, ""));
+    row["Platforms"] = model::join(platforms, ",");
     row["Pushed"] = human_duration(now() - pushed_at) + " ago";
     row["Size"] = format_decimal_bytes(static_cast<uint64_t>(integer_at(image, "/Size")));
     row["Copies"] =
         fmt::format("{}/{}", integer_at(image, "/Copies"), integer_at(image, "/Managers"));
   }
-  const std::vector<Column> columns = {{"NAME", "Name"},
-                                       {"DIGEST", "Digest"},
-                                       {"PUSHED", "Pushed"},
-                                       {"SIZE", "Size"},
-                                       {"COPIES", "Copies"}};
+  const std::vector<Column> columns = {{"NAME", "Name"},           {"DIGEST", "Digest"},
+                                       {"PLATFORMS", "Platforms"}, {"PUSHED", "Pushed"},
+                                       {"SIZE", "Size"},           {"COPIES", "Copies"}};
   SKEP_TRY(print_listing(columns, rows, listing));
   return 0;
 }

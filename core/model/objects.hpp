@@ -113,16 +113,27 @@ struct User {
   bool operator==(const User&) const = default;
 };
 
+// The manifest of a stored image for one platform. The system is always Linux.
+struct PlatformManifest {
+  std::string architecture;  // OCI's name: "amd64"
+  std::string digest;        // "sha256:..."
+  std::string media_type{};
+  int64_t size = 0;  // bytes of the manifest itself
+  bool operator==(const PlatformManifest&) const = default;
+};
+
 // An image that the managers store for the nodes (core/requests/image_requests.hpp).
 struct StoredImage {
-  std::string name;            // in full, with a tag
-  std::string digest;          // of its manifest: "sha256:..."
-  std::string media_type{};    // of its manifest
-  int64_t manifest_size = 0;   // bytes
-  int64_t size = 0;            // bytes of all its blobs
-  std::string architecture{};  // "amd64"
+  std::string name;  // in full, with a tag
+  // These three describe its only manifest, or else the index of its manifests.
+  std::string digest{};  // "sha256:..."
+  std::string media_type{};
+  int64_t manifest_size = 0;                  // bytes
+  int64_t size = 0;                           // bytes of all its blobs
+  std::vector<PlatformManifest> platforms{};  // one for each architecture, sorted by that
   WallTime pushed_at{};
   bool replaced = false;  // the name has moved to a newer build
+  std::string extends{};  // the digest of the build to which its push added platforms, if any
   bool operator==(const StoredImage&) const = default;
 };
 
@@ -391,7 +402,8 @@ struct NetworkAttachment {
   // Whether the network is internal. Copied from the network when the spec is stored, so that the
   // spec alone tells whether a task may connect to the outside. Not shown in the API.
   bool internal = false;
-  // The user's choice; none: any. A service's is copied from kAddressOption when the spec is stored.
+  // The user's choice; none: any. A service's is copied from kAddressOption when the spec is
+  // stored.
   Ipv4 address = {};
   bool operator==(const NetworkAttachment&) const = default;
 };

@@ -8,7 +8,9 @@
 #include <map>
 #include <set>
 
+#include "core/base/text.hpp"
 #include "core/rules/image_reference.hpp"
+#include "core/rules/platforms.hpp"
 
 namespace skep::requests {
 namespace {
@@ -78,9 +80,62 @@ bool has_task_with_image(const store::View& view, model::NodeId node, const std:
   return has;
 }
 
+Result<model::StoredImage> plan_stored_image(std::string name,
+                                             const std::vector<model::PlatformManifest>& manifests,
+                                             const model::StoredImage* extended) {
+  constexpr size_t kWordsBytesMax = 100;  // of an architecture and a media type together
+  model::StoredImage image{.name = std::move(name)};
+  if (extended != nullptr) {
+    image.platforms = extended->platforms;
+    image.extends = extended->digest;
+  }
+  for (const model::PlatformManifest& manifest : manifests) {
+    if (!model::is_alphanumeric(manifest.architecture) ||
+        manifest.architecture.size() + manifest.media_type.size() > kWordsBytesMax)
+      return fail(ErrorKind::invalid, "the image has an invalid architecture or media type");
+    const model::PlatformManifest* present = model::manifest_for(image, manifest.architecture);
+    if (present && present->digest == manifest.digest) continue;
+    if (present) {
+      return fail(ErrorKind::conflict,
+                  fmt::format("{} already has another image for linux/{}; push the first platform "
+                              "of a new version without --append",
+                              model::familiar_image_name(image.name), manifest.architecture));
+    }
+    if (image.platforms.size() == kImagePlatformsMax) {
+      return fail(ErrorKind::invalid,
+                  fmt::format("an image can have {} platforms at most", kImagePlatformsMax));
+    }
+    image.platforms.push_back(manifest);
+  }
+  std::ranges::sort(image.platforms, {}, &model::PlatformManifest::architecture);
+  return image;
+}
+
+std::string platform_warning(const store::View& view, const model::StoredImage& image) {
+  size_t nodes = 0;
+  view.each_node([&](const store::Row<model::Node>& node) {
+    const std::string& architecture = node->description.platform.architecture;
+    if (!architecture.empty() && !model::manifest_for(image, architecture)) ++nodes;
+  });
+  if (nodes == 0) return {};
+  return fmt::format(
+      "{} is only for {}, so {} of the nodes can't run it; "
+      "`skep image push --append` adds a platform",
+      model::familiar_image_name(image.name), model::join(model::platform_names(image), ", "),
+      nodes);
+}
+
 Status add_stored_image(store::Draft& draft, const model::StoredImage& image) {
   if (!draft.cluster()) return fail(ErrorKind::not_found, "there is no cluster");
   model::Cluster cluster = *draft.cluster();
+  const model::StoredImage* present = find_stored_image(cluster.images, image.name);
+  if (!image.extends.empty() &&
+      (!present || (present->digest != image.extends && present->digest != image.digest))) {
+    return fail(
+        ErrorKind::conflict,
+        model::familiar_image_name(image.name) +
+            " was changed during this push; repeat the push if it is still the same version");
+  }
   std::set<std::string> needed;
   for (const auto& use : used_images(draft, ImageUse::present_or_rollback)) {
     if (const auto* stored = find_stored_image(cluster.images, use.first))

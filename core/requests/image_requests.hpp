@@ -5,6 +5,9 @@
 // So a replaced build survives at least until the next push, and a client that has just resolved
 // the name can still deploy it. An error leaves the draft unchanged. daemon/image_store has the
 // blobs.
+//
+// A build has all of its platforms under one digest. A push replaces them all, unless the user asks
+// to extend the build, so no platform is left over from an earlier version (docs/decisions/0127).
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -17,7 +20,8 @@
 
 namespace skep::requests {
 
-inline constexpr size_t kStoredImagesMax = 256;  // the entries are part of the cluster's row
+inline constexpr size_t kStoredImagesMax = 256;   // the entries are part of the cluster's row
+inline constexpr size_t kImagePlatformsMax = 12;  // of one image; the official images have up to 8
 
 // The image that `reference` names, or null. If `reference` has a digest, only the digest counts.
 const model::StoredImage* find_stored_image(const std::vector<model::StoredImage>& images,
@@ -26,8 +30,19 @@ const model::StoredImage* find_stored_image(const std::vector<model::StoredImage
 // Whether one of the node's tasks has the stored image with this digest.
 bool has_task_with_image(const store::View& view, model::NodeId node, const std::string& digest);
 
+// Describes the build that a push of `manifests` makes, without its digest, sizes and time. It also
+// gets the platforms of `extended`, unless that is null. Errors: invalid; conflict if an
+// architecture would have two manifests.
+Result<model::StoredImage> plan_stored_image(std::string name,
+                                             const std::vector<model::PlatformManifest>& manifests,
+                                             const model::StoredImage* extended);
+
+// A sentence that says how many nodes can't run `image` on their platform. Empty if all can.
+std::string platform_warning(const store::View& view, const model::StoredImage& image);
+
 // Adds an image, and marks any older build of the same name as replaced. Fails with `exhausted` if
-// the managers already store kStoredImagesMax images.
+// the managers already store kStoredImagesMax images, and with `conflict` if the name has left the
+// build that the image extends.
 Status add_stored_image(store::Draft& draft, const model::StoredImage& image);
 
 // Whose use of an image prevents its removal.

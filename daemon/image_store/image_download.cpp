@@ -61,6 +61,28 @@ Result<std::vector<drivers::Blob>> blobs_of_manifest(const std::string& text,
   return blobs;
 }
 
+Status set_digest(model::StoredImage& image) {
+  constexpr const char* kIndexType = "application/vnd.oci.image.index.v1+json";
+  nlohmann::json index = {{"schemaVersion", 2}, {"mediaType", kIndexType}};
+  for (const model::PlatformManifest& one : image.platforms) {
+    if (static_cast<uint64_t>(one.size) > ImageFolders::kPieceBytes)
+      return fail(ErrorKind::too_large, "the image's manifest is larger than 256 KiB");
+    const nlohmann::json platform = {{"os", "linux"}, {"architecture", one.architecture}};
+    index["manifests"].push_back(nlohmann::json{{"digest", one.digest},
+                                                {"mediaType", one.media_type},
+                                                {"size", one.size},
+                                                {"platform", platform}});
+  }
+  const std::string text = index.dump();
+  BlobHash hash;
+  hash.add(text);
+  const bool single = image.platforms.size() == 1;
+  image.digest = single ? image.platforms[0].digest : hash.digest();
+  image.media_type = single ? image.platforms[0].media_type : kIndexType;
+  image.manifest_size = single ? image.platforms[0].size : std::ssize(text);
+  return {};
+}
+
 asio::awaitable<Status> copy_pieces(drivers::Source source, drivers::Sink sink) {
   for (;;) {
     SKEP_CO_TRY_ASSIGN(std::optional<std::string> piece, co_await source());
@@ -133,14 +155,15 @@ asio::awaitable<Status> ImageDownload::copy(drivers::Blob blob, Store store) {
   co_return fail(ErrorKind::unavailable, "no manager can supply " + image_.name + reasons);
 }
 
-asio::awaitable<Result<std::vector<drivers::Blob>>> ImageDownload::blobs() {
+asio::awaitable<Result<std::vector<drivers::Blob>>> ImageDownload::blobs(
+    model::PlatformManifest platform) {
   std::string text;
-  const drivers::Blob manifest{image_.digest, image_.manifest_size};
+  const drivers::Blob manifest{platform.digest, platform.size};
   const Store store = [&](drivers::Source source) {
-    return read_manifest_text(std::move(source), image_.digest, text);
+    return read_manifest_text(std::move(source), manifest.digest, text);
   };
   SKEP_CO_TRY(co_await copy(manifest, store));
-  co_return blobs_of_manifest(text, image_.digest);
+  co_return blobs_of_manifest(text, manifest.digest);
 }
 
 }  // namespace skep::image_store

@@ -31,6 +31,11 @@ asio::awaitable<Result<std::unique_ptr<transport::RpcClient>>> dial_manager(
 Result<std::vector<drivers::Blob>> blobs_of_manifest(const std::string& text,
                                                      const std::string& digest);
 
+// Sets the digest, media type and manifest size of `image`: those of its only manifest, or else
+// those of an OCI index of its manifests. That index isn't stored. Errors: too_large for a
+// manifest.
+Status set_digest(model::StoredImage& image);
+
 // Copies all of `source` to `sink`. Errors: the source's; cancelled if the sink returns false.
 asio::awaitable<Status> copy_pieces(drivers::Source source, drivers::Sink sink);
 
@@ -46,8 +51,9 @@ class ImageDownload {
         managers_(std::move(managers)),
         credentials_(std::move(credentials)) {}
 
-  // Downloads the manifest, and returns the image's blobs: config, layers and the manifest itself.
-  asio::awaitable<Result<std::vector<drivers::Blob>>> blobs();
+  // Downloads one platform's manifest, and returns its blobs: config, layers and the manifest
+  // itself.
+  asio::awaitable<Result<std::vector<drivers::Blob>>> blobs(model::PlatformManifest platform);
   // Downloads `blob` into `store`. If a manager fails or sends damaged data, calls `store` again
   // with the next manager. Any other error of `store` is returned at once.
   asio::awaitable<Status> copy(drivers::Blob blob, Store store);

@@ -196,12 +196,12 @@ class Control {
   // Errors: those of the write's request in core/requests.
   virtual asio::awaitable<Result<std::string>> write(Write write) = 0;
 
-  // Uploads this node's image `source` (a reference or an id) to the managers, under the fully
-  // qualified `name`. Returns once a majority has stored it and it is listed. Cancel the coroutine
-  // to give up. Errors: the runtime driver's; exhausted (a disk or the list of stored images is
-  // full); unavailable, with each manager's reason.
-  virtual asio::awaitable<Result<model::StoredImage>> push_image(std::string name,
-                                                                 std::string source) = 0;
+  // Stores `image`, a result of requests::plan_stored_image(), on the managers. This node's runtime
+  // must have the blobs of its new platforms. Returns the complete entry once a majority has stored
+  // the image and it is listed. Cancel the coroutine to give up. Errors: the runtime driver's;
+  // those of add_stored_image(); exhausted if a disk is full; unavailable, with each manager's
+  // reason.
+  virtual asio::awaitable<Result<model::StoredImage>> push_image(model::StoredImage image) = 0;
   // Counts the managers that have each stored image. Waits a few seconds at most for their answers.
   virtual asio::awaitable<ImageCopies> image_copies() = 0;
 

@@ -1,10 +1,12 @@
-// Pulls an image from the managers. Only the blobs that the runtime lacks are copied.
+// Pulls an image from the managers. Only the missing blobs of this node's platform are copied.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/membership/image_pull.hpp"
 
 #include <filesystem>
 
+#include "core/base/text.hpp"
 #include "core/model/codec/codec.hpp"
+#include "core/rules/platforms.hpp"
 #include "daemon/transport/node_rpc.pb.h"
 
 namespace skep::membership {
@@ -30,12 +32,13 @@ std::vector<std::string> ImagePull::sources() const {
 }
 
 asio::awaitable<Status> ImagePull::download(model::StoredImage image,
+                                            model::PlatformManifest platform,
                                             agent::OnPullProgress progress) {
   const async::NameLocks::Guard lock = co_await locks_.hold(std::string());
   if (!state_.member()) co_return fail(ErrorKind::precondition, "this node has left the cluster");
   drivers::ContentDriver& content = host_.agent().resources().images.content();
   image_store::ImageDownload from(std::move(image), sources(), state_.credentials());
-  SKEP_CO_TRY_ASSIGN(const std::vector<drivers::Blob> blobs, co_await from.blobs());
+  SKEP_CO_TRY_ASSIGN(const std::vector<drivers::Blob> blobs, co_await from.blobs(platform));
   if (progress) {
     from.on_progress = [&progress](const drivers::Blob& blob, int64_t bytes) {
       progress(
@@ -73,14 +76,22 @@ asio::awaitable<Result<agent::StoredByManagers>> ImagePull::pull(model::ImageRef
   if (!answer || !reply.ParseFromString(*answer)) co_return agent::StoredByManagers::unknown;
   if (!reply.has_image()) co_return agent::StoredByManagers::no;
   SKEP_CO_TRY_ASSIGN(const model::StoredImage image, codec::decode(reply.image()));
-  SKEP_CO_TRY(co_await download(image, std::move(progress)));
+  const std::string architecture = host_.description().platform.architecture;
+  const model::PlatformManifest* own = model::manifest_for(image, architecture);
+  if (own == nullptr) {
+    co_return fail(ErrorKind::invalid,
+                   model::familiar_image_name(image.name) + " has no version for linux/" +
+                       model::normal_architecture(architecture) + ", only for " +
+                       model::join(model::platform_names(image), ", "));
+  }
+  SKEP_CO_TRY(co_await download(image, *own, std::move(progress)));
   drivers::ContentDriver& content = host_.agent().resources().images.content();
   // Also name the image by its digest, as a registry pull does. Only images with such a name are
   // removed when the disk fills.
   Status named = co_await content.tag(
-      image.digest, name.registry + "/" + name.repository + "@" + image.digest, drivers::Keep::no);
+      own->digest, name.registry + "/" + name.repository + "@" + image.digest, drivers::Keep::no);
   if (named && name.digest.empty()) {
-    named = co_await content.tag(image.digest, name.full(), drivers::Keep::no);
+    named = co_await content.tag(own->digest, name.full(), drivers::Keep::no);
   }
   // download() skips the blobs that the node already has. If the removal of another image has since
   // deleted one, tag() fails with not_found. Report that as temporary: a retry downloads the blob.

@@ -32,7 +32,8 @@ class ImagePull {
                                                         agent::OnPullProgress progress);
 
  private:
-  asio::awaitable<Status> download(model::StoredImage image, agent::OnPullProgress progress);
+  asio::awaitable<Status> download(model::StoredImage image, model::PlatformManifest platform,
+                                   agent::OnPullProgress progress);
   // The managers' addresses, in an order that differs between nodes to spread the download load.
   std::vector<std::string> sources() const;
 

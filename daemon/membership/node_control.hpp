@@ -45,9 +45,8 @@ class NodeControl final : public manager::Control {
   asio::awaitable<Result<std::string>> write(manager::Write write) override;
   asio::awaitable<Result<transport::OwnedTunnel>> open_tunnel(model::NodeId node,
                                                               model::Principal principal) override;
-  asio::awaitable<Result<model::StoredImage>> push_image(std::string name,
-                                                         std::string source) override {
-    return images_.push(std::move(name), std::move(source));
+  asio::awaitable<Result<model::StoredImage>> push_image(model::StoredImage image) override {
+    return images_.push(std::move(image));
   }
   asio::awaitable<manager::ImageCopies> image_copies() override { return images_.copies(); }
   void serve_tunnels(transport::TunnelHandler handler) override;

@@ -17,6 +17,8 @@
 namespace skep::membership {
 namespace {
 
+using BlobCheck = image_store::ImageFolders::Check;
+
 constexpr std::chrono::minutes kReservationTime{60};
 constexpr std::chrono::minutes kKeepImageDeadline{50};  // within the reservation
 constexpr std::chrono::seconds kCopiesDeadline{2};
@@ -194,22 +196,44 @@ void StoredImages::reserve(const model::StoredImage& image) {
   wake();
 }
 
-asio::awaitable<Status> StoredImages::copy_from_runtime(model::StoredImage image,
-                                                        std::vector<drivers::Blob> blobs) {
+asio::awaitable<Result<int64_t>> StoredImages::fill_folder(model::StoredImage image,
+                                                           BlobCheck check, CopyBlob copy) {
+  std::vector<drivers::Blob> blobs;  // the manifests; each adds its blobs once it is here
+  for (const model::PlatformManifest& one : image.platforms)
+    blobs.push_back({one.digest, one.size});
+  std::set<std::string> seen;
+  int64_t bytes = 0;
+  for (size_t at = 0; at < blobs.size(); ++at) {
+    const drivers::Blob blob = blobs[at];
+    if (!seen.insert(blob.digest).second) continue;
+    const bool is_manifest = at < image.platforms.size();
+    const BlobCheck how = is_manifest ? BlobCheck::content : check;
+    SKEP_CO_TRY_ASSIGN(const bool here, co_await folders_.find(image.digest, blob.digest, how));
+    if (!here) {
+      complete_.erase(image.digest);
+      SKEP_CO_TRY(co_await copy(blob));
+    }
+    bytes += blob.size;
+    if (!is_manifest) continue;
+    SKEP_CO_TRY_ASSIGN(const std::string text,
+                       co_await folders_.read(image.digest, blob.digest, 0));
+    SKEP_CO_TRY_ASSIGN(const auto listed, image_store::blobs_of_manifest(text, blob.digest));
+    blobs.insert(blobs.end(), listed.begin(), listed.end());
+  }
+  suspect_.erase(image.digest);
+  complete_.insert(image.digest);
+  co_return bytes;
+}
+
+asio::awaitable<Result<int64_t>> StoredImages::copy_from_runtime(model::StoredImage image) {
   const async::NameLocks::Guard lock = co_await locks_.hold(image.digest);
   drivers::ContentDriver& content = host_.agent().resources().images.content();
-  for (const drivers::Blob& blob : blobs) {
-    SKEP_CO_TRY_ASSIGN(const bool here,
-                       co_await folders_.find(image.digest, blob.digest,
-                                              image_store::ImageFolders::Check::content));
-    if (here) continue;
-    const image_store::ImageFolders::Fill fill = [&](drivers::Sink sink) {
+  const CopyBlob copy = [&](const drivers::Blob& blob) {
+    return folders_.write(image.digest, blob, [&content, blob](drivers::Sink sink) {
       return content.read(blob.digest, 0, std::move(sink));
-    };
-    SKEP_CO_TRY(co_await folders_.write(image.digest, blob, fill));
-  }
-  complete_.insert(image.digest);
-  co_return Status();
+    });
+  };
+  co_return co_await fill_folder(image, BlobCheck::content, copy);
 }
 
 // Asks the other managers to fetch and store the image, and waits until a majority, counting this
@@ -230,24 +254,18 @@ asio::awaitable<Status> StoredImages::wait_for_majority(model::StoredImage image
   co_return Status();
 }
 
-asio::awaitable<Result<model::StoredImage>> StoredImages::push(std::string name,
-                                                               std::string source) {
-  agent::Images& images = host_.agent().resources().images;
-  SKEP_CO_TRY_ASSIGN(const agent::Image local, co_await images.find(source));
-  SKEP_CO_TRY_ASSIGN(drivers::ImageManifest parts, co_await images.content().manifest(local.id));
-  if (static_cast<uint64_t>(parts.manifest.size) > image_store::ImageFolders::kPieceBytes) {
-    co_return fail(ErrorKind::too_large, "the image's manifest is larger than 256 KiB");
+asio::awaitable<Result<model::StoredImage>> StoredImages::push(model::StoredImage image) {
+  SKEP_CO_TRY(image_store::set_digest(image));
+  image.pushed_at = base::wall_now();
+  if (!manager_.store()) co_return manager::manager_stopping();
+  const store::Row<model::Cluster> cluster = manager_.store()->cluster();
+  // The blobs of the earlier platforms are linked from their folder, which must be complete here.
+  if (const auto* extended = requests::find_stored_image(cluster->images, "@" + image.extends)) {
+    suspect_.insert(extended->digest);
+    SKEP_CO_TRY(co_await fetch(*extended, model::NodeId()));
   }
-  const model::StoredImage image{.name = std::move(name),
-                                 .digest = parts.manifest.digest,
-                                 .media_type = parts.manifest.media_type,
-                                 .manifest_size = parts.manifest.size,
-                                 .size = local.size,
-                                 .architecture = local.architecture,
-                                 .pushed_at = base::wall_now()};
-  parts.blobs.push_back(parts.manifest);
   reserve(image);
-  SKEP_CO_TRY(co_await copy_from_runtime(image, std::move(parts.blobs)));
+  SKEP_CO_TRY_ASSIGN(image.size, co_await copy_from_runtime(image));
   SKEP_CO_TRY(manager_.require());
   SKEP_CO_TRY(co_await wait_for_majority(image));
   SKEP_CO_TRY(manager_.require());
@@ -264,28 +282,15 @@ asio::awaitable<Status> StoredImages::fetch(model::StoredImage image, model::Nod
   const bool suspect = suspect_.contains(image.digest);
   if (!suspect && complete_.contains(image.digest)) co_return Status();
   if (!state_.member()) co_return manager::manager_stopping();
-  const image_store::ImageFolders::Check check =
-      suspect ? image_store::ImageFolders::Check::content : image_store::ImageFolders::Check::name;
+  const BlobCheck check = suspect ? BlobCheck::content : BlobCheck::name;
   image_store::ImageDownload from(image, others(first), state_.credentials());
-  const Result<std::string> own = co_await folders_.read(image.digest, image.digest, 0);
-  Result<std::vector<drivers::Blob>> blobs =
-      image_store::blobs_of_manifest(own.value_or(""), image.digest);
-  if (!blobs) blobs = co_await from.blobs();
-  if (!blobs) co_return fail(blobs.error());
-  for (const drivers::Blob& blob : *blobs) {
-    const image_store::ImageFolders::Check how =
-        blob.digest == image.digest ? image_store::ImageFolders::Check::content : check;
-    SKEP_CO_TRY_ASSIGN(const bool here, co_await folders_.find(image.digest, blob.digest, how));
-    if (here) continue;
-    complete_.erase(image.digest);
-    const image_store::ImageDownload::Store store = [&](drivers::Source source) {
+  const CopyBlob copy = [&](const drivers::Blob& blob) {
+    return from.copy(blob, [this, &image, blob](drivers::Source source) {
       return folders_.write(image.digest, blob,
                             std::bind_front(&image_store::copy_pieces, std::move(source)));
-    };
-    SKEP_CO_TRY(co_await from.copy(blob, store));
-  }
-  suspect_.erase(image.digest);
-  complete_.insert(image.digest);
+    });
+  };
+  SKEP_CO_TRY(co_await fill_folder(image, check, copy));
   co_return Status();
 }
 

@@ -36,11 +36,13 @@ class StoredImages {
   void stop() { background_.cancel(); }
 
   // push() stores a local image on the managers. copies() counts the managers that have each image.
-  asio::awaitable<Result<model::StoredImage>> push(std::string name, std::string source);
+  asio::awaitable<Result<model::StoredImage>> push(model::StoredImage image);
   asio::awaitable<manager::ImageCopies> copies();
 
  private:
   using Handled = asio::awaitable<Result<std::string>>;
+  // Writes a blob that is missing into an image's folder.
+  using CopyBlob = std::function<asio::awaitable<Status>(const drivers::Blob&)>;
   struct Answers;
   struct Reservation {
     model::WallTime pushed_at;  // identifies the list entry that ends the reservation; zero: any
@@ -65,8 +67,12 @@ class StoredImages {
                             std::string payload, std::chrono::milliseconds deadline);
 
   void reserve(const model::StoredImage& image);
-  asio::awaitable<Status> copy_from_runtime(model::StoredImage image,
-                                            std::vector<drivers::Blob> blobs);
+  // Completes the image's folder, for all platforms, and returns the bytes of its blobs. Requires:
+  // the image is locked.
+  asio::awaitable<Result<int64_t>> fill_folder(model::StoredImage image,
+                                               image_store::ImageFolders::Check check,
+                                               CopyBlob copy);
+  asio::awaitable<Result<int64_t>> copy_from_runtime(model::StoredImage image);
   asio::awaitable<Status> wait_for_majority(model::StoredImage image);
   // Downloads the image's missing blobs from the other managers, trying `first` first.
   asio::awaitable<Status> fetch(model::StoredImage image, model::NodeId first);

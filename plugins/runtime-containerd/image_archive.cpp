@@ -23,6 +23,7 @@ using sdk::json;
 namespace {
 
 constexpr size_t kArchiveEntriesMax = 20'000;  // four for each layer, at most
+constexpr size_t kIndexEntriesMax = 256;       // for one name, with attestations and nested indexes
 constexpr size_t kArchivePathMax = 1024;
 constexpr size_t kArchivePieceBytes = 1u << 20;
 constexpr size_t kImageNameMax = 512;
@@ -77,7 +78,8 @@ std::string archived_name(const std::string& given) {
 
 class ArchiveReader {
  public:
-  ArchiveReader(const Pieces& input, const ArchiveStore& store) : input_(input), store_(store) {}
+  ArchiveReader(const Pieces& input, const ArchiveStore& store, Platforms platforms)
+      : input_(input), store_(store), platforms_(platforms) {}
 
   void store_files();
   std::vector<ArchivedImage> images() const;
@@ -89,11 +91,14 @@ class ArchiveReader {
   const Blob& file(const std::string& path) const;
   json document(const Blob& blob) const;
   Blob own_manifest(const std::string& digest) const;
+  bool has_blobs_of(const json& manifest) const;
+  std::vector<Blob> all_manifests(json entries) const;
   std::vector<ArchivedImage> of_index(const json& entries) const;
   std::vector<ArchivedImage> of_docker(const json& entries) const;
 
   const Pieces& input_;
   const ArchiveStore& store_;
+  const Platforms platforms_;
   std::string piece_;          // lent to libarchive
   std::exception_ptr thrown_;  // by the input; exceptions must not pass through libarchive
   std::unique_ptr<archive, int (*)(archive*)> tar_{archive_read_new(), &archive_read_free};
@@ -197,6 +202,44 @@ Blob ArchiveReader::own_manifest(const std::string& digest) const {
   refuse_archive("has indexes that are nested too deeply");
 }
 
+bool ArchiveReader::has_blobs_of(const json& manifest) const {
+  const auto has = [this](const json& blob) {
+    const std::string path = blob_path(blob.at("digest"));
+    return files_.contains(path) || links_.contains(path);
+  };
+  const json& layers = manifest.at("layers");
+  return has(manifest.at("config")) && std::all_of(layers.begin(), layers.end(), has);
+}
+
+// Returns the manifests for Linux among an index's `entries` and in the indexes below them. Skips
+// those that the archive doesn't have in full: `docker save` lists platforms that were never
+// pulled. Of an architecture's variants it takes the lowest, which every such machine can run.
+std::vector<Blob> ArchiveReader::all_manifests(json entries) const {
+  std::map<std::string, std::map<std::string, std::vector<Blob>>>
+      found;  // by architecture, variant
+  std::set<std::string> seen;
+  for (size_t at = 0; at < entries.size(); ++at) {
+    if (entries.size() > kIndexEntriesMax) refuse_archive("lists too many manifests");
+    const json platform = entries[at].value("platform", json::object());
+    const std::string path = blob_path(entries[at].at("digest"));
+    if (platform.value("os", "linux") != "linux" || !files_.contains(path) ||
+        !seen.insert(path).second)
+      continue;
+    const json content = document(file(path));
+    if (content.contains("manifests")) {
+      for (const json& inner : content["manifests"]) entries.push_back(inner);
+    } else if (!content.contains("artifactType") && has_blobs_of(content)) {
+      found[platform.value("architecture", "")][platform.value("variant", "")].push_back(
+          file(path));
+    }
+  }
+  std::vector<Blob> manifests;
+  for (const auto& [architecture, variants] : found) {
+    for (const Blob& manifest : variants.begin()->second) manifests.push_back(manifest);
+  }
+  return manifests;
+}
+
 // Lists the images in index.json. Entries with the same name are one image for several platforms.
 std::vector<ArchivedImage> ArchiveReader::of_index(const json& entries) const {
   std::map<std::string, json> by_name;
@@ -211,6 +254,10 @@ std::vector<ArchivedImage> ArchiveReader::of_index(const json& entries) const {
   }
   std::vector<ArchivedImage> all;
   for (const auto& [name, index] : by_name) {
+    if (platforms_ == Platforms::all) {
+      for (const Blob& one : all_manifests(index.at("manifests"))) all.push_back({name, one});
+      continue;
+    }
     for (const std::string& digest : own_manifests(index)) {
       all.push_back({name, own_manifest(digest)});
       if (!name.empty()) break;
@@ -309,8 +356,9 @@ class ArchiveWriter {
 
 }  // namespace
 
-std::vector<ArchivedImage> read_archive(const Pieces& input, const ArchiveStore& store) {
-  ArchiveReader reader(input, store);
+std::vector<ArchivedImage> read_archive(const Pieces& input, const ArchiveStore& store,
+                                        Platforms platforms) {
+  ArchiveReader reader(input, store, platforms);
   reader.store_files();
   try {
     return reader.images();

@@ -30,9 +30,13 @@ struct ArchivedImage {
   std::vector<Blob> blobs{};  // its config, then its layers; only for writing
 };
 
-// Stores all of `input` and returns its images, for this machine's platform. Manifests aren't
+// Which manifests of an index are wanted: this machine's, or those for Linux on any architecture.
+enum class Platforms : uint8_t { own, all };
+
+// Stores all of `input` and returns its images, with an entry for each platform. Manifests aren't
 // validated. Throws SKEP_E_INVALID for an archive that is truncated, hostile or without images.
-std::vector<ArchivedImage> read_archive(const Pieces& input, const ArchiveStore& store);
+std::vector<ArchivedImage> read_archive(const Pieces& input, const ArchiveStore& store,
+                                        Platforms platforms);
 
 // Writes an OCI layout that also has Docker's manifest.json.
 void write_archive(std::span<const ArchivedImage> images, const ArchiveStore& store,

@@ -8,12 +8,8 @@
 #include "sdk/os/text.hpp"
 
 namespace skep::containerd {
-namespace {
 
-std::string own_architecture() {
-  utsname about{};
-  uname(&about);
-  const std::string machine = about.machine;
+std::string oci_architecture(const std::string& machine) {
   if (machine == "x86_64") return "amd64";
   if (machine == "aarch64") return "arm64";
   if (machine.starts_with("armv")) return "arm";
@@ -21,7 +17,11 @@ std::string own_architecture() {
   return machine;  // riscv64, ppc64le and s390x are named alike by uname and OCI
 }
 
-}  // namespace
+std::string own_architecture() {
+  utsname about{};
+  uname(&about);
+  return oci_architecture(about.machine);
+}
 
 sdk::json parse_document(std::string_view text) {
   sdk::json document = parse_json(text, kDocumentBounds);
@@ -41,9 +41,9 @@ std::vector<std::string> own_manifests(const sdk::json& index) {
   for (const sdk::json& entry : index.at("manifests")) {
     const sdk::json platform = entry.value("platform", sdk::json::object());
     const std::string os = platform.value("os", std::string("linux"));
-    const std::string machine = platform.value("architecture", architecture);
+    const std::string machine = oci_architecture(platform.value("architecture", architecture));
     if (os == "linux" && machine == architecture) digests.push_back(entry.at("digest"));
-    os::append_item(offered, ", ", os + "/" + machine);
+    if (os != "unknown") os::append_item(offered, ", ", os + "/" + machine);
   }
   if (!digests.empty()) return digests;
   throw sdk::Failure(SKEP_E_NOTFOUND,

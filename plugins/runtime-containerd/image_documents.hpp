@@ -24,6 +24,10 @@ inline constexpr JsonBounds kDocumentBounds{.depth = 32, .values = 300'000};
 // Parses JSON. Throws Failure(SKEP_E_INVALID) if `text` is malformed or exceeds kDocumentBounds.
 sdk::json parse_document(std::string_view text);
 
+// OCI's name for an architecture. Some builders write the kernel's name, such as "aarch64".
+std::string oci_architecture(const std::string& machine);
+// This machine's architecture, such as "amd64".
+std::string own_architecture();
 // This machine's platform, such as "linux/amd64".
 std::string own_platform();
 // The digests of the manifests for this machine. There are several if the image has variants, such

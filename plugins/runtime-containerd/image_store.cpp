@@ -119,7 +119,9 @@ ImageFactsPtr ImageStore::load(const std::string& target_digest) {
     if (labels.dump().size() <= kRunConfigBytesMax) facts->short_config["Labels"] = labels;
   }
   facts->created_at = config.value("created", "1970-01-01T00:00:00Z");
-  facts->platform = config.value("os", "linux") + "/" + config.value("architecture", "");
+  const std::string machine = config.value("architecture", "");
+  facts->architecture = machine.empty() ? own_architecture() : oci_architecture(machine);
+  facts->platform = config.value("os", "linux") + "/" + facts->architecture;
   facts->diff_ids = config.at("rootfs").value("diff_ids", std::vector<std::string>());
   for (const std::string& diff_id : facts->diff_ids) {
     facts->chain_id = chain_id(facts->chain_id, diff_id);

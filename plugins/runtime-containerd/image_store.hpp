@@ -23,8 +23,9 @@ struct ImageFacts {
   int64_t size = 0;      // bytes as pulled: manifest, config and layers
   std::vector<std::string> diff_ids;
   Blob manifest;
-  std::vector<Blob> blobs;  // the config, then the layers
-  std::string platform;     // "linux/amd64"
+  std::vector<Blob> blobs;   // the config, then the layers
+  std::string architecture;  // "amd64"; this machine's if the config names none
+  std::string platform;      // "linux/amd64"
   std::string created_at;
   sdk::json config;  // the OCI config document
   // Normally null. If run_config() is too large, skepd gets this instead, and won't run the image:

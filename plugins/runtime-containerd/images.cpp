@@ -58,6 +58,9 @@ void fail_pull(PendingCall& held, const std::string& reference, const RpcStatus&
                  "failed to fetch oauth token", "failed to fetch anonymous token"})) {
     return held.fail(SKEP_E_DENIED, "pull access denied for " + reference + ": " + text);
   }
+  if (contains(text, "no match for platform")) {
+    return held.fail(SKEP_E_INVALID, reference + " has no version for " + own_platform());
+  }
   if (status.code == RpcCode::not_found || contains(text, ": not found")) {
     return held.fail(SKEP_E_NOTFOUND, "No such image: " + reference);
   }
@@ -200,7 +203,7 @@ json Images::describe(const Known& known) {
           {"digests", digests},
           {"created_at", known.facts->created_at},
           {"size", known.facts->size},
-          {"architecture", config.value("architecture", std::string())},
+          {"architecture", known.facts->architecture},
           {"os", config.value("os", std::string("linux"))},
           {"config", shortened.is_object() ? shortened : known.facts->run_config()},
           {"layers", known.facts->diff_ids},

@@ -84,6 +84,7 @@ void Leases::take_for_pull(std::function<void(RpcStatus, std::string name)> done
 
 void Leases::take_for_blob(const std::string& digest) {
   const std::string name = lease_for_blob(digest);
+  rpc_.call_if_exists<Empty>(kDeleteMethod, deletion(name));  // an earlier one may have expired
   rpc_.begin<leases::CreateResponse>(kCreateMethod, new_lease(name, config_.node))
       .unless(RpcCode::already_exists);
   hold(name, "content", digest);

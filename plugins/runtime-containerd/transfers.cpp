@@ -85,6 +85,24 @@ void check_layer(const Blob& layer, const std::string& content_digest, const std
                                     "expects " + diff_id);
 }
 
+// Checks an image as far as is possible without unpacking it, and keeps its blobs for as long as
+// its manifest, which joins `lease`. Blocks. Throws as unpack_image() does, but takes any platform.
+void hold_image(Rpc& rpc, const ImageFacts& image, Leases::Scoped& lease) {
+  if (image.blobs.size() != image.diff_ids.size() + 1) {
+    throw Failure(SKEP_E_INVALID, "the image's manifest and its config list different layers");
+  }
+  std::map<std::string, std::string> references = {{"content.config", image.id}};
+  for (size_t at = 0; at < image.diff_ids.size(); ++at) {
+    const Blob& layer = image.blobs[at + 1];
+    // An uncompressed layer's digest must equal its diff_id.
+    if (layer.media_type.ends_with("v1.tar")) check_layer(layer, layer.digest, image.diff_ids[at]);
+    references["content.l." + std::to_string(at)] = layer.digest;
+  }
+  lease.hold("content", image.manifest.digest);
+  add_references(rpc, image.manifest.digest, references);
+  check_complete(rpc, image);
+}
+
 // Turns blobs in the content store into an image that can run.
 //
 // containerd 1.6 leaves this to its clients. Each layer is applied to a snapshot of those below it,
@@ -97,29 +115,17 @@ void check_layer(const Blob& layer, const std::string& content_digest, const std
 // another platform.
 void unpack_image(Rpc& rpc, const std::string& snapshotter, const ImageFacts& image,
                   Leases::Scoped& lease, const Unwanted& unwanted) {
-  if (image.platform != own_platform() && image.platform != "linux/") {
+  if (image.platform != own_platform()) {
     throw Failure(SKEP_E_INVALID,
                   "the image is for " + image.platform + ", and this node is " + own_platform());
   }
-  if (image.blobs.size() != image.diff_ids.size() + 1) {
-    throw Failure(SKEP_E_INVALID, "the image's manifest and its config list different layers");
-  }
-  std::map<std::string, std::string> references = {{"content.config", image.id}};
-  for (size_t at = 0; at < image.diff_ids.size(); ++at) {
-    references["content.l." + std::to_string(at)] = image.blobs[at + 1].digest;
-  }
-  lease.hold("content", image.manifest.digest);
-  add_references(rpc, image.manifest.digest, references);
-  check_complete(rpc, image);
+  hold_image(rpc, image, lease);
 
   const CallOptions under_lease = {.lease = lease.name()};
   std::string parent;
   for (size_t at = 0; at < image.diff_ids.size(); ++at) {
     const Blob& layer = image.blobs[at + 1];
     const std::string& diff_id = image.diff_ids[at];
-    // An uncompressed layer's digest must equal its diff_id. That check needs no unpacking, so do
-    // it even if the snapshot exists.
-    if (layer.media_type.ends_with("v1.tar")) check_layer(layer, layer.digest, diff_id);
     const std::string chain = chain_id(parent, diff_id);
     lease.hold("snapshots/" + snapshotter, chain);
     if (!has_snapshot(rpc, snapshotter, chain)) {
@@ -291,11 +297,22 @@ json Transfers::load(const PendingCall& held) {
         return write_blob(rpc_, lease.name(), pieces, expected, unwanted);
       },
       [&](const std::string& digest) { return read_blob(rpc_, digest, 0, unwanted); }};
+  const bool unnamed = held.request().value("unnamed", false);
+  const auto is_foreign = [unnamed](const ImageFacts& image) {
+    return unnamed && image.platform.starts_with("linux/") && image.platform != own_platform();
+  };
   std::vector<std::pair<std::string, ImageFactsPtr>> found;  // each with its name
   try {
-    for (const ArchivedImage& image : read_archive([&fifo] { return fifo.read(); }, files)) {
-      found.emplace_back(image.name, store_.facts(image.manifest.digest));
-      unpack_image(rpc_, config_.snapshotter, *found.back().second, lease, unwanted);
+    const Pieces input = [&fifo] { return fifo.read(); };
+    for (const ArchivedImage& one :
+         read_archive(input, files, unnamed ? Platforms::all : Platforms::own)) {
+      const ImageFactsPtr image = store_.facts(one.manifest.digest);
+      found.emplace_back(one.name, image);
+      if (is_foreign(*image)) {
+        hold_image(rpc_, *image, lease);
+      } else {
+        unpack_image(rpc_, config_.snapshotter, *image, lease, unwanted);
+      }
     }
   } catch (const Failure& failure) {
     // A missing blob means that the archive is invalid.
@@ -303,11 +320,18 @@ json Transfers::load(const PendingCall& held) {
                   failure.what());
   }
   if (unwanted()) throw Failure(SKEP_E_CANCELLED, "cancelled by the host");
-  const bool unnamed = held.request().value("unnamed", false);
   json loaded = json::array();
   for (const auto& [name, image] : found) {
-    put_name(image->id, image->manifest, unnamed ? Naming::if_absent : Naming::replace_and_keep);
-    loaded.push_back(json{{"id", image->id}});
+    Blob manifest = image->manifest;
+    if (is_foreign(*image)) {
+      leases_.take_for_blob(manifest.digest);
+    } else {
+      put_name(image->id, manifest, unnamed ? Naming::if_absent : Naming::replace_and_keep);
+      manifest = store_.find(image->id)->manifest;  // the node may have it in another compression
+    }
+    loaded.push_back(json{{"id", image->id},
+                          {"architecture", image->architecture},
+                          {"manifest", manifest.document()}});
     if (name.empty()) continue;
     if (!unnamed) put_name(name, image->manifest, Naming::replace_and_keep);
     loaded.back()["name"] = name;

@@ -3,10 +3,12 @@
 Each image has busybox and a file /build that holds the archive's name. The image of NAME.tar is called NAME:1.
 SPDX-License-Identifier: Apache-2.0
 """
+import functools
 import gzip
 import json
 import pathlib
 import shutil
+import subprocess
 import sys
 import tarfile
 
@@ -40,13 +42,16 @@ def old(name, extra=(), tags=None, config=None, **changes):
                *extra, ("c.json", config or config_of([BASE, top, top], **changes)), ("manifest.json", text(contents)))
 
 
+def add_blob(files, kind, data):
+    """Appends a blob to an archive's files, and returns its descriptor."""
+    files.append(("blobs/sha256/" + digest_of(data)[7:], data))
+    return {"mediaType": OCI + kind, "digest": digest_of(data), "size": len(data)}
+
+
 def oci(name, machine=architecture(), content=None):
     """An index within the index, with a platform whose blobs are absent, and an attestation."""
     files = []
-
-    def put(kind, data):
-        files.append(("blobs/sha256/" + digest_of(data)[7:], data))
-        return {"mediaType": OCI + kind, "digest": digest_of(data), "size": len(data)}
+    put = functools.partial(add_blob, files)
     layers = [BASE, tar(("build", name.encode()))]
     stored = [put("layer.v1.tar+gzip", gzip.compress(layer, 1, mtime=0)) for layer in (BASE, content or layers[1])]
     manifest = put("manifest.v1+json", text({"schemaVersion": 2, "config": put("config.v1+json", config_of(layers)),
@@ -58,6 +63,29 @@ def oci(name, machine=architecture(), content=None):
         {**absent, "platform": {"os": "unknown", "architecture": "unknown"}}]}))
     named = {**index, "annotations": {"org.opencontainers.image.ref.name": f"{name}:1"}}
     return tar(("oci-layout", b"{}"), ("index.json", text({"schemaVersion": 2, "manifests": [named]})), *files)
+
+
+def for_platforms(programs, files=(), **config):
+    """An OCI archive as buildx writes it, with attestations. `programs` maps "amd64" or "arm64/v8" to a static busybox's bytes.
+
+    Each image has its key in /platform, and `files` as tar() takes them. `config` has settings such as Cmd.
+    """
+    blobs, entries = [], []
+    put = functools.partial(add_blob, blobs)
+
+    def add_image(platform, *layers):
+        manifest = {"schemaVersion": 2, "config": put("config.v1+json", config_of(layers, **platform, config=config)),
+                    "layers": [put("layer.v1.tar+gzip", gzip.compress(layer, 1, mtime=0)) for layer in layers]}
+        entries.append({**put("manifest.v1+json", text(manifest)), "platform": platform})
+    applets = subprocess.check_output(["busybox", "--list"], text=True).split()
+    links = [(f"bin/{name}", link("busybox")) for name in applets if name != "busybox"]
+    for key, program in programs.items():
+        add_image({"os": "linux", **dict(zip(("architecture", "variant"), key.split("/")))},
+                  tar(("bin/busybox", program), *links), tar(("platform", key.encode()), *files))
+        add_image({"os": "unknown", "architecture": "unknown"}, text({"subject": entries[-1]["digest"]}))
+    index = put("index.v1+json", text({"schemaVersion": 2, "manifests": entries}))
+    return tar(*dict(blobs).items(), ("index.json", text({"schemaVersion": 2, "manifests": [index]})),
+               ("oci-layout", text({"imageLayoutVersion": "1.0.0"})))
 
 
 def main():

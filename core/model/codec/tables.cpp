@@ -124,15 +124,23 @@ void fields(auto& visit, Is<model::User> auto& value) {
   SKEP_FIELD_AS(created_at, created_at_unix_ns);
 }
 
+void fields(auto& visit, Is<model::PlatformManifest> auto& value) {
+  SKEP_FIELD(architecture);
+  SKEP_FIELD(digest);
+  SKEP_FIELD(media_type);
+  SKEP_FIELD(size);
+}
+
 void fields(auto& visit, Is<model::StoredImage> auto& value) {
   SKEP_FIELD(name);
   SKEP_FIELD(digest);
   SKEP_FIELD(media_type);
   SKEP_FIELD(manifest_size);
   SKEP_FIELD(size);
-  SKEP_FIELD(architecture);
+  SKEP_FIELD(platforms);
   SKEP_FIELD_AS(pushed_at, pushed_at_unix_ns);
   SKEP_FIELD(replaced);
+  SKEP_FIELD(extends);
 }
 
 void fields(auto& visit, Is<model::Cluster> auto& value) {

@@ -8,6 +8,8 @@
 #include <fstream>
 #include <string_view>
 
+#include "core/rules/platforms.hpp"
+
 namespace skep::api {
 namespace {
 
@@ -23,12 +25,6 @@ std::string pretty_name() {
   return "Linux";
 }
 
-std::string go_name(const std::string& machine) {
-  if (machine == "x86_64") return "amd64";
-  if (machine == "aarch64") return "arm64";
-  return machine;
-}
-
 }  // namespace
 
 HostFacts read_host_facts() {
@@ -39,7 +35,7 @@ HostFacts read_host_facts() {
     facts.kernel = names.release;
     facts.architecture = names.machine;
   }
-  facts.go_architecture = go_name(facts.architecture);
+  facts.go_architecture = model::normal_architecture(facts.architecture);
   static const std::string os = pretty_name();  // doesn't change while we run
   facts.operating_system = os;
   facts.cpus = ::sysconf(_SC_NPROCESSORS_ONLN);

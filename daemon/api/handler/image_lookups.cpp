@@ -64,13 +64,18 @@ std::optional<agent::RemoteImage> resolve_stored_image(const store::View* store,
   const auto* stored = cluster ? requests::find_stored_image(cluster->images, reference) : nullptr;
   if (!stored) return std::nullopt;
   agent::RemoteImage found{stored->digest, stored->media_type, stored->manifest_size, {}};
-  found.platforms.push_back({"linux", stored->architecture, ""});
+  for (const model::PlatformManifest& one : stored->platforms)
+    found.platforms.push_back({"linux", one.architecture, ""});
   return found;
 }
 
 void pin_stored_image(const store::View& store, const model::TaskSpec* before,
                       model::TaskSpec& task) {
-  if (is_pinned(task) || (before && before->container.image == task.container.image)) return;
+  if (before && before->container.image == task.container.image) return;
+  // A client that made no lookup sends no platforms, or those of the old image.
+  const bool has_platforms =
+      !platforms_of(task).empty() && (!before || platforms_of(task) != platforms_of(*before));
+  if (is_pinned(task) && has_platforms) return;
   if (const auto stored = resolve_stored_image(&store, task.container.image))
     pin_image(task, *stored);
 }
@@ -78,7 +83,7 @@ void pin_stored_image(const store::View& store, const model::TaskSpec* before,
 // Writes the digest and the platforms exactly as Docker's clients would, so that a later deploy by
 // such a client produces an identical spec.
 void pin_image(model::TaskSpec& task, const agent::RemoteImage& found) {
-  task.container.image += "@" + found.digest;
+  if (!is_pinned(task)) task.container.image += "@" + found.digest;
   std::vector<model::Platform> platforms;
   for (const agent::RemoteImage::Platform& one : found.platforms) {
     platforms.push_back(
@@ -99,6 +104,7 @@ bool keep_digest(const model::TaskSpec* before, model::TaskSpec& task) {
 std::string without_lookup(const Error& why, const model::TaskSpec* before, model::TaskSpec& task) {
   const std::string& image = task.container.image;
   const std::string start = "image " + image + " could not be looked up (" + why.message + "), so ";
+  if (is_pinned(task)) return start + "its platforms are unknown";
   if (!keep_digest(before, task)) return start + "no digest is recorded";
   return start + "the service keeps its digest " + image.substr(image.find('@') + 1);
 }

@@ -1,20 +1,24 @@
 // skep's own endpoints for the images that the managers store.
 //
-//   GET    /skep/v1/images               [{"Name", "Digest", "Size", "Architecture", "PushedAt",
+//   GET    /skep/v1/images               [{"Name", "Digest", "Size", "Platforms", "PushedAt",
 //                                          "Replaced", "Copies", "Managers"}..]
-//   POST   /skep/v1/images/NAME?load=    {"Name", "Digest"}
+//   POST   /skep/v1/images/NAME?load=&append=    {"Name", "Digest", "Warning"}
 //   DELETE /skep/v1/images/NAME?force=
 //
 // POST pushes this node's image NAME to the managers. With `load`, the image comes from an archive
-// in the request's body instead. POST and DELETE need the role admin, because they can change which
-// image a privileged container runs.
+// in the request's body instead. With `append`, NAME keeps the platforms that it has. POST and
+// DELETE need the role admin, because they can change which image a privileged container runs.
 // SPDX-License-Identifier: Apache-2.0
 #include <algorithm>
+#include <map>
 #include <nlohmann/json.hpp>
 
 #include "core/base/time_text.hpp"
+#include "core/requests/image_requests.hpp"
 #include "core/rules/image_reference.hpp"
+#include "core/rules/platforms.hpp"
 #include "daemon/api/handler/context.hpp"
+#include "daemon/api/handler/host_facts.hpp"
 #include "daemon/api/handler/json_text.hpp"
 
 namespace skep::api {
@@ -30,7 +34,7 @@ Answer list_stored_images(Context& context, const Request&, Exchange&) {
     row["Name"] = model::familiar_image_name(image.name);
     row["Digest"] = image.digest;
     row["Size"] = image.size;
-    row["Architecture"] = image.architecture;
+    row["Platforms"] = model::platform_names(image);
     row["PushedAt"] = model::time_text(image.pushed_at);
     row["Replaced"] = image.replaced;
     row["Copies"] = copies.by_digest[image.digest];
@@ -39,43 +43,81 @@ Answer list_stored_images(Context& context, const Request&, Exchange&) {
   co_return Response::json(json_text(list));
 }
 
-// Loads the archive in the request's body. Returns the id of its image called `name`, or else of
-// its only image. The names in the archive aren't applied, because the user asked only for `name`.
-asio::awaitable<Result<std::string>> load_pushed_image(Context& context, Exchange& exchange,
-                                                       std::string name) {
+using Manifests = std::vector<model::PlatformManifest>;
+
+model::PlatformManifest platform_manifest(const std::string& architecture,
+                                          const drivers::Blob& blob) {
+  return {model::normal_architecture(architecture), blob.digest, blob.media_type, blob.size};
+}
+
+// The manifests of an archive's image called `name`, or else of its only image.
+Result<Manifests> choose_image(const std::vector<drivers::LoadedImage>& loaded,
+                               const std::string& name) {
+  std::map<std::string, Manifests> by_name;
+  std::map<std::pair<std::string, std::string>, std::string> ids;  // by name and architecture
+  bool is_one_image = !loaded.empty();
+  for (const drivers::LoadedImage& one : loaded) {
+    const auto [first, is_new] = ids.emplace(std::pair(one.name, one.architecture), one.id);
+    if (is_new) by_name[one.name].push_back(platform_manifest(one.architecture, one.manifest));
+    is_one_image &= first->second == one.id;
+  }
+  if (by_name.contains(name)) return by_name[name];
+  for (const auto& named : by_name) is_one_image &= named.second == by_name.begin()->second;
+  if (is_one_image) return by_name.begin()->second;
+  return fail(ErrorKind::invalid,
+              "the archive has no image named " + model::familiar_image_name(name));
+}
+
+// Loads the archive in the request's body, and returns the manifests to push as `name`. The names
+// in the archive aren't applied, because the user asked only for `name`.
+asio::awaitable<Result<Manifests>> load_pushed_image(Context& context, Exchange& exchange,
+                                                     std::string name) {
+  drivers::ContentDriver& content = context.images.content();
   const drivers::Source body = [&exchange] { return exchange.read_body(); };
-  SKEP_CO_TRY_ASSIGN(const std::vector<drivers::LoadedImage> loaded,
-                     co_await context.images.content().load(body, drivers::Keep::no));
-  const auto named = std::ranges::find(loaded, name, &drivers::LoadedImage::name);
-  if (named != loaded.end()) co_return named->id;
-  const auto differs = [&](const drivers::LoadedImage& one) { return one.id != loaded[0].id; };
-  if (!loaded.empty() && std::ranges::none_of(loaded, differs)) co_return loaded[0].id;
-  co_return fail(ErrorKind::invalid,
-                 "the archive has no image named " + model::familiar_image_name(name));
+  SKEP_CO_TRY_ASSIGN(const auto loaded, co_await content.load(body, drivers::Keep::no));
+  SKEP_CO_TRY_ASSIGN(const Manifests manifests, choose_image(loaded, name));
+  for (const model::PlatformManifest& one : manifests) {
+    if (one.architecture != read_host_facts().go_architecture) continue;
+    // Name the loaded image NAME@DIGEST, so that the node may evict it when its disk fills.
+    SKEP_CO_TRY(co_await content.tag(one.digest, name + "@" + one.digest, drivers::Keep::no));
+  }
+  co_return manifests;
 }
 
 Answer push_stored_image(Context& context, const Request& request, Exchange& exchange) {
-  SKEP_CO_TRY(need_store(context));
+  SKEP_CO_TRY_ASSIGN(const store::View* store, need_store(context));
+  const store::Row<model::Cluster> cluster = store->cluster();
   SKEP_CO_TRY_ASSIGN(const model::ImageReference reference,
                      model::parse_image_reference(request.parameter("name")));
   if (!reference.digest.empty() || model::is_image_id(request.parameter("name"))) {
     co_return fail(ErrorKind::invalid, "an image is pushed under a name and a tag");
   }
   const std::string name = reference.full();
-  std::string image = request.parameter("name");
-  if (request.query_flag("load")) {
-    SKEP_CO_TRY_ASSIGN(image, co_await load_pushed_image(context, exchange, name));
-    // Name the loaded image NAME@DIGEST, so that the node may evict it when its disk fills.
-    drivers::ContentDriver& content = context.images.content();
-    SKEP_CO_TRY_ASSIGN(const drivers::ImageManifest parts, co_await content.manifest(image));
-    const std::string& digest = parts.manifest.digest;
-    SKEP_CO_TRY(co_await content.tag(digest, name + "@" + digest, drivers::Keep::no));
+  const model::StoredImage* extended = nullptr;
+  if (request.query_flag("append")) {
+    extended = requests::find_stored_image(cluster->images, name);
+    if (extended == nullptr) {
+      co_return fail(ErrorKind::not_found, "the managers store no image " + reference.familiar() +
+                                               "; push its first platform without --append");
+    }
   }
+  Manifests manifests;
+  if (request.query_flag("load")) {
+    SKEP_CO_TRY_ASSIGN(manifests, co_await load_pushed_image(context, exchange, name));
+  } else {
+    SKEP_CO_TRY_ASSIGN(const agent::Image local,
+                       co_await context.images.find(request.parameter("name")));
+    SKEP_CO_TRY_ASSIGN(const auto parts, co_await context.images.content().manifest(local.id));
+    manifests.push_back(platform_manifest(local.architecture, parts.manifest));
+  }
+  SKEP_CO_TRY_ASSIGN(const auto image, requests::plan_stored_image(name, manifests, extended));
   SKEP_CO_TRY_ASSIGN(const model::StoredImage pushed,
-                     co_await while_connected(exchange, context.control.push_image(name, image)));
+                     co_await while_connected(exchange, context.control.push_image(image)));
   nlohmann::json json;
   json["Name"] = model::familiar_image_name(name);
   json["Digest"] = pushed.digest;
+  SKEP_CO_TRY_ASSIGN(store, need_store(context));
+  json["Warning"] = requests::platform_warning(*store, pushed);
   co_return Response::json(json.dump(), 201);
 }
 

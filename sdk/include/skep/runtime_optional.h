@@ -229,10 +229,12 @@ typedef struct skep_runtime_images_1 {
  *   size         int 0..  A number of bytes.
  *   media_type?  text     As in a manifest. Default: not known. */
 
-/* An image of an archive.
+/* An image of an archive, for one platform.
  * Object LoadedImage:
- *   id     digest
- *   name?  text    Its REF. */
+ *   id            digest
+ *   name?         text      Its REF.
+ *   architecture  text 1..  Go's name for it.
+ *   manifest      Blob */
 
 typedef struct skep_runtime_content_1 {
   uint32_t struct_size;
@@ -288,7 +290,7 @@ typedef struct skep_runtime_content_1 {
    * Request:
    *   image  text 1..  A fully qualified reference, an image's id, or the digest of a stored
    *                    manifest.
-   *   name   text 1..  A REF.
+   *   name   text 1..  A REF. Its digest may be that of an index which the node lacks.
    *   keep?  bool      The image is reported as kept while it has this name.
    * Errors:
    *   NOTFOUND  the image, or one of the manifest's blobs, is not on the node
@@ -303,9 +305,12 @@ typedef struct skep_runtime_content_1 {
    * Request:
    *   fifo      text 1..       The path of a FIFO whose ends the host holds open.
    *   unnamed?  bool           The images aren't "kept", their names are only reported, and an
-   *                            image that the node has stays as it is.
+   *                            image that the node has stays as it is. Images for Linux on other
+   *                            architectures are reported too; only their blobs stay, as after a
+   *                            write.
    * Reply:
-   *   images    [LoadedImage]  One entry for each name, and for each image without one.
+   *   images    [LoadedImage]  One entry for each name and platform, and for each image without a
+   *                            name.
    * Errors:
    *   INVALID    the archive is truncated, damaged, or for another platform
    *   EXHAUSTED  the disk is full

@@ -74,7 +74,7 @@ class FakeControl final : public manager::Control {
     if (!cluster_.open_tunnel) co_return fail(not_here());
     co_return cluster_.open_tunnel(node);
   }
-  asio::awaitable<Result<model::StoredImage>> push_image(std::string, std::string) override {
+  asio::awaitable<Result<model::StoredImage>> push_image(model::StoredImage) override {
     co_return fail(not_here());
   }
   asio::awaitable<manager::ImageCopies> image_copies() override {

@@ -44,7 +44,8 @@ inline model::Cluster cluster() {
   c.users = {{"alice", model::Role::deploy, "digest", {98}}};
   c.user_root_pem = "users' root";
   c.user_root_key_pem = "users' key";
-  c.images = {{"docker.io/library/app:1", "sha256:a", "manifest", 1, 2, "amd64", {97}, true}};
+  const model::PlatformManifest manifest{"amd64", "sha256:b", "manifest", 3};
+  c.images = {{"docker.io/library/app:1", "sha256:a", "index", 1, 2, {manifest}, {97}, true, "c"}};
   c.unlock_key = "SWMKEY-1-k";
   c.feature_level = model::kNewestFeatureLevel;
   return c;

@@ -133,3 +133,31 @@ TEST_CASE_METHOD(ImageDraft, "an image that a stack's revision needs is removed 
   CHECK(remove("app:1").starts_with("a rollback of service web needs image app:1"));
   CHECK(remove("app:1", requests::ImageUse::present) == "");
 }
+
+TEST_CASE_METHOD(ImageDraft, "a platform is added only to the build that its push began with") {
+  REQUIRE(push("app:1", 'a') == "");
+  const model::StoredImage base = draft.cluster()->images.at(0);
+  model::StoredImage both = requests::plan_stored_image(base.name, {{"arm64", "m"}}, &base).value();
+  both.digest = digest_of_build('b');
+  CHECK(requests::add_stored_image(draft, both));
+  CHECK(requests::add_stored_image(draft, both));  // a repeated write
+  REQUIRE(push("app:1", 'c') == "");
+  CHECK_THAT(test::message_of(requests::add_stored_image(draft, both)),
+             Catch::Contains("was changed during this push"));
+  CHECK(build_of("app:1") == 'c');
+}
+
+TEST_CASE("a stored image has one manifest for each of a few architectures") {
+  const model::StoredImage base{.name = "app:1", .platforms = {{"arm64", "old"}}};
+  const auto plan = [&](const std::vector<model::PlatformManifest>& manifests) {
+    return requests::plan_stored_image(base.name, manifests, &base);
+  };
+  std::vector<model::PlatformManifest> all = {{"amd64", "new"}, {"arm64", "old"}};
+  CHECK(plan(all).value().platforms == all);
+  CHECK_FALSE(plan({{"arm64", "new"}}));
+  CHECK_FALSE(plan({{"arm\n64", "new"}}));
+  CHECK_FALSE(plan({{"amd64", "new", std::string(1000, 'x')}}));
+  while (all.size() <= requests::kImagePlatformsMax)
+    all.push_back({std::to_string(all.size()), "m"});
+  CHECK_FALSE(plan(all));
+}

@@ -1,0 +1,30 @@
+// Compares the platforms of images with those of nodes.
+//
+// An architecture has two names: a node reports the kernel's ("aarch64"), and an image has OCI's
+// ("arm64"). Variants, such as the v8 of arm64/v8, play no part in placement.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "core/model/objects.hpp"
+
+namespace skep::model {
+
+// OCI's name for an architecture that is given by either name, in any case: "amd64" for "x86_64".
+std::string normal_architecture(std::string_view name);
+
+// Whether `node` is one of a spec's `platforms`. An empty list or field allows any. But Docker's
+// clients also write 32-bit ARM as an empty architecture, so that is what it means beside an entry
+// for the same system that names one.
+bool allows_platform(const std::vector<Platform>& platforms, const Platform& node);
+
+// The manifest of `image` for an architecture that is given by either name, or null.
+const PlatformManifest* manifest_for(const StoredImage& image, std::string_view architecture);
+
+// The platforms of `image`, such as "linux/amd64".
+std::vector<std::string> platform_names(const StoredImage& image);
+
+}  // namespace skep::model
