@@ -13,6 +13,7 @@
 #include "core/rules/files.hpp"
 #include "core/rules/image_reference.hpp"
 #include "core/rules/local_volumes.hpp"
+#include "core/rules/platforms.hpp"
 #include "core/rules/roles.hpp"
 #include "core/store/view.hpp"
 #include "core/update/match.hpp"
@@ -260,11 +261,15 @@ asio::awaitable<void> look_up_tags(agent::Images& images, std::shared_ptr<TagLoo
 
 // Pins the task's image to the digest of `found`, and takes the image's platforms unless the user
 // chose some. If the previous spec, `before`, has the same digest, that spec's platforms are kept
-// instead: Docker's client may have listed them differently.
+// instead, unless they leave one out: Docker's client may have listed them differently.
 void pin_for_stack(model::TaskSpec& task, const agent::RemoteImage& found,
                    const model::ServiceSpec* before) {
+  const auto was_allowed = [&](const agent::RemoteImage::Platform& one) {
+    return one.architecture == "arm" || !before->task.placement ||
+           model::allows_platform(before->task.placement->platforms, {one.architecture, one.os});
+  };
   if (before && before->task.container.image.ends_with("@" + found.digest) &&
-      keep_digest(&before->task, task))
+      std::ranges::all_of(found.platforms, was_allowed) && keep_digest(&before->task, task))
     return;
   const std::optional<model::Placement> chosen = task.placement;
   task.container.image =
@@ -290,7 +295,7 @@ asio::awaitable<Result<std::vector<std::string>>> pin_images(Context& context,
     if (before && (fixed || deploy.resolve_image != "always") &&
         (keep_digest(&before->task, task) || before->task.container.image == image))
       continue;
-    if (fixed) continue;
+    if (model::is_image_id(image)) continue;
     if (const auto held = resolve_stored_image(store, image)) {
       pin_for_stack(task, *held, before.get());
     } else if (deploy.resolve_image != "never") {
