@@ -10,6 +10,7 @@
 #include <optional>
 
 #include "core/base/text.hpp"
+#include "core/rules/platforms.hpp"
 
 namespace skep::model {
 namespace {
@@ -118,7 +119,7 @@ std::string_view host_of(std::string_view address) {
 }
 
 // A node property, other than a label, that a placement constraint can test. Values are compared as
-// text, except that node.ip is matched against a subnet. A new key needs a line in kPlainKeys, one
+// text, except for node.ip and node.platform.arch. A new key needs a line in kPlainKeys, one
 // in docs/semantics.md and a case in constraint_test.cpp.
 struct ConstraintKey {
   std::string_view name;
@@ -145,6 +146,8 @@ std::string property(const Constraint& constraint, const Node& node) {
 }
 
 bool same(const Constraint& constraint, const Node& node) {
+  if (constraint.key == "node.platform.arch")
+    return normal_architecture(property(constraint, node)) == normal_architecture(constraint.value);
   if (constraint.key != "node.ip") {
     return equal_ignoring_case(property(constraint, node), constraint.value);
   }

@@ -3,7 +3,7 @@
 // A constraint compares one node property with a whole string, ignoring case. All of a service's
 // constraints must hold. A missing label counts as the empty string, so `!=` matches it. Unlike in
 // Docker, an unknown key is rejected when the spec is set instead of silently never matching.
-// node.ip takes an address or a CIDR block.
+// node.ip takes an address or a CIDR block, and node.platform.arch either name of an architecture.
 //
 // The rules: docs/semantics.md#constraints
 // SPDX-License-Identifier: Apache-2.0

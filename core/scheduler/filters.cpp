@@ -14,6 +14,7 @@
 #include "core/rules/host_grants.hpp"
 #include "core/rules/mounts.hpp"
 #include "core/rules/networks.hpp"
+#include "core/rules/platforms.hpp"
 #include "core/rules/volume_steps.hpp"
 
 namespace skep::scheduler {
@@ -94,20 +95,8 @@ bool meets_constraints(const Demand& demand, const Offer& offer) {
   return model::matches_all(demand.constraints, *offer.load.node);
 }
 
-std::string_view normal_architecture(std::string_view name) {
-  if (name == "x86_64") return "amd64";
-  if (name == "aarch64") return "arm64";
-  return name;
-}
-
 bool has_platform(const Demand& demand, const Offer& offer) {
-  const model::Platform& have = description_of(offer).platform;
-  const auto fits = [&](const model::Platform& platform) {
-    return (platform.os.empty() || platform.os == have.os) &&
-           (platform.architecture.empty() ||
-            normal_architecture(platform.architecture) == normal_architecture(have.architecture));
-  };
-  return demand.platforms.empty() || std::ranges::any_of(demand.platforms, fits);
+  return model::allows_platform(demand.platforms, description_of(offer).platform);
 }
 
 bool has_free_host_ports(const Demand& demand, const Offer& offer) {

@@ -33,6 +33,8 @@ TEST_CASE("a constraint compares whole values case-insensitively") {
   CHECK(holds("node.id==0123456789abcdefghijklmno"));
   CHECK(holds("node.platform.os==Linux"));
   CHECK(holds("node.platform.arch!=aarch64"));
+  CHECK(holds("node.platform.arch==amd64"));
+  CHECK(holds("node.platform.arch==X86_64"));
   CHECK(holds("engine.labels.kernel==new"));
 }
 

@@ -626,6 +626,12 @@ TEST_CASE("tasks go only to a node with their platform and their grants") {
   model::ServiceSpec arm = World::spec("arm", 3);
   arm.task.placement.emplace().platforms.push_back({"arm64", "linux"});
   CHECK(world.spread(world.create(arm)) == Spread{{1, 3}});
+  arm.name = "also-32-bit";  // Docker's clients write linux/arm/v7 without an architecture
+  arm.task.placement->platforms.push_back({"", "linux"});
+  CHECK(world.spread(world.create(arm)) == Spread{{1, 3}});
+  model::ServiceSpec any = World::spec("any", 3);
+  any.task.placement.emplace().platforms = {{"", "linux"}, {"amd64", "windows"}};
+  CHECK(world.spread(world.create(any)).size() == 3);
   model::ServiceSpec privileged = World::spec("privileged", 3);
   privileged.task.container.privileged = true;
   CHECK(world.spread(world.create(privileged)) == Spread{{2, 3}});
