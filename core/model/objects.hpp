@@ -246,6 +246,9 @@ struct NodeDescription {
   // The plugins' volumes that its standalone containers have mounted, sorted. They can't become
   // cluster volumes meanwhile, because another node could then take the disk from the container.
   std::vector<std::string> standalone_volumes{};
+  // The machine is shutting down or, if the node is down, has shut down. Its tasks leave as from a
+  // drained node, but are *interrupted* (docs/semantics.md#shutdown). The next skepd clears this.
+  bool shutting_down = false;
   bool operator==(const NodeDescription&) const = default;
 };
 
@@ -323,6 +326,7 @@ struct Node {
   // Whether the node has left the cluster by itself, as opposed to falling silent.
   bool has_left() const { return is_down() && !status.down_since; }
   bool is_drained() const { return spec.availability == NodeAvailability::drain; }
+  bool is_shutting_down() const { return description.shutting_down; }
 };
 
 // A node that was removed. Its certificate is rejected until it would have expired anyway.
@@ -602,6 +606,9 @@ struct TaskStatus {
   // for something else, such as its volume node.
   bool fits_no_node = false;
   ErrorCauses causes{};
+  // The task was told to stop because its node shuts down, by the leader or by the node itself. It
+  // gets no new connections, and its end is no failure and costs no restart attempt.
+  bool interrupted = false;
   bool operator==(const TaskStatus&) const = default;
 
   // Sets the error that explains why the task is not scheduled yet. Empty `text` clears it.
@@ -681,6 +688,9 @@ struct Task {
   // Whether the task waits if one of `expected_volumes` is missing. Set if the task was placed on a
   // replacement machine: a new node with the host name of the node that had the volumes.
   bool awaits_expected_volumes = false;
+  // The node on which a shutdown interrupted the slot's last task, if that task kept data there.
+  // This task waits for that node to boot.
+  NodeId returns_to{};
   bool operator==(const Task&) const = default;
 
   // Whether the managers want the task to run, now or later. A wanted task may already have ended.

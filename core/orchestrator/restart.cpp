@@ -6,6 +6,7 @@
 
 #include "core/model/spec_parts.hpp"
 #include "core/orchestrator/versions.hpp"
+#include "core/rules/local_volumes.hpp"
 #include "core/rules/modes.hpp"
 #include "core/store/volumes.hpp"
 
@@ -31,6 +32,20 @@ bool completes_slot(const store::View& view, const Task& task) {
 
 bool node_gone(const store::View& view, const Task& task) {
   return task.node && store::is_silent(view, task.node);
+}
+
+// Whether the task, or the one that it has replaced, may have written to a volume or a folder that
+// only its node has.
+bool has_local_data(const store::View& view, const Task& task) {
+  const model::TaskStatus& status = task.status;
+  if (status.state < TaskState::starting) return task.returns_to == task.node;
+  const auto is_local = [&](const model::Mount& mount) {
+    if (std::ranges::count(status.nonlocal_volumes, mount.source) > 0) return false;
+    if (mount.type == model::MountType::bind) return !mount.read_only && !status.binds_files_only;
+    return model::may_be_local(mount) && !store::volume_named(view, mount.source);
+  };
+  return !status.anonymous_volumes.empty() ||
+         std::ranges::any_of(view.spec_of(task)->task.container.mounts, is_local);
 }
 
 // Counts the slot's restarts: all its tasks of this spec version except the first. If the policy
@@ -138,15 +153,17 @@ bool is_open(const store::View& view, const model::Service& service, model::Slot
 
 bool must_leave_node(const store::View& view, const Task& task) {
   const store::Row<model::Node> node = view.node(task.node);
-  if (!node || node->spec.availability == model::NodeAvailability::pause) return false;
-  if (node->is_drained()) {
+  if (!node) return false;
+  if (node->is_drained() || node->is_shutting_down()) {
     const store::Row<model::Service> service = view.service(task.service);
     return !service || !view.spec_of(*service)->settings.stays_on_drain;
   }
+  if (node->spec.availability == model::NodeAvailability::pause) return false;
   return !task.slot.node && model::node_fit(*view.spec_of(task), *node) == model::NodeFit::stop;
 }
 
 bool was_interrupted(const Task& task) {
+  if (task.status.interrupted) return true;
   return task.slot.node && !task.wanted() &&
          (!task.ended() || task.status.state == TaskState::shutdown);
 }
@@ -154,6 +171,11 @@ bool was_interrupted(const Task& task) {
 bool may_restart(const store::View& view, const Task& newest, model::WallTime now) {
   if (newest.gave_up) return false;
   const RestartPolicy policy = policy_of(view, newest);
+  if (newest.status.interrupted) {
+    // A job that allows no restart may not be safe to begin twice.
+    const store::Row<model::Service> service = view.service(newest.service);
+    return policy.condition != RestartCondition::none || (service && !service->job);
+  }
   switch (policy.condition) {
     case RestartCondition::none:
       return false;
@@ -180,6 +202,8 @@ void stop(store::Draft& draft, const Task& task, model::WallTime now) {
   stopped.desired = TaskState::shutdown;
   stopped.start_at = {};
   stopped.start_after = {};
+  const store::Row<model::Node> node = draft.node(task.node);
+  stopped.status.interrupted |= node && node->is_shutting_down() && !task.ended();
   draft.put(std::move(stopped));
   for (const store::Row<Task>& other : draft.tasks_of_slot(task.service, task.slot)) {
     const bool waits = other->start_after == task.id && other->start_at < now;
@@ -220,6 +244,11 @@ void restart(store::Draft& draft, const Task& task, RestartCause cause, model::W
   model::Nanoseconds delay{0};
   if (cause == RestartCause::ended) {
     delay = policy_of(draft, task).delay.value_or(kRestartDelayDefault);
+  }
+  if (old->status.interrupted) {
+    // Some delay stays, or a node that calls every task interrupted could cause a tight loop.
+    delay = std::min(delay, kRestartDelayDefault);
+    if (!task.slot.node && has_local_data(draft, task)) next.returns_to = task.node;
   }
   // If the old task's own restart delay hasn't passed yet, its replacement waits for that too.
   const model::WallTime start_at = std::max(now + delay, task.start_at);

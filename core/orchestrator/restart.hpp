@@ -52,7 +52,7 @@ void wait_for(model::Task* next, const model::Task& before, model::WallTime now)
 const model::Task& newest(const std::vector<store::Row<model::Task>>& slot);
 
 // Tells a task to stop. If its replacement is waiting for it to end (Task::start_after), the time
-// limit for that wait counts from `now`.
+// limit for that wait counts from `now`. On a node that shuts down, the task is marked as interrupted.
 void stop(store::Draft& draft, const model::Task& task, model::WallTime now);
 
 // Like stop(), but marks the task as replaced, so that it doesn't count as having ended by itself.
@@ -64,12 +64,12 @@ bool may_restart(const store::View& view, const model::Task& newest, model::Wall
 // Whether the slot may get a new task. False only in a global mode, while its node isn't eligible.
 bool is_open(const store::View& view, const model::Service& service, model::Slot slot);
 
-// Whether the task's node is drained, or is active and doesn't meet the constraints of the task's
+// Whether the task's node is drained or shuts down, or is active and doesn't meet the constraints of the task's
 // own spec. For a global service or job, modes.hpp checks the constraints instead.
 bool must_leave_node(const store::View& view, const model::Task& task);
 
-// Whether a task of a global service or job was told to stop instead of ending by itself. Such a
-// task doesn't count as a restart attempt.
+// Whether the task was stopped by its node's shutdown or, in a global mode, was told to stop for any
+// reason. Such a task doesn't count as a restart attempt.
 bool was_interrupted(const model::Task& task);
 
 // Stops `task`, and creates its successor. There is no successor if the restart policy forbids it,

@@ -1,4 +1,4 @@
-// Evicts tasks from nodes that are down, drained or removed, or that no longer satisfy a service's
+// Evicts tasks from nodes that are down, drained, shutting down or removed, or that no longer satisfy a service's
 // constraints or reservations.
 //
 // A task is evicted as late as possible:
@@ -8,6 +8,7 @@
 //    never learns of it.
 //  - If its node is drained or violates its constraints, a task of a start-first service serves
 //    until its replacement runs. A global service's task has no replacement, and stops at once.
+//  - If its node shuts down, so does a task without data whose service has several replicas.
 //
 // The restart rules (core/orchestrator/restart.hpp) decide what happens to the slot. When a
 // service's constraints change, its rolling update enforces them, not this module. Each check
@@ -90,20 +91,24 @@ bool has_files(const store::View& view, const Task& task) {
   });
 }
 
-// Whether an evicted task keeps running until its replacement runs (update order start-first).
+// Whether an evicted task keeps running until its replacement runs.
 bool serves_until_replaced(const store::View& view, const Task& task, model::WallTime now) {
   const store::Row<model::Service> service = view.service(task.service);
   if (!service || task.slot.node || task.status.state != TaskState::running) return false;
   const store::Row<model::ServiceSpec> spec = view.spec_of(*service);
   // Ignore the start-first order for a canary task: if it ran beside its replacement, more tasks
   // would run the new spec than the user asked for.
-  const bool starts_first = spec->update &&
-                            spec->update->order == model::UpdateOrder::start_first &&
-                            !orchestrator::is_canary(*service, task);
+  if (orchestrator::is_canary(*service, task)) return false;
   // Keep the task only if a replacement can start now. version_for() returns nullopt if the
   // replacement would have to wait for a service that it depends on.
-  return starts_first && orchestrator::version_for(view, *service, task.slot, &task) &&
-         orchestrator::may_restart(view, task, now);
+  if (!orchestrator::version_for(view, *service, task.slot, &task)) return false;
+  const bool starts_first = spec->update && spec->update->order == model::UpdateOrder::start_first;
+  if (!view.node(task.node)->is_shutting_down())
+    return starts_first && orchestrator::may_restart(view, task, now);
+  // Earlier reboots may have put all replicas on this node. An only replica keeps its order, because
+  // it may rely on running alone.
+  const auto* mode = std::get_if<model::Replicated>(&spec->mode);
+  return mode && (starts_first || mode->replicas > 1) && !keeps_data(task, *view.spec_of(task));
 }
 
 // If the task was placed on a node other than its volume node and hasn't started yet, returns its
@@ -174,6 +179,7 @@ class Evictions final : public Module {
     const model::NodeId id = change.row().id;
     if (!before || !after || before->is_down() != after->is_down() ||
         before->is_drained() != after->is_drained() ||
+        before->is_shutting_down() != after->is_shutting_down() ||
         before->status.down_since != after->status.down_since) {
       view.each_task_of_node(id, [&](const store::Row<Task>& task) { due_.insert(task->id); });
     }
@@ -312,7 +318,8 @@ class Evictions final : public Module {
         [&](const model::NetworkAddress& one) { return draft.network(one.network) != nullptr; });
     const bool can_run =
         has_networks && (task.status.state == TaskState::running || has_files(draft, task));
-    const bool may_stay = !replaced && can_run && !task.ended() && !node.is_drained();
+    const bool may_stay =
+        !replaced && can_run && !task.ended() && !node.is_drained() && !task.status.interrupted;
     if (may_stay && node.is_down()) return watch(task);
     Task settled = task;
     settled.stops_for.lost_node = false;

@@ -54,7 +54,7 @@ class Updates final : public Module {
     const auto& [before, after] = change;
     if (!before || (after && !model::fit_may_differ(*before, *after))) return;
     const bool is_up = after && !after->is_down();
-    const bool was_out = before->is_down() || before->is_drained() ||
+    const bool was_out = before->is_down() || before->is_drained() || before->is_shutting_down() ||
                          (is_up && (after->spec.availability == model::NodeAvailability::pause ||
                                     model::constraint_values_differ(*before, *after)));
     view.each_task_of_node(before->id, [&](const store::Row<Task>& task) {
@@ -76,9 +76,9 @@ class Updates final : public Module {
     if (!updaters_.contains(service)) return;
     update::Updater& updater = wake(service);
     updater.slot_changed(change.row().slot);
-    const bool ended_by_itself = before && after && !before->ended() && after->ended() &&
-                                 after->made_for.rollout && after->wanted() &&
-                                 after->status.state != TaskState::orphaned;
+    const bool ended_by_itself =
+        before && after && !before->ended() && after->ended() && after->made_for.rollout &&
+        after->wanted() && !after->status.interrupted && after->status.state != TaskState::orphaned;
     if (!ended_by_itself) return;
     update::Failure failure{after->id, std::nullopt};
     if (before->status.state == TaskState::running) {

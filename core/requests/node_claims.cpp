@@ -138,6 +138,10 @@ void give_hostname(model::Node& node, const std::string& name) {
 void accept_description(const store::View& view, model::Node& node,
                         model::NodeDescription claimed) {
   std::vector<std::string> messages;
+  if (claimed.shutting_down) {
+    claimed.takes_no_tasks = true;
+    claimed.error = "it is shutting down";
+  }
   if (!claimed.error.empty()) messages.push_back(claimed.error);
   if (drop_long_names(node, claimed))
     messages.push_back(

@@ -528,7 +528,8 @@ void node_silent(store::Draft& draft, model::NodeId id, model::WallTime now,
   const store::Row<model::Node> node = draft.node(id);
   if (!node || node->is_down()) return;
   model::Node updated = *node;
-  updated.status = {NodeState::down, "heartbeat failure", node->status.address, away_until, now};
+  const char* why = node->is_shutting_down() ? "it has shut down" : "heartbeat failure";
+  updated.status = {NodeState::down, why, node->status.address, away_until, now};
   updated.overlay_endpoints.clear();
   draft.put(updated);
 }
@@ -561,6 +562,7 @@ void report_status(store::Draft& draft, model::NodeId node,
       status = task->status;
       status.reserves_addresses = false;
     }
+    status.interrupted |= task->status.interrupted;  // the leader may have set it
     status.message = cut(std::move(status.message));
     status.error = cut(std::move(status.error));
     if (status.container)

@@ -24,15 +24,16 @@ std::string_view mode_name(const Mode& mode) {
 
 NodeFit node_fit(const ServiceSpec& spec, const Node& node) {
   const bool stays = spec.settings.stays_on_drain;
-  if (node.is_drained() && !stays) return NodeFit::stop;
+  if ((node.is_drained() || node.is_shutting_down()) && !stays) return NodeFit::stop;
   if (!satisfies_constraints(node, spec.task)) return NodeFit::stop;
-  const bool open =
-      (stays || node.spec.availability == NodeAvailability::active) && node.is_ready();
+  const bool open = (stays || node.spec.availability == NodeAvailability::active) &&
+                    node.is_ready() && !node.is_shutting_down();
   return open ? NodeFit::run : NodeFit::hold;
 }
 
 bool fit_may_differ(const Node& before, const Node& after) {
   return before.status.state != after.status.state ||
+         before.is_shutting_down() != after.is_shutting_down() ||
          before.spec.availability != after.spec.availability ||
          constraint_values_differ(before, after);
 }

@@ -151,6 +151,7 @@ class GroupPass {
       std::optional<VolumeNode> volume_node = volume_node_in(draft_, *group, *task);
       if (!volume_node) volume_node = volume_node_under_former_name(*task);
       if (volume_node && keep_at_volume_node(task, *volume_node, *group)) continue;
+      if (!volume_node && task->returns_to && keep_for_reboot(task)) continue;
       Refusals ignored;
       if (demand_.volumes.is_empty()) {
         free.push_back(std::move(task));
@@ -221,11 +222,9 @@ class GroupPass {
         return true;
       }
     }
-    if (volume_node.policy == model::VolumePolicy::move) {
-      const model::WallTime end = end_of_wait(volume_node, demand_, *task, now_);
-      if (end <= now_) return false;
-      if (!placed_.retry_at || end < placed_.retry_at) placed_.retry_at = end;
-    }
+    if (volume_node.policy == model::VolumePolicy::move &&
+        !wait_until(end_of_wait(volume_node, demand_, *task, now_)))
+      return false;
     // leave_pending() sets wants_room, which asks for a retry when another task ends. Undo that if
     // the node with this slot's volumes is gone or takes no tasks: freed resources can't help.
     const bool is_away = !volume_node.claim->service.empty() &&
@@ -233,6 +232,28 @@ class GroupPass {
     const bool wanted_room = placed_.wants_room;
     leave_pending(task, wait_reason(draft_, volume_node, refused.reasons()), refused);
     placed_.wants_room = wanted_room || !is_away;
+    return true;
+  }
+
+  // Like keep_at_volume_node(), for data that no volume claim records, such as a bind's.
+  bool keep_for_reboot(const store::Row<Task>& task) {
+    Refusals refused;
+    if (try_node(task, task->returns_to, refused)) return true;
+    const store::Row<model::Node> node = draft_.node(task->returns_to);
+    const auto label = draft_.spec_of(*draft_.service(task->service))->settings.node_loss_grace;
+    if (!wait_until(end_of_reboot(node, label, demand_, *task, now_))) return false;
+    leave_pending(
+        task,
+        "waiting for " + node->description.hostname +
+            ", which has its data, to return from a shutdown; drain that node to run elsewhere",
+        refused);
+    return true;
+  }
+
+  // Asks for another pass at `end`. Returns false if that time has come.
+  bool wait_until(model::WallTime end) {
+    if (end <= now_) return false;
+    if (!placed_.retry_at || end < placed_.retry_at) placed_.retry_at = end;
     return true;
   }
 

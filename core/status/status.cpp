@@ -33,8 +33,9 @@ std::string name_of(const model::Node& node) {
   return node.description.hostname.empty() ? node.id.str() : node.description.hostname;
 }
 
-std::string why_down(const model::NodeStatus& status, model::WallTime now) {
-  if (!status.down_since) return status.message;
+std::string why_down(const model::Node& node, model::WallTime now) {
+  const model::NodeStatus& status = node.status;
+  if (!status.down_since || node.is_shutting_down()) return status.message;
   if (status.away_until <= now) return "the managers no longer hear from it";
   const auto left = std::chrono::ceil<std::chrono::minutes>(status.away_until - now);
   return fmt::format(
@@ -121,7 +122,7 @@ class Assessment {
       if (node->is_drained()) {
         ++drained;
       } else if (node->is_down()) {
-        add(Check::nodes, *node, "is down", why_down(node->status, facts_.now));
+        add(Check::nodes, *node, "is down", why_down(*node, facts_.now));
       } else if (!node->status.message.empty()) {
         add(Check::nodes, *node,
             node->description.takes_no_tasks ? "takes no new tasks" : "needs attention",

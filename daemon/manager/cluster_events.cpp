@@ -161,6 +161,8 @@ std::optional<LogLine> line_of(const store::Replaced<model::Node>& change,
         kept == 0 ? "" : "; the grace period begins for " + counted(kept, "task");
     return LogLine{LogLevel::warning, name + " is down: " + node.status.message + grace};
   }
+  if (before && !before->is_shutting_down() && node.is_shutting_down())
+    return LogLine{LogLevel::info, name + " is shutting down"};
   if (before && before->spec.availability != node.spec.availability) {
     constexpr const char* kWords[] = {" is active", " is paused", " is being drained"};
     const std::string text = name + kWords[static_cast<size_t>(node.spec.availability)];

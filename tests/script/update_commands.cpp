@@ -12,6 +12,8 @@
 //   stopped SLOT                       reports that task as stopped
 //   obey                               all nodes step their tasks to the desired state
 //   lose N | regain N | leave N        changes a node's state
+//   shutdown N | boot N                the node says that it shuts down, or that it is back
+//   interrupted SLOT                   its node has stopped the slot's oldest task for a shutdown
 //   drain N | pause N | activate N     changes its availability
 //   zone N VALUE                       sets its label "zone"
 //   join | remove N                    adds a node, or removes one by force
@@ -221,6 +223,7 @@ class UpdateScript {
       return report(slot, word, verb == "old" ? Which::oldest : Which::newest_wanted);
     }
     if (verb == "stopped") return report(slot_of(words), "shutdown", Which::oldest);
+    if (verb == "interrupted") return report(slot_of(words), verb, Which::oldest);
     if (verb == "lose") return world_->lose(number(words) - 1), "";
     if (verb == "regain") return world_->regain(number(words) - 1), "";
     if (verb == "leave")
@@ -228,7 +231,7 @@ class UpdateScript {
     if (verb == "files") return binds_files_only(slot_of(words));
     if (verb == "anonymous") return report_anonymous_volume(words);
     if (verb == "join") return world_->join(), "";
-    if (model::is_among(verb, "drain pause activate zone name remove"))
+    if (model::is_among(verb, "drain pause activate zone name remove shutdown boot"))
       return change_node(verb, words);
     if (verb == "pass") {
       words >> word;
@@ -242,6 +245,13 @@ class UpdateScript {
     const model::NodeId id = world_->node(number(words) - 1);
     const Status done = world_->ask([&](store::Draft& draft) {
       if (verb == "remove") return requests::remove_node(draft, id, /*force=*/true, world_->now());
+      if (verb == "shutdown" || verb == "boot") {
+        model::NodeDescription own = draft.node(id)->description;
+        own.shutting_down = verb == "shutdown";
+        own.takes_no_tasks = false;
+        own.error.clear();
+        return requests::node_ready(draft, id, own, draft.node(id)->status.address, {});
+      }
       model::NodeSpec spec = draft.node(id)->spec;
       if (verb == "zone") words >> spec.labels["zone"];
       if (verb == "name") words >> spec.labels["skep.hostname"];
@@ -328,6 +338,15 @@ class UpdateScript {
       if (task->slot != slot || task->ended()) continue;
       if (which == Which::newest_wanted && task->desired > TaskState::running) continue;
       if (!chosen || (chosen->id < task->id) == (which == Which::newest_wanted)) chosen = task;
+    }
+    if (chosen && word == "interrupted") {
+      return world_->ask([&](store::Draft& draft) {
+        model::TaskStatus status = chosen->status;
+        status.state = TaskState::shutdown;
+        status.interrupted = true;
+        requests::report_status(draft, chosen->node, {{chosen->id, status}}, world_->now());
+        return "";
+      });
     }
     if (!state || !chosen) return "no such state, or no such task in that slot";
     world_->report(*chosen, *state);

@@ -217,6 +217,7 @@ void fields(auto& visit, Is<model::NodeDescription> auto& value) {
   SKEP_FIELD(ports_in_use);
   SKEP_FIELD(standalone_ports);
   SKEP_FIELD(standalone_volumes);
+  SKEP_FIELD(shutting_down);
   SKEP_FIELD(data_path);
   SKEP_FIELD(clear_tunnel);
   SKEP_FIELD(encrypted_tunnel);
@@ -569,6 +570,7 @@ void fields(auto& visit, Is<model::TaskStatus> auto& value) {
   SKEP_FIELD(anonymous_volumes);
   SKEP_FIELD(health_checked);
   SKEP_FIELD(unhealthy);
+  SKEP_FIELD(interrupted);
   SKEP_FIELD(fits_no_node);
   SKEP_FIELD_AS(causes.exit_code, caused_by_exit_code);
   SKEP_FIELD_AS(causes.out_of_memory, caused_by_out_of_memory);
@@ -604,6 +606,7 @@ void fields(auto& visit, Is<model::Task> auto& value) {
   SKEP_FIELD(gave_up);
   SKEP_FIELD(expected_volumes);
   SKEP_FIELD(awaits_expected_volumes);
+  visit(OrNone{value.returns_to}, SKEP_WIRE(returns_to));
   SKEP_FIELD(generic_resources);
   SKEP_FIELD(addresses);
   SKEP_FIELD(volumes);

@@ -63,6 +63,7 @@ inline model::Node node() {
   n.description.error = "driver x is unhealthy";
   n.description.takes_no_tasks = true;
   n.description.low_on_disk = true;
+  n.description.shutting_down = true;
   n.description.feature_level = model::FeatureLevel{7};
   n.description.routes = {{{0xc0a80100}, 24}};
   n.description.standalone_ports = {{54, model::PortProtocol::udp}};
@@ -238,6 +239,8 @@ inline model::Task task() {
   t.generic_resources = {{"gpu", 1, "a"}};
   t.status.binds_files_only = true;
   t.status.fits_no_node = true;
+  t.status.interrupted = true;
+  t.returns_to = t.node;
   t.status.causes = {true, true, true, true};
   t.status.nonlocal_volumes = {"share"};
   t.status.anonymous_volumes = {"web.1.anon-data-1a2b3c4d"};
