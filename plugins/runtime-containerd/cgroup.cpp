@@ -4,6 +4,7 @@
 #include "runtime-containerd/cgroup.hpp"
 
 #include <signal.h>
+#include <sys/klog.h>
 #include <unistd.h>
 
 #include <cerrno>
@@ -76,6 +77,14 @@ bool remove_or_kill(const fs::path& folder) {
   return false;
 }
 
+// Whether the kernel's log tells of an OOM kill in the cgroup or below it.
+bool kernel_logged_oom(const std::string& path) {
+  constexpr int kReadAll = 3;  // SYSLOG_ACTION_READ_ALL: the newest lines that fit
+  std::string log(256 << 10, '\0');
+  return klogctl(kReadAll, log.data(), static_cast<int>(log.size())) > 0 &&
+         log.find(",task_memcg=" + path) != std::string::npos;
+}
+
 }  // namespace
 
 bool is_unified() {
@@ -117,7 +126,8 @@ bool was_oom_killed(const std::string& path) {
       is_unified()
           ? read_keyed(below(kMountPoint, path) / "memory.events", "oom_kill")
           : read_keyed(below(kMountPoint / "memory", path) / "memory.oom_control", "oom_kill");
-  return kills.value_or(0) > 0;
+  // systemd removes a scope's cgroup, with its counters, as soon as the last process has ended.
+  return kills ? *kills > 0 : path.ends_with(".scope") && kernel_logged_oom(path);
 }
 
 void remove_cgroup(const std::string& path) {

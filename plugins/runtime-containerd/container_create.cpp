@@ -27,6 +27,7 @@
 #include "runtime-containerd/text.hpp"
 #include "runtime-containerd/user.hpp"
 #include "sdk/os/files.hpp"
+#include "sdk/os/systemd.hpp"
 
 namespace skep::containerd {
 
@@ -127,6 +128,19 @@ void add_init(const json& request, const Config& config, json& spec) {
   spec["process"]["args"] = command;
 }
 
+// Names a scope of systemd as the container's cgroup. Returns the value for kScopeField.
+//
+// The scope is in system.slice, because systemd would stop any other slice, with all its containers,
+// as soon as a shutdown begins.
+std::string use_systemd_scope(const std::string& id, json& spec) {
+  const auto now = std::chrono::steady_clock::now().time_since_epoch();
+  const std::string name = id + "-" + std::to_string(now / 1ms);
+  json& field = spec.at("linux");
+  field["cgroupsPath"] = "system.slice:skep:" + name;
+  field.at("resources").emplace("pids", json{{"limit", -1}});  // instead of DefaultTasksMax
+  return name;
+}
+
 json create_reply(const json& request, const std::string& image_id) {
   json reply = {{"handle", {{"version", 1}}}, {"image_id", image_id}};
   if (const std::string text = unenforced_limits(request); !text.empty()) reply["warning"] = text;
@@ -137,7 +151,7 @@ json create_reply(const json& request, const std::string& image_id) {
 
 struct Containers::Draft {
   explicit Draft(const json& wanted) : request(wanted), id(id_of(wanted)) {}
-  const json& request;
+  json request;  // write_record() may add kScopeField
   std::string id;
   CallOptions under_lease;
   std::future<bool> leased;
@@ -310,6 +324,8 @@ void Containers::write_record(Draft& draft) {
   record.set_id(draft.id);
   record.set_image(normalise_reference(draft.request.at("image").get<std::string>()));
   record.mutable_runtime()->set_name(config_.runtime);
+  if (config_.runtime == "io.containerd.runc.v2" && os::systemd_owns_cgroups())
+    draft.request[kScopeField] = use_systemd_scope(draft.id, draft.spec);
   record.set_snapshotter(config_.snapshotter);
   record.set_snapshot_key(draft.id);
   record.mutable_spec()->set_type_url(kSpecTypeUrl);
@@ -346,6 +362,10 @@ void Containers::create_task(Draft& draft) {
   if (const std::string label = draft.spec.at("linux").value("mountLabel", std::string());
       !label.empty()) {
     for (auto& root : *request.mutable_rootfs()) root.add_options("context=\"" + label + "\"");
+  }
+  if (draft.request.contains(kScopeField)) {
+    request.mutable_options()->set_type_url("containerd.runc.v1.Options");
+    request.mutable_options()->set_value("\x48\x01");  // field 9, systemd_cgroup, is true
   }
   request.set_terminal(draft.request.value("tty", false));
   const Streams streams = open_streams(draft.request);

@@ -42,6 +42,8 @@ bool is_ours(const ContainerRecord& record, const std::string& node) {
 }
 
 std::string cgroup_path(const json& request) {
+  if (const std::string scope = request.value(kScopeField, std::string()); !scope.empty())
+    return "/system.slice/skep-" + scope + ".scope";
   return request.value("cgroup_parent", std::string("/skep")) + "/" +
          request.value("id", std::string("unknown"));
 }

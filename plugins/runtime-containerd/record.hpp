@@ -49,7 +49,11 @@ bool is_same_request(const sdk::json& one, const sdk::json& other);
 sdk::json request_of(const ContainerRecord& record);
 // Whether this node's driver created the container.
 bool is_ours(const ContainerRecord& record, const std::string& node);
-// "/skep/NODE/ID", the cgroup of a container made from this request.
+// If systemd manages a container's cgroup, its stored request has this extra field: the NAME in
+// skep-NAME.scope. That is the id and a suffix, which differs for each run.
+inline constexpr const char* kScopeField = "systemd_scope";
+
+// The cgroup of the container with this stored request: "/skep/NODE/ID", or that of its scope.
 std::string cgroup_path(const sdk::json& request);
 // SKEP_E_NOTFOUND "No such container: ID".
 sdk::Failure no_such_container(const std::string& id);

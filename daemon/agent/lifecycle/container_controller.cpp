@@ -279,6 +279,7 @@ asio::awaitable<Result<drivers::ContainerExit>> ContainerController::wait_and_mo
 void ContainerController::note_exit(ProcessExit exit) {
   if (exit.vanished && config().keeps_files) exit = {.exit_code = kUnknownExitCode};
   if (!exit.finished_at) exit.finished_at = node_.options.clock();
+  exit.oom_killed |= oom_announced_;  // the runtime may have lost the count with the cgroup
   exit.failure = std::exchange(failure_, {});
   exit_ = exit;
   node_.stdio.note_exit(id_);

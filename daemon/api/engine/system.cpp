@@ -13,6 +13,7 @@
 #include "daemon/api/handler/json_text.hpp"
 #include "daemon/api/handler/lookup.hpp"
 #include "sdk/os/json.hpp"
+#include "sdk/os/systemd.hpp"
 
 namespace skep::api {
 namespace {
@@ -114,7 +115,7 @@ void add_host(const Context& context, const HostFacts& host, Json& json) {
   json["NCPU"] = host.cpus;
   json["MemTotal"] = host.memory_bytes;
   json["Name"] = context.options.hostname.empty() ? host.hostname : context.options.hostname;
-  json["CgroupDriver"] = "cgroupfs";
+  json["CgroupDriver"] = os::systemd_owns_cgroups() ? "systemd" : "cgroupfs";
   json["CgroupVersion"] = host.cgroup_version;
   for (const char* key : {"MemoryLimit", "SwapLimit", "CpuCfsPeriod", "CpuCfsQuota", "CPUShares",
                           "CPUSet", "PidsLimit", "IPv4Forwarding", "OomKillDisable"}) {

@@ -231,7 +231,8 @@ typedef struct skep_runtime_1 {
    *                                            there by the host. It may be the node's own, whose
    *                                            settings the driver must leave alone.
    *   cgroup_parent       path                 A path of cgroupfs; the container's cgroup is
-   *                                            PARENT/ID.
+   *                                            PARENT/ID. Under systemd it may be a scope instead,
+   *                                            whose name contains the id.
    *   resources?          Resources            Limits of the cgroup.
    *   mounts?             [Mount]              In this order.
    *   labels?             map                  Kept with the container.
