@@ -9,13 +9,28 @@
 #include <cstdio>
 #include <filesystem>
 
+#include "daemon/base/random_ids.hpp"
 #include "sdk/os/fail.hpp"
 #include "sdk/os/sockets.hpp"
+#include "sdk/os/systemd.hpp"
 
 namespace skep::base {
 
 Result<os::Child> start_companion(const CompanionOptions& options, int listener) {
-  return or_error(ErrorKind::internal, os::spawn({.arguments = {options.program, options.path},
+  std::vector<std::string> arguments;
+  if (os::is_systemd_service()) {
+    // In skepd's cgroup, systemd would take the companion for a leftover. Without the default
+    // dependencies its scope lasts through a shutdown, during which containers still need it.
+    const std::string name = std::filesystem::path(options.program).filename();
+    arguments = {"systemd-run",
+                 "--scope",
+                 "--quiet",
+                 "--collect",
+                 "--property=DefaultDependencies=no",
+                 "--unit=" + name + "-" + model::id_text(RandomIds().next())};
+  }
+  arguments.insert(arguments.end(), {options.program, options.path});
+  return or_error(ErrorKind::internal, os::spawn({.arguments = std::move(arguments),
                                                   .input = os::kNullDevice,
                                                   .output = os::kNullDevice,
                                                   .errors = options.errors,

@@ -2,7 +2,12 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/base/log.hpp"
 
+#include <spdlog/pattern_formatter.h>
 #include <spdlog/spdlog.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <cstdlib>
 
 #include "core/base/printable.hpp"
 
@@ -23,7 +28,34 @@ spdlog::level::level_enum to_spdlog(LogLevel level) {
   return spdlog::level::info;
 }
 
+// Writes a message's syslog priority, a digit.
+class PriorityFlag final : public spdlog::custom_flag_formatter {
+ public:
+  void format(const spdlog::details::log_msg& message, const std::tm&,
+              spdlog::memory_buf_t& line) override {
+    constexpr std::string_view kByLevel = "776432";  // from trace to critical
+    line.push_back(kByLevel.at(static_cast<size_t>(message.level)));
+  }
+  std::unique_ptr<custom_flag_formatter> clone() const override {
+    return std::make_unique<PriorityFlag>();
+  }
+};
+
 }  // namespace
+
+bool is_journal(int file) {
+  const char* stream = std::getenv("JOURNAL_STREAM");
+  struct stat facts = {};
+  return stream != nullptr && fstat(file, &facts) == 0 &&
+         stream == fmt::format("{}:{}", facts.st_dev, facts.st_ino);
+}
+
+void adapt_log_to_journal() {
+  if (!is_journal(STDOUT_FILENO)) return;
+  auto formatter = std::make_unique<spdlog::pattern_formatter>();
+  formatter->add_flag<PriorityFlag>('*').set_pattern("<%*>%v");
+  spdlog::set_formatter(std::move(formatter));
+}
 
 void set_log_level(std::string_view level) {
   spdlog::set_level(spdlog::level::from_str(std::string(level)));

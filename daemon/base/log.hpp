@@ -36,4 +36,10 @@ inline void log_error(std::string_view module, std::string_view m) {
   log(LogLevel::error, module, m);
 }
 
+// Whether this file descriptor leads to systemd's journal.
+bool is_journal(int file);
+// If the log goes to the journal, begins each line with its priority, in place of the time and the
+// level. Call it before other threads log.
+void adapt_log_to_journal();
+
 }  // namespace skep::base
