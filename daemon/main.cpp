@@ -3,8 +3,9 @@
 //   configuration -> data directory lock -> API socket -> Node (drivers, agent, roles) -> API
 //
 // One thread, the loop, does all decision-making and communication. Disk I/O has one thread, and
-// drivers have their own. SIGTERM and SIGINT shut down gracefully: containers keep running and the
-// managers are notified.
+// drivers have their own. SIGTERM and SIGINT stop the daemon gracefully: containers keep running and
+// the managers are notified. If systemd is shutting the machine down, or on SIGPWR, the containers
+// are stopped first (docs/decisions/0125-a-shutdown-interrupts-tasks.md).
 // SPDX-License-Identifier: Apache-2.0
 #include <fcntl.h>
 #include <jemalloc/jemalloc.h>
@@ -15,6 +16,7 @@
 
 #include <CLI/CLI.hpp>
 #include <boost/asio/co_spawn.hpp>
+#include <boost/asio/experimental/awaitable_operators.hpp>
 #include <boost/asio/signal_set.hpp>
 #include <boost/asio/use_awaitable.hpp>
 #include <cerrno>
@@ -30,6 +32,7 @@
 #include "daemon/api/server/server.hpp"
 #include "daemon/api/server/tls_listener.hpp"
 #include "daemon/api/socket/api_socket.hpp"
+#include "daemon/base/async/blocking_work.hpp"
 #include "daemon/base/async/sleep.hpp"
 #include "daemon/base/async/spawn.hpp"
 #include "daemon/base/clock.hpp"
@@ -40,6 +43,7 @@
 #include "daemon/membership/plugin_configs.hpp"
 #include "daemon/version.hpp"
 #include "sdk/os/process.hpp"
+#include "sdk/os/systemd.hpp"
 
 // The allocator is jemalloc: with a million rows on the heap, glibc's took a third of a leader's
 // time (docs/decisions/0077). jemalloc returns freed memory only during later allocations, so
@@ -59,6 +63,7 @@ struct Arguments {
   std::string data_dir;
   std::string run_dir;
   std::string log_level;
+  bool shutdown = false;
 };
 
 // Takes a lock that lasts until the process exits, because a daemon assumes exclusive use of its
@@ -131,9 +136,52 @@ asio::awaitable<void> trim_memory_when_quiet() {
   }
 }
 
+// Whether systemd stops this daemon because the machine shuts down. If systemd doesn't answer, no
+// container is touched: at a real shutdown, skep-shutdown.service then stops them.
+asio::awaitable<bool> machine_is_stopping() {
+  if (!os::is_systemd_service()) co_return false;
+  bool stopping = false;
+  std::function<Status()> ask = [&stopping]() -> Status {
+    const auto state =
+        os::run({.arguments = {"systemctl", "is-system-running"}, .output = os::kCaptured},
+                {.timeout = std::chrono::seconds(5)});
+    if (!state) return fail(ErrorKind::unavailable, state.error().message());
+    stopping = state->output == "stopping\n";
+    return {};
+  };
+  async::BlockingWork thread;
+  const Status asked = co_await thread.run(std::move(ask));
+  if (!asked)
+    base::log_warning("skepd",
+                      "can't ask systemd whether the machine shuts down: " + asked.error().message);
+  co_return stopping;
+}
+
+// Keeps systemd waiting for grace periods of any length. A daemon that hangs is still killed.
+asio::awaitable<void> extend_stop_timeout() {
+  for (;;) {
+    sd_notify(0, "EXTEND_TIMEOUT_USEC=30000000");
+    co_await async::sleep_for(std::chrono::seconds(5));
+  }
+}
+
+// This file exists if the last skepd has stopped the containers for a shutdown.
+std::string shutdown_marker(const base::Config& config) {
+  return config.run_dir + "/shut-down";
+}
+
+asio::awaitable<void> shut_down(membership::Node& node, std::string marker) {
+  using asio::experimental::awaitable_operators::operator||;
+  base::log_info("skepd", "the machine shuts down: moving tasks and stopping containers");
+  co_await (node.shut_down() || extend_stop_timeout());
+  if (const auto noted = os::write_file(marker, ""); !noted)
+    base::log_warning("skepd", noted.error().message());
+}
+
 // The daemon's main coroutine, from startup to shutdown.
-asio::awaitable<Status> live(asio::io_context& loop, base::Config config, Listeners listeners) {
-  asio::signal_set signals(loop, SIGTERM, SIGINT);
+asio::awaitable<Status> live(asio::io_context& loop, base::Config config, Listeners listeners,
+                             bool for_shutdown) {
+  asio::signal_set signals(loop, SIGTERM, SIGINT, SIGPWR);
   membership::Node node(loop, config);
   SKEP_CO_TRY(co_await node.start());
   Status served;
@@ -147,12 +195,15 @@ asio::awaitable<Status> live(asio::io_context& loop, base::Config config, Listen
     if (served) served = server.serve(listeners.read, model::Role::read);
     if (served) served = remote.start();
     if (served) served = metrics.start(config.metrics_listen);
-    if (served) {
+    if (served && !for_shutdown) {
       base::log_info("skepd", std::string("skepd ") + kVersion + " serves " + config.api_socket);
       sd_notify(0, "READY=1");  // so that `systemctl start` returns once the socket answers
       const int signal = co_await signals.async_wait(asio::use_awaitable);
       base::log_info("skepd", std::string("stopping: ") + strsignal(signal));
+      for_shutdown = signal == SIGPWR;
+      if (!for_shutdown) for_shutdown = co_await machine_is_stopping();
     }
+    if (for_shutdown) co_await shut_down(node, shutdown_marker(config));
     remote.stop();
     metrics.stop();
     server.stop();
@@ -166,14 +217,18 @@ asio::awaitable<Status> live(asio::io_context& loop, base::Config config, Listen
 
 // Prints the error and returns its exit code.
 int report(const Error& error) {
-  std::cerr << "skepd: " << error.message << "\n";
+  std::cerr << (base::is_journal(STDERR_FILENO) ? SD_ERR : "") << "skepd: " << error.message
+            << "\n";
   return info(error.kind).exit_code;
 }
 
 int run(const Arguments& arguments) {
   Result<base::Config> config = configuration(arguments);
   if (!config) return report(config.error());
+  const bool was_shut_down = unlink(shutdown_marker(*config).c_str()) == 0;
+  if (arguments.shutdown && was_shut_down) return 0;
   base::set_log_level(config->log_level);
+  base::adapt_log_to_journal();
   os::raise_limit(RLIMIT_NOFILE);  // a leader has one connection for each node
   std::signal(SIGPIPE, SIG_IGN);
   const std::string keeper = membership::sibling_program("skep-socket");
@@ -186,7 +241,9 @@ int run(const Arguments& arguments) {
   async::spawn(loop.get_executor(), socket.replace_lost_keepers());
   async::spawn(loop.get_executor(), read_socket.replace_lost_keepers());
   async::spawn(loop.get_executor(), trim_memory_when_quiet());
-  asio::co_spawn(loop, live(loop, std::move(*config), {socket.listener(), read_socket.listener()}),
+  asio::co_spawn(loop,
+                 live(loop, std::move(*config), {socket.listener(), read_socket.listener()},
+                      arguments.shutdown),
                  [&](std::exception_ptr failure, Status status) {
                    outcome = std::move(status);
                    if (failure) {
@@ -215,6 +272,9 @@ int main(int argc, char** argv) {
   app.add_option("--run-dir", arguments.run_dir, "overrides run_dir of the configuration");
   app.add_option("--log-level", arguments.log_level, "debug, info, warning or error")
       ->check(CLI::IsMember({"debug", "info", "warning", "error"}));
+  app.add_flag(
+      "--shutdown", arguments.shutdown,
+      "stop all containers for the machine's shutdown and exit; send SIGPWR instead if skepd runs");
   app.add_flag("--print-default-config", print_config, "print a commented configuration and exit");
   CLI11_PARSE(app, argc, argv);
   if (print_config) {

@@ -24,6 +24,7 @@
 #include "daemon/agent/networks/kernel_tables.hpp"
 #include "daemon/agent/networks/network_audit.hpp"
 #include "daemon/agent/standalone/node_standalone_containers.hpp"
+#include "daemon/agent/tasks/shutdown.hpp"
 #include "daemon/agent/tasks/task_set.hpp"
 #include "daemon/base/async/sleep.hpp"
 #include "daemon/base/folders.hpp"
@@ -198,6 +199,11 @@ class NodeAgent final : public Agent {
   asio::awaitable<void> stop() override {
     node_.background.cancel();
     co_await node_.background.done();
+  }
+
+  bool has_tasks_to_move() const override { return agent::has_tasks_to_move(tasks_); }
+  asio::awaitable<void> stop_containers() override {
+    return agent::stop_containers(node_, tasks_, standalone_);
   }
 
   void assign(const AssignmentSet& wanted) override {

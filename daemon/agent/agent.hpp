@@ -89,6 +89,13 @@ class Agent {
   // runtime hasn't finished within `limit`, returns unavailable and keeps trying.
   virtual asio::awaitable<Status> remove_all(std::chrono::seconds limit) = 0;
 
+  // Whether the leader still wants a task here that it would move or stop for a shutdown.
+  virtual bool has_tasks_to_move() const = 0;
+  // For the machine's shutdown: stops every container with its own signal and grace period, and
+  // unmounts the cluster volumes. It needs no manager. Gives up, with a warning, on what takes much
+  // longer than its grace period. Call stop() afterwards.
+  virtual asio::awaitable<void> stop_containers() = 0;
+
   // Stops all coroutines and all reporting. Containers keep running.
   virtual asio::awaitable<void> stop() = 0;
 

@@ -56,6 +56,11 @@ asio::awaitable<Status> Node::start() {
   co_return Status{};
 }
 
+asio::awaitable<void> Node::shut_down() {
+  co_await session_.announce_shutdown();
+  co_await host_.agent().stop_containers();
+}
+
 asio::awaitable<void> Node::stop() {
   host_.stop_monitoring();
   loops_.role.stop();

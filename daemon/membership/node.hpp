@@ -47,6 +47,8 @@ class Node {
   // Loads the drivers, starts the agent and resumes the membership stored on disk. Errors: anything
   // that makes the daemon unusable (a rejected plugin, a corrupt database).
   asio::awaitable<Status> start();
+  // For the machine's shutdown: lets the tasks move, and stops all containers. Call stop() next.
+  asio::awaitable<void> shut_down();
   // Stops everything except the containers, and tells the managers that this node will be back.
   asio::awaitable<void> stop();
 

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "core/base/text.hpp"
+#include "core/dispatcher/timing.hpp"
 #include "core/raft/forced_group.hpp"
 #include "core/rules/networks.hpp"
 #include "daemon/agent/session/session.hpp"
@@ -20,6 +21,9 @@ namespace {
 
 constexpr std::chrono::seconds kWantedImagesDeadline{5};
 constexpr std::chrono::seconds kAddressPeriod{1};  // well below a node's lease
+// How long a shutdown waits for the replacements of this node's tasks to run.
+constexpr std::chrono::seconds kMoveWaitMax{60};
+constexpr std::chrono::milliseconds kShutdownPollPause{50};
 
 }  // namespace
 
@@ -111,6 +115,7 @@ Status NodeSession::data_path_granted() const {
 
 model::NodeDescription NodeSession::description() const {
   model::NodeDescription own = host_.description();
+  own.shutting_down = shutting_down_;
   own.data_path = model::Ipv4::parse(addresses_.get().data_path_address).value_or(model::Ipv4());
   if (const Status granted = data_path_granted(); !granted)
     model::append_item(own.error, "; ", granted.error().message);
@@ -175,9 +180,40 @@ asio::awaitable<void> NodeSession::announce_leave() {
   }
 }
 
+asio::awaitable<void> NodeSession::announce_shutdown() {
+  shutting_down_ = true;
+  update_description();
+  const base::MonoTime begun = base::mono_time();
+  base::MonoTime led_at = begun;  // when a leader was last known to work on the shutdown
+  while (true) {
+    co_await async::sleep_for(kShutdownPollPause);
+    if (!state_.member()) co_return;  // locked, or in no cluster
+    const base::MonoTime now = base::mono_time();
+    if (const auto& row = state_.member()->row; connected() && row && row->is_shutting_down()) {
+      if (!host_.agent().has_tasks_to_move()) co_return;
+      led_at = now;
+    }
+    const bool is_alone = now - led_at > dispatcher::kAnnounceMax + addresses_.get().spread;
+    if (is_alone || now - begun > kMoveWaitMax) {
+      base::log_warning("node", is_alone ? "no leader answers, so tasks stop without replacements"
+                                         : "some tasks stop before their replacements run");
+      co_return;
+    }
+  }
+}
+
 asio::awaitable<void> NodeSession::stop() {
   stopped_ = true;
-  const Status told = co_await agent::announce_restart(session_);
+  Status told;
+  if (shutting_down_) {
+    // A report that doesn't get through is in agent.db, and is sent after the boot.
+    const base::MonoTime end = base::mono_time() + dispatcher::kAnnounceMax;
+    do {
+      co_await async::sleep_for(kShutdownPollPause);  // the agent posts its reports
+    } while (connected() && session_->reporting() && base::mono_time() < end);
+  } else {
+    told = co_await agent::announce_restart(session_);
+  }
   if (!told) {
     base::log_warning("node",
                       "telling the managers that this node is stopping: " + told.error().message);

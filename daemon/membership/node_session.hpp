@@ -70,7 +70,11 @@ class NodeSession {
 
   // Tells the managers that the node leaves the cluster. Best effort.
   asio::awaitable<void> announce_leave();
-  // Tells the managers that the daemon will be back, best effort, and disconnects.
+  // Tells the managers that the machine shuts down, and waits while they move its tasks: at most a
+  // minute, and only seconds without a leader.
+  asio::awaitable<void> announce_shutdown();
+  // Tells the managers that the daemon will be back, best effort, and disconnects. After
+  // announce_shutdown() it sends the last reports instead, and lets the lease run out.
   asio::awaitable<void> stop();
   // Destroys the session at once. None of its callbacks runs afterwards.
   void close() { session_.reset(); }
@@ -94,6 +98,7 @@ class NodeSession {
   async::Signal answered_;  // a manager accepted or rejected the node
   transport::TunnelHandler tunnel_handler_;
   bool stopped_ = false;
+  bool shutting_down_ = false;
   std::unique_ptr<agent::AgentSession> session_;
 };
 

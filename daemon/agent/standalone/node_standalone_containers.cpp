@@ -90,6 +90,12 @@ void NodeStandaloneContainers::begin() {
   node_.background.start(flush_when_asked());
 }
 
+size_t NodeStandaloneContainers::interrupt() {
+  size_t left = 0;
+  for (const auto& [id, container] : owners_) left += !container->interrupt();
+  return left;
+}
+
 asio::awaitable<void> NodeStandaloneContainers::run(std::string id) {
   co_await owners_.at(id)->run();
   owners_.erase(id);

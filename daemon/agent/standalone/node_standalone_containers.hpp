@@ -24,6 +24,8 @@ class NodeStandaloneContainers final : public StandaloneContainers {
   StandaloneContainer& add(StoredStandalone stored);
   // Starts managing the containers given to add(). Call once, after the driver restore.
   void begin();
+  // Begins to stop all containers for the machine's shutdown. Returns how many haven't stopped yet.
+  size_t interrupt();
   bool contains(const std::string& id) const { return owners_.contains(id); }
 
   asio::awaitable<Result<CreatedStandalone>> create(StandaloneRequest request) override;

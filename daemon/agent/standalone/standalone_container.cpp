@@ -132,17 +132,20 @@ asio::awaitable<void> StandaloneContainer::run() {
     Status done;
     {
       const Lock lock = co_await locks_.hold(record().id);
-      done = co_await settle();
+      if (interrupted_ && has_process() && !container_.exit()) done = co_await container_.stop();
+      if (done) done = co_await settle();
       if (gone_ && waiting_ == 0) co_return;
-      if (done && record().stage == StandaloneStage::restarting &&
+      if (done && !interrupted_ && record().stage == StandaloneStage::restarting &&
           base::mono_time() >= restart_at_) {
-        ++stored_.record.restarts;
+        // A start that an earlier skepd has planned, as at a shutdown, doesn't count as a restart.
+        const bool counts = delay_.count() > 0;
+        stored_.record.restarts += counts;
         const Status started = co_await launch();
         if (started) continue;
         base::log_warning("agent", record().name + " isn't restarted: " + started.error().message);
         // A temporary error, as after a reboot, doesn't count as a restart, and is retried soon.
         if (is_temporary(started.error().kind)) {
-          --stored_.record.restarts;
+          stored_.record.restarts -= counts;
           delay_ = std::min(delay_, node_.options.retry_max / 2);
         }
         plan_next();
@@ -154,12 +157,17 @@ asio::awaitable<void> StandaloneContainer::run() {
       using asio::experimental::awaitable_operators::operator||;
       co_await (node_.runtime_recovered.changed_within(node_.options.retry_max) ||
                 container_.changed().changed());
-    } else if (record().stage == StandaloneStage::restarting) {
+    } else if (record().stage == StandaloneStage::restarting && !interrupted_) {
       co_await container_.changed().changed_within(restart_at_ - base::mono_time());
     } else if (!has_process() || !container_.exit()) {
       co_await container_.changed().changed();
     }
   }
+}
+
+bool StandaloneContainer::interrupt() {
+  if (!std::exchange(interrupted_, true)) container_.changed().notify();
+  return !has_process() && released_;
 }
 
 asio::awaitable<Result<StandaloneContainer::Lock>> StandaloneContainer::take_lock(bool kills) {
@@ -363,6 +371,7 @@ asio::awaitable<Status> StandaloneContainer::settle() {
 }
 
 asio::awaitable<Status> StandaloneContainer::start_for_user() {
+  if (interrupted_) co_return fail(ErrorKind::unavailable, "this node is shutting down");
   stored_.record.stopped_by_user = false;
   stored_.record.restarts = 0;
   delay_ = std::chrono::milliseconds(0);
@@ -451,7 +460,9 @@ void StandaloneContainer::note_exit() {
 }
 
 void StandaloneContainer::plan_next() {
-  if (!wants_restart(record()))
+  const bool resumes =
+      interrupted_ && !record().stopped_by_user && record().spec.restart != RestartRule::no;
+  if (!resumes && !wants_restart(record()))
     return enter_or_warn(record().spec.auto_remove ? StandaloneStage::removing
                                                    : StandaloneStage::idle);
   delay_ = std::clamp(delay_ * 2, kRestartDelayFirst, kRestartDelayMax);

@@ -52,6 +52,10 @@ class StandaloneContainer final : private ContainerOwner {
   // container is removed and no request is pending.
   asio::awaitable<void> run();
 
+  // Has run() stop the container for the machine's shutdown. If it has a restart policy, the next
+  // skepd starts it again. Returns whether it has stopped and released its resources.
+  bool interrupt();
+
   // start() and stop() return false if there was nothing to do.
   asio::awaitable<Result<bool>> start();
   // With a grace period of zero, kills the process at once, even if another stop() is in progress.
@@ -123,6 +127,7 @@ class StandaloneContainer final : private ContainerOwner {
   bool released_ = true;    // release() has succeeded since the last start
   bool discarded_ = false;  // a user waits for its removal
   bool gone_ = false;
+  bool interrupted_ = false;
   size_t waiting_ = 0;                  // requests that don't have the lock yet
   std::chrono::milliseconds delay_{0};  // before its last restart
   base::MonoTime restart_at_;

@@ -229,6 +229,13 @@ void TaskController::unlist() {
   container_.changed().notify();
 }
 
+void TaskController::interrupt() {
+  if (!goes_on()) return;
+  stored_.status.interrupted = true;
+  publish_status();
+  container_.changed().notify();
+}
+
 void TaskController::note_runtime_recovery() {
   if (erased_ || retried_error_.empty() || stored_.status.error != retried_error_) return;
   stored_.status.error.clear();
@@ -237,7 +244,7 @@ void TaskController::note_runtime_recovery() {
 
 ContainerOwner::Intent TaskController::intent() const {
   if (!listed_) return Intent::discard;
-  return stored_.assigned.task.wanted() ? Intent::run : Intent::stop;
+  return stored_.assigned.task.wanted() && !stored_.status.interrupted ? Intent::run : Intent::stop;
 }
 
 ImageNeed TaskController::image_need() const {
@@ -265,8 +272,7 @@ asio::awaitable<void> TaskController::run() {
   if (was_prepared()) container_.adopt(phase_of(stored_.status));
   if (!stored_.status.host_ports.empty()) show_host_ports();
   while (listed_) {
-    const bool ended = stored_.status.state > TaskState::running;
-    if (ended && !erased_ && stored_.assigned.task.desired >= TaskState::remove) {
+    if (has_ended() && !erased_ && stored_.assigned.task.desired >= TaskState::remove) {
       co_await erase();
     } else {
       co_await step();

@@ -56,12 +56,16 @@ class TaskController final : private ContainerOwner {
 
   void assign(const AssignedTask& assigned);  // new desired state
   void unlist();                              // no longer assigned
+  // Stops the task for the machine's shutdown, unless it is stopping already. Requires: it hasn't ended.
+  void interrupt();
   // Call when the container runtime is back after an outage. Clears the outage's error from the
   // task's status without waiting for the retry to succeed. That may take long, because the runtime
   // first rolls back any container creation that the outage interrupted.
   void note_runtime_recovery();
 
   const StoredTask& stored() const { return stored_; }
+  bool unwanted() const { return intent() != Intent::run; }
+  bool has_ended() const { return stored_.status.state > model::TaskState::running; }
 
  private:
   TaskController(NodeContext& node, Report report, StoredTask stored, bool adopted,
@@ -117,7 +121,6 @@ class TaskController final : private ContainerOwner {
   asio::awaitable<void> pause();  // before the next try
   model::TaskId id() const { return stored_.assigned.task.id; }
   SandboxId sandbox() const { return container_.config().sandbox; }
-  bool unwanted() const { return intent() != Intent::run; }
   // Whether the container was ever fully prepared, even before skepd restarted. If so, users may
   // inspect it, and it is kept as part of the task's history. Stored with the status.
   bool was_prepared() const { return stored_.status.container.has_value(); }

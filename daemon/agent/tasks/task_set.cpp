@@ -130,7 +130,8 @@ std::set<model::TaskId> TaskSet::lost_tasks() const {
     // one network probe packet, which has no room for all the node's old tasks.
     if (!task->stored().assigned.task.wanted()) continue;
     const model::TaskStatus& status = task->stored().status;
-    if (status.state > model::TaskState::running || status.unhealthy) lost.insert(id);
+    if (status.state > model::TaskState::running || status.unhealthy || status.interrupted)
+      lost.insert(id);
   }
   return lost;
 }

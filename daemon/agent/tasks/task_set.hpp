@@ -27,7 +27,7 @@ class TaskSet {
   asio::awaitable<Status> all_removed(base::MonoTime deadline);
 
   const std::map<model::TaskId, std::unique_ptr<TaskController>>& all() const { return tasks_; }
-  // The tasks that are meant to run, but have ended or are unhealthy.
+  // The tasks that are meant to run, but have ended, are unhealthy or were interrupted.
   std::set<model::TaskId> lost_tasks() const;
   // True while the agent doesn't know which tasks it has, because agent.db may have lost some. That
   // lasts until the leader's first assignments have arrived and been matched with local containers.

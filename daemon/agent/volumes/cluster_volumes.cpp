@@ -160,19 +160,29 @@ asio::awaitable<Result<StoredVolume>> ClusterVolumes::ensure_staged(std::string 
 }
 
 asio::awaitable<void> ClusterVolumes::unstage_orphans(VolumeAction how) {
-  const auto is_orphan = [this](const std::string& name) {
-    const StoredVolume* stored = table_.find(name);
+  return unstage_if(how, [this](const std::string& name) {
     const model::VolumeAttachment* own = queues_.own_attachment(name);
-    return queues_.is_current() && (!own || own->state == model::AttachmentState::waiting) &&
-           stored && stored->cluster && stored->holders.empty();
+    return queues_.is_current() && (!own || own->state == model::AttachmentState::waiting);
+  });
+}
+
+asio::awaitable<void> ClusterVolumes::unstage_unused() {
+  return unstage_if(VolumeAction::unstage, [](const std::string&) { return true; });
+}
+
+asio::awaitable<void> ClusterVolumes::unstage_if(VolumeAction how,
+                                                 std::function<bool(const std::string&)> test) {
+  const auto is_due = [&](const std::string& name) {
+    const StoredVolume* stored = table_.find(name);
+    return stored && stored->cluster && stored->holders.empty() && test(name);
   };
   std::vector<std::string> names;
   for (const auto& [name, row] : table_.all()) {
-    if (is_orphan(name)) names.push_back(name);
+    if (is_due(name)) names.push_back(name);
   }
   for (const std::string& name : names) {
     const async::NameLocks::Guard lock = co_await table_.lock(name);
-    if (!is_orphan(name)) continue;
+    if (!is_due(name)) continue;
     const StoredVolume& row = table_.at(name);
     const model::ClusterVolume volume{.spec = {name, row.driver}, .handle = row.handle};
     const model::VolumeStep step{.action = how};

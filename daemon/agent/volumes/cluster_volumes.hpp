@@ -29,6 +29,8 @@ class ClusterVolumes {
   VolumeQueues& assigned() { return queues_; }
   // Unstages the unused cluster volumes that aren't assigned any more. `how` is unstage or discard.
   asio::awaitable<void> unstage_orphans(model::VolumeAction how);
+  // Unstages all unused cluster volumes, also the assigned ones. For the machine's shutdown.
+  asio::awaitable<void> unstage_unused();
   // Makes sure that the cluster volume is mounted on this node, and returns its row. Always repeats
   // the driver's `stage` call, because a reboot may have undone it. Requires: the caller holds the
   // volume's lock. Errors: busy unless the managers let `holder` use the volume; any from the
@@ -39,6 +41,9 @@ class ClusterVolumes {
   using Driver = VolumeDrivers::Driver;
 
   VolumeQueues::Hooks queue_hooks();
+  // Unstages the unused cluster volumes whose names pass `test`.
+  asio::awaitable<void> unstage_if(model::VolumeAction how,
+                                   std::function<bool(const std::string&)> test);
   asio::awaitable<model::VolumeReport> run_step(VolumeQueues::VolumeRow volume,
                                                 model::VolumeStep step);
   // Checks that the managers now allow `holder` to mount the cluster volume `name`. Errors: busy.

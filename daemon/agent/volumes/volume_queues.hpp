@@ -41,6 +41,7 @@ class VolumeQueues {
   // Call when the session has ended. No volume operation or mount begins until the next assign().
   void suspend() { current_ = false; }
   bool is_current() const { return current_; }
+  bool empty() const { return volumes_.empty(); }
   void wake() { changed_.notify(); }
 
   // Return the cluster volume `name` as the leader last sent it, and its attachment on this node;
