@@ -119,6 +119,8 @@ void add_whole(CLI::App& family, const Shared& options) {
 
 void add_power(CLI::App& family, const Shared& options) {
   add_node_command(family, options, "crash", "Cut a node's power", playground::crash_node);
+  add_node_command(family, options, "shutdown", "Shut a node down cleanly",
+                   playground::shut_down_node);
   add_node_command(family, options, "kill", "SIGKILL a node's skepd only", playground::kill_skepd);
   add_node_command(family, options, "pause", "SIGSTOP every process of a node",
                    playground::pause_node);

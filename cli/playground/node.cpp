@@ -257,6 +257,17 @@ Status crash_node(const Layout& layout, const Node& node) {
   return remove_node_network(node);
 }
 
+Status shut_down_node(const Layout& layout, const Node& node) {
+  SKEP_TRY(start_skepd(node));
+  for (const LabelledProcess& one : node_processes(layout, node)) {
+    if (one.label == "skepd") SKEP_TRY(send_signal(one.process, SIGPWR));
+  }
+  if (!wait_until(std::chrono::minutes(5), [&] { return !ask_node_init(node, "alive skepd"); }))
+    return fail(ErrorKind::deadline,
+                node.name + " is still stopping its containers; `skep playground crash` ends them");
+  return crash_node(layout, node);
+}
+
 Status kill_skepd(const Layout& layout, const Node& node) {
   for (const LabelledProcess& one : node_processes(layout, node)) {
     if (one.label == "skepd") return kill_and_wait(one.process, kKillLimit);

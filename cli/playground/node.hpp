@@ -50,6 +50,9 @@ Status kill_node(const Layout& layout, const Node& node);
 // Simulates a power cut: disconnects the node, kills its processes, removes its network namespace.
 Status crash_node(const Layout& layout, const Node& node);
 
+// Simulates `poweroff`: lets skepd move the tasks and stop the containers, then cuts the power.
+Status shut_down_node(const Layout& layout, const Node& node);
+
 Status kill_skepd(const Layout& layout, const Node& node);
 Status pause_node(const Layout& layout, const Node& node);
 Status resume_node(const Layout& layout, const Node& node);
