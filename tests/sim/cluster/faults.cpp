@@ -21,6 +21,7 @@ Faults::Faults(Machines& machines, Nodes& nodes, Checks& checks, size_t managers
       hit_(machines.count()),
       unannounced_until_(machines.count()) {
   constexpr Kind kAll[] = {{"power cut", &Faults::lose_power, true},
+                           {"reboot", &Faults::reboot, true},
                            {"crash", &Faults::crash, true},
                            {"restart", &Faults::restart, true},
                            {"rolling restart", &Faults::restart_all, false},
@@ -139,6 +140,16 @@ void Faults::switch_all_off(size_t, Time until) {
     stop_unannounced(host, until);
     machines_.host(host).clock_ahead += std::chrono::days(100);
   }
+}
+
+// The machine goes off at any stage of its tasks' moves, even before the leader has heard of it.
+void Faults::reboot(size_t host, Time until) {
+  hit_[host] = true;
+  nodes_[host]->announce_shutdown();
+  at(machines_.draw(machines_.now(), until), [this, host, until] {
+    nodes_[host]->tasks().interrupt();
+    lose_power(host, std::max(until, machines_.now()));
+  });
 }
 
 void Faults::crash(size_t host, Time until) {

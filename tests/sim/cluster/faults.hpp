@@ -41,6 +41,7 @@ class Faults {
   void hit_managers(size_t host, Time until);
 
   void lose_power(size_t host, Time until);
+  void reboot(size_t host, Time until);
   void crash(size_t host, Time until);
   void restart(size_t host, Time until);
   void restart_all(size_t host, Time until);

@@ -99,6 +99,21 @@ void Node::start_volumes(asio::io_context& loop) {
   volumes_.emplace(loop.get_executor(), background_.emplace(loop.get_executor()), hooks);
 }
 
+model::NodeDescription Node::description() const {
+  model::NodeDescription own;
+  own.hostname = host_name(host_);
+  own.plugins = {{"Network", "overlay"}, {"Balancer", "ebpf"}, {"Volume", "local"}};
+  own.feature_level = model::kNewestFeatureLevel;
+  checks_.storage().describe(own);
+  return own;
+}
+
+void Node::announce_shutdown() {
+  model::NodeDescription own = description();
+  own.shutting_down = true;
+  machines_.run(host_, [&] { session_->describe(own); });
+}
+
 void Node::start_session(asio::io_context& loop) {
   agent::SessionOptions options;
   options.credentials = credentials();
@@ -106,10 +121,7 @@ void Node::start_session(asio::io_context& loop) {
     options.managers.push_back({node_id(host), address_of(host)});
   }
   options.generation = kGeneration;
-  options.description.hostname = host_name(host_);
-  options.description.plugins = {{"Network", "overlay"}, {"Balancer", "ebpf"}, {"Volume", "local"}};
-  options.description.feature_level = model::kNewestFeatureLevel;
-  checks_.storage().describe(options.description);
+  options.description = description();
   options.seed = machines_.random().next();
   agent::SessionEvents events;
   events.on_assignments = [this](const agent::AssignmentSet& set) {

@@ -30,6 +30,8 @@ class Node {
   void kill();
   // Stops skepd as SIGTERM does, and then calls `stopped`. Requires: it runs until then.
   void stop(Stopped stopped);
+  // Tells the leader that the machine shuts down. Requires: skepd runs.
+  void announce_shutdown();
 
   // Null on a worker, and while skepd isn't running.
   manager::Manager* manager() { return manager_.get(); }
@@ -37,6 +39,7 @@ class Node {
 
  private:
   pki::NodeCredentials credentials() const;
+  model::NodeDescription description() const;
   Status found_cluster(store::Draft& draft) const;
   void start_manager(asio::io_context& loop);
   void start_volumes(asio::io_context& loop);

@@ -45,7 +45,7 @@ bool is_drained(const store::Row<model::Node>& node) {
 // Whether the task's node gives no reason to stop it.
 bool may_stay(const store::View& view, const model::Task& task) {
   const store::Row<model::Node> node = view.node(task.node);
-  return !task.node || (node && !is_down(node) && !is_drained(node));
+  return !task.node || (node && !is_down(node) && !is_drained(node) && !node->is_shutting_down());
 }
 
 bool is_current(const store::View& view, const model::Service& service, const model::Task& task) {
@@ -185,7 +185,8 @@ Status check_parallelism(const Decision& decision, const Slots& slots) {
 bool is_left_behind(const Decision& decision, const SlotTasks& tasks) {
   bool closed = false;
   decision.after.each_node([&](const store::Row<model::Node>& node) {
-    closed |= node->spec.availability != model::NodeAvailability::active || is_down(node);
+    closed |= node->spec.availability != model::NodeAvailability::active || is_down(node) ||
+              node->is_shutting_down();
   });
   return std::ranges::none_of(tasks, serves) &&
          std::ranges::any_of(tasks, [&](const TaskRow& task) {

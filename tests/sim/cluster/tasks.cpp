@@ -55,6 +55,13 @@ void Tasks::kill(uint64_t per_mille) {
   }
 }
 
+void Tasks::interrupt() {
+  for (auto& [id, container] : containers_) {
+    container.status.interrupted |= container.assigned.task.wanted() && !container.dead &&
+                                    container.status.state <= TaskState::running;
+  }
+}
+
 void Tasks::lose_database() {
   for (auto& [id, container] : containers_) {
     if (container.status.state < TaskState::starting) container.status.state = TaskState::assigned;
@@ -71,6 +78,7 @@ std::optional<Tasks::Step> Tasks::next_step(const Container& container) {
       return std::nullopt;
     return Step{state, work};
   }
+  if (container.status.interrupted) return Step{TaskState::shutdown, 50ms};
   if (container.dead) return Step{TaskState::failed, 50ms};
   if (!container.listed || !task.wanted()) {
     return Step{TaskState::shutdown, state < TaskState::starting ? 50ms : work};

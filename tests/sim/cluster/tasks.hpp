@@ -48,6 +48,8 @@ class Tasks {
 
   // Each started container dies with this chance.
   void kill(uint64_t per_mille);
+  // Marks the tasks that are still wanted as stopped for the machine's shutdown.
+  void interrupt();
   // While skepd is gone: it will find the containers that were started, and prepare the others
   // again.
   void lose_database();
