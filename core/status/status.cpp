@@ -133,7 +133,26 @@ class Assessment {
       }
     }
     return share(ready_.size(), members_.size(), "ready") +
-           (drained ? fmt::format(", {} drained", drained) : "");
+           (drained ? fmt::format(", {} drained", drained) : "") + bundled_programs();
+  }
+
+  // Names the programs that the machines' own updates don't mend, and the nodes that use them.
+  std::string bundled_programs() const {
+    constexpr size_t kListsMax = 3, kListBytesMax = 200;
+    std::map<std::string, std::vector<std::string>> users;
+    for (const store::Row<model::Node>& node : ready_) {
+      if (const NodeHealth* health = node_health_of(*node); health && !health->bundled.empty())
+        users[health->bundled.substr(0, kListBytesMax)].push_back(name_of(*node));
+    }
+    std::string text;
+    size_t shown = 0;
+    for (const auto& [programs, names] : users) {
+      if (++shown > kListsMax) return text + "; more nodes use other bundled programs";
+      const std::string more =
+          names.size() > 1 ? fmt::format(" and {} more", names.size() - 1) : "";
+      text += fmt::format("; bundled on {}{}: {}", std::ranges::min(names), more, programs);
+    }
+    return text;
   }
 
   std::string services() {

@@ -58,6 +58,7 @@ struct NodeHealth {
   int64_t drift = 0;            // differences in its networks that aren't repaired yet
   std::string network_error{};  // a fault that its probes have found
   std::string driver_error{};   // the error of a driver that the node needs
+  std::string bundled{};        // the archive's programs that it uses: "runc 1.1.5, tini 0.19.0"
 };
 
 // Whether the cluster has too many nodes to ask them all for their health.

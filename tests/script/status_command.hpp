@@ -1,8 +1,8 @@
 // The command of transcripts that shows checks of `skep status`.
 //
-//   status CHECK... [disk PERCENT] [drift N] [mute]
+//   status CHECK... [disk PERCENT] [drift N] [mute] [bundled PROGRAM...]
 //
-// The last three arguments are what the first node says when it is asked.
+// The options are what the first node says when it is asked. `bundled` has a word for each node.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -20,6 +20,8 @@ inline std::string show_status(test::World& world, std::istream& words) {
   for (std::string word; words >> word; named.insert(word)) {
     if (word == "disk") words >> facts.node_health[world.node(0)].disk_percent;
     if (word == "drift") words >> facts.node_health[world.node(0)].drift;
+    for (size_t node = 0; word == "bundled" && !words.eof(); ++node)
+      words >> facts.node_health[world.node(node)].bundled;
     if (word == "mute") facts.node_health[world.node(0)].error = "no answer";
   }
   const status::Report report = status::assess(world.store(), facts);

@@ -8,6 +8,7 @@
 //
 // Both endpoints work without a leader, since that is when they matter most.
 // SPDX-License-Identifier: Apache-2.0
+#include <cstdlib>
 #include <deque>
 #include <nlohmann/json.hpp>
 
@@ -25,7 +26,7 @@
 
 namespace skep::status {
 NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(NodeHealth, disk_percent, disk_error, drift, network_error,
-                                   driver_error)
+                                   driver_error, bundled)
 }
 
 namespace skep::api {
@@ -45,7 +46,9 @@ constexpr size_t kNodeHealthBytesMax = 4096;
 status::NodeHealth parse_node_health(const Result<std::string>& body) {
   if (!body) return {body.error().message};
   try {
-    return parse_json(*body).get<status::NodeHealth>();
+    nlohmann::json json = parse_json(*body);
+    json.emplace("bundled", "");  // older nodes don't send it
+    return json.get<status::NodeHealth>();
   } catch (const nlohmann::json::exception&) {
     return {"its answer is malformed"};
   }
@@ -71,6 +74,8 @@ Answer own_node_health(Context& context, const Request&, Exchange&) {
     if (node_health.driver_error.empty() && driver.needed && !driver.is_up())
       node_health.driver_error = driver.state.name + " isn't ready; see `skep plugin ls` there";
   }
+  // The archive's installer sets this variable.
+  if (const char* bundled = std::getenv("SKEP_BUNDLED")) node_health.bundled = bundled;
   const Disks disks = co_await measure_disks(context);
   if (disks.empty()) co_return fail(ErrorKind::internal, "its disks can't be measured");
   for (const auto& [name, disk] : disks) {
