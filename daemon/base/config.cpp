@@ -421,9 +421,8 @@ Status read(const toml::table& root, std::string_view origin, Config& config) {
 
 Config default_config() {
   Config config;
-  config.plugins["runtime-containerd"] = {
-      "runtime-containerd", "runtime-containerd.so", "",
-      R"({"address": "/run/containerd/containerd.sock", "namespace": "k8s.io"})"};
+  config.plugins["runtime-containerd"] = {"runtime-containerd", "runtime-containerd.so", "",
+                                          R"({"namespace": "k8s.io"})"};
   config.plugins["net-bridge"] = {"net-bridge", "net-bridge.so", "",
                                   R"({"bridge": "skep0", "subnet": "172.30.0.0/16"})"};
   config.plugins["net-vxlan"] = {"net-vxlan", "net-vxlan.so", "", "{}"};
@@ -552,7 +551,7 @@ full_below = "512m"
 [plugins.runtime-containerd]
 path = "runtime-containerd.so"
 [plugins.runtime-containerd.config]
-address = "/run/containerd/containerd.sock"
+# address = "/run/containerd/containerd.sock", or that of the archive's skep-containerd.service
 namespace = "k8s.io"
 
 [plugins.net-bridge]

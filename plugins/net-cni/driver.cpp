@@ -109,6 +109,8 @@ class CniDriver final : public sdk::NetworkDriver {
   sdk::NetworkCapabilities capabilities() override { return {.gateway = true}; }
 
   void configure(const sdk::Fields& config, const sdk::Place& place) override {
+    const auto bundled = std::filesystem::path(place.plugin_dir).parent_path() / "programs/cni";
+    if (std::filesystem::exists(bundled)) programs_.folders.push_back(bundled);  // the archive's
     if (config.has("plugin_dirs"))
       programs_.folders = config.list("plugin_dirs", std::mem_fn(&sdk::Value::path));
     if (config.has("config_dir")) config_dir_ = config.at("config_dir").path();

@@ -6,6 +6,7 @@
 
 #include <unistd.h>
 
+#include <cstdlib>
 #include <system_error>
 
 namespace skep::containerd {
@@ -40,11 +41,23 @@ fs::path log_program_in(const fs::path& folder) {
   return access(beside.c_str(), X_OK) == 0 ? beside : fs::path();
 }
 
+// The defaults, with the containerd and the tini that the archive's installer has chosen, if any.
+Config defaults_for(const fs::path& plugin_dir) {
+  Config config;
+  if (const char* state = std::getenv("SKEP_CONTAINERD_STATE")) {
+    config.state = state;
+    config.address = config.state / "containerd.sock";
+  }
+  const fs::path tini = plugin_dir.parent_path() / "programs/tini-static";
+  if (access(tini.c_str(), X_OK) == 0) config.init_program = tini;
+  return config;
+}
+
 }  // namespace
 
 Config Config::parse(const sdk::json& request) {
   const auto invalid = [](const std::string& text) { return sdk::Failure(SKEP_E_INVALID, text); };
-  Config config;
+  Config config = defaults_for(request.value("plugin_dir", std::string()));
   std::string log_program;
   const sdk::json section = request.value("config", sdk::json());
   if (!section.is_object()) throw invalid("config: missing or not an object");
@@ -64,6 +77,7 @@ Config Config::parse(const sdk::json& request) {
     *target = value.get<std::string>();
   }
   if (config.address.starts_with("unix://")) config.address.erase(0, 7);
+  if (fs::path(config.address).parent_path() != config.state) config.state = Config().state;
   if (!config.address.starts_with('/')) throw invalid("config.address: not an absolute path");
   if (config.address.size() > kSocketPathMax) {
     throw invalid("config.address: longer than the 107 bytes a socket's path may have");

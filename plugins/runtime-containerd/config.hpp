@@ -15,6 +15,7 @@ extern const char* const kConfigSchema;
 
 struct Config {
   std::string address = "/run/containerd/containerd.sock";
+  std::filesystem::path state = "/run/containerd";  // containerd's setting of that name
   std::string space = "k8s.io";  // containerd's namespace; CRI pulls only into k8s.io
   std::string snapshotter = "overlayfs";
   std::string runtime = "io.containerd.runc.v2";

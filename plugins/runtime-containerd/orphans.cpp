@@ -92,10 +92,10 @@ void kill_shim(const Shim& shim, const Config& config) {
 }
 
 // The container's bundle: its shim's working directory, with the OCI spec and a log. Assumes
-// containerd's default `state` directory. If another is configured, we don't find orphaned bundles,
+// that `config.state` is right. If containerd has another, we don't find orphaned bundles,
 // and they stay until containerd removes them at its next start.
 fs::path bundle_of(const std::string& id, const Config& config) {
-  return fs::path("/run/containerd/io.containerd.runtime.v2.task") / config.space / id;
+  return config.state / "io.containerd.runtime.v2.task" / config.space / id;
 }
 
 // Unmounts the bundle's root, which may be several mounts. The unmount is lazy, because a process
