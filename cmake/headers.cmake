@@ -68,6 +68,10 @@ if(CMAKE_CXX_COMPILER_ID STREQUAL "Clang")
   execute_process(COMMAND dpkg-query -W "-f=// \${Package} \${Version}\n" libc6-dev linux-libc-dev
     libstdc++-*-dev libboost*-dev libfmt-dev libprotobuf-dev nlohmann-json3-dev catch2
     OUTPUT_VARIABLE packages ERROR_QUIET)
+  if(CMAKE_SYSROOT)
+    file(MD5 ${CMAKE_SYSROOT}/../unpacked digest)  # the versions that tools/sysroot.sh has unpacked
+    set(packages "// ${digest}\n")
+  endif()
   skep_write(packages.hpp "${packages}")
   foreach(kind std store json proto plugin daemon leader test)
     list(REMOVE_DUPLICATES skep_${kind}_headers)

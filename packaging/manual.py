@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""manual.py BIN SHARE: writes man pages and shell completions into the folder SHARE.
+"""manual.py BIN SHARE [EMULATOR...]: writes man pages and shell completions into the folder SHARE.
 
 Both are generated from what the programs in BIN print for --help, so they can't disagree with them. Each command
 gets a page, such as skep-service-create(1). The completions offer commands, options, and the names of the objects
@@ -13,7 +13,8 @@ import re
 import subprocess
 import sys
 
-BIN, SHARE = map(pathlib.Path, sys.argv[1:])
+BIN, SHARE = map(pathlib.Path, sys.argv[1:3])
+EMULATOR = sys.argv[3:]  # QEMU and its options, if the programs are for another architecture
 
 # For a word of a usage line, the command that lists its candidates.
 LISTINGS = {
@@ -63,6 +64,8 @@ fi
 
 
 def output(program, *arguments):
+    if EMULATOR:
+        return subprocess.check_output([*EMULATOR, "-0", program, BIN / program, *arguments], text=True)
     return subprocess.check_output([program, *arguments], executable=BIN / program, text=True)
 
 

@@ -10,7 +10,7 @@ function(skep_bpf_object name source)
   set(object ${CMAKE_CURRENT_BINARY_DIR}/${name}.o)
   add_custom_command(OUTPUT ${object}
     COMMAND ${SKEP_BPF_COMPILER} -target bpf -mcpu=v3 -O2 -g -Wall -Werror -ffreestanding -fno-strict-aliasing
-      -ffile-prefix-map=${CMAKE_SOURCE_DIR}=. -idirafter /usr/include/${CMAKE_LIBRARY_ARCHITECTURE} ${ARGN}
+      -ffile-prefix-map=${CMAKE_SOURCE_DIR}=. -idirafter ${CMAKE_SYSROOT}/usr/include/${CMAKE_LIBRARY_ARCHITECTURE} ${ARGN}
       -MD -MF ${object}.d -c ${CMAKE_CURRENT_SOURCE_DIR}/${source} -o ${object}
     DEPENDS ${source} DEPFILE ${object}.d VERBATIM)
   set_property(SOURCE embedded.c APPEND PROPERTY OBJECT_DEPENDS ${object})
