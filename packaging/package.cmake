@@ -14,7 +14,14 @@ install(FILES LICENSE DESTINATION share/doc/skep RENAME copyright COMPONENT node
 install(FILES out/web/dist/licenses.txt.gz DESTINATION share/doc/skep RENAME page-licenses.txt.gz COMPONENT node)
 install(DIRECTORY DESTINATION /etc/skep COMPONENT node)
 install(CODE "execute_process(COMMAND_ERROR_IS_FATAL ANY COMMAND ${CMAKE_CURRENT_LIST_DIR}/manual.py
-  ${CMAKE_RUNTIME_OUTPUT_DIRECTORY} \$ENV{DESTDIR}\${CMAKE_INSTALL_PREFIX}/share)" COMPONENT node)
+  ${CMAKE_RUNTIME_OUTPUT_DIRECTORY} \$ENV{DESTDIR}\${CMAKE_INSTALL_PREFIX}/share ${CMAKE_CROSSCOMPILING_EMULATOR})"
+  COMPONENT node)
+
+# What archive/pack.py takes in addition.
+file(WRITE ${CMAKE_BINARY_DIR}/skep-version ${SKEP_VERSION})
+install(PROGRAMS packaging/check packaging/archive/install packaging/archive/uninstall DESTINATION . COMPONENT archive)
+install(FILES packaging/archive/skep-containerd.service DESTINATION lib/systemd/system COMPONENT archive)
+install(FILES packaging/archive/containerd.toml DESTINATION lib/skep COMPONENT archive)
 
 set(CPACK_GENERATOR DEB)
 string(REPLACE - "~" CPACK_PACKAGE_VERSION ${SKEP_VERSION})  # so that a candidate sorts before its release
@@ -33,7 +40,7 @@ set(CPACK_DEBIAN_PACKAGE_DEPENDS "containerd | containerd.io, ca-certificates, n
 set(CPACK_DEBIAN_PACKAGE_BREAKS "runc (<< 1.1)")  # it would leave the mounts below a read-only one writable
 set(CPACK_DEBIAN_PACKAGE_RECOMMENDS "apparmor, kmod")
 set(CPACK_DEBIAN_PACKAGE_SUGGESTS "ceph-common, e2fsprogs, containernetworking-plugins")  # for volume-rbd and net-cni
-set(CPACK_DEBIAN_PACKAGE_CONTROL_EXTRA postinst prerm postrm triggers)
+set(CPACK_DEBIAN_PACKAGE_CONTROL_EXTRA preinst postinst prerm postrm triggers)
 list(TRANSFORM CPACK_DEBIAN_PACKAGE_CONTROL_EXTRA PREPEND ${CMAKE_CURRENT_LIST_DIR}/)
 set(CPACK_DEBIAN_PACKAGE_CONTROL_STRICT_PERMISSION ON)
 include(CPack)

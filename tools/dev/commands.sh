@@ -1,4 +1,4 @@
-# The smaller commands of ./dev: the demo, benchmarks, simulators, fuzzers and packaging.
+# The smaller commands of ./dev: the demo, benchmarks, simulators, fuzzers and the SDK.
 # SPDX-License-Identifier: Apache-2.0
 
 demo() {
@@ -117,12 +117,6 @@ install_sdk() {
   [[ -n ${1:-} ]] || die "where to? ./dev sdk PREFIX"
   SKEP_PAGE=OFF build_programs skep-plugin-test
   cmake --install out/build --prefix "$1" --component sdk
-}
-
-package() {
-  install_missing "$packaging_packages"
-  SKEP_PAGE=ON build_programs skep-plugin-test
-  cpack --config out/build/CPackConfig.cmake -B out/package
 }
 
 screenshot() {

@@ -4,12 +4,19 @@
 # the machine, such as a firewall or dockerd, is only unpacked into out/.
 # SPDX-License-Identifier: Apache-2.0
 
-# Names that differ between the two releases. CMakeLists.txt finds the compiler by itself.
-if [[ $(sed -n 's/^VERSION_ID="\(.*\)"/\1/p' /etc/os-release) == 12 ]]; then
-  clang=16 boost=1.81 docker_package=docker.io other_debian=trixie
-else
-  clang=19 boost=1.83 docker_package=docker-cli other_debian=bookworm
-fi
+# Names that differ between releases. CMakeLists.txt finds the compiler by itself.
+system=$(source /etc/os-release && echo "$ID ${VERSION_ID:-} ${ID_LIKE:-}")
+case $system in
+  "debian 12 "*) clang=16 boost=1.81 docker_package=docker.io other_debian=trixie ;;
+  "ubuntu 20."* | "ubuntu 22."*) die "this Ubuntu's compiler and libraries are too old: use 24.04 or later, or Debian 12 or 13" ;;
+  *ubuntu*)
+    clang=19 boost='' docker_package=docker.io other_debian=bookworm
+    echo "dev: Ubuntu is expected to work, but is untried. It needs the component universe." >&2
+    ;;
+  *) clang=19 boost=1.83 docker_package=docker-cli other_debian=bookworm ;;
+esac
+# On Ubuntu, bpftool comes with the tools of the running kernel.
+[[ $system == *ubuntu* ]] && bpftool_package=linux-tools-$(uname -r) || bpftool_package=bpftool
 
 # "why: package package ...", one line per reason; no apostrophe inside.
 build_packages="
@@ -47,7 +54,7 @@ links and images that unit tests make: iproute2 busybox-static
 '
 node_test_packages="
 $run_packages
-tests on real nodes: python3-pytest jq tmux bpftool gcc
+tests on real nodes: python3-pytest jq tmux $bpftool_package gcc
 the CSI plugin of the tests: python3-grpcio python3-protobuf e2fsprogs
 backups as stock tar reads and writes them: zstd
 certificates as a client reads them: openssl
@@ -61,7 +68,8 @@ Compose 1.29: docker-compose
 ceph_packages='volumes that follow their task: ceph-mon ceph-osd ceph-common rbd-fuse e2fsprogs'
 browser_packages='the page in a browser: chromium chromium-driver python3-selenium'
 guest_packages='a guest kernel with IPVS, AppArmor and NFS: qemu-system-x86 kmod cpio xz-utils ipvsadm apparmor libwrap0'
-packaging_packages='the package, its manual and its dependencies: dpkg-dev file python3'
+packaging_packages='the package, its manual and its dependencies: dpkg-dev file python3
+the archive: binutils patchelf pigz'
 release_packages="
 $node_test_packages
 $ceph_packages

@@ -95,5 +95,6 @@ release_tests() {
   as_root=as_root run_ctest release out/build -L 'release|vm' -j 2
   wait
   test_with_gcc
+  test_on_arm64
   test_on_other_debian
 }
