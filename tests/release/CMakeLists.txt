@@ -6,6 +6,7 @@ skep_isolated_test(release_driver_guide 1800 bash ${CMAKE_CURRENT_SOURCE_DIR}/dr
 foreach(name balancer network)
   skep_isolated_test(release_${name}_guide 1800 bash ${CMAKE_CURRENT_SOURCE_DIR}/guide_chapter_test.sh ${name})
 endforeach()
+skep_isolated_test(release_archive 600 /usr/bin/python3 -B -m pytest ${CMAKE_SOURCE_DIR}/tests/nodes/release_archive.py)
 skep_isolated_test(release_upgrade 1800 /usr/bin/python3 -B -m pytest ${CMAKE_SOURCE_DIR}/tests/nodes/release_upgrade.py)
 set_tests_properties(release_upgrade PROPERTIES RUN_SERIAL ON)  # no request may fail
 

@@ -1,0 +1,83 @@
+"""Reads from the archives in out/package what they need of a machine. It shares no code with what has packed them.
+
+SPDX-License-Identifier: Apache-2.0
+"""
+import platform
+import re
+import shutil
+
+import pytest
+
+from harness import Matching, run
+from machines import archive
+
+RUNTIMES = Matching(r"^(lib(c|m|resolv|gcc_s|stdc\+\+)|ld-linux-.*)\.so\.\d$")
+DEBIAN_12 = {"GLIBC": "2.36", "GLIBCXX": "3.4.30", "CXXABI": "1.3.13", "GCC": "12.0.0"}
+
+
+@pytest.fixture(scope="module", params=["amd64", "arm64"])
+def tree(request, tmp_path_factory):
+    file, folder = archive(request.param), tmp_path_factory.mktemp("archive")
+    run("sha256sum", "-c", f"{file}.sha256", cwd=file.parent)
+    assert run("tar", "-xvf", file, "-C", folder).startswith("skep/release\n")
+    assert fact(folder / "skep", "arch") == request.param
+    yield folder / "skep"
+    shutil.rmtree(folder)
+
+
+@pytest.fixture(scope="module")
+def binaries(tree):
+    """What readelf says about each program and library."""
+    files = [file for file in tree.rglob("*") if file.is_file() and file.read_bytes().startswith(b"\x7fELF")]
+    assert {"skepd", "runc", "macvlan", "net-cni.so", "libssl.so.3"} < {file.name for file in files}
+    return {file: run("env", "LC_ALL=C", "readelf", "-WhldV", file) for file in files}
+
+
+def fact(tree, name):
+    return dict(line.split("=") for line in (tree / "release").read_text().split())[name]
+
+
+def numbers(version):
+    return tuple(map(int, version.split(".")))
+
+
+def newest(binaries, runtime):
+    return max(map(numbers, re.findall(rf"Name: {runtime}_([\d.]+)", "".join(binaries.values()))))
+
+
+def test_the_archive_says_which_glibc_it_needs(tree, binaries):
+    assert newest(binaries, "GLIBC") == numbers(fact(tree, "glibc"))
+
+
+@pytest.mark.skipif(platform.libc_ver()[1] != "2.36", reason="only an archive from Debian 12 promises glibc 2.36")
+def test_nothing_needs_more_than_the_runtimes_of_debian_12(binaries):
+    for runtime, version in DEBIAN_12.items():
+        assert newest(binaries, runtime) <= numbers(version), runtime
+    assert [file for file, about in binaries.items() if "GLIBC_PRIVATE" in about] == []
+
+
+def test_every_library_is_there_and_is_found(tree, binaries):
+    for file, about in binaries.items():
+        assert file.name != RUNTIMES
+        for name in re.findall(r"\(NEEDED\).*\[(.*)\]", about):
+            if name == RUNTIMES:
+                continue
+            assert tree / "lib" / name in binaries, file
+            paths = re.findall(r"\((RPATH|RUNPATH)\).*\[(.*)\]", about)
+            kind = "RUNPATH" if file.name == "skep-plugin-host" else "RPATH"
+            assert paths == {"lib": [], "bin": [(kind, "$ORIGIN/../lib")]}.get(file.parent.name, [(kind, "/opt/skep/lib")]), file
+
+
+def test_every_binary_fits_the_processor_and_its_largest_pages(tree, binaries):
+    processor, page = {"amd64": ("X86-64", 4096), "arm64": ("AArch64", 65536)}[fact(tree, "arch")]
+    for file, about in binaries.items():
+        assert about == Matching(f"Machine: .*{processor}"), file
+        for offset, address, alignment in re.findall(r"LOAD +(\S+) (\S+) .* (\S+)$", about, re.M):
+            assert (int(address, 16) - int(offset, 16)) % page == int(alignment, 16) % page == 0, file
+
+
+def test_every_bundled_file_has_a_version_and_a_licence(tree, binaries):
+    rows = [line.split("\t") for line in (tree / "versions.tsv").read_text().splitlines()[1:]]
+    assert {tree / row[0] for row in rows} == {file for file in binaries if file.parent.name not in ("bin", "plugins")}
+    for _, package, version, *_ in rows:
+        assert version == Matching(r"^\d") and (tree / "share/licenses" / package).stat().st_size > 0
