@@ -5,6 +5,7 @@
 #include <cstdio>
 #include <nlohmann/json.hpp>
 
+#include "cli/client/ssh.hpp"
 #include "cli/commands/commands.hpp"
 #include "cli/commands/spec_lists.hpp"
 #include "cli/commands/task_rows.hpp"
@@ -169,6 +170,7 @@ Status change_spec(const Daemon& daemon, const std::string& name, Change change)
 struct UpdateOptions {
   std::optional<std::string> availability;
   std::optional<std::string> role;
+  std::optional<std::string> ssh_target;
   Strings labels_added;
   Strings labels_removed;
 };
@@ -177,6 +179,10 @@ Result<int> update(const UpdateOptions& options, const std::string& name, const 
   SKEP_TRY(change_spec(daemon, name, [&](Json& spec) -> Status {
     if (options.availability) spec["Availability"] = *options.availability;
     if (options.role) spec["Role"] = *options.role;
+    if (options.ssh_target) {
+      SKEP_TRY_ASSIGN(const SshTarget target, SshTarget::parse(*options.ssh_target));
+      spec["SSHTarget"] = target.str();
+    }
     add_pairs(spec["Labels"], options.labels_added);
     for (const std::string& key : options.labels_removed) {
       if (spec["Labels"].erase(key) == 0) {
@@ -237,6 +243,8 @@ void add_update(const Command& group, const Daemon& daemon) {
   command.text("--availability", options.availability, "string",
                "Availability of the node (\"active\", \"pause\", \"drain\")");
   command.text("--role", options.role, "string", "Role of the node (\"worker\", \"manager\")");
+  command.text("--ssh-target", options.ssh_target, "string",
+               "Where `skep machine` logs in ([USER@]HOST[:PORT])");
   command.list("--label-add", options.labels_added, "list",
                "Add or update a node label (\"key=value\")");
   command.list("--label-rm", options.labels_removed, "list", "Remove a node label if exists");

@@ -185,6 +185,8 @@ constexpr OptionRow kClusterOptions[] = {
      "Change manager autolocking setting (true|false)"},
     {"--encrypt-networks", Takes::flag, "/EncryptionConfig/EncryptNetworks",
      "Encrypt all overlays and published ports between nodes (true|false)"},
+    {"--hold-feature-level", Takes::flag, "/Orchestration/HoldFeatureLevel",
+     "Keep new features off, so that upgraded managers can go back (true|false)"},
     {"--log-driver", Takes::text, "/TaskDefaults/LogDriver",
      "Logging driver for services that name none", "string", &parse_log_driver},
     {"--log-opt", Takes::pairs, "/TaskDefaults/LogDriver/Options",

@@ -82,6 +82,9 @@ struct ClusterSpec {
   // unchanged.
   std::optional<bool> encrypt_networks{};
   uint64_t network_key_generation = 0;  // raising it gives every node a new key; it never falls
+  // Keeps the feature level from rising, so that upgraded managers can still go back. Absent in an
+  // update: unchanged.
+  std::optional<bool> hold_feature_level{};
   bool operator==(const ClusterSpec&) const = default;
 };
 
@@ -178,6 +181,9 @@ struct NodeSpec {
   Labels labels;
   NodeRole role = NodeRole::worker;
   NodeAvailability availability = NodeAvailability::active;
+  // Where `skep machine` logs in: [USER@]HOST[:PORT]. Empty in an update: unchanged, because
+  // Docker's client drops the fields that it doesn't know.
+  std::string ssh_target{};
   bool operator==(const NodeSpec&) const = default;
 };
 

@@ -23,10 +23,10 @@ class FeatureLevels final : public Module {
       managers_[node.id] = node.description.feature_level;
   }
 
-  // Raises the cluster's level if all managers support a higher one.
+  // Raises the cluster's level if all managers support a higher one, unless it is held.
   void decide(store::Draft& draft, model::WallTime, Batch&) override {
     const store::Row<model::Cluster> cluster = draft.cluster();
-    if (!cluster || managers_.empty()) return;
+    if (!cluster || managers_.empty() || cluster->spec.hold_feature_level == true) return;
     FeatureLevel lowest = model::kNewestFeatureLevel;
     for (const auto& [id, level] : managers_) lowest = std::min(lowest, level);
     if (lowest <= cluster->feature_level) return;

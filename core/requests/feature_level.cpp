@@ -26,6 +26,11 @@ Status needs_level(const store::View& view, FeatureLevel level, std::string_view
     if (is_or_becomes_manager(*node) && node->description.feature_level < level)
       old.push_back(described(*node));
   });
+  if (old.empty() && cluster->spec.hold_feature_level == true) {
+    return fail(
+        ErrorKind::precondition,
+        std::string(what) + " must wait for the end of the upgrade: run `skep machine upgrade`");
+  }
   if (old.empty()) {
     return fail(ErrorKind::unavailable,
                 std::string(what) +

@@ -3,7 +3,7 @@
 // The level rises to the lowest one that the managers support, in the transaction that records the
 // last manager's report. It never falls. All current and pending managers count, even those that
 // are down: they may return and resume reading the log. A manager that never returns must be
-// demoted and removed.
+// demoted and removed. While ClusterSpec::hold_feature_level is set, the level stays as it is.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

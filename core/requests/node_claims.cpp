@@ -186,6 +186,7 @@ Status accept_node_spec(const store::View& view, model::Node& node, model::NodeS
     spec.labels.insert(std::move(label));
     if (spec.labels != node.spec.labels) give_hostname(node, name);
   }
+  if (spec.ssh_target.empty()) spec.ssh_target = node.spec.ssh_target;
   node.spec = std::move(spec);
   return {};
 }

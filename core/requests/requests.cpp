@@ -434,6 +434,7 @@ Status update_cluster(store::Draft& draft, uint64_t version, model::ClusterSpec 
   if (!cluster->meta.has_spec_of(version)) return out_of_sequence();
   SKEP_TRY(model::validate_cluster_spec(spec));
   SKEP_TRY(settle_encryption(draft, spec));
+  if (!spec.hold_feature_level) spec.hold_feature_level = cluster->spec.hold_feature_level;
   model::Cluster updated = *cluster;
   updated.spec = std::move(spec);
   if (change.worker_token) updated.worker_token = *change.worker_token;

@@ -562,6 +562,10 @@ Status validate_cluster_networking(const Cluster& cluster) {
 }
 
 Status validate_node_spec(const NodeSpec& spec) {
+  constexpr size_t kSshTargetBytesMax = 512;  // a user, a DNS name and a port
+  if (spec.ssh_target.size() > kSshTargetBytesMax || spec.ssh_target.starts_with('-') ||
+      !is_alphanumeric(spec.ssh_target, "@.-_:[]%+"))
+    return refuse("SSHTarget", "must be [USER@]HOST[:PORT]");
   if (!spec.name.empty()) SKEP_TRY(validate_name("Name", spec.name));
   Labels labels = spec.labels;
   const auto approval = labels.extract(kRenewalLabel);

@@ -172,12 +172,21 @@ class Assessment {
 
   // Returns a summary of the rollouts, such as "2 in progress; 1 with a problem". Call it after
   // services(), which adds the rollouts' problems to the report.
-  std::string updates() const {
+  std::string updates() {
     size_t rolling = 0;
     view_.each_service([&](const store::Row<model::Service>& service) {
       rolling += service->rollout && service->rollout->is_active();
     });
     const auto troubled = std::ranges::count(report_.problems, Check::updates, &Problem::check);
+    if (const auto cluster = view_.cluster(); cluster && cluster->spec.hold_feature_level == true) {
+      report_.problems.push_back(
+          {Level::warning,
+           Check::updates,
+           {},
+           "an upgrade of skep isn't finished",
+           "new features are held back until `skep machine upgrade` has run to its end, or until "
+           "`skep swarm update --hold-feature-level=false`"});
+    }
     return (rolling ? std::to_string(rolling) : "none") + " in progress" +
            (troubled ? fmt::format("; {} with a problem", troubled) : "");
   }

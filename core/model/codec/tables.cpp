@@ -100,6 +100,7 @@ void fields(auto& visit, Is<model::ClusterSpec> auto& value) {
   SKEP_FIELD(default_log_options);
   SKEP_FIELD(encrypt_networks);
   SKEP_FIELD(network_key_generation);
+  SKEP_FIELD(hold_feature_level);
 }
 
 void fields(auto& visit, Is<model::RootRotation> auto& value) {
@@ -183,6 +184,7 @@ void fields(auto& visit, Is<model::NodeSpec> auto& value) {
   SKEP_FIELD(labels);
   SKEP_FIELD(role);
   SKEP_FIELD(availability);
+  SKEP_FIELD(ssh_target);
 }
 
 void fields(auto& visit, Is<model::EnginePlugin> auto& value) {

@@ -97,6 +97,7 @@ SKEP_TABLE(model::NodeSpec) = {
     {"Labels", SKEP_AT(labels)},
     {"Role", SKEP_AT(role)},
     {"Availability", SKEP_AT(availability)},
+    {"SSHTarget", SKEP_AT(ssh_target), Show::if_not_empty},
 };
 
 SKEP_TABLE(NodeView) = {

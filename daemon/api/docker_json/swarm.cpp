@@ -14,6 +14,7 @@ using Spec = model::ClusterSpec;
 
 const Rows<Spec> kOrchestrationRows = {
     {"TaskHistoryRetentionLimit", SKEP_AT(task_history_limit)},
+    {"HoldFeatureLevel", SKEP_AT(hold_feature_level), Show::if_not_empty},
 };
 
 // Defines the JSON field for a raft tick count, which can't be changed. Clients send back a spec

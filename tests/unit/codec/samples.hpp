@@ -29,6 +29,7 @@ inline model::Cluster cluster() {
             {{"max-file", "2"}}};
   c.spec.encrypt_networks = true;
   c.spec.network_key_generation = 2;
+  c.spec.hold_feature_level = true;
   c.ca_certificate_pem = "cert";
   c.ca_key_pem = "key";
   c.worker_token = "SWMTKN-1-w";
@@ -57,6 +58,7 @@ inline model::Node node() {
   n.meta = kMeta;
   n.spec = {
       "worker-1", {{"disk", "ssd"}}, model::NodeRole::manager, model::NodeAvailability::drain};
+  n.spec.ssh_target = "root@host";
   n.description = {"host",  {"x86_64", "linux"}, {4'000'000'000, 1 << 30, 1000},
                    "0.1.0", {{"zone", "b"}},     {{"Network", "overlay"}, {"Log", "json-file"}}};
   n.description.resources.generic = {{"gpu", 1, "a"}};

@@ -5,6 +5,7 @@
 
 #include <catch2/catch.hpp>
 
+#include "core/status/status.hpp"
 #include "tests/unit/planner/world.hpp"
 
 using namespace skep;
@@ -54,6 +55,32 @@ TEST_CASE("a new cluster begins with the newest level") {
   World world(1);
   CHECK(level(world) == model::kNewestFeatureLevel);
   CHECK(requests::needs_level(world.store(), model::kNewestFeatureLevel, "this"));
+}
+
+TEST_CASE("a held level outlasts other updates, shows in the status, and rises at its release") {
+  World world(1);
+  begin_old(world);
+  const auto hold = [&](std::optional<bool> wanted) {
+    world.ask([&](store::Draft& draft) {
+      model::ClusterSpec spec = draft.cluster()->spec;
+      spec.hold_feature_level = wanted;
+      return requests::update_cluster(draft, draft.cluster()->meta.version, spec, {});
+    });
+  };
+  const auto warnings = [&] {
+    return std::ranges::count(status::assess(world.store(), {}).problems, status::Check::updates,
+                              &status::Problem::check);
+  };
+  hold(true);
+  runs(world, 0, kNew);
+  hold(std::nullopt);
+  CHECK(level(world) == kOld);
+  CHECK(warnings() == 1);
+  CHECK_THAT(requests::needs_level(world.store(), kNew, "this").error().message,
+             Catch::Contains("skep machine upgrade"));
+  hold(false);
+  CHECK(level(world) == kNew);
+  CHECK(warnings() == 0);
 }
 
 TEST_CASE("the level rises in the entry that records the last manager's upgrade") {
