@@ -4,6 +4,7 @@
 #include "daemon/api/page/page.hpp"
 
 #include <algorithm>
+#include <boost/asio/local/connect_pair.hpp>
 #include <boost/asio/redirect_error.hpp>
 #include <boost/asio/use_awaitable.hpp>
 
@@ -190,6 +191,23 @@ asio::awaitable<void> Page::serve(asio::ip::tcp::socket socket, std::string sour
   transport::TlsStream* const tls = owned.get();
   std::unique_ptr<Stream> stream =
       tls ? Stream::over(std::move(owned)) : Stream::over(std::move(socket));
+  co_await serve_stream(std::move(stream), tls, std::move(source));
+}
+
+Result<std::unique_ptr<Stream>> Page::connect(std::string source) {
+  if (!is_on() || tls_)
+    return fail(ErrorKind::precondition, "the page is off, or has TLS: run `skep ui` again");
+  asio::local::stream_protocol::socket ours(loop_), theirs(loop_);
+  boost::system::error_code error;
+  asio::local::connect_pair(ours, theirs, error);
+  if (error) return fail(ErrorKind::exhausted, "can't connect to the page: " + error.message());
+  async::spawn(loop_.get_executor(),
+               serve_stream(Stream::over(std::move(ours)), nullptr, std::move(source)));
+  return Stream::over(std::move(theirs));
+}
+
+asio::awaitable<void> Page::serve_stream(std::unique_ptr<Stream> stream, transport::TlsStream* tls,
+                                         std::string source) {
   const auto client = clients_.insert(clients_.end(), Client{*stream, source});
   const Status placed = assign(*client, nullptr);
   boost::system::error_code no_handshake;  // the browser tells its user why

@@ -54,6 +54,10 @@ class Page {
   // The web UI's base URL, such as "http://127.0.0.1:7537".
   std::string url() const;
 
+  // Opens a connection to the web UI as if a browser at `source` had come to its port, and returns
+  // the browser's end. Errors: precondition if the port is closed or has TLS; exhausted.
+  Result<std::unique_ptr<Stream>> connect(std::string source);
+
   // Call commit() after adding or ending a login.
   Logins& logins() { return logins_; }
   // Puts changes to the web page's logins into effect: closes the connections of ended logins, and
@@ -82,6 +86,9 @@ class Page {
 
   asio::awaitable<Status> restore();
   asio::awaitable<void> serve(asio::ip::tcp::socket socket, std::string source);
+  // `tls` is what `stream` wraps, or null.
+  asio::awaitable<void> serve_stream(std::unique_ptr<Stream> stream, transport::TlsStream* tls,
+                                     std::string source);
   Result<const Route*> admit(Client& client, Request& request, std::string_view target);
   Status check_site(const Request& request) const;
   // Counts `client` as a connection of `login`, or as anonymous if `login` is null. Closes the

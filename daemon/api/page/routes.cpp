@@ -22,6 +22,7 @@ namespace {
 constexpr std::chrono::seconds kLoginLife = std::chrono::hours(12);
 constexpr std::chrono::seconds kLoginLifeMax = std::chrono::days(30);
 constexpr uint64_t kPassRequestBytesMax = 8 * 1024;  // a ticket's request is kept in memory
+constexpr size_t kRelayedBytes = 32 * 1024;
 constexpr char kBuiltWithoutPage[] = "this skepd was built without the page; `./dev build` adds it";
 constexpr std::pair<std::string_view, const char*> kPageFileTypes[] = {
     {".html", "text/html; charset=utf-8"},
@@ -115,6 +116,36 @@ Answer create_link(Context& context, const Request& request, Exchange&) {
   answer["Link"] = page.url() + "/#code=" + code;
   if (page_file("index.html").empty()) answer["Warning"] = kBuiltWithoutPage;
   co_return Response::json(json_text(answer)).about("for", pass.login.principal.name);
+}
+
+asio::awaitable<void> copy_from_page(Stream& page, Exchange& exchange) {
+  std::string bytes(kRelayedBytes, '\0');
+  while (true) {
+    const size_t count = co_await page.read_some(asio::buffer(bytes));
+    if (count == 0) break;
+    if (!co_await exchange.write_raw(bytes.substr(0, count))) break;
+  }
+}
+
+asio::awaitable<void> copy_to_page(Stream& page, Exchange& exchange) {
+  while (true) {
+    const std::optional<std::string> bytes = co_await exchange.read_raw();
+    if (!bytes) break;
+    if (!co_await page.write(*bytes)) co_return;
+  }
+  page.close();
+}
+
+// Turns this connection into one to the web UI's port, for `skep ui` on another machine. It is for
+// those who may make links, and passes on none of their rights: the browser must still log in.
+Answer connect_to_page(Context& context, const Request& request, Exchange& exchange) {
+  SKEP_CO_TRY(login_for_link(context, request));
+  SKEP_CO_TRY_ASSIGN(const std::unique_ptr<Stream> page,
+                     context.page.connect("via:" + request.principal.name));
+  if (co_await exchange.hijack("application/octet-stream"))
+    co_await exchange.until_first_ends(copy_from_page(*page, exchange),
+                                       copy_to_page(*page, exchange));
+  co_return Response::sent();
 }
 
 Answer turn_page_off(Context& context, const Request&, Exchange&) {
@@ -235,6 +266,7 @@ Answer run_ticket(Context& context, const Request& upgrade, Exchange& connection
 
 const Routes kPageRoutes = {
     {"POST", "/skep/v1/ui/links", &create_link, Role::read},
+    {"POST", "/skep/v1/ui/connections", &connect_to_page, Role::read},
     {"DELETE", "/skep/v1/ui", &turn_page_off, Role::admin},
     {"POST", kPageLogoutPath, &log_out_of_page, Role::read},
     {"POST", "/skep/v1/ui/tickets", &create_ticket, Role::read, Fresh::no, kPassRequestBytesMax},

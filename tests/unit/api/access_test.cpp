@@ -21,6 +21,7 @@ constexpr char kOpenToRead[] = R"(
   GET:/networks GET:/networks/{id} GET:/volumes GET:/volumes/{name...} GET:/configs GET:/configs/{id}
   GET:/skep/v1/watch GET:/skep/v1/status GET:/skep/v1/status/node GET:/skep/v1/stacks/{name}/history
   GET:/skep/v1/volume-nodes POST:/skep/v1/ui/links POST:/skep/v1/ui/logout POST:/skep/v1/ui/tickets
+  POST:/skep/v1/ui/connections
   GET:/secrets GET:/secrets/{id} GET:/plugins GET:/plugins/{name...}/json GET:/skep/v1/plugins
   GET:/skep/v1/images GET:/skep/v1/logs GET:/skep/v1/stats GET:/skep/v1/stats/node
   GET:/skep/v1/stats/history GET:/skep/v1/stats/history/node GET:/metrics GET:/metrics/cadvisor
