@@ -9,6 +9,7 @@
 #include <algorithm>
 #include <csignal>
 #include <cstdio>
+#include <future>
 #include <map>
 #include <nlohmann/json.hpp>
 
@@ -23,6 +24,8 @@ namespace {
 // busy.
 constexpr int64_t kPollRestMsMin = 200;
 constexpr int64_t kPollRestMsMax = 2000;
+// While a poll takes longer than this, as when the link has died, Ctrl-C ends the program at once.
+constexpr std::chrono::seconds kPollStuckAfter{3};
 constexpr model::Nanoseconds kMonitorDefault = std::chrono::seconds(5);
 
 // Turns Ctrl-C into a pollable event for this object's lifetime.
@@ -52,6 +55,11 @@ class Interrupt {
     pollfd one{.fd = file_, .events = POLLIN, .revents = 0};
     came_ = ::poll(&one, 1, milliseconds) > 0;
     return came_;
+  }
+
+  // If Ctrl-C has come, lets it have the effect that it would have without this object.
+  void deliver() {
+    if (wait(0)) pthread_sigmask(SIG_SETMASK, &before_, nullptr);
   }
 
  private:
@@ -156,7 +164,9 @@ Result<ProgressEnd> show_progress(const std::function<Result<ProgressStep>()>& p
   int64_t poll_ms = 0;
   do {
     const model::WallTime begun = now();
-    SKEP_TRY_ASSIGN(const ProgressStep step, poll());
+    std::future<Result<ProgressStep>> polled = std::async(std::launch::async, poll);
+    while (polled.wait_for(kPollStuckAfter) != std::future_status::ready) interrupt.deliver();
+    SKEP_TRY_ASSIGN(const ProgressStep step, polled.get());
     poll_ms = (now() - begun) / std::chrono::milliseconds(1);
     display.show(step.lines);
     if (step.end == ProgressEnd::failed) return fail(ErrorKind::conflict, step.failure);
