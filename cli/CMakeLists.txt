@@ -1,6 +1,6 @@
-# The command line. Each heavy library (curl, archive, CLI11) is linked by the one target that owns it.
+# The command line. Each heavy library (Beast, archive, CLI11) is linked by the one target that owns it.
 link_libraries(fmt::fmt)
-find_package(CURL REQUIRED)
+find_package(Boost 1.81 REQUIRED)
 find_package(nlohmann_json REQUIRED)
 find_package(CLI11 REQUIRED)
 find_package(LibArchive REQUIRED)
@@ -8,8 +8,10 @@ find_package(OpenSSL REQUIRED)
 
 set(SKEP_HEADERS json)
 
-skep_library(skep_engine_client SOURCES client/engine_client.cpp client/hijacked_connection.cpp
-  LINK skep_os skep_model PRIVATE_LINK CURL::libcurl nlohmann_json::nlohmann_json)
+skep_library(skep_engine_client
+  SOURCES client/connection.cpp client/contexts.cpp client/destination.cpp client/dialer.cpp
+    client/engine_client.cpp client/http.cpp client/ssh.cpp
+  LINK skep_os skep_model PRIVATE_LINK skep_cli_text Boost::headers OpenSSL::SSL nlohmann_json::nlohmann_json)
 
 skep_library(skep_playground
   SOURCES playground/ceph.cpp playground/commands.cpp
@@ -53,7 +55,7 @@ skep_library(skep_cli_plugin
 skep_library(skep_cli_commands
   SOURCES clock.cpp client/daemon.cpp client/registry_login.cpp
     commands/containers.cpp commands/endpoint_options.cpp commands/events.cpp
-    commands/run.cpp
+    commands/context.cpp commands/run.cpp
     commands/files.cpp commands/images.cpp commands/inspect.cpp commands/logs.cpp commands/mount_option.cpp
     commands/net.cpp commands/networks.cpp commands/nodes.cpp commands/plugin.cpp
     commands/option_table.cpp commands/service_options.cpp commands/service_pretty.cpp commands/services.cpp

@@ -19,12 +19,11 @@ int main(int argc, char** argv) {
   Daemon daemon;
   Grammar grammar("skep", "A container cluster", "skep version " SKEP_VERSION);
   const Command root = grammar.root();
-  root.text("-H,--host", daemon.host, "string",
-            "Daemon socket to connect to (default SKEP_HOST, then DOCKER_HOST, then "
-            "unix:///run/skep/skep.sock)");
+  add_connection_flags(root, daemon);
   root.text("--node", daemon.node, "string",
             "Have the daemon, a manager, send the command to this node");
   add_system_commands(root, daemon);
+  add_context_commands(root, daemon);
   add_swarm_commands(root, daemon);
   add_snapshot_commands(root, daemon);
   add_node_commands(root, daemon);
@@ -62,7 +61,7 @@ int main(int argc, char** argv) {
       "update";
   containers.leave_to_docker(of_containers + " prune stats");
   root.leave_to_docker(of_containers +
-                       " build builder buildx checkpoint compose context history "
+                       " build builder buildx checkpoint compose history "
                        "load login logout manifest push save search tag trust");
 
   add_playground_commands(grammar.library_app());

@@ -26,6 +26,12 @@ struct TlsSettings {
   bool verify = true;  // whether the server's certificate is checked
 };
 
+// Docker's names for the files of those texts.
+inline constexpr std::pair<const char*, std::string TlsSettings::*> kTlsFiles[] = {
+    {"ca.pem", &TlsSettings::ca},
+    {"cert.pem", &TlsSettings::certificate},
+    {"key.pem", &TlsSettings::key}};
+
 struct Context {
   std::string name{};
   std::vector<std::string> hosts{};  // such as ssh://root@m1, in the order in which they are tried
@@ -34,6 +40,8 @@ struct Context {
   bool made_by_skep = true;          // if not, it may well name a Docker daemon
 };
 
+// An environment variable's value, or "" if it isn't set.
+std::string environment_value(const char* name);
 // Docker's folder of settings: DOCKER_CONFIG, or ~/.docker.
 std::string docker_config_folder();
 
@@ -41,6 +49,8 @@ std::string docker_config_folder();
 Status validate_context_name(const std::string& name);
 // Parses a context's meta.json, which has all but the PEM texts. Errors: invalid.
 Result<Context> parse_context(const std::string& text);
+// The reverse. Requires: the context has a host.
+std::string context_json(const Context& context);
 // Errors: not_found; invalid if its files are damaged.
 Result<Context> read_context(const std::string& name);
 // All contexts, sorted by name, without their PEM texts.

@@ -5,7 +5,6 @@
 #include <fmt/core.h>
 
 #include <cstdio>
-#include <cstdlib>
 #include <nlohmann/json.hpp>
 
 #include "core/base/printable.hpp"
@@ -15,7 +14,6 @@
 namespace skep::cli {
 namespace {
 
-constexpr const char* kDefaultHost = "unix:///run/skep/skep.sock";
 constexpr std::chrono::milliseconds kNoTimeout{0};
 // Limits on a JSON response, which with --node may come from an untrusted worker. They are large
 // enough to list 200,000 tasks, or a /16 network with every address in use.
@@ -36,21 +34,37 @@ RequestOptions upload_options(int file = -1) {
 
 }  // namespace
 
-Result<Daemon> Daemon::open(const std::optional<std::string>& address) {
-  const Daemon opened{.host = address};
-  SKEP_TRY(opened.client());
-  return opened;
+Result<Daemon> Daemon::docker_at(const std::string& address) {
+  SKEP_TRY(DaemonAddress::parse(address));  // an empty one would mean skepd
+  const Daemon docker{.host = address};
+  SKEP_TRY_ASSIGN(const Context chosen, docker.context());
+  SKEP_TRY_ASSIGN(docker.shared->client, EngineClient::open(chosen, DaemonKind::docker));
+  return docker;
+}
+
+Result<Context> Daemon::context() const {
+  SKEP_TRY_ASSIGN(const Destination chosen, choose_destination(host.value_or(""), flags));
+  return chosen.context;
 }
 
 Result<EngineClient> Daemon::client() const {
-  std::string address = host.value_or("");
-  for (const char* variable : {"SKEP_HOST", "DOCKER_HOST"}) {
-    const char* value = std::getenv(variable);
-    if (address.empty() && value != nullptr) address = value;
+  const std::lock_guard lock(shared->mutex);
+  if (!shared->client) {
+    SKEP_TRY_ASSIGN(const Destination chosen, choose_destination(host.value_or(""), flags));
+    SKEP_TRY_ASSIGN(shared->client, EngineClient::open(chosen.context, chosen.kind));
   }
-  if (address.empty()) address = kDefaultHost;
-  SKEP_TRY_ASSIGN(const EngineClient engine, EngineClient::open(address));
-  return node ? engine.on_node(*node) : engine;
+  return node ? shared->client->on_node(*node) : *shared->client;
+}
+
+bool Daemon::is_remote() const {
+  const Result<EngineClient> engine = client();  // the next request reports a failure
+  return engine && engine->dialer().is_remote();
+}
+
+Status Daemon::stay_on_machine() const {
+  SKEP_TRY_ASSIGN(const EngineClient engine, client());
+  if (!node) engine.dialer().stay();
+  return {};
 }
 
 Result<Response> Daemon::call(Method method, std::string_view path, std::string_view body,
@@ -142,15 +156,22 @@ Result<Json> Daemon::upload_file(std::string_view path, int file) const {
   return exchange(Method::post, path, {}, upload_options(file));
 }
 
-Result<HijackedConnection> hijack(const Daemon& daemon, const std::string& path,
-                                  const std::string& body) {
-  SKEP_TRY_ASSIGN(const EngineClient engine, daemon.client());
-  SKEP_TRY_ASSIGN(HijackedConnection connection, engine.connect());
-  const Result<Response> response = engine.upgrade(connection, path, body);
-  SKEP_TRY(accepted(response));
-  if (response->status == 101 || response->status == 200) return connection;
+Result<HttpCall> Daemon::begin_post(std::string_view path, std::string_view body,
+                                    const std::vector<Header>& headers) const {
+  SKEP_TRY_ASSIGN(const EngineClient engine, client());
+  const RequestOptions options{.headers = headers, .timeout = kNoTimeout};
+  SKEP_TRY_ASSIGN(HttpCall begun, engine.begin_post(path, body, options));
+  SKEP_TRY(accepted(begun.response()));
+  return begun;
+}
+
+Result<Connection> hijack(const Daemon& daemon, const std::string& path, const std::string& body) {
+  const std::vector<Header> upgrade = {{"Connection", "Upgrade"}, {"Upgrade", "tcp"}};
+  SKEP_TRY_ASSIGN(HttpCall call, daemon.begin_post(path, body, upgrade));
+  const int status = call.response().status;
+  if (status == 101 || status == 200) return call.release();
   return fail(ErrorKind::internal,
-              fmt::format("the daemon answered HTTP status {} to an upgrade", response->status));
+              fmt::format("the daemon answered HTTP status {} to an upgrade", status));
 }
 
 Result<int> request_each(const std::vector<std::string>& names,

@@ -1,8 +1,7 @@
 // Daemon, through which the CLI's commands send JSON requests to skepd and get JSON responses.
 //
-// The address comes from --host, then SKEP_HOST, then DOCKER_HOST, and defaults to the local
-// skepd's socket. As in docker, the daemon's errors read "Error response from daemon: ...".
-// Connection errors keep the message of EngineClient, the underlying HTTP client.
+// destination.hpp says which daemon that is. As in docker, its errors read "Error response from
+// daemon: ...". Connection errors keep the message of EngineClient, the underlying HTTP client.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -12,21 +11,41 @@
 #include <string_view>
 #include <vector>
 
+#include "cli/client/destination.hpp"
 #include "cli/client/engine_client.hpp"
 #include "cli/json.hpp"
 #include "core/base/result.hpp"
 
 namespace skep::cli {
 
-// A daemon's address; holds no connection. All commands share one, which --host and --node fill in.
+// All commands share one Daemon, which the global flags fill in. Its copies share their connections
+// and ssh logins, so only `node` may change after the first request. Any thread.
 struct Daemon {
+  struct Shared {
+    std::mutex mutex;
+    std::optional<EngineClient> client;  // from its first use
+  };
   std::optional<std::string> host{};  // --host
   std::optional<std::string> node{};  // --node: the daemon forwards all requests to this node
+  ConnectionFlags flags{};
+  std::shared_ptr<Shared> shared = std::make_shared<Shared>();
 
-  // Returns a Daemon for `address`, or fails at once if the address is malformed. Doesn't connect.
-  static Result<Daemon> open(const std::optional<std::string>& address);
-  // The daemon of another node (an id or a name), reached through this daemon.
-  Daemon on_node(const std::string& other) const { return {host, other}; }
+  // The Docker daemon at `address`. Fails at once if the address is malformed. Doesn't connect.
+  static Result<Daemon> docker_at(const std::string& address);
+  // The daemon of another node (an id or a name), reached through this daemon. Nullopt undoes that.
+  Daemon on_node(const std::optional<std::string>& other) const {
+    return {host, other, flags, shared};
+  }
+
+  // The hosts that the flags and the environment choose. Errors: as choose_destination().
+  Result<Context> context() const;
+  // Whether the daemon may be on another machine, which doesn't have our files.
+  bool is_remote() const;
+  // How many requests to make side by side. sshd allows a login ten sessions by default.
+  size_t requests_at_once() const { return is_remote() ? 8 : 16; }
+  // For a command that concerns the daemon's own machine: later requests go to the manager that got
+  // the last one, or else to the context's first, even if it is down. Does nothing with `node`.
+  Status stay_on_machine() const;
 
   // Each of these functions sends one request, and returns the response body as JSON, or null if
   // the body is empty. `path` must be escaped.
@@ -41,6 +60,11 @@ struct Daemon {
 
   // Sends a POST that may take any time, such as a container's wait or stop.
   Result<Json> post_without_timeout(std::string_view path, std::string_view body = {}) const;
+
+  // Like post_without_timeout(), but returns as soon as the daemon has accepted the request. The
+  // caller reads the response's body.
+  Result<HttpCall> begin_post(std::string_view path, std::string_view body = {},
+                              const std::vector<Header>& headers = {}) const;
 
   // Passes each response line to `line`, until it returns false or the stream ends.
   Status stream_lines(Method method, std::string_view path,
@@ -66,8 +90,7 @@ struct Daemon {
 
 // Sends a POST that asks for an HTTP upgrade to a raw two-way stream. Returns the connection once
 // the daemon has accepted the upgrade.
-Result<HijackedConnection> hijack(const Daemon& daemon, const std::string& path,
-                                  const std::string& body);
+Result<Connection> hijack(const Daemon& daemon, const std::string& path, const std::string& body);
 
 // Sends `request` for each name, and prints the names for which it succeeds. Continues after a
 // failure, and then fails with all error messages. Returns the exit code.

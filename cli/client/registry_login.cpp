@@ -3,9 +3,9 @@
 #include "cli/client/registry_login.hpp"
 
 #include <algorithm>
-#include <cstdlib>
 #include <nlohmann/json.hpp>
 
+#include "cli/client/contexts.hpp"
 #include "core/base/base64.hpp"
 #include "core/rules/image_reference.hpp"
 #include "sdk/os/files.hpp"
@@ -66,12 +66,7 @@ Result<Json> login_from_helper(const std::string& helper, const std::string& ser
 }  // namespace
 
 Result<std::string> stored_login(const std::string& image) {
-  const char* folder = std::getenv("DOCKER_CONFIG");
-  const char* home = std::getenv("HOME");
-  const std::string path =
-      (folder != nullptr ? std::string(folder)
-                         : std::string(home != nullptr ? home : "") + "/.docker") +
-      "/config.json";
+  const std::string path = docker_config_folder() + "/config.json";
   const std::string text = os::read_or_empty(path);
   const Json config = Json::parse(text.empty() ? "{}" : text, nullptr, /*allow_exceptions=*/false);
   if (config.is_object()) return registry_login(config, image);

@@ -35,6 +35,11 @@ struct SshTarget {
   std::string url() const { return "ssh://" + str(); }
 };
 
+// The first 64 KiB of the os::memory_file() that was a command's standard error.
+std::string printed_to(const Descriptor& file);
+// The last line of `text`, made fit to be part of a message.
+std::string last_printed_line(std::string_view text);
+
 // Explains the status kSshFailed in one sentence with its cure, from what ssh has printed. The kind
 // is denied for a wrong key or host key, deadline for a silent machine, and otherwise unavailable.
 Error explain_ssh_failure(const SshTarget& target, std::string_view errors);

@@ -27,8 +27,7 @@
 namespace skep::cli {
 namespace {
 
-constexpr size_t kNodesSearchedAtOnce = 16;  // each takes a thread and an API tunnel
-constexpr size_t kArchiveTailBytes = 32;     // more than the digest that follows the last block
+constexpr size_t kArchiveTailBytes = 32;  // more than the digest that follows the last block
 constexpr size_t kNoteBytesMax = 1 << 20;
 constexpr char kLeasesPath[] = "/skep/v1/volume-leases";
 constexpr std::chrono::milliseconds kLeasePoll{50};
@@ -41,7 +40,7 @@ constexpr int kRenewalsDuringWrite = std::chrono::minutes(2) / kLeaseRenewal;
 
 // Renews a volume lease until `stop` is requested. If a renewal fails or `renewals_left` runs out,
 // the lease expires, and VolumeLease::end() reports that.
-void renew_lease(std::stop_token stop, HijackedConnection keeper, std::atomic<int>* renewals_left) {
+void renew_lease(std::stop_token stop, Connection keeper, std::atomic<int>* renewals_left) {
   std::mutex mutex;
   std::unique_lock lock(mutex);
   std::condition_variable_any timer;
@@ -86,7 +85,7 @@ Result<VolumeSite> search_nodes(const VolumeSite& own, const Json& nodes,
   std::string doubt;  // why the volume may exist although it wasn't found
   for (auto next = nodes.begin(); next != nodes.end();) {
     std::vector<std::future<Result<VolumeSite>>> batch;
-    for (; next != nodes.end() && batch.size() < kNodesSearchedAtOnce; ++next) {
+    for (; next != nodes.end() && batch.size() < own.daemon.requests_at_once(); ++next) {
       if (flag_at(*next, "/Status/Left")) continue;
       batch.push_back(
           std::async(std::launch::async, &examined, site_of(own.daemon, *next, own.name)));
@@ -152,6 +151,7 @@ Result<VolumeSite> find_volume(const Daemon& daemon, const std::optional<std::st
                                const std::string& name, VolumeAccess access,
                                const std::string& advice) {
   SKEP_TRY_ASSIGN(const Json info, daemon.get("/info"));
+  SKEP_TRY(daemon.stay_on_machine());
   const bool is_manager = flag_at(info, "/Swarm/ControlAvailable");
   const VolumeSite here{daemon, is_manager ? text_at(info, "/Swarm/NodeID") : "",
                         text_at(info, "/Name"), name};
@@ -195,12 +195,11 @@ Result<VolumeLease> VolumeLease::take(const Daemon& manager, const Wish& wish) {
   if (wish.writes) query += "&write=1";
   SKEP_TRY_ASSIGN(const Json made, manager.post(kLeasesPath + query));
   const std::string id = text_at(made, "/ID");
-  SKEP_TRY_ASSIGN(HijackedConnection keeper,
-                  hijack(manager, kLeasesPath + ("/" + id) + "/keep", ""));
+  SKEP_TRY_ASSIGN(Connection keeper, hijack(manager, kLeasesPath + ("/" + id) + "/keep", ""));
   return VolumeLease(manager, id, std::move(keeper));
 }
 
-VolumeLease::VolumeLease(Daemon manager, std::string id, HijackedConnection keeper)
+VolumeLease::VolumeLease(Daemon manager, std::string id, Connection keeper)
     : manager_(std::move(manager)),
       id_(std::move(id)),
       renewals_left_(std::make_unique<std::atomic<int>>(INT_MAX)),

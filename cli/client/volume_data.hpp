@@ -13,8 +13,8 @@
 #include <thread>
 #include <vector>
 
+#include "cli/client/connection.hpp"
 #include "cli/client/daemon.hpp"
-#include "cli/client/hijacked_connection.hpp"
 
 namespace skep::cli {
 
@@ -79,7 +79,7 @@ class VolumeLease {
   Status during(const std::function<Status()>& write) const;
 
  private:
-  VolumeLease(Daemon manager, std::string id, HijackedConnection keeper);
+  VolumeLease(Daemon manager, std::string id, Connection keeper);
 
   Daemon manager_;
   std::string id_;

@@ -69,12 +69,12 @@ Json row_of(const Json& container, bool truncate) {
 // line of text for each node that failed to answer.
 Result<std::string> list_all_nodes(const Daemon& daemon, const std::string& path, bool truncate,
                                    std::vector<Json>& rows) {
-  constexpr size_t kNodesAtOnce = 32;
+  const size_t at_once = daemon.requests_at_once();
   SKEP_TRY_ASSIGN(const Json nodes, daemon.get("/nodes"));
   std::string failures;
-  for (size_t first = 0; first < nodes.size(); first += kNodesAtOnce) {
+  for (size_t first = 0; first < nodes.size(); first += at_once) {
     std::vector<std::future<Result<Json>>> answers;
-    for (size_t i = first; i < std::min(first + kNodesAtOnce, nodes.size()); ++i) {
+    for (size_t i = first; i < std::min(first + at_once, nodes.size()); ++i) {
       const Daemon node = daemon.on_node(text_at(nodes[i], "/ID"));
       answers.push_back(std::async(std::launch::async, [node, &path] { return node.get(path); }));
     }

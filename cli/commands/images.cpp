@@ -166,6 +166,7 @@ Result<int> pull(const PullOptions& options, const std::string& text, const Daem
 }
 
 Result<int> remove(bool force, bool no_prune, const Strings& names, const Daemon& daemon) {
+  SKEP_TRY(daemon.stay_on_machine());
   std::string failures;
   for (const std::string& name : names) {
     const Result<Json> gone =

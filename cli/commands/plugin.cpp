@@ -284,6 +284,7 @@ std::string path_of(const std::string& name, const char* action) {
 }
 
 Result<int> reload(const std::string& name, const Daemon& daemon) {
+  SKEP_TRY(daemon.stay_on_machine());
   SKEP_TRY_ASSIGN(const Json plugin, daemon.post_without_timeout(path_of(name, "reload")));
   std::printf("%s is %s %s now, %s\n", name.c_str(), text_at(plugin, "/id").c_str(),
               text_at(plugin, "/version").c_str(), plugin_state(plugin).c_str());
@@ -291,6 +292,7 @@ Result<int> reload(const std::string& name, const Daemon& daemon) {
 }
 
 Result<int> reload_balancers(const Daemon& daemon) {
+  SKEP_TRY(daemon.stay_on_machine());
   SKEP_TRY_ASSIGN(const Json answer, daemon.post_without_timeout("/skep/v1/plugins/reload"));
   std::printf("%s is the balancer in use\n", text_at(answer, "/lb/used").c_str());
   return 0;

@@ -10,9 +10,9 @@
 #include <nlohmann/json.hpp>
 #include <string>
 
+#include "cli/client/connection.hpp"
 #include "cli/client/daemon.hpp"
 #include "cli/client/framed_stream.hpp"
-#include "cli/client/hijacked_connection.hpp"
 #include "cli/commands/commands.hpp"
 #include "cli/commands/mount_option.hpp"
 #include "cli/commands/option_table.hpp"
@@ -107,7 +107,7 @@ Status ProcessOptions::check_terminal() const {
 // keys. `object` is the API path "/exec/ID" or "/containers/ID". Our terminal's size is sent to it,
 // and so are our signals for a container without a terminal. Our terminal is restored on return.
 Result<bool> copy_streams(const Daemon& daemon, const ProcessOptions& options,
-                          const std::string& object, HijackedConnection& connection) {
+                          const std::string& object, Connection& connection) {
   std::optional<RawMode> raw;
   if (options.tty && options.interactive) {
     SKEP_TRY_ASSIGN(RawMode entered, RawMode::enter(STDIN_FILENO));
@@ -125,7 +125,7 @@ Result<bool> copy_streams(const Daemon& daemon, const ProcessOptions& options,
   if (options.tty) send_size(daemon, object);
   FramedStream frames;
   std::string typed;  // the last piece of input, and the byte before it
-  HijackedConnection::Pump pump;
+  Connection::Pump pump;
   pump.input_file = options.interactive ? STDIN_FILENO : -1;
   pump.alarm_file = signals.get();
   pump.on_alarm = [&] {
@@ -254,20 +254,11 @@ Result<std::string> create_to_run(const Daemon& daemon, const RunOptions& option
   return text_at(made, "/Id");
 }
 
-// Reads the exit code from the response to /wait. The response is one small JSON object, framed by
-// the lines of HTTP's chunked encoding.
-Result<int> awaited_exit(HijackedConnection& wait) {
-  std::string text;
-  HijackedConnection::Pump pump;
-  pump.on_output = [&text](std::string_view bytes) -> Status {
-    constexpr size_t kExitBytesMax = 1 << 20;
-    text += bytes;
-    if (text.size() <= kExitBytesMax) return {};
-    return fail(ErrorKind::too_large, "the daemon sent an exit status of more than 1 MiB");
-  };
-  SKEP_TRY(wait.run(pump));
-  text.erase(0, text.find('{'));
-  const Json end = parse_json<Json>(text.substr(0, text.rfind('}') + 1));
+// Reads the exit code from the response to /wait.
+Result<int> awaited_exit(HttpCall& wait) {
+  if (const Status read = wait.read_all(); !read)
+    return fail(read.error().within("the connection ended before the container did"));
+  const Json end = parse_json<Json>(wait.response().body, {.members = 16});
   const std::string error = text_at(end, "/Error/Message");
   if (!error.empty()) return fail(ErrorKind::unavailable, error);
   if (end.contains("StatusCode")) return static_cast<int>(integer_at(end, "/StatusCode"));
@@ -278,6 +269,15 @@ Result<int> run_container(const RunOptions& options, const Strings& arguments,
                           const Daemon& daemon) {
   const ProcessOptions& process = options.process;
   SKEP_TRY(process.check_terminal());
+  for (const std::string& volume : options.volumes) {
+    // The node would create an empty folder at the path that the source has here.
+    if (volume.starts_with('.') && daemon.is_remote())
+      return fail(ErrorKind::invalid, "-v " + volume +
+                                          " names a path on this machine, but the daemon is on "
+                                          "another; give an absolute path of the node");
+  }
+  if (!options.volumes.empty() || options.table.sets("/HostConfig/Mounts"))
+    SKEP_TRY(daemon.stay_on_machine());
   SKEP_TRY_ASSIGN(const std::string id, create_to_run(daemon, options, arguments));
   const std::string object = "/containers/" + url_escape(id);
   if (process.detach) {
@@ -287,10 +287,9 @@ Result<int> run_container(const RunOptions& options, const Strings& arguments,
   }
   const std::string attach =
       object + "/attach?stream=1&stdout=1&stderr=1&stdin=" + (process.interactive ? "1" : "0");
-  SKEP_TRY_ASSIGN(HijackedConnection streams, hijack(daemon, attach, ""));
+  SKEP_TRY_ASSIGN(Connection streams, hijack(daemon, attach, ""));
   const std::string condition = options.remove ? "removed" : "next-exit";
-  SKEP_TRY_ASSIGN(HijackedConnection wait,
-                  hijack(daemon, object + "/wait?condition=" + condition, ""));
+  SKEP_TRY_ASSIGN(HttpCall wait, daemon.begin_post(object + "/wait?condition=" + condition));
   SKEP_TRY(daemon.post_without_timeout(object + "/start"));
   SKEP_TRY_ASSIGN(const bool detached, copy_streams(daemon, process, object, streams));
   if (detached) return 0;
@@ -349,8 +348,7 @@ Result<int> exec(const ProcessOptions& options, const Strings& arguments, const 
     return 0;
   }
   const Json start = {{"Detach", false}, {"Tty", options.tty}};
-  SKEP_TRY_ASSIGN(HijackedConnection connection,
-                  hijack(daemon, exec_path + "/start", compact(start)));
+  SKEP_TRY_ASSIGN(Connection connection, hijack(daemon, exec_path + "/start", compact(start)));
   SKEP_TRY_ASSIGN(const bool detached, copy_streams(daemon, options, exec_path, connection));
   if (detached) return 0;
   SKEP_TRY_ASSIGN(const Json ended, daemon.get(exec_path + "/json"));

@@ -124,6 +124,7 @@ struct RestoreOptions {
 };
 
 Result<int> restore(const RestoreOptions& options, const std::string& path, const Daemon& daemon) {
+  SKEP_TRY(daemon.stay_on_machine());
   SKEP_TRY_ASSIGN(const std::string file,
                   or_error(ErrorKind::invalid, os::read_file(path, {.bytes_max = SIZE_MAX})));
   if (file.empty()) return fail(ErrorKind::invalid, path + " is empty");
@@ -159,8 +160,8 @@ void add_snapshot_commands(Command root, const Daemon& daemon) {
               "Don't seal the file: anyone who reads it has the cluster's root key");
   saving.run([&](const Strings& arguments) { return save(secret, arguments[0], daemon); });
 
-  const Command restoring =
-      group.command("restore", "Make this machine the only manager of a saved cluster", "FILE");
+  const Command restoring = group.command(
+      "restore", "Make the daemon's node the only manager of a saved cluster", "FILE");
   RestoreOptions& options = restoring.own<RestoreOptions>();
   restoring.text("--passphrase-file", options.secret.passphrase_file, "string",
                  "Take the passphrase from the first line of this file (- for standard input)");

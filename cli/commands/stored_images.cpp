@@ -33,11 +33,13 @@ struct ImagePushOptions {
 
 Result<Json> push_from_engine(const Daemon& daemon, const std::string& path,
                               const std::string& address, const std::string& name) {
-  SKEP_TRY_ASSIGN(const Daemon engine, Daemon::open(address));
+  SKEP_TRY_ASSIGN(const Daemon engine, Daemon::docker_at(address));
+  // Log in to the manager first, so that two prompts of ssh can't come at once.
+  if (engine.is_remote()) SKEP_TRY(daemon.call(Method::get, "/_ping"));
   SKEP_TRY_ASSIGN(os::SocketPair ends, os::socket_pair(SOCK_STREAM));
   Status saved;
   std::thread saving([&] {
-    const HijackedConnection writer(std::move(ends.theirs));
+    Connection writer(std::move(ends.theirs));
     saved = engine.stream("/images/get?names=" + url_escape(name), [&](std::string_view chunk) {
       return writer.send(chunk).has_value();  // false once the upload has ended
     });
@@ -66,8 +68,7 @@ Result<Json> upload_image(const Daemon& daemon, const ImagePushOptions& options,
     }
     return fail(ErrorKind::invalid, "can't read " + *options.input + ": " + std::strerror(errno));
   }
-  const bool has_docker = ::access(kLocalDockerSocket, F_OK) == 0;
-  const std::string from = options.from.value_or(has_docker ? kLocalDockerSocket : "manager");
+  const std::string from = options.from.value_or(local_docker().value_or("manager"));
   if (from == "manager") return daemon.post_without_timeout(path);
   return push_from_engine(daemon, with_archive, from, name);
 }
@@ -96,8 +97,8 @@ void add_image_push(const Command& group, const Daemon& daemon) {
   command.text("-i,--input", options.input, "string",
                "Read an archive of `docker save`, or an OCI archive (- for standard input)");
   command.text("--from", options.from, "string",
-               "A Docker socket, or 'manager' for the manager's own image (default: "
-               "/var/run/docker.sock if it exists, else manager)");
+               "A Docker daemon's address, or 'manager' for the manager's own image (default: "
+               "this machine's Docker if it has one, else manager)");
   command.flag("--append", options.append,
                "Add a platform to the stored image, instead of replacing the image");
   command.run([&](const Strings& arguments) -> Result<int> {

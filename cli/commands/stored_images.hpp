@@ -10,8 +10,6 @@ namespace skep::cli {
 
 inline constexpr char kStoredImagesPath[] = "/skep/v1/images";
 
-inline constexpr char kLocalDockerSocket[] = "/var/run/docker.sock";
-
 // Copies an image from the Docker daemon at the address `from` to the managers.
 Status push_image(const Daemon& daemon, const std::string& from, const std::string& image);
 

@@ -252,6 +252,7 @@ Status print_join_line(const Daemon& daemon, const std::string& role, const std:
 }
 
 Result<int> init(const OptionTable& options, const Daemon& daemon) {
+  SKEP_TRY(daemon.stay_on_machine());
   if (options.sets("/Spec/EncryptionConfig/EncryptNetworks")) SKEP_TRY(require_skepd(daemon));
   Json body = default_addresses();
   body.update({{"DefaultAddrPool", Json::array()},
@@ -283,6 +284,7 @@ Result<int> init(const OptionTable& options, const Daemon& daemon) {
 }
 
 Result<int> join(const OptionTable& options, const std::string& remote, const Daemon& daemon) {
+  SKEP_TRY(daemon.stay_on_machine());
   Json body = default_addresses();
   body["JoinToken"] = "";
   SKEP_TRY(options.apply(body));
@@ -396,6 +398,7 @@ void add_swarm_commands(Command root, const Daemon& daemon) {
   bool& force = leave.own<bool>();
   leave.flag("-f,--force", force, "Force this node to leave the swarm, ignoring warnings");
   leave.run([&](const Strings&) -> Result<int> {
+    SKEP_TRY(daemon.stay_on_machine());
     SKEP_TRY(daemon.post(force ? "/swarm/leave?force=1" : "/swarm/leave"));
     std::printf("Node left the swarm.\n");
     return 0;

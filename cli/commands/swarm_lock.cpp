@@ -49,6 +49,7 @@ Result<int> unlock_key(const KeyOptions& options, const Daemon& daemon) {
 
 // Runs `swarm unlock`. Prompts for the key only if the node is locked.
 Result<int> unlock(const Daemon& daemon) {
+  SKEP_TRY(daemon.stay_on_machine());
   SKEP_TRY_ASSIGN(const Json info, daemon.get("/info"));
   const std::string state = text_at(info, "/Swarm/LocalNodeState");
   if (state == "inactive") {

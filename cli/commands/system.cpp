@@ -1,12 +1,12 @@
 // `skep version` and `skep info`, which describe the CLI, the daemon and the daemon's machine. Also
-// `skep system dial-stdio`, which a docker client runs over ssh to reach the daemon.
+// `skep system dial-stdio`, which skep and docker run over ssh to reach the daemon.
 // SPDX-License-Identifier: Apache-2.0
 #include <unistd.h>
 
 #include <cstdio>
 #include <nlohmann/json.hpp>
 
-#include "cli/client/hijacked_connection.hpp"
+#include "cli/client/connection.hpp"
 #include "cli/commands/commands.hpp"
 #include "cli/output/listing.hpp"
 #include "cli/output/terminal.hpp"
@@ -97,18 +97,21 @@ Result<int> info(const std::optional<std::string>& format, const Daemon& daemon)
 }
 
 // Joins the standard input and output to the daemon's socket.
-Result<int> dial_stdio(const Daemon& daemon) {
+Result<int> dial_stdio(Daemon daemon) {
   if (daemon.node) return fail(ErrorKind::invalid, "dial-stdio can't be combined with --node");
+  // The caller wants this machine's skepd, whatever the account has set up for docker.
+  if (!daemon.host && !daemon.flags.context && environment_value("SKEP_HOST").empty())
+    daemon.host = kLocalHost;
   SKEP_TRY_ASSIGN(const EngineClient engine, daemon.client());
-  SKEP_TRY_ASSIGN(HijackedConnection connection, engine.connect());
-  HijackedConnection::Pump pump;
+  SKEP_TRY_ASSIGN(Dialer::Link link, engine.dialer().take());
+  Connection::Pump pump;
   pump.input_file = STDIN_FILENO;
   pump.output_file = STDOUT_FILENO;
   pump.on_output = [](std::string_view bytes) -> Status {
     if (print_raw(bytes)) return {};
     return fail(ErrorKind::unavailable, "can't write to the standard output");
   };
-  SKEP_TRY(connection.run(pump));
+  SKEP_TRY(link.connection.run(pump));
   return 0;
 }
 

@@ -30,10 +30,8 @@ constexpr char kUsersPath[] = "/skep/v1/users";
 
 // Writes a docker context as a tar archive. `issued` is the daemon's response, with the user's key.
 Status write_docker_context(int file, const std::string& name, const Json& issued) {
-  Json meta = {{"Name", name}, {"Metadata", Json::object()}};
-  meta["Endpoints"]["docker"] = {{"Host", text_at(issued, "/Host")}, {"SkipTLSVerify", false}};
   const std::pair<const char*, std::string> members[] = {
-      {"meta.json", compact(meta)},
+      {"meta.json", context_json({.name = name, .hosts = {text_at(issued, "/Host")}})},
       {"tls/docker/ca.pem", text_at(issued, "/CA")},
       {"tls/docker/cert.pem", text_at(issued, "/Certificate")},
       {"tls/docker/key.pem", text_at(issued, "/Key")}};
@@ -83,8 +81,10 @@ void add_user_add(const Command& group, const Daemon& daemon) {
         issued ? write_docker_context(file.get(), name, *issued) : Status(fail(issued.error()));
     if (!written) ::unlink(path.c_str());
     SKEP_TRY(written);
-    std::printf("%s holds the key of %s. To use it:\n\n    docker context import skep-%s %s\n",
-                path.c_str(), name.c_str(), name.c_str(), path.c_str());
+    std::printf(
+        "%s holds the key of %s. To use it, run this with skep or docker:\n\n    skep context "
+        "import skep-%s %s\n",
+        path.c_str(), name.c_str(), name.c_str(), path.c_str());
     return 0;
   });
 }

@@ -325,7 +325,7 @@ void add_volume_copy_commands(const Command& group, const Daemon& daemon) {
                  "The volume's node (default: the one that has it)");
     command.run([&options, &daemon, action](const Strings& arguments) -> Result<int> {
       if (!options.node) options.node = daemon.node;
-      return action(Daemon{.host = daemon.host}, options, arguments);
+      return action(daemon.on_node(std::nullopt), options, arguments);
     });
     return command;
   };

@@ -192,8 +192,6 @@ void add_cluster_volume_commands(const Command& group, const Daemon& daemon) {
 
 // --- all volumes
 
-constexpr size_t kNodesListedAtOnce = 16;  // each takes a thread and an API tunnel
-
 struct VolumeCreateOptions {
   std::optional<std::string> driver;
   Strings labels;
@@ -320,7 +318,7 @@ Result<std::vector<Json>> all_volume_rows(const Daemon& daemon, const std::strin
   SKEP_TRY_ASSIGN(const Json volume_nodes, daemon.get("/skep/v1/volume-nodes"));
   for (size_t next = 0; next < nodes.size();) {
     std::vector<std::future<Result<std::vector<Json>>>> batch;
-    while (batch.size() < kNodesListedAtOnce && next < nodes.size())
+    while (batch.size() < daemon.requests_at_once() && next < nodes.size())
       batch.push_back(std::async(std::launch::async, &node_volume_rows, daemon, nodes[next++],
                                  std::cref(volume_nodes), filters));
     for (auto& answer : batch) {
@@ -367,6 +365,7 @@ struct PruneOptions {
 };
 
 Result<int> prune(const PruneOptions& options, const Daemon& daemon) {
+  SKEP_TRY(daemon.stay_on_machine());
   Strings filters = options.filters;
   const bool says_all = std::any_of(filters.begin(), filters.end(), [](const std::string& filter) {
     return filter.starts_with("all=");
@@ -428,7 +427,8 @@ void add_volume_remove(const Command& group, const Daemon& daemon) {
           .alias("remove");
   bool& force = command.own<bool>();
   command.flag("-f,--force", force, "Force the removal of one or more volumes");
-  command.run([&](const Strings& names) {
+  command.run([&](const Strings& names) -> Result<int> {
+    SKEP_TRY(daemon.stay_on_machine());
     return remove_each(daemon, "/volumes", names, force ? "?force=1" : "");
   });
 }

@@ -317,7 +317,7 @@ Status update_spec(const Daemon& skep, const std::string& kind, const Json& obje
 void add_import_commands(Command root, const Daemon& skep) {
   const Command command = root.command("import", "Move a running Docker Swarm to this cluster");
   ImportOptions& options = command.own<ImportOptions>();
-  command.text("--from", options.from, "string", "Docker's socket (default /var/run/docker.sock)");
+  command.text("--from", options.from, "string", "Docker's address (default /var/run/docker.sock)");
   command.flag("--dry-run", options.dry_run, "Only print the plan");
   command.flag("-y,--yes", options.yes,
                "Agree to the plan, and to the task that reads the secrets");
@@ -337,7 +337,7 @@ void add_import_commands(Command root, const Daemon& skep) {
                   "--take-over excludes --dry-run, --image and --with-registry-auth");
     if (!options.take_over && !(options.assured.stopped.empty() && options.assured.lost.empty()))
       return fail(ErrorKind::invalid, "--stopped-in-swarm and --lost need --take-over");
-    SKEP_TRY_ASSIGN(const Daemon docker, Daemon::open(options.from.value_or(kLocalDockerSocket)));
+    SKEP_TRY_ASSIGN(const Daemon docker, Daemon::docker_at(options.from.value_or(kSystemDocker)));
     SKEP_TRY_ASSIGN(const EngineClient engine, skep.client());
     if (const Result<Json> answer = skep.get(kManagerProbe); !answer)
       return fail(ErrorKind::precondition, engine.address() +

@@ -259,8 +259,13 @@ Status build_image(const Daemon& daemon, const DeployOptions& options,
   say("build image " + build.image);
   if (options.wait.dry_run) return {};
   // DOCKER_HOST isn't used: it may point at skepd, which can't build images.
-  const std::string builder = options.builder.value_or(std::string("unix://") + kLocalDockerSocket);
+  const std::string builder = options.builder.value_or(local_docker().value_or(kSystemDocker));
   Strings arguments = {"docker", "--host", builder, "build"};
+  // These variables are meant for the cluster, but docker would apply them to a Unix socket too.
+  const bool has_tls =
+      !(environment_value("DOCKER_TLS_VERIFY") + environment_value("DOCKER_TLS")).empty();
+  if (has_tls && !builder.starts_with("tcp://"))
+    arguments.insert(arguments.begin(), {"env", "-u", "DOCKER_TLS_VERIFY", "-u", "DOCKER_TLS"});
   arguments.insert(arguments.end(), build.arguments.begin(), build.arguments.end());
   std::fflush(stdout);
   // The build has no timeout. Ctrl-C ends both skep and `docker build`.
@@ -360,7 +365,7 @@ void add_deploy(const Command& group, const Daemon& daemon) {
                "When to look tags up: always (default), changed or never");
   command.flag("--build", options.build, "Build images even if they exist");
   command.text("--builder", options.builder, "string",
-               "The Docker that builds (default unix:///var/run/docker.sock)");
+               "The Docker that builds (default: this machine's)");
   command.run([&](const Strings& arguments) { return deploy_project(options, arguments, daemon); });
 }
 

@@ -13,7 +13,7 @@ import pytest
 from harness import SKEP, node1, run
 
 # These commands need no daemon, need this machine's Docker, or don't end.
-NOT_RUN = ("playground", "import", "plugin new", "plugin run", "plugin test", "events")
+NOT_RUN = ("playground", "context", "import", "plugin new", "plugin run", "plugin test", "events")
 # A value that gets as far as the daemon, by the option's name or else its kind.
 VALUES = {
     "--mode": "replicated", "--log-driver": "json-file", "--log-opt": "max-file=2",
@@ -61,7 +61,7 @@ def try_options(command, text):
 
 
 def test_a_command_that_only_docker_has_is_named():
-    for typed, named in (("cp -a web:/a b", "cp"), ("context ls", "context"), ("compose --help", "compose"),
+    for typed, named in (("cp -a web:/a b", "cp"), ("context export a", "context export"), ("compose --help", "compose"),
                          ("-H unix:///x container restart web", "container restart"), ("image tag a b", "image tag")):
         assert "\n" not in run(SKEP, *typed.split(), fails=f"`docker {named}`")
 

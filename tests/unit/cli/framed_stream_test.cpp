@@ -8,9 +8,9 @@
 #include <string>
 #include <thread>
 
+#include "cli/client/connection.hpp"
 #include "cli/client/daemon.hpp"
 #include "cli/client/framed_stream.hpp"
-#include "cli/client/hijacked_connection.hpp"
 #include "sdk/os/files.hpp"
 #include "sdk/os/sockets.hpp"
 #include "tests/unit/temporary_folder.hpp"
@@ -80,10 +80,10 @@ TEST_CASE("a program that writes a lot before reading does not deadlock") {
   });
   const skep::Descriptor input = skep::os::must(skep::os::memory_file(std::string(kMuch, 'i')));
 
-  auto connection = hijack(skep::cli::Daemon::open(folder.file("d.sock")).value(), "/exec", "{}");
+  auto connection = hijack(skep::cli::Daemon{folder.file("d.sock")}, "/exec", "{}");
   REQUIRE(connection.has_value());
   size_t output = 0;
-  skep::cli::HijackedConnection::Pump pump;
+  skep::cli::Connection::Pump pump;
   pump.input_file = input.get();
   pump.on_output = [&](std::string_view bytes) {
     output += bytes.size();

@@ -40,5 +40,5 @@ TEST_CASE("an invalid log level is rejected before contacting the daemon") {
     CHECK(run_skep(unused, command + level) ==
           "a log level is debug, info, warning or error, not " + level + "\nexit 1\n");
   }
-  CHECK(run_skep(unused, command + "debug").ends_with("Is skepd running?\nexit 1\n"));
+  CHECK(run_skep(unused, command + "debug").ends_with("Is the daemon running?\nexit 1\n"));
 }

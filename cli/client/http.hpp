@@ -1,0 +1,85 @@
+// The command line's one HTTP client: a request and its response on a Connection.
+//
+// The response is read while the request is still being sent, so an upload that is refused ends at
+// once. Whatever answers can't exhaust our memory. Proxies are never used and redirects are never
+// followed, so only the daemon at the address can respond.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <optional>
+#include <vector>
+
+#include "cli/client/connection.hpp"
+
+namespace skep::cli {
+
+enum class Method { get, head, post, put, del };
+
+struct Header {
+  std::string name;
+  std::string value;
+};
+
+struct Response {
+  int status = 0;  // any HTTP status
+  std::vector<Header> headers;
+  std::string body;  // empty if it was streamed to the sink
+
+  // The first header of this name (case does not matter), if it was sent.
+  std::optional<std::string_view> header(std::string_view name) const;
+};
+
+struct RequestOptions {
+  // Sent as given. A body's Content-Type defaults to application/json.
+  std::vector<Header> headers;
+  // Covers the whole exchange, up to the last response byte. Zero means no limit (logs --follow).
+  std::chrono::milliseconds timeout{60'000};
+  // A descriptor from which a POST's body is read, until its end. Negative: none.
+  int body_file = -1;
+};
+
+// Receives the next chunk of a streamed response, on the calling thread. Returning `false` ends the
+// request early with success. Chunks are not aligned to lines.
+using ChunkSink = std::function<bool(std::string_view chunk)>;
+
+// One request. Its reads block. Their errors name no address, and are: deadline; too_large; invalid
+// if the body's file fails; unavailable if the connection breaks or doesn't carry HTTP.
+class HttpCall {
+ public:
+  // `host` is for the Host header. `body` must live until the response has been read.
+  HttpCall(Connection connection, std::string_view host, Method method, std::string_view path,
+           std::string_view body, const RequestOptions& options);
+  HttpCall(HttpCall&&) noexcept;
+  ~HttpCall();
+
+  // Sends the request, and reads the response's status and headers.
+  Status read_head();
+  // Reads all of the response. If there is a `sink`, it gets the body of a 2xx response.
+  Status read_all(const ChunkSink& sink = {});
+  // What has been read so far. The status is 0 if that is nothing.
+  Response& response();
+  // Whether the connection can carry another request.
+  bool is_reusable() const;
+  // Gives the connection up. It keeps the bytes that follow what was read.
+  Connection release() { return std::move(connection_); }
+
+ private:
+  class Parser;
+  Status parse_or_wait();
+  Status transfer();
+
+  Connection connection_;
+  std::unique_ptr<Parser> parser_;
+  std::string_view body_;  // what isn't queued yet
+  int body_file_;          // negative after its end
+  Deadline deadline_;
+};
+
+// Succeeds for a 1xx to 3xx response. Otherwise returns the daemon's message ({"message": ...}),
+// with an ErrorKind derived from the HTTP status.
+Status success_of(const Response& response);
+
+// Percent-encodes all but unreserved characters, for names in paths and query values.
+std::string url_escape(std::string_view text);
+
+}  // namespace skep::cli

@@ -1,0 +1,217 @@
+// Starts and ends ssh's master process, and translates ssh's messages.
+//
+// The master must be in the terminal's foreground to prompt, and so gets every Ctrl-C. It ignores
+// that signal. A second process, the watcher, ends it as soon as we have gone.
+// SPDX-License-Identifier: Apache-2.0
+#include "cli/client/ssh.hpp"
+
+#include <fmt/format.h>
+#include <poll.h>
+#include <signal.h>
+
+#include <cstdlib>
+
+#include "core/base/printable.hpp"
+#include "core/base/text.hpp"
+#include "sdk/os/fail.hpp"
+#include "sdk/os/files.hpp"
+#include "sdk/os/pidfd.hpp"
+#include "sdk/os/sockets.hpp"
+
+namespace skep::cli {
+namespace {
+
+constexpr size_t kPrintedBytesMax = 64 * 1024;
+constexpr size_t kTargetBytesMax = 300;        // a DNS name and an account
+constexpr size_t kTemporaryPathBytesMax = 60;  // leaves room in the 107 bytes of a socket's path
+constexpr std::chrono::milliseconds kLoginPoll{5};
+constexpr size_t kPollsBetweenNews = std::chrono::seconds(2) / kLoginPoll;
+constexpr int kMasterEndMs = 200;
+constexpr int kSshNotFound = 127;
+
+// These override settings that the user may have for interactive logins.
+constexpr char kSshOptions[] =
+    "-a -x -T -oClearAllForwardings=yes -oRemoteCommand=none -oPermitLocalCommand=no "
+    "-oControlPersist=no";
+
+struct SshFailure {
+  std::string_view printed;
+  ErrorKind kind;
+  std::string_view sentence;  // {0} is the host, and {1} how ssh's programs name the target
+};
+constexpr SshFailure kSshFailures[] = {
+    {"IDENTIFICATION HAS CHANGED", ErrorKind::denied,
+     "the host key of {0} has changed; if you know why, remove the old one with `ssh-keygen -R`, "
+     "as `ssh {1}` shows"},
+    {"Host key verification failed", ErrorKind::denied,
+     "the host key of {0} isn't known; run `ssh {1}` once, and check it"},
+    {"Permission denied (", ErrorKind::denied,
+     "{0} refuses the login; check the user's name, or add your key with `ssh-copy-id {1}`"},
+    {"Too many authentication failures", ErrorKind::denied,
+     "{0} refuses the login; name the right key with IdentityFile and IdentitiesOnly in ssh's "
+     "configuration"},
+    {"Could not resolve hostname", ErrorKind::unavailable,
+     "the name {0} can't be resolved; check its spelling, or use an address"},
+    {"Connection refused", ErrorKind::unavailable,
+     "{0} refuses connections to ssh's port; check the port, and that sshd runs"},
+    {"timed out", ErrorKind::deadline,
+     "{0} doesn't answer; check that it is on, and that no firewall blocks ssh"},
+    {"Session open refused", ErrorKind::unavailable,
+     "{0} allows no more ssh sessions; raise MaxSessions in its sshd_config"},
+    {"kex_exchange_identification", ErrorKind::unavailable,
+     "the connection to {0} was closed; try again once `ssh {1}` works"},
+};
+
+std::vector<std::string> ssh_arguments(const SshTarget& target, const std::string& socket,
+                                       const std::string& options) {
+  std::vector<std::string> all = model::split(fmt::format("ssh {} {}", kSshOptions, options), ' ');
+  if (!target.user.empty()) all.insert(all.end(), {"-l", target.user});
+  if (target.port != 0) all.insert(all.end(), {"-p", std::to_string(target.port)});
+  all.insert(all.end(), {"-S", socket, "--", target.host});
+  return all;
+}
+
+}  // namespace
+
+Result<SshTarget> SshTarget::parse(std::string_view text) {
+  const auto malformed = fail(ErrorKind::invalid, "\"" + model::printable(text) +
+                                                      "\" isn't of the form [USER@]HOST[:PORT]");
+  const auto is_word = [](std::string_view word, std::string_view others) {
+    return !word.empty() && word[0] != '-' && model::is_alphanumeric(word, others);
+  };
+  if (text.size() > kTargetBytesMax) return malformed;
+  if (text.starts_with("ssh://")) text.remove_prefix(6);
+  SshTarget target;
+  if (const size_t at = text.rfind('@'); at != text.npos) {
+    target.user = text.substr(0, at);
+    text.remove_prefix(at + 1);
+    if (!is_word(target.user, "._-@")) return malformed;
+  }
+  if (const size_t colon = text.rfind(':'); colon != text.npos && !text.ends_with(']')) {
+    target.port = model::parse_number<uint16_t>(text.substr(colon + 1)).value_or(0);
+    text = text.substr(0, colon);
+    if (target.port == 0) return malformed;
+  }
+  const bool in_brackets = text.starts_with('[') && text.ends_with(']');
+  target.host = in_brackets ? text.substr(1, text.size() - 2) : text;
+  if (!is_word(target.host, in_brackets ? ":." : "._-")) return malformed;
+  return target;
+}
+
+std::string SshTarget::str() const {
+  return (user.empty() ? "" : user + "@") +
+         (host.find(':') == host.npos ? host : "[" + host + "]") +
+         (port == 0 ? "" : ":" + std::to_string(port));
+}
+
+std::string printed_to(const Descriptor& file) {
+  return os::read_up_to(file.get(), kPrintedBytesMax, "ssh's errors", 0).value_or("");
+}
+
+std::string last_printed_line(std::string_view text) {
+  text = text.substr(0, text.find_last_not_of("\r\n.") + 1);
+  return model::printable(text.substr(text.rfind('\n') + 1));
+}
+
+Error explain_ssh_failure(const SshTarget& target, std::string_view errors) {
+  const std::string words = (target.port == 0 ? "" : fmt::format("-p {} ", target.port)) +
+                            (target.user.empty() ? "" : target.user + "@") + target.host;
+  for (const SshFailure& failure : kSshFailures) {
+    if (errors.find(failure.printed) != errors.npos)
+      return {failure.kind, fmt::format(fmt::runtime(failure.sentence), target.host, words)};
+  }
+  const std::string reason = last_printed_line(errors);
+  return {ErrorKind::unavailable,
+          fmt::format("the connection to {} failed{}; try again once `ssh {}` works", target.host,
+                      reason.empty() ? "" : " (" + reason + ")", words)};
+}
+
+SshLogin::SshLogin(SshTarget target, std::string folder)
+    : target_(std::move(target)), folder_(std::move(folder)), socket_(folder_ + "/socket") {}
+
+Result<std::unique_ptr<SshLogin>> SshLogin::open(const SshTarget& target,
+                                                 std::chrono::seconds timeout) {
+  const char* temporary = std::getenv("TMPDIR");
+  std::string folder = temporary != nullptr ? temporary : "";
+  if (folder.empty() || folder.size() > kTemporaryPathBytesMax ||
+      !model::is_alphanumeric(folder, "/._-"))
+    folder = "/tmp";
+  folder += "/skep-ssh-XXXXXX";
+  if (::mkdtemp(folder.data()) == nullptr) return fail_errno("can't create " + folder);
+  std::unique_ptr<SshLogin> login(new SshLogin(target, folder));
+
+  SKEP_TRY_ASSIGN(const Descriptor errors, os::memory_file());
+  const std::string options = fmt::format(
+      "-N -oControlMaster=yes -oLogLevel=INFO "
+      "-oConnectTimeout={} -oServerAliveInterval=5 -oServerAliveCountMax=3",
+      timeout.count());
+  os::Command command{.arguments = ssh_arguments(target, login->socket_, options),
+                      .input = os::kNullDevice,
+                      .output = os::kNullDevice,
+                      .errors = errors.get()};
+  command.arguments.insert(command.arguments.begin(),
+                           {"/bin/sh", "-c", "trap '' INT QUIT HUP; exec \"$@\"", "sh"});
+  SKEP_TRY_ASSIGN(os::Child master, os::spawn(command));
+  login->master_.emplace(std::move(master));
+  SKEP_TRY(login->start_watcher());
+  // ssh creates the socket once it has logged in.
+  for (size_t polls = 1, shown = 0; ::access(login->socket_.c_str(), F_OK) != 0; ++polls) {
+    // A login that takes long may wait for the user, as with a banner that names a page to visit.
+    if (polls % kPollsBetweenNews == 0) {
+      const std::string news = printed_to(errors).substr(shown);
+      std::fputs(model::replace_all(news, "\r", "").c_str(), stderr);
+      shown += news.size();
+    }
+    const std::optional<int> status = login->master_->wait_for(kLoginPoll);
+    if (status == kSshNotFound)
+      return fail(ErrorKind::precondition, "there is no `ssh` here; install OpenSSH's client");
+    if (status) return fail(explain_ssh_failure(target, printed_to(errors)));
+  }
+  return login;
+}
+
+Status SshLogin::start_watcher() {
+  SKEP_TRY_ASSIGN(os::SocketPair ends, os::socket_pair(SOCK_STREAM));
+  const Descriptor master(pidfd_open(master_->pid(), 0));
+  if (!master) return fail_errno("can't watch ssh");
+  const auto watch = [&] {
+    ::setsid();
+    // Keep only these two descriptors, or our connections and pipes would stay open.
+    ::dup2(ends.theirs.get(), 0);
+    ::dup2(master.get(), 1);
+    ::closefrom(2);
+    for (char none = 0; ::read(0, &none, 1) < 0 && errno == EINTR;) continue;
+    pidfd_send_signal(1, SIGTERM, nullptr, 0);  // lets ssh restore the terminal at a prompt
+    ::unlink(socket_.c_str());
+    ::rmdir(folder_.c_str());
+    // Some versions of ssh can miss a signal that comes just before it waits.
+    pollfd end{1, POLLIN, 0};
+    if (::poll(&end, 1, kMasterEndMs) <= 0) pidfd_send_signal(1, SIGKILL, nullptr, 0);
+    return 0;
+  };
+  SKEP_TRY_ASSIGN(os::Child watcher, os::fork_child(watch));
+  watcher_.emplace(std::move(watcher));
+  watched_ = std::move(ends.ours);
+  return {};
+}
+
+SshLogin::~SshLogin() {
+  watched_.reset();
+  if (watcher_) {
+    watcher_->wait();
+  } else {
+    ::rmdir(folder_.c_str());
+  }
+}
+
+os::Command SshLogin::command(const std::string& script) const {
+  // Without its master, ssh would log in by itself. A proxy that fails prevents that.
+  os::Command command{
+      .arguments = ssh_arguments(target_, socket_,
+                                 "-oControlMaster=no -oLogLevel=ERROR -oProxyCommand=false"),
+      .own_session = true};
+  command.arguments.push_back(script);
+  return command;
+}
+
+}  // namespace skep::cli
