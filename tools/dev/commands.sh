@@ -75,6 +75,7 @@ soak() {
   build_in_units
   build "${programs[@]}" skep-plugin-test tests/sim/all
   fetch_docker_client
+  fetch_sshd
   fetch_kernel_for "$file"
   if grep -q start_dockerd "$file"; then
     fetch_dockerd

@@ -27,12 +27,12 @@ a heap that stays fast with a million tasks: libjemalloc-dev
 the raft log: libsqlite3-dev
 checksums and compressed logs: zlib1g-dev
 JSON, TOML, logging, Result: nlohmann-json3-dev libtomlplusplus-dev libspdlog-dev libexpected-dev
-the command line: libcli11-dev libcurl4-openssl-dev libarchive-dev
+the command line: libcli11-dev libarchive-dev
 Compose files: libyaml-dev
 backups of volumes: libzstd-dev libxxhash-dev
 names found by regular expressions, as Docker reads them: libre2-dev
 what a file of a plugin exports, without running it: libelf-dev
-the driver of containerd: libgrpc++-dev
+the driver of containerd: libgrpc++-dev libcurl4-openssl-dev
 the driver of the bridge network: libnl-route-3-dev libnftables-dev
 the eBPF balancer: libbpf-dev
 the IPVS balancer: libnl-genl-3-dev
@@ -57,6 +57,7 @@ $run_packages
 tests on real nodes: python3-pytest jq tmux $bpftool_package gcc
 the CSI plugin of the tests: python3-grpcio python3-protobuf e2fsprogs
 backups as stock tar reads and writes them: zstd
+skep over ssh, and the libraries of the unpacked sshd: openssh-client libwrap0
 certificates as a client reads them: openssl
 encrypted networks on a kernel without WireGuard: wireguard-go
 macvlan and ipvlan networks: containernetworking-plugins
@@ -185,6 +186,12 @@ unpack_sources() {
 fetch_docker_client() {
   type -P docker >/dev/null || unpack $docker_package docker-cli ||
     echo "dev: can't fetch the docker client; what needs it is skipped" >&2
+}
+
+# Installing it would open port 22 of this machine.
+fetch_sshd() {
+  unpack openssh-server sshd || echo "dev: can't fetch sshd; the tests that need it are skipped" >&2
+  ! grep -qs libwtmpdb out/sshd/usr/lib/openssh/sshd-session || install_missing 'the unpacked sshd: libwtmpdb0'
 }
 
 # fetch_firewalls PACKAGE...: for tests/integration/firewalls.sh. Installing them would change this machine's firewall.

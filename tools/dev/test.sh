@@ -51,6 +51,7 @@ usual_tests() {
   later_packages=$node_test_packages${all:+$client_packages$ceph_packages} build
   begin_tests
   fetch_docker_client
+  fetch_sshd
   fetch_peer traefik traefik=3.7
   fetch_peer compose docker-compose
   fetch_node_peer typescript 5.9.3 2026-12-01  # Debian 12 has 4.8
