@@ -76,7 +76,22 @@ skep_library(skep_cli_import
   SOURCES import/commands.cpp import/plan.cpp import/secrets.cpp import/take_over.cpp
   LINK skep_cli_commands PRIVATE_LINK nlohmann_json::nlohmann_json)
 
+skep_library(skep_cli_machine
+  SOURCES machine/add.cpp machine/archives.cpp machine/cluster.cpp machine/commands.cpp machine/facts.cpp
+    machine/machine.cpp machine/plan.cpp machine/remove.cpp machine/rolling.cpp machine/safety.cpp
+  LINK skep_cli_commands PRIVATE_LINK nlohmann_json::nlohmann_json Threads::Threads)
+# The scripts that it runs on machines become constants.
+set(script_names Check Install Probe Survey)
+set(script_files ../packaging/check machine/install.sh machine/probe.sh machine/survey.sh)
+set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${script_files})
+foreach(name path IN ZIP_LISTS script_names script_files)
+  file(READ ${path} script)
+  string(APPEND machine_scripts "constexpr char k${name}Script[] = R\"script(${script})script\";\n")
+endforeach()
+file(CONFIGURE OUTPUT embedded/machine_scripts.inc CONTENT "@machine_scripts@" @ONLY)
+target_include_directories(skep_cli_machine PRIVATE ${CMAKE_CURRENT_BINARY_DIR}/embedded)
+
 add_executable(skep main.cpp)
 target_include_directories(skep PRIVATE ${CMAKE_SOURCE_DIR})
-target_link_libraries(skep PRIVATE skep_cli_import skep_cli_stack skep_cli_commands skep_playground)
+target_link_libraries(skep PRIVATE skep_cli_import skep_cli_machine skep_cli_stack skep_cli_commands skep_playground)
 skep_warnings(skep)

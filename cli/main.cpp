@@ -27,6 +27,7 @@ int main(int argc, char** argv) {
   add_swarm_commands(root, daemon);
   add_snapshot_commands(root, daemon);
   add_node_commands(root, daemon);
+  add_machine_commands(root, daemon);
   add_service_commands(root, daemon);
   add_stack_commands(root, daemon);
   add_import_commands(root, daemon);

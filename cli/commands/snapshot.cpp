@@ -149,6 +149,12 @@ Result<int> restore(const RestoreOptions& options, const std::string& path, cons
 
 }  // namespace
 
+Status save_snapshot(const Daemon& daemon, const std::string& path,
+                     const std::optional<std::string>& passphrase_file) {
+  SKEP_TRY(save({passphrase_file}, path, daemon));
+  return {};
+}
+
 void add_snapshot_commands(Command root, const Daemon& daemon) {
   const Command group = root.group("snapshot", "Save and restore the whole cluster");
 

@@ -1,0 +1,298 @@
+// `skep machine add`: checks machines, installs skep, and forms or joins a cluster.
+//
+// No machine is changed until all have passed the checks. A join token travels in the body of a
+// request to the machine's own daemon, and each machine gets only that of its role.
+// SPDX-License-Identifier: Apache-2.0
+#include <fmt/core.h>
+
+#include <nlohmann/json.hpp>
+
+#include "cli/client/contexts.hpp"
+#include "cli/clock.hpp"
+#include "cli/machine/commands.hpp"
+#include "cli/output/terminal.hpp"
+#include "core/base/time_text.hpp"
+
+namespace skep::cli::machine {
+namespace {
+
+constexpr char kNewContext[] = "skep";
+
+// Whether the selected daemon is in a cluster of skep. A local socket may be dead or Docker's. But a
+// remote daemon that doesn't answer is an error, or an outage would make us form a second cluster.
+Result<bool> is_in_cluster(const Daemon& daemon, const Context& context) {
+  const Result<bool> is_ours = is_skepd(daemon);
+  if (!is_ours && !daemon.host && context.hosts.front().starts_with("unix://")) return false;
+  if (!is_ours && is_ours.error().kind == ErrorKind::precondition && !context.made_by_skep)
+    return false;  // the client has found Docker there
+  if (!is_ours) {
+    return fail(
+        is_ours.error().kind,
+        is_ours.error().message + "; for a new cluster, give a new name with --context-name");
+  }
+  if (!*is_ours) return false;
+  SKEP_TRY_ASSIGN(const Json info, daemon.get("/info"));
+  return text_at(info, "/Swarm/LocalNodeState") != "inactive";
+}
+
+// One run of the command. Its steps are in run().
+class Addition {
+ public:
+  Addition(const Options& options, Machines machines, Archives archives)
+      : options_(options), machines_(std::move(machines)), archives_(std::move(archives)) {
+    for (const Machine& machine : machines_) daemons_.push_back({.host = machine.target().url()});
+  }
+
+  Status run(const Daemon& selected) {
+    SKEP_TRY(find_cluster(selected));
+    SKEP_TRY(survey_all(machines_, [&](Machine& machine, size_t) { return check(machine); }));
+    SKEP_TRY(make_plan());
+    SKEP_TRY(on_each(machines_, std::bind_front(&Addition::probe, this)));
+
+    SKEP_TRY(on_each(machines_, [&](Machine& machine, size_t) { return install(machine); }));
+    // The group `skep` needs a new login. As before, ssh may prompt, so they go one by one.
+    for (const Daemon& daemon : daemons_) SKEP_TRY(daemon.get("/version"));
+    if (!manager_) SKEP_TRY(form_cluster());
+    if (is_context_new_) SKEP_TRY(create_context());
+    SKEP_TRY_ASSIGN(swarm_, manager_->get("/swarm"));
+    SKEP_TRY_ASSIGN(cluster_.nodes, read_nodes(*manager_));
+    SKEP_TRY(on_each(machines_, std::bind_front(&Addition::enter, this)));
+    return finish();
+  }
+
+ private:
+  Status find_cluster(Daemon daemon) {
+    context_ = options_.context_name.value_or(kNewContext);
+    SKEP_TRY(validate_context_name(context_));
+    const Result<Context> named = read_context(context_);
+    if (!named && named.error().kind != ErrorKind::not_found) return fail(named.error());
+    const bool is_explicit = daemon.host || daemon.flags.context;
+    if (options_.context_name) {
+      if (is_explicit)
+        return fail(ErrorKind::invalid, "--context-name selects the cluster: leave out -H and -c");
+      if (!named) return {};
+      daemon = Daemon{.flags = {.context = context_}};
+    }
+    SKEP_TRY_ASSIGN(const Context context, daemon.context());
+    SKEP_TRY_ASSIGN(const bool exists, is_in_cluster(daemon, context));
+    if (exists) {
+      manager_ = daemon;
+      context_ = context.name;
+      is_context_new_ = false;
+      say("Adding to the cluster at " + context.hosts.front() + ".");
+    } else if (named || is_explicit) {
+      return fail(
+          ErrorKind::precondition,
+          context.hosts.front() +
+              " is in no cluster of skep: select one with --context, or form a new one with "
+              "--context-name and an unused name");
+    }
+    return {};
+  }
+
+  static bool needs_archive(const Facts& facts) {
+    return !facts.is_member() && facts.installed != Installed::package;
+  }
+
+  Status check(Machine& machine) const {
+    SKEP_TRY(machine.check());
+    if (needs_archive(machine.facts()))
+      SKEP_TRY(archive_for(archives_, machine.facts().architecture));
+    return {};
+  }
+
+  // Lets an account with sudo use skepd's socket, as a context needs. It was root in effect before.
+  static Status admit_user(Machine& machine) {
+    SKEP_TRY(machine.run(R"([ -z "${SUDO_USER-}" ] || gpasswd --add "$SUDO_USER" skep)"));
+    return {};
+  }
+
+  Status make_plan() {
+    // The first machine may have formed the cluster in an interrupted run, or on another computer.
+    if (!manager_ && machines_.front().facts().is_manager) {
+      SKEP_TRY(admit_user(machines_.front()));
+      manager_ = daemons_.front();
+      say("Adding to the cluster of " + machines_.front().name() + ".");
+    }
+    if (manager_) SKEP_TRY(read_cluster());
+    std::vector<Facts> facts;
+    for (const Machine& machine : machines_)
+      facts.emplace_back(machine.facts()).dialled = dialled_address(machine.target());
+    SKEP_TRY_ASSIGN(plan_, plan_entries(facts, cluster_, options_.choices));
+    if (std::chrono::abs(facts.front().clock_ahead) > kClockSkewMax)
+      say("WARNING: the machines' clocks differ from this computer's: see `timedatectl`", stderr);
+    return {};
+  }
+
+  Status read_cluster() {
+    SKEP_TRY_ASSIGN(swarm_, manager_->get("/swarm"));
+    if (text_at(swarm_, "/JoinTokens/Worker").empty())
+      return fail(ErrorKind::denied, "adding machines needs the role admin: use such a context");
+    cluster_.is_encrypted = flag_at(swarm_, "/Spec/EncryptionConfig/EncryptNetworks");
+    cluster_.data_path_port = integer_at(swarm_, "/DataPathPort");
+    SKEP_TRY_ASSIGN(cluster_.nodes, read_nodes(*manager_));
+    SKEP_TRY_ASSIGN(const Json info, manager_->get("/info"));
+    cluster_.clock_ahead = std::chrono::floor<std::chrono::seconds>(
+        model::time_or_unset(text_at(info, "/SystemTime")) - now());
+    return {};
+  }
+
+  Strings manager_addresses() const {
+    Strings addresses;
+    for (const Node& node : cluster_.nodes) {
+      if (node.is_reachable) addresses.push_back(node.manager_address);
+    }
+    return addresses;
+  }
+
+  Status probe(Machine& machine, size_t index) const {
+    Strings addresses = machine.facts().is_member() ? Strings() : manager_addresses();
+    for (const Entry& other : plan_.entries) {
+      if (other.as_manager && &other != &plan_.entries[index])
+        addresses.push_back(other.address.str() + ":" + kManagerPort);
+    }
+    return machine.probe(addresses);
+  }
+
+  Status install(Machine& machine) const {
+    if (needs_archive(machine.facts())) {
+      SKEP_TRY_ASSIGN(const Archive archive, archive_for(archives_, machine.facts().architecture));
+      if (archive.build != machine.facts().build) SKEP_TRY(machine.install(archive));
+    }
+    return admit_user(machine);
+  }
+
+  // Sends the machine's daemon an init or a join, with its addresses, and surveys it again.
+  Status send_entry(size_t index, const char* path, Json body) {
+    body["ListenAddr"] = std::string("0.0.0.0:") + kManagerPort;
+    body["AdvertiseAddr"] = plan_.entries[index].address.str();
+    const Result<Json> sent = daemons_[index].exchange(
+        Method::post, path, compact(body),
+        {.timeout = std::chrono::ceil<std::chrono::milliseconds>(options_.timeout)});
+    SKEP_TRY(machines_[index].survey());
+    // A join that has timed out goes on in the background, once the node has its id.
+    if (!machines_[index].facts().node.empty()) return {};
+    return fail(sent ? Error{ErrorKind::unavailable, "skepd has stopped: see `journalctl -u skepd`"}
+                     : sent.error());
+  }
+
+  Status form_cluster() {
+    Machine& first = machines_.front();
+    first.report("forming a cluster at " + plan_.entries.front().address.str() +
+                 (plan_.encrypts ? ", with encrypted networks" : ""));
+    Json body;
+    if (plan_.encrypts) body["Spec"]["EncryptionConfig"]["EncryptNetworks"] = true;
+    const Status formed = send_entry(0, "/swarm/init", body);
+    if (!formed) return fail(formed.error().within(first.name()));
+    manager_ = daemons_.front();
+    return {};
+  }
+
+  Status create_context() const {
+    SKEP_TRY(save_context({context_, {machines_.front().target().url()}, "A cluster of skep"}));
+    SKEP_TRY(use_context(context_));
+    SKEP_TRY_ASSIGN(const Context effective, Daemon().context());
+    say(effective.name == context_
+            ? "The context " + context_ + " is now the current one of skep and docker."
+            : "To use the new context " + context_ +
+                  ", unset SKEP_HOST, DOCKER_HOST and DOCKER_CONTEXT.");
+    return {};
+  }
+
+  Status enter(Machine& machine, size_t index) {
+    if (!machine.facts().is_member()) {
+      const Entry& entry = plan_.entries[index];
+      machine.report(fmt::format("joining as a {} at {}", entry.as_manager ? "manager" : "worker",
+                                 entry.address.str()));
+      const char* token = entry.as_manager ? "/JoinTokens/Manager" : "/JoinTokens/Worker";
+      const Json body = {{"JoinToken", text_at(swarm_, token)},
+                         {"RemoteAddrs", manager_addresses()}};
+      if (const Status joined = send_entry(index, "/swarm/join", body); !joined) {
+        return fail(joined.error().kind,
+                    "it can't join (" + joined.error().message + "): check that it reaches " +
+                        model::join(manager_addresses(), " and ") + " over TCP");
+      }
+    }
+    return machine.wait_until([&] { return record(machine, daemons_[index]); });
+  }
+
+  // Stores the machine's ssh target, once its node is up. A manager's target will be sent the unlock
+  // key. So a machine must prove that it is a manager, and never replaces a node's target.
+  Status record(Machine& machine, const Daemon& own) const {
+    SKEP_TRY_ASSIGN(const Node node, read_node(*manager_, machine.facts().node));
+    if (!is_up(node)) {
+      return fail(ErrorKind::unavailable,
+                  fmt::format("it isn't {} yet: open TCP {} between it and the managers",
+                              node.is_ready ? "reachable" : "ready", kManagerPort));
+    }
+    if (node.is_manager) {
+      SKEP_TRY_ASSIGN(const Json swarm, own.get("/swarm"));
+      if (text_at(swarm, "/JoinTokens/Manager") != text_at(swarm_, "/JoinTokens/Manager"))
+        return fail(ErrorKind::denied, "it can't prove that it is the manager " + node.name);
+    }
+    if (node.ssh_target.empty()) {
+      SKEP_TRY(set_node_field(*manager_, node.id, "SSHTarget", machine.target().str()));
+    } else if (node.ssh_target != machine.target().str()) {
+      machine.report("its ssh target stays " + node.ssh_target + "; `skep node update` changes it");
+    }
+    machine.report(
+        fmt::format("ready as the {} {}", node.is_manager ? "manager" : "worker", node.name));
+    return {};
+  }
+
+  // UDP can't be probed before the join, since nothing would answer.
+  Status probe_tunnels() const {
+    SKEP_TRY_ASSIGN(const Json checked, manager_->post("/skep/v1/net/check"));
+    for (const Json& node : array_at(checked, "/nodes")) {
+      for (const Json& finding : array_at(node, "/findings")) {
+        const std::string state = text_at(finding, "/state");
+        if (state != "unreachable" && state != "small_mtu") continue;
+        return refuse_if_any({fmt::format(
+            "all have joined, but {}: {}, and run `skep net check`", text_at(finding, "/text"),
+            state == "small_mtu" ? "correct the MTU" : "open that port in both directions")});
+      }
+    }
+    return {};
+  }
+
+  Status finish() {
+    SKEP_TRY_ASSIGN(Nodes nodes, read_nodes(*manager_));
+    std::erase_if(nodes, [](const Node& node) { return node.is_absent; });
+    SKEP_TRY(refresh_context(context_, nodes));
+    say("Probing the ports between the nodes.");
+    SKEP_TRY(machines_.front().expect([&] { return probe_tunnels(); }));
+    say(fmt::format("The cluster is ready. Nodes: {}, managers: {}.", nodes.size(),
+                    std::ranges::count_if(nodes, &Node::is_manager)));
+    if (nodes.size() >= 3 && has_few_managers(nodes))
+      say("With three managers it would survive the loss of one: see `skep node promote`.");
+    return {};
+  }
+
+  const Options& options_;
+  Machines machines_;
+  const Archives archives_;
+  std::vector<Daemon> daemons_;    // each machine's own
+  std::optional<Daemon> manager_;  // none until the cluster exists
+  std::string context_;
+  bool is_context_new_ = true;
+  Json swarm_;  // the response to GET /swarm, with the join tokens
+  Destination cluster_;
+  Plan plan_;
+};
+
+}  // namespace
+
+Status add_machines(const Daemon& selected, const Options& options, const Strings& targets) {
+  const std::optional<std::string>& role = options.choices.role;
+  if (role && role != "manager" && role != "worker")
+    return fail(ErrorKind::invalid, "--role must be manager or worker");
+  Machines machines;
+  for (const std::string& text : targets) {
+    SKEP_TRY_ASSIGN(const SshTarget target, SshTarget::parse(text));
+    machines.emplace_back(target.str(), target, options.timeout);
+  }
+  SKEP_TRY_ASSIGN(Archives archives, read_archives(options.archives));
+  return Addition(options, std::move(machines), std::move(archives)).run(selected);
+}
+
+}  // namespace skep::cli::machine

@@ -1,0 +1,28 @@
+// Finds and verifies the archives of skep that are to be installed, one for each architecture.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <vector>
+
+#include "core/base/result.hpp"
+
+namespace skep::cli::machine {
+
+// An archive whose checksum was right. All but the path and the checksum is from its skep/release.
+struct Archive {
+  std::string path;
+  std::string sha256;  // in hex, as computed here
+  std::string version;
+  std::string architecture;
+  std::string build;
+};
+using Archives = std::vector<Archive>;
+
+// Reads the archives at `paths`. Without paths it looks for those of this program's version, and
+// may find none. Blocks. Errors: invalid if one is damaged, or if they don't belong together.
+Result<Archives> read_archives(std::vector<std::string> paths);
+
+// Errors: not_found.
+Result<Archive> archive_for(const Archives& archives, const std::string& architecture);
+
+}  // namespace skep::cli::machine

@@ -1,0 +1,98 @@
+// Reads and changes nodes through a manager's API.
+// SPDX-License-Identifier: Apache-2.0
+#include "cli/machine/cluster.hpp"
+
+#include <fmt/core.h>
+
+#include <nlohmann/json.hpp>
+
+#include "cli/client/contexts.hpp"
+
+namespace skep::cli::machine {
+
+Result<bool> is_skepd(const Daemon& daemon) {
+  SKEP_TRY_ASSIGN(const Json version, daemon.get("/version"));
+  return text_at(version, "/Platform/Name") == "skep";
+}
+
+Result<Nodes> read_nodes(const Daemon& manager) {
+  SKEP_TRY_ASSIGN(const Json listed, manager.get("/nodes"));
+  Nodes nodes;
+  for (const Json& node : listed) nodes.push_back(parse_node(node));
+  return nodes;
+}
+
+Result<Node> read_node(const Daemon& manager, const std::string& name) {
+  return manager.get("/nodes/" + url_escape(name)).map(parse_node);
+}
+
+Result<Health> read_health(const Daemon& manager) {
+  SKEP_TRY_ASSIGN(const Json status, manager.get("/skep/v1/status"));
+  SKEP_TRY_ASSIGN(const Json services, manager.get("/services?status=1"));
+  return parse_health(services, status);
+}
+
+Status set_node_field(const Daemon& manager, const std::string& id, const char* field,
+                      const std::string& value) {
+  const std::string path = "/nodes/" + url_escape(id);
+  SKEP_TRY_ASSIGN(const Json node, manager.get(path));
+  Json spec = value_at(node, "/Spec");
+  if (!spec.is_object()) return fail(ErrorKind::internal, "the manager's answer is no node");
+  if (std::exchange(spec[field], value) == value) return {};
+  SKEP_TRY(manager.post(
+      fmt::format("{}/update?version={}", path, integer_at(node, "/Version/Index")), spec));
+  return {};
+}
+
+Result<Nodes> select_nodes(const Daemon& manager, const std::vector<std::string>& names) {
+  SKEP_TRY_ASSIGN(const bool is_ours, is_skepd(manager));
+  if (!is_ours)
+    return fail(ErrorKind::precondition,
+                "this daemon isn't skepd: select a cluster with --context");
+  Nodes nodes;
+  if (names.empty()) {
+    SKEP_TRY_ASSIGN(nodes, read_nodes(manager));
+    std::erase_if(nodes, [](const Node& node) { return node.is_absent; });
+  }
+  for (const std::string& name : names) {
+    SKEP_TRY_ASSIGN(const Node node, read_node(manager, name));
+    if (!find_node(nodes, node.id)) nodes.push_back(node);
+  }
+  return in_safe_order(std::move(nodes));
+}
+
+Result<Machines> reach_nodes(const Nodes& nodes, model::Nanoseconds timeout) {
+  Machines machines;
+  std::vector<std::string> problems;
+  for (const Node& node : nodes) {
+    if (const Result<SshTarget> target = SshTarget::parse(node.ssh_target)) {
+      machines.emplace_back(node.name, *target, timeout);
+    } else {
+      problems.push_back(node.name +
+                         ": it has no ssh target: record one with `skep machine add USER@HOST`");
+    }
+  }
+  SKEP_TRY(refuse_if_any(problems));
+  SKEP_TRY(survey_all(machines, [&](Machine& machine, size_t i) {
+    return is_same_node(nodes[i], machine.facts());
+  }));
+  return machines;
+}
+
+Status refresh_context(const std::string& name, const Nodes& nodes) {
+  if (name == kDefaultContext) return {};
+  SKEP_TRY_ASSIGN(Context context, read_context(name));
+  if (!context.made_by_skep || !context.hosts.front().starts_with("ssh://")) return {};
+  for (const Node& node : nodes) {
+    const Result<SshTarget> target = SshTarget::parse(node.ssh_target);
+    if (!target) continue;  // it has joined by hand
+    if (!node.is_manager) {
+      std::erase(context.hosts, target->url());
+    } else if (std::ranges::count(context.hosts, target->url()) == 0) {
+      context.hosts.push_back(target->url());
+    }
+  }
+  return context.hosts.empty() ? Status() : save_context(context);
+}
+
+}  // namespace skep::cli::machine

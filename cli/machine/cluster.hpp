@@ -1,0 +1,34 @@
+// What the commands of `skep machine` ask of a manager. All calls block.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include "cli/client/daemon.hpp"
+#include "cli/machine/machine.hpp"
+#include "cli/machine/safety.hpp"
+
+namespace skep::cli::machine {
+
+// Whether the daemon is skepd, and not Docker's.
+Result<bool> is_skepd(const Daemon& daemon);
+
+// Each of these returns the daemon's error if it is no manager, or has no leader.
+Result<Nodes> read_nodes(const Daemon& manager);
+Result<Node> read_node(const Daemon& manager, const std::string& name);
+Result<Health> read_health(const Daemon& manager);
+
+// Sets one field of a node's spec, such as "Role".
+Status set_node_field(const Daemon& manager, const std::string& id, const char* field,
+                      const std::string& value);
+
+// The nodes with these names or ids, or all if there are no names, in_safe_order().
+Result<Nodes> select_nodes(const Daemon& manager, const std::vector<std::string>& names);
+
+// Logs in to the nodes' machines, surveys them, and makes sure that each is its node. They are in
+// the order of `nodes`. Errors: precondition, with a line for each node that fails.
+Result<Machines> reach_nodes(const Nodes& nodes, model::Nanoseconds timeout);
+
+// Adds the managers among `nodes` to a context's hosts, and takes the workers out. Does nothing to a
+// context that skep hasn't made or that doesn't use ssh, or if no host would remain.
+Status refresh_context(const std::string& name, const Nodes& nodes);
+
+}  // namespace skep::cli::machine

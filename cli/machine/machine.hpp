@@ -1,0 +1,76 @@
+// A machine on which `skep machine` runs scripts as root, over ssh, and reports its progress.
+//
+// Scripts are constants of this program. Secrets, and whatever a machine has reported, travel on
+// their standard input. All calls block, and no error names the machine: on_each() adds the name.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <functional>
+
+#include "cli/client/ssh.hpp"
+#include "cli/machine/archives.hpp"
+#include "cli/machine/facts.hpp"
+
+namespace skep::cli::machine {
+
+// One thread at a time.
+class Machine {
+ public:
+  // `name` begins its lines of progress. `timeout` limits each script and each wait.
+  Machine(std::string name, SshTarget target, model::Nanoseconds timeout)
+      : name_(std::move(name)), target_(std::move(target)), timeout_(timeout) {}
+
+  const std::string& name() const { return name_; }
+  const SshTarget& target() const { return target_; }
+  // What the last survey() has found.
+  const Facts& facts() const { return facts_; }
+
+  // Logs in unless it is logged in. ssh may prompt.
+  Status log_in();
+  // Runs a script with `sh -e`, and returns what it has printed. Errors: as for a login; denied
+  // without root; unknown_outcome if the link dies; deadline; precondition, with the script's last
+  // line, if it fails.
+  Result<std::string> run(const std::string& script, std::string_view input = {});
+
+  // Reads the facts anew.
+  Status survey();
+  // Errors: precondition if the system can't run skep (packaging/check).
+  Status check();
+  // Errors: unavailable if a firewall blocks one of the managers' addresses, each HOST:PORT.
+  Status probe(const std::vector<std::string>& managers);
+  // Copies the archive and runs its installer, which starts or restarts skepd.
+  Status install(const Archive& archive);
+
+  // Prints a line of progress, unless it repeats the last one.
+  void report(const std::string& text);
+  // Repeats `attempt` until it succeeds, and reports its errors. Returns the last one at the timeout.
+  Status wait_until(const std::function<Status()>& attempt) { return retry(attempt, timeout_); }
+  // The same with a tenth of the time, for what should be so already.
+  Status expect(const std::function<Status()>& attempt) { return retry(attempt, timeout_ / 10); }
+
+ private:
+  Status retry(const std::function<Status()>& attempt, model::Nanoseconds limit);
+  Result<std::string> run_with_file(const std::string& script, int input);
+  Result<int> watch(os::Child& ssh, const os::Command& command);
+
+  std::string name_;
+  SshTarget target_;
+  model::Nanoseconds timeout_;
+  std::unique_ptr<SshLogin> login_;
+  Facts facts_;
+  std::string reported_;
+};
+using Machines = std::vector<Machine>;
+
+// Calls `step` with each machine and its index, several at a time. A failure doesn't stop the
+// others. The error has a line for each machine that has failed.
+Status on_each(Machines& machines, const std::function<Status(Machine&, size_t)>& step);
+
+// Logs in to one machine after the other, so that ssh's questions don't mix. Then surveys them, and
+// calls `check` as on_each() does. One error names all machines that have failed at any point.
+Status survey_all(Machines& machines, const std::function<Status(Machine&, size_t)>& check);
+
+// The IPv4 address that ssh calls for this target, or none if this computer can't tell.
+model::Ipv4 dialled_address(const SshTarget& target);
+
+}  // namespace skep::cli::machine

@@ -1,0 +1,163 @@
+// `skep machine rm`: drains and demotes nodes, has them leave, and uninstalls skep.
+//
+// A node's row is removed last, because a second run needs its ssh target.
+// SPDX-License-Identifier: Apache-2.0
+#include <nlohmann/json.hpp>
+
+#include "cli/client/contexts.hpp"
+#include "cli/machine/commands.hpp"
+#include "cli/output/terminal.hpp"
+#include "cli/values.hpp"
+
+namespace skep::cli::machine {
+namespace {
+
+constexpr size_t kVolumeListCharactersMax = 300;
+
+// Errors: precondition if the node has data that the cluster would lose, or if it can't tell.
+Status check_volumes(const Daemon& manager, const Node& node, const Options& options) {
+  if (options.abandon_volumes || node.is_absent) return {};
+  const Result<Json> volumes = manager.on_node(node.id).get("/volumes");
+  if (!volumes) {
+    return fail(ErrorKind::precondition, "its volumes can't be listed (" + volumes.error().message +
+                                             "): bring it back, or pass --abandon-volumes");
+  }
+  const Strings names = volumes_at_stake(*volumes);
+  if (names.empty()) return {};
+  return fail(ErrorKind::precondition,
+              "it has local volumes (" +
+                  ellipsis(model::join(names, ", "), kVolumeListCharactersMax) +
+                  "): move them with `skep volume move`, or pass --abandon-volumes");
+}
+
+// Returns a manager that outlasts the removal of `leaving`. That is `selected`, if possible.
+Result<Daemon> lasting_manager(const Daemon& selected, const Nodes& all, const Nodes& leaving) {
+  SKEP_TRY_ASSIGN(const Json info, selected.get("/info"));
+  if (!find_node(leaving, text_at(info, "/Swarm/NodeID"))) return selected;
+  for (const Node& node : all) {
+    if (node.is_reachable && !node.ssh_target.empty() && !find_node(leaving, node.id))
+      return Daemon{.host = "ssh://" + node.ssh_target};
+  }
+  return fail(ErrorKind::precondition,
+              "no reachable manager with an ssh target would remain: promote another node first");
+}
+
+// Succeeds once the node runs no task and holds no cluster volume.
+Status is_vacated(const Daemon& manager, const Node& node) {
+  SKEP_TRY_ASSIGN(const std::string filters, filters_value({"node=" + node.id}));
+  SKEP_TRY_ASSIGN(const Json tasks, manager.get("/tasks?filters=" + filters));
+  for (const Json& task : tasks) {
+    if (model::is_among(text_at(task, "/Status/State"), "starting running"))
+      return fail(ErrorKind::busy, "it still runs tasks: see `skep node ps " + node.id + "`");
+  }
+  SKEP_TRY_ASSIGN(const Json volumes, manager.get("/volumes"));
+  for (const Json& volume : array_at(volumes, "/Volumes")) {
+    for (const Json& use : array_at(volume, "/ClusterVolume/PublishStatus")) {
+      if (text_at(use, "/NodeID") == node.id)
+        return fail(ErrorKind::busy,
+                    "it still has a cluster volume: see `skep volume ls --cluster`");
+    }
+  }
+  return {};
+}
+
+Status drain(const Daemon& manager, Machine& machine, const Node& node) {
+  if (!node.is_ready) return {};
+  machine.report("draining");
+  SKEP_TRY(set_node_field(manager, node.id, "Availability", "drain"));
+  return machine.wait_until([&] { return is_vacated(manager, node); });
+}
+
+// The managers themselves refuse a demotion that would cost the quorum.
+Status demote(const Daemon& manager, Machine& machine, const Node& node) {
+  if (!node.is_manager) return {};
+  machine.report("demoting");
+  SKEP_TRY(machine.expect([&] { return set_node_field(manager, node.id, "Role", "worker"); }));
+  return machine.wait_until([&]() -> Status {
+    SKEP_TRY_ASSIGN(const Node seen, read_node(manager, node.id));
+    if (!seen.is_manager) return {};
+    return fail(ErrorKind::busy, "it is still a manager: see `skep status`");
+  });
+}
+
+// One script does both, so it finishes even if the link dies.
+Status leave_and_uninstall(Machine& machine) {
+  const Facts& facts = machine.facts();
+  std::string script;
+  if (facts.state == "stopped") script += "systemctl start skepd\n";
+  if (facts.is_member()) script += "said=$(skep swarm leave --force)\n";
+  if (facts.installed == Installed::archive) script += "said=$(/opt/skep/uninstall)\n";
+  if (facts.installed == Installed::package) script += "said=$(dpkg --purge skep)\n";
+  machine.report("leaving and uninstalling");
+  SKEP_TRY(machine.run(script));
+  return {};
+}
+
+// One run of the command.
+struct Removal {
+  Status remove(Machine& machine, const Node& node) const {
+    SKEP_TRY_ASSIGN(const Health before, read_health(manager));
+    SKEP_TRY(drain(manager, machine, node));
+    if (node.id == last_node) return leave_and_uninstall(machine);
+    // Tasks that fit no other node mustn't prevent the removal, so the wait is short.
+    const Status moved = !last_node.empty() ? Status() : machine.expect([&]() -> Status {
+      SKEP_TRY_ASSIGN(const Health health, read_health(manager));
+      return is_healthy(health, before, OldProblems::ignore);
+    });
+    if (!moved) say("WARNING: " + moved.error().message, stderr);
+    // The context changes first: if it led to a demoted manager, no second run would be possible.
+    SKEP_TRY_ASSIGN(Nodes after, read_nodes(manager));
+    for (Node& one : after) one.is_manager &= one.id != node.id;
+    SKEP_TRY(refresh_context(context.name, after));
+    SKEP_TRY(demote(manager, machine, node));
+    SKEP_TRY(leave_and_uninstall(machine));
+    SKEP_TRY(manager.del("/nodes/" + url_escape(node.id) + "?force=1"));
+    return {};
+  }
+
+  Daemon manager;
+  Context context;
+  std::string last_node;  // its id, if the whole cluster ends
+};
+
+}  // namespace
+
+Status remove_machines(const Daemon& selected, const Options& options, const Strings& names) {
+  SKEP_TRY_ASSIGN(const Nodes nodes, select_nodes(selected, names));
+  SKEP_TRY_ASSIGN(const Nodes all, select_nodes(selected, {}));
+  const bool ends_cluster = std::ranges::all_of(
+      all, [&](const Node& one) { return find_node(nodes, one.id) != nullptr; });
+  if (ends_cluster && !options.force) {
+    return fail(ErrorKind::precondition,
+                "without these nodes the cluster ends, with all its services and secrets: pass "
+                "--force if you want that");
+  }
+  Removal removal{.last_node = ends_cluster ? nodes.back().id : ""};
+  SKEP_TRY_ASSIGN(removal.context, selected.context());
+  SKEP_TRY_ASSIGN(removal.manager,
+                  lasting_manager(selected, all, Nodes(nodes.begin(), nodes.end() - ends_cluster)));
+  Result<Machines> machines = reach_nodes(nodes, options.timeout);
+  if (!machines) {
+    return fail(
+        machines.error().kind,
+        machines.error().message + "\nFor a machine that is gone for good, use `skep node rm`.");
+  }
+  SKEP_TRY(on_each(*machines, [&](Machine&, size_t i) {
+    return check_volumes(removal.manager, nodes[i], options);
+  }));
+
+  for (const Node& node : nodes) {  // no task may move to a node that is removed next
+    if (!node.is_drained)
+      SKEP_TRY(set_node_field(removal.manager, node.id, "Availability", "pause"));
+  }
+  for (size_t i = 0; i < nodes.size(); ++i) {
+    const Status removed = removal.remove((*machines)[i], nodes[i]);
+    if (!removed) return refuse_if_any({removed.error().within(nodes[i].name).message});
+    (*machines)[i].report("removed");
+  }
+  const Context& context = removal.context;
+  if (!ends_cluster || context.name == kDefaultContext || !context.made_by_skep) return {};
+  return remove_context(context.name);
+}
+
+}  // namespace skep::cli::machine

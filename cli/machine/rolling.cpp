@@ -1,0 +1,238 @@
+// `skep machine upgrade` and `reboot`: restart one node after the other, while the cluster is healthy.
+//
+// The managers' view lags behind a restart: a node stays Ready for as long as its lease lasts. So
+// the machine itself must say that it is back, before the managers are asked.
+// SPDX-License-Identifier: Apache-2.0
+#include <nlohmann/json.hpp>
+
+#include "cli/clock.hpp"
+#include "cli/commands/swarm_lock.hpp"
+#include "cli/machine/commands.hpp"
+#include "cli/output/terminal.hpp"
+#include "core/base/time_text.hpp"
+#include "sdk/os/files.hpp"
+
+namespace skep::cli::machine {
+namespace {
+
+// The cluster must be healthy in this many checks in a row, a second apart. That outlasts a lease
+// and a round of probes, and finds a daemon or task that fails right after its start.
+constexpr int kHealthyChecks = 7;
+
+// What differs between an upgrade and a reboot.
+struct Restart {
+  // Returns whether the machine needs the restart, or why it can't have it. Changes nothing.
+  std::function<Result<bool>(Machine&)> is_needed;
+  std::function<Status()> prepare;  // if set, it runs once, before the first restart
+  std::function<Status(Machine&)> run;
+  bool may_pause_cluster = false;  // if it has so few managers that this can't be avoided
+  std::string advice;              // after a failure; the nodes that weren't restarted follow it
+};
+
+// One pass over the nodes. The references must outlive it.
+class Rolling {
+ public:
+  Rolling(const Daemon& manager, const Options& options, const Restart& restart)
+      : manager_(manager), options_(options), restart_(restart) {}
+
+  Status run(const Strings& names) {
+    SKEP_TRY_ASSIGN(const Nodes nodes, select_nodes(manager_, names));
+    SKEP_TRY(ask_for_key(nodes));
+    SKEP_TRY_ASSIGN(Machines machines, reach_nodes(nodes, options_.timeout));
+    SKEP_TRY_ASSIGN(start_, read_health(manager_));
+    SKEP_TRY_ASSIGN(const Nodes all, read_nodes(manager_));
+    Strings pending(nodes.size());  // each node's name, for as long as it needs a restart
+    SKEP_TRY(on_each(machines, [&](Machine& machine, size_t i) -> Status {
+      SKEP_TRY_ASSIGN(const bool is_needed, restart_.is_needed(machine));
+      if (is_needed) pending[i] = nodes[i].name;
+      if (is_needed && has_few_managers(all)) SKEP_TRY(can_spare(all, nodes[i]));
+      return unlock(machine, nodes[i]);  // an interrupted run may have left it locked
+    }));
+    for (size_t i = 0; i < nodes.size(); ++i) {
+      if (pending[i].empty()) continue;
+      Status status = await_turn(machines[i], nodes[i]);
+      if (status) {
+        if (!std::exchange(has_begun_, true) && restart_.prepare) SKEP_TRY(restart_.prepare());
+        pending[i].clear();
+        status = restart(machines[i], nodes[i]);
+      }
+      if (!status) return stop(status.error().within(nodes[i].name), pending);
+    }
+    // An earlier run may have stopped at its last node.
+    return has_begun_ ? Status() : machines.at(0).expect([&] { return may_go_on(); });
+  }
+
+ private:
+  // An administrator could just read the key. Asking makes sure that the user has it, before a
+  // restart may lock the last manager that could tell it.
+  Status ask_for_key(const Nodes& nodes) {
+    SKEP_TRY_ASSIGN(const Json answer, manager_.get("/swarm/unlockkey"));
+    const std::string key = text_at(answer, "/UnlockKey");
+    if (key.empty() || std::ranges::none_of(nodes, &Node::is_manager)) return {};
+    SKEP_TRY_ASSIGN(unlock_key_, read_unlock_key(STDIN_FILENO));
+    if (unlock_key_ == key) return {};
+    return fail(
+        ErrorKind::denied,
+        "restarted managers need the unlock key: enter the one that `skep swarm unlock-key` shows");
+  }
+
+  Status unlock(Machine& machine, const Node& node) const {
+    // A worker may only pretend to be locked.
+    if (!node.is_manager || machine.facts().state != "locked") return {};
+    machine.report("unlocking");
+    SKEP_TRY(machine.run("skep swarm unlock", unlock_key_));
+    return machine.survey();
+  }
+
+  Status can_spare(const Nodes& nodes, const Node& node) const {
+    return restart_.may_pause_cluster && has_few_managers(nodes) ? Status()
+                                                                 : keeps_quorum(nodes, node.id);
+  }
+
+  Status check_health() const {
+    SKEP_TRY_ASSIGN(const Health health, read_health(manager_));
+    return is_healthy(health, start_,
+                      options_.ignore_problems ? OldProblems::ignore : OldProblems::count);
+  }
+
+  Status may_go_on() const {
+    return check_health().map_error([](const Error& error) {
+      return Error{error.kind, error.message + ": mend that first, or pass --ignore-problems"};
+    });
+  }
+
+  Status await_turn(Machine& machine, const Node& node) const {
+    return machine.expect([&]() -> Status {
+      SKEP_TRY(machine.survey());  // the login may have ended while other nodes had their turn
+      SKEP_TRY_ASSIGN(const Nodes nodes, read_nodes(manager_));
+      SKEP_TRY(can_spare(nodes, node));
+      // The restart of a node that is down can only help.
+      const Node* current = find_node(nodes, node.id);
+      return current && !current->is_ready ? Status() : may_go_on();
+    });
+  }
+
+  Status is_back(Machine& machine, const Node& node) const {
+    SKEP_TRY(machine.survey());
+    SKEP_TRY(unlock(machine, node));
+    const Error away{ErrorKind::unavailable,
+                     "it isn't back in the cluster: see `journalctl -u skepd` on it"};
+    if (machine.facts().state != "active") return fail(away);
+    // A manager answers this only when it has caught up with the leader.
+    if (node.is_manager && !machine.run("skep node inspect self")) return fail(away);
+    SKEP_TRY_ASSIGN(const Node seen, read_node(manager_, node.id));
+    return is_up(seen) ? Status() : fail(away);
+  }
+
+  Status restart(Machine& machine, const Node& node) const {
+    SKEP_TRY(restart_.run(machine));
+    SKEP_TRY(machine.wait_until([&] { return is_back(machine, node); }));
+    int passed = 0;
+    SKEP_TRY(machine.wait_until([&]() -> Status {
+      const Status health = check_health();
+      passed = health ? passed + 1 : 0;
+      if (!health) return health;
+      if (passed >= kHealthyChecks) return is_back(machine, node);
+      return fail(ErrorKind::unavailable,
+                  "the cluster must stay healthy for a moment: see `skep status`");
+    }));
+    machine.report("healthy");
+    return {};
+  }
+
+  Status stop(const Error& error, Strings pending) const {
+    Strings lines = {error.message};
+    std::erase(pending, "");
+    if (has_begun_) lines.push_back(restart_.advice);
+    if (has_begun_ && !pending.empty())
+      lines.push_back("Remaining nodes: " + model::join(pending, " "));
+    return refuse_if_any(lines);
+  }
+
+  const Daemon& manager_;
+  const Options& options_;
+  const Restart& restart_;
+  std::string unlock_key_;
+  Health start_;
+  bool has_begun_ = false;
+};
+
+Status hold_feature_level(const Daemon& manager, bool holds) {
+  SKEP_TRY_ASSIGN(const Json swarm, manager.get("/swarm"));
+  Json spec = value_at(swarm, "/Spec");
+  spec["Orchestration"]["HoldFeatureLevel"] = holds;
+  return update_swarm(manager, swarm, spec);
+}
+
+std::string snapshot_name() {
+  const std::string time = model::time_text_nine(now());
+  return "skep-" + model::replace_all(time.substr(0, time.find('.')), ":", "") + ".snapshot";
+}
+
+Status reboot(Machine& machine) {
+  const std::string ending = machine.facts().boot_id;
+  machine.report("rebooting");
+  const Result<std::string> asked = machine.run("systemctl reboot");
+  // The reboot may end the connection before the answer arrives.
+  if (!asked && asked.error().kind != ErrorKind::unknown_outcome) return fail(asked.error());
+  return machine.wait_until([&]() -> Status {
+    SKEP_TRY_ASSIGN(const std::string boot_id, machine.run("cat /proc/sys/kernel/random/boot_id"));
+    if (!boot_id.starts_with(ending)) return {};
+    return fail(ErrorKind::unavailable, "it is shutting down: see `systemctl list-jobs` on it");
+  });
+}
+
+}  // namespace
+
+Status upgrade_machines(const Daemon& selected, const Options& options, const Strings& names) {
+  SKEP_TRY_ASSIGN(const Archives archives, read_archives(options.archives));
+  Restart upgrade{.may_pause_cluster = true,  // for a few seconds, and no container stops
+                  .advice =
+                      "The upgrade has stopped. Run it again to go on, or go back with `skep "
+                      "machine upgrade --ignore-problems --archive OLD`."};
+  upgrade.is_needed = [&](Machine& machine) -> Result<bool> {
+    if (machine.facts().installed == Installed::package)
+      return fail(ErrorKind::precondition,
+                  "it has skep's .deb: upgrade it with apt and name only other nodes, or switch it "
+                  "to the archive");
+    SKEP_TRY(machine.check());
+    SKEP_TRY_ASSIGN(const Archive archive, archive_for(archives, machine.facts().architecture));
+    if (archive.build != machine.facts().build) return true;
+    machine.report("already runs " + archive.path);
+    return false;
+  };
+  upgrade.prepare = [&]() -> Status {
+    SKEP_TRY(save_snapshot(selected, options.snapshot.value_or(snapshot_name()),
+                           options.passphrase_file));
+    return hold_feature_level(selected, /*holds=*/true);
+  };
+  upgrade.run = [&](Machine& machine) -> Status {
+    SKEP_TRY_ASSIGN(const Archive archive, archive_for(archives, machine.facts().architecture));
+    return machine.install(archive);
+  };
+  SKEP_TRY(Rolling(selected, options, upgrade).run(names));
+  if (!names.empty()) {
+    say("To finish the upgrade, run the command without names. Until then each node can go back.");
+    return {};
+  }
+  SKEP_TRY(hold_feature_level(selected, /*holds=*/false));
+  say("All nodes run skep " + archives.front().version + ".");
+  return {};
+}
+
+Status reboot_machines(const Daemon& selected, const Options& options, const Strings& names) {
+  const std::string own_boot = os::read_or_empty("/proc/sys/kernel/random/boot_id");
+  const auto is_needed = [&](Machine& machine) -> Result<bool> {
+    if (!own_boot.starts_with(machine.facts().boot_id)) return true;
+    return fail(ErrorKind::precondition,
+                "its reboot would end this command: run it on another computer");
+  };
+  const Restart restart{
+      .is_needed = is_needed,
+      .run = &reboot,
+      .may_pause_cluster = options.force,
+      .advice = "The reboots have stopped. To go on, name the nodes that remain."};
+  return Rolling(selected, options, restart).run(names);
+}
+
+}  // namespace skep::cli::machine

@@ -1,0 +1,113 @@
+// The rules of `skep machine upgrade`, `reboot` and `rm`.
+// SPDX-License-Identifier: Apache-2.0
+#include "cli/machine/safety.hpp"
+
+#include <fmt/core.h>
+
+#include <algorithm>
+#include <nlohmann/json.hpp>
+#include <tuple>
+
+#include "core/base/text.hpp"
+
+namespace skep::cli::machine {
+namespace {
+
+// With a restart delay this long, a service runs periodically. `skep status` has the same rule.
+constexpr model::Nanoseconds kPeriodicDelayMin = std::chrono::minutes(1);
+
+int64_t count_members(const Nodes& nodes) {
+  return std::ranges::count_if(nodes, [](const Node& one) { return !one.manager_address.empty(); });
+}
+
+}  // namespace
+
+bool is_up(const Node& node) {
+  return node.is_ready && (!node.is_manager || node.is_reachable);
+}
+
+Nodes in_safe_order(Nodes nodes) {
+  std::ranges::sort(nodes, {}, [](const Node& node) {
+    return std::tuple(is_up(node), node.is_manager, node.is_leader, node.name);
+  });
+  return nodes;
+}
+
+bool has_few_managers(const Nodes& nodes) {
+  return count_members(nodes) < 3;
+}
+
+Status keeps_quorum(const Nodes& nodes, const std::string& id) {
+  const int64_t others = std::ranges::count_if(
+      nodes, [&](const Node& node) { return node.is_reachable && node.id != id; });
+  if (others > count_members(nodes) / 2) return {};
+  return fail(ErrorKind::precondition,
+              fmt::format("without it only {} of {} managers are reachable, which is no quorum: {}",
+                          others, count_members(nodes),
+                          has_few_managers(nodes)
+                              ? "add managers, or accept with --force that no task moves meanwhile"
+                              : "bring the other managers back first"));
+}
+
+Status is_same_node(const Node& node, const Facts& machine) {
+  // A node that is stopped or has left can't tell its id.
+  if (machine.node.empty() ? !is_up(node) && (machine.is_member() || node.is_absent)
+                           : machine.node == node.id)
+    return {};
+  return fail(
+      ErrorKind::precondition,
+      fmt::format("{} doesn't answer as this node: check that skepd runs there, or run `skep "
+                  "node update --ssh-target USER@HOST {}`",
+                  node.ssh_target, node.id));
+}
+
+Health parse_health(const Json& services, const Json& status) {
+  Health health;
+  for (const Json& service : services) {
+    if (!value_at(service, "/JobStatus").is_null()) continue;
+    const Json& policy = value_at(service, "/Spec/TaskTemplate/RestartPolicy");
+    const std::string condition = text_at(policy, "/Condition");
+    health.services[text_at(service, "/ID")] = {
+        text_at(service, "/Spec/Name"), integer_at(service, "/ServiceStatus/RunningTasks"),
+        integer_at(service, "/ServiceStatus/DesiredTasks"),
+        condition == "none" || condition == "on-failure" ||
+            integer_at(policy, "/Delay") >= kPeriodicDelayMin.count()};
+  }
+  for (const Json& problem : array_at(status, "/Problems")) {
+    const std::string check = text_at(problem, "/Check"), why = text_at(problem, "/Why");
+    if (!model::is_among(check, "quorum nodes services volumes networks")) continue;
+    health.problems.emplace(check + " " + text_at(problem, "/ID"),
+                            text_at(problem, "/What") + (why.empty() ? "" : " (" + why + ")"));
+  }
+  return health;
+}
+
+Status is_healthy(const Health& now, const Health& start, OldProblems old) {
+  const bool ignores = old == OldProblems::ignore;
+  for (const auto& [key, text] : now.problems) {
+    if (!ignores || !start.problems.contains(key)) return fail(ErrorKind::unavailable, text);
+  }
+  for (const auto& [id, service] : now.services) {
+    int64_t needed = service.desired;
+    if (ignores || service.may_end)
+      needed = std::min(needed, start.services.contains(id) ? start.services.at(id).running : 0);
+    if (service.running >= needed) continue;
+    return fail(ErrorKind::unavailable, fmt::format("{} runs {} of {} tasks", service.name,
+                                                    service.running, service.desired));
+  }
+  return {};
+}
+
+std::vector<std::string> volumes_at_stake(const Json& volumes) {
+  std::vector<std::string> names;
+  for (const Json& volume : array_at(volumes, "/Volumes")) {
+    const std::string type = text_at(volume, "/Options/type");
+    const bool is_elsewhere = text_at(volume, "/Scope") == "global" || type.starts_with("nfs") ||
+                              type == "cifs" ||
+                              value_at(volume, "/Labels").contains("skep.spare-copy");
+    if (!is_elsewhere && type != "tmpfs") names.push_back(text_at(volume, "/Name"));
+  }
+  return names;
+}
+
+}  // namespace skep::cli::machine

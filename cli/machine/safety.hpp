@@ -1,0 +1,53 @@
+// Decides when a node may be restarted or removed: the order, the quorum, health and data. Pure.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <map>
+
+#include "cli/machine/facts.hpp"
+
+namespace skep::cli::machine {
+
+// Sorts nodes by how little their absence costs: those that are down, workers, followers, and the
+// leader. So a bad version shows on a worker first, and there is only one election.
+Nodes in_safe_order(Nodes nodes);
+
+// Whether the cluster has fewer than three managers, so that it can spare none.
+bool has_few_managers(const Nodes& nodes);
+// Errors: precondition unless a majority of the managers is reachable without the node `id`.
+Status keeps_quorum(const Nodes& nodes, const std::string& id);
+
+// Errors: precondition if the machine that answers at the node's ssh target isn't that node.
+Status is_same_node(const Node& node, const Facts& machine);
+
+// A service that is no job, and its numbers of tasks.
+struct Replicas {
+  std::string name;
+  int64_t running = 0;
+  int64_t desired = 0;
+  bool may_end = false;  // a task that has succeeded isn't restarted, or only much later
+};
+
+// A cluster's condition at one moment. It leaves out what a restart can neither cause nor worsen,
+// such as a full disk or a paused update.
+struct Health {
+  std::map<std::string, Replicas> services;     // by id
+  std::map<std::string, std::string> problems;  // of `skep status`, by check and object
+};
+
+// `services` and `status` are the responses to /services?status=1 and /skep/v1/status.
+Health parse_health(const Json& services, const Json& status);
+
+// Whether the node is ready and, if it is a manager, reachable.
+bool is_up(const Node& node);
+
+// Whether what was wrong at the start of a command is an obstacle.
+enum class OldProblems : uint8_t { count, ignore };
+// Errors: unavailable, with the first thing that is wrong `now`. Unlike in `skep status`, a task
+// that is only starting counts, since the next node may have the only one that serves.
+Status is_healthy(const Health& now, const Health& start, OldProblems old);
+
+// The names of the volumes whose data only this node has. `volumes` is its response to /volumes.
+std::vector<std::string> volumes_at_stake(const Json& volumes);
+
+}  // namespace skep::cli::machine
