@@ -7,6 +7,11 @@ skep_suite(cli_tests client_test.cpp framed_stream_test.cpp grammar_test.cpp mou
     skep_cli_stack
   TEST unit-cli)
 
+# The decisions of `skep machine`.
+skep_suite(cli_machine_tests machine_plan_test.cpp machine_safety_test.cpp
+  LINK skep_cli_machine
+  TEST unit-cli-machine)
+
 # Whole commands against a fake daemon that records requests.
 skep_suite(cli_command_tests fake_daemon.cpp plugin_command_test.cpp service_commands_test.cpp
   network_commands_test.cpp run_commands_test.cpp volume_commands_test.cpp

@@ -1,0 +1,87 @@
+// When `skep machine` may restart or remove a node.
+// SPDX-License-Identifier: Apache-2.0
+#include <catch2/catch.hpp>
+#include <nlohmann/json.hpp>
+
+#include "cli/machine/safety.hpp"
+
+using namespace skep;
+using namespace skep::cli::machine;
+using cli::Json;
+
+namespace {
+
+// A node for each letter: a leader, a follower, an unreachable manager or a worker. The ids count from 0.
+Nodes nodes_of(std::string_view kinds) {
+  Nodes nodes;
+  for (const char kind : kinds) {
+    Json node = {{"ID", std::to_string(nodes.size())}};
+    node["Description"]["Hostname"] = std::string(1, kind);
+    node["Status"]["State"] = "ready";
+    if (kind != 'w') {
+      node["ManagerStatus"] = {{"Addr", "10.1.0.1:2377"},
+                               {"Leader", kind == 'l'},
+                               {"Reachability", kind == 'u' ? "unreachable" : "reachable"}};
+    }
+    nodes.push_back(parse_node(node));
+  }
+  return nodes;
+}
+
+// A service of three replicas, and a problem of this check of `skep status`.
+Health health_with(int running, const char* check = "disks", const char* restart = "any") {
+  Json service = {{"ID", "web"}};
+  service["ServiceStatus"] = {{"RunningTasks", running}, {"DesiredTasks", 3}};
+  service["Spec"]["TaskTemplate"]["RestartPolicy"]["Condition"] = restart;
+  Json status;
+  status["Problems"][0]["Check"] = check;
+  return parse_health(Json::array({service}), status);
+}
+
+}  // namespace
+
+TEST_CASE("broken nodes go first, then workers and followers, and the leader last") {
+  std::string order;
+  for (const Node& node : in_safe_order(nodes_of("lfwuw"))) order += node.name;
+  CHECK(order == "uwwfl");
+}
+
+TEST_CASE("a node is spared only if a majority of the managers is reachable without it") {
+  for (const char* kinds : {"lff", "ulf", "wl", "wlfu", "flffu", "flff"})
+    CHECK(keeps_quorum(nodes_of(kinds), "0"));
+  for (const char* kinds : {"lww", "fl", "flu", "flfu", "flfuu"})
+    CHECK_FALSE(keeps_quorum(nodes_of(kinds), "0"));
+}
+
+TEST_CASE("a cluster is healthy once its tasks are back, and old problems count unless ignored") {
+  using enum OldProblems;
+  CHECK(is_healthy(health_with(3), health_with(3), count));
+  CHECK_FALSE(is_healthy(health_with(2), health_with(2), count));
+  CHECK(is_healthy(health_with(2), health_with(2), ignore));
+  CHECK_FALSE(is_healthy(health_with(1), health_with(2), ignore));
+  CHECK_FALSE(is_healthy(health_with(3, "nodes"), health_with(3, "nodes"), count));
+  CHECK(is_healthy(health_with(3, "nodes"), health_with(3, "nodes"), ignore));
+  CHECK_FALSE(is_healthy(health_with(3, "networks"), health_with(3, "nodes"), ignore));
+  const Health finished = health_with(0, "disks", "on-failure");
+  CHECK(is_healthy(finished, finished, count));
+  CHECK_FALSE(is_healthy(finished, health_with(3), count));
+}
+
+TEST_CASE("an ssh target that now leads to another machine isn't touched") {
+  Node node = nodes_of("w").front();
+  CHECK(is_same_node(node, {.state = "active", .node = "0"}));
+  CHECK_FALSE(is_same_node(node, {.state = "active", .node = "1"}));
+  CHECK_FALSE(is_same_node(node, {.state = "stopped"}));
+  node.is_ready = false;
+  CHECK(is_same_node(node, {.state = "stopped"}));
+  CHECK_FALSE(is_same_node(node, {}));
+  node.is_absent = true;
+  CHECK(is_same_node(node, {}));
+}
+
+TEST_CASE("only volumes whose data is nowhere else prevent a removal") {
+  const Json volumes = Json::parse(R"({"Volumes": [{"Name": "db", "Scope": "local"},
+      {"Name": "ceph", "Scope": "global"}, {"Name": "share", "Options": {"type": "nfs4"}},
+      {"Name": "moved", "Labels": {"skep.spare-copy": ""}}]})");
+  CHECK(volumes_at_stake(volumes) == std::vector<std::string>{"db"});
+}
