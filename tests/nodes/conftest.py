@@ -7,7 +7,7 @@ at a time. A failed test prints the end of each node's log. `./dev nodes -k WORD
 A file whose tests build on the same services has the mark `cluster` instead, and uses `node1`, `node2` and so on. Its
 tests that do lasting damage come last. pytest.ini explains the marks.
 
-pytest collects soak_NAME.py and release_NAME.py only by name: `./dev soak` and `./dev test --release` run them.
+pytest collects soak_*.py, release_*.py and guests_*.py only by name, for `./dev soak` and `./dev test --release`.
 
 SPDX-License-Identifier: Apache-2.0
 """

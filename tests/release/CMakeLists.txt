@@ -19,13 +19,17 @@ target_link_libraries(skepd-next PRIVATE ${libraries})
 set(SKEP_HEADERS daemon)
 skep_warnings(skepd-next)
 
-# These isolate themselves. The second downloads packages first.
-foreach(name installed_sdk package)
-  add_test(NAME release_${name} COMMAND bash ${CMAKE_CURRENT_SOURCE_DIR}/${name}_test.sh)
-  set_tests_properties(release_${name} PROPERTIES SKIP_RETURN_CODE 77 TIMEOUT 1200
-    ENVIRONMENT "SKEP_BUILD=${CMAKE_BINARY_DIR}")
+# This one isolates itself.
+add_test(NAME release_installed_sdk COMMAND bash ${CMAKE_CURRENT_SOURCE_DIR}/installed_sdk_test.sh)
+set_tests_properties(release_installed_sdk PROPERTIES SKIP_RETURN_CODE 77 TIMEOUT 1200
+  ENVIRONMENT "SKEP_BUILD=${CMAKE_BINARY_DIR}")
+
+file(GLOB files CONFIGURE_DEPENDS ../nodes/guests_*.py)
+foreach(file ${files})
+  cmake_path(GET file STEM name)
+  skep_isolated_test(${name} 3600 /usr/bin/python3 -B -m pytest ${file})
 endforeach()
 
 # Some reconfigure the build folder, from which the others install.
-set_tests_properties(release_balancer_guide release_driver_guide release_network_guide release_installed_sdk release_package
+set_tests_properties(release_balancer_guide release_driver_guide release_network_guide release_installed_sdk
   PROPERTIES RESOURCE_LOCK build_folder)

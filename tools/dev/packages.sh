@@ -68,7 +68,7 @@ Compose 1.29: docker-compose
 '
 ceph_packages='volumes that follow their task: ceph-mon ceph-osd ceph-common rbd-fuse e2fsprogs'
 browser_packages='the page in a browser: chromium chromium-driver python3-selenium'
-guest_packages='a guest kernel with IPVS, AppArmor and NFS: qemu-system-x86 kmod cpio xz-utils ipvsadm apparmor libwrap0'
+guest_packages='a guest kernel with IPVS: qemu-system-x86 kmod cpio xz-utils ipvsadm'
 packaging_packages='the package, its manual and its dependencies: dpkg-dev file python3
 the archive: binutils patchelf pigz'
 release_packages="
@@ -77,7 +77,7 @@ $ceph_packages
 $guest_packages
 $packaging_packages
 the other compiler, and the guide to drivers, which is followed with both: g++ g++-12 patch
-clean roots of Debian: debootstrap systemd-container
+clean roots of Debian: debootstrap
 "
 
 as_root() {
@@ -215,6 +215,16 @@ fetch_node_peer() {
   ! grep -qsF "\"version\": \"$2\"" "out/$1/node_modules/$1/package.json" && type -P npm >/dev/null || return 0
   npm install --silent --prefix "out/$1" --before "$3" --ignore-scripts --omit optional --no-audit --no-package-lock \
     "$1@$2" >&2 || { rm -rf "out/${1:?}" && echo "dev: can't fetch $1; the test that needs it is skipped" >&2; }
+}
+
+# prepare_machines SYSTEM...: both archives, the .deb and the disks for tests/nodes/machines.py.
+prepare_machines() {
+  local system
+  install_missing 'machines that boot: mmdebstrap qemu-system-x86 qemu-system-arm qemu-utils kmod cpio xz-utils'
+  package
+  package --arch arm64
+  python3 tests/apps/base_layer.py
+  for system; do as_root tests/nodes/machine_image.sh "$system"; done
 }
 
 # fetch_kernel_for SCRIPT: does nothing unless the script starts a guest. It may have no network to fetch it itself.

@@ -91,6 +91,8 @@ release_tests() {
   fetch_firewalls iptables libip4tc2 libip6tc2
   unpack nfs-kernel-server nfs-server || echo "dev: can't fetch the NFS server; the test that needs it is skipped" >&2
   build "${programs[@]}" skep-plugin-test tests/release/all
+  fetch_docker_client
+  prepare_machines debian12 debian13 packaged
   begin_tests
   when_idle build_with_other_compilers >out/variants.log 2>&1 &
   as_root=as_root run_ctest release out/build -L 'release|vm' -j 2
