@@ -101,6 +101,10 @@ class Machine(Node):
     def architecture(self):
         return "arm64" if self.system.readlink().name == "arm64" else "amd64"
 
+    @property
+    def slow(self):
+        return int((self.folder / "slow").read_text())
+
     def create(self, system, slow):
         assert (SYSTEMS / system).exists(), f"the guest has no disk: run tests/nodes/machine_image.sh {system}"
         self.folder.mkdir()
@@ -110,13 +114,12 @@ class Machine(Node):
         laptop.shell(f"ip tuntap add {self.name} mode tap; ip link set {self.name} master lan up")
 
     def power_on(self):
-        slow = int((self.folder / "slow").read_text())
         if self.architecture == "arm64":  # QEMU's counter ticks at 1 GHz at most, whatever frequency it claims
-            qemu, options = f"aarch64 -M virt -cpu cortex-a72,cntfrq={slow * 10**9}", "console=ttyAMA0"
-        elif HAS_KVM and slow == 1:
+            qemu, options = f"aarch64 -M virt -cpu cortex-a72,cntfrq={self.slow * 10**9}", "console=ttyAMA0"
+        elif HAS_KVM and self.slow == 1:
             qemu, options = "x86_64 -M q35 -accel kvm -cpu host", "console=ttyS0"
         else:  # the guest counts the host's cycles, and is told that a second has more of them
-            khz = round(float(re.search(r"cpu MHz\s*: (.*)", CPU_INFO)[1]) * 1000 * slow)
+            khz = round(float(re.search(r"cpu MHz\s*: (.*)", CPU_INFO)[1]) * 1000 * self.slow)
             qemu, options = "x86_64 -M q35,sata=off -cpu Westmere", f"console=ttyS0 clocksource=tsc tsc_early_khz={khz}"
         key = laptop.key.with_suffix(".pub")
         laptop.run(f"""env -C {self.folder} qemu-system-{qemu} -m 1536 -nodefaults -display none -daemonize -pidfile pid
@@ -125,7 +128,7 @@ class Machine(Node):
             -netdev tap,id=lan,ifname={self.name},script=no,downscript=no
             -device virtio-net-pci,netdev=lan,romfile=,mac=52:54:00:00:00:{self.number:02} -append""",
                    f"{KERNEL_OPTIONS} {options} name={self.name} address={self.address} gateway={OUTSIDE_ADDRESS} "
-                   f"key={key.read_text().split()[1]} slow={slow} slow_since={int(key.stat().st_mtime)}")
+                   f"key={key.read_text().split()[1]} slow={self.slow} slow_since={int(key.stat().st_mtime)}")
 
     def cut_power(self):
         """What the guest hasn't written to its disk is lost."""

@@ -77,6 +77,7 @@ soak() {
   fetch_docker_client
   fetch_sshd
   fetch_kernel_for "$file"
+  [[ $name != machines ]] || prepare_machines debian12 debian13 arm64
   if grep -q start_dockerd "$file"; then
     fetch_dockerd
     fetch_firewalls iptables libip4tc2 libip6tc2
