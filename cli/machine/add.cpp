@@ -276,7 +276,7 @@ class Addition {
   std::string context_;
   bool is_context_new_ = true;
   Json swarm_;  // the response to GET /swarm, with the join tokens
-  Destination cluster_;
+  ClusterFacts cluster_;
   Plan plan_;
 };
 

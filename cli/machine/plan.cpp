@@ -89,7 +89,7 @@ int64_t count_new_managers(const Surveys& all, const Nodes& nodes, const Choices
 }
 
 // The clock that counts as right: the cluster's, or else that of the machine nearest to ours.
-std::chrono::seconds right_clock(const Surveys& all, const Destination& cluster) {
+std::chrono::seconds right_clock(const Surveys& all, const ClusterFacts& cluster) {
   if (!cluster.nodes.empty()) return cluster.clock_ahead;
   const auto distance = [](const Facts& one) { return std::chrono::abs(one.clock_ahead); };
   return std::ranges::min_element(all, {}, distance)->clock_ahead;
@@ -125,7 +125,7 @@ std::string name_problem(const Facts& machine, const Surveys& all, const Nodes& 
   return "";
 }
 
-std::string network_problem(const Facts& machine, const Entry& entry, const Destination& cluster,
+std::string network_problem(const Facts& machine, const Entry& entry, const ClusterFacts& cluster,
                             const Plan& plan) {
   if (machine.is_in_swarm)
     return "it is in a Docker Swarm: run `docker swarm leave` on it, or see `skep import --help`";
@@ -148,7 +148,7 @@ std::string network_problem(const Facts& machine, const Entry& entry, const Dest
 
 }  // namespace
 
-Result<Plan> plan_entries(const std::vector<Facts>& machines, const Destination& cluster,
+Result<Plan> plan_entries(const std::vector<Facts>& machines, const ClusterFacts& cluster,
                           const Choices& choices) {
   Plan plan{.encrypts = cluster.is_encrypted};
   const bool prefers_private = share_private_network(machines, cluster.nodes);

@@ -15,7 +15,7 @@ inline constexpr char kManagerPort[] = "2377";
 inline constexpr std::chrono::minutes kClockSkewMax{5};
 
 // The cluster that machines enter. It has no nodes if it is yet to be formed.
-struct Destination {
+struct ClusterFacts {
   Nodes nodes;
   bool is_encrypted = false;
   int64_t data_path_port = 4789;
@@ -40,7 +40,7 @@ struct Plan {
 };
 
 // Requires: at least one machine. Errors: precondition, with a line for each problem.
-Result<Plan> plan_entries(const std::vector<Facts>& machines, const Destination& cluster,
+Result<Plan> plan_entries(const std::vector<Facts>& machines, const ClusterFacts& cluster,
                           const Choices& choices);
 
 }  // namespace skep::cli::machine

@@ -30,7 +30,7 @@ Facts behind_nat(int number, const std::string& own, const char* dialled) {
   return facts;
 }
 
-Destination formed_by_m1() {
+ClusterFacts formed_by_m1() {
   return {{{.id = "id1",
             .name = "m1",
             .manager_address = "10.1.0.1:2377",
@@ -39,7 +39,7 @@ Destination formed_by_m1() {
 }
 
 // The refusal, or the addresses with a star for each manager.
-std::string planned(const std::vector<Facts>& machines, const Destination& cluster = {},
+std::string planned(const std::vector<Facts>& machines, const ClusterFacts& cluster = {},
                     const Choices& choices = {}) {
   const Result<Plan> plan = plan_entries(machines, cluster, choices);
   if (!plan) return plan.error().message;
@@ -103,7 +103,7 @@ TEST_CASE("each fault of a machine gets one line") {
 }
 
 TEST_CASE("a machine must fit the cluster that it joins") {
-  Destination cluster = formed_by_m1();
+  ClusterFacts cluster = formed_by_m1();
   CHECK_THAT(planned({surveyed(2, "hostname=m1")}, cluster), Catch::Contains("a node called m1"));
   cluster.is_encrypted = true;
   CHECK_THAT(planned({surveyed(2, "wireguard=")}, cluster), Catch::Contains("module wireguard"));
