@@ -32,6 +32,7 @@
 #include "core/model/principal.hpp"
 #include "core/model/rollout.hpp"
 #include "core/model/spec_parts.hpp"
+#include "core/model/stored_image.hpp"
 
 namespace skep::model {
 
@@ -114,30 +115,6 @@ struct User {
   std::string certificate_digest;  // SHA-256 of its one certificate, as raw bytes
   WallTime created_at;
   bool operator==(const User&) const = default;
-};
-
-// The manifest of a stored image for one platform. The system is always Linux.
-struct PlatformManifest {
-  std::string architecture;  // OCI's name: "amd64"
-  std::string digest;        // "sha256:..."
-  std::string media_type{};
-  int64_t size = 0;  // bytes of the manifest itself
-  bool operator==(const PlatformManifest&) const = default;
-};
-
-// An image that the managers store for the nodes (core/requests/image_requests.hpp).
-struct StoredImage {
-  std::string name;  // in full, with a tag
-  // These three describe its only manifest, or else the index of its manifests.
-  std::string digest{};  // "sha256:..."
-  std::string media_type{};
-  int64_t manifest_size = 0;                  // bytes
-  int64_t size = 0;                           // bytes of all its blobs
-  std::vector<PlatformManifest> platforms{};  // one for each architecture, sorted by that
-  WallTime pushed_at{};
-  bool replaced = false;  // the name has moved to a newer build
-  std::string extends{};  // the digest of the build to which its push added platforms, if any
-  bool operator==(const StoredImage&) const = default;
 };
 
 struct Cluster {
