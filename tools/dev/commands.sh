@@ -75,7 +75,6 @@ soak() {
   build_in_units
   build "${programs[@]}" skep-plugin-test tests/sim/all
   fetch_docker_client
-  fetch_sshd
   fetch_kernel_for "$file"
   [[ $name != machines ]] || prepare_machines debian12 debian13 arm64
   if grep -q start_dockerd "$file"; then

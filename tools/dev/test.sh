@@ -81,6 +81,7 @@ node_tests() {
   build_in_units
   build "${programs[@]}" tests/fakes/{clock,disk,plugins,storage}/all tests/nodes/all
   fetch_docker_client
+  fetch_sshd
   python3 tests/apps/base_layer.py
   as_root env SKEP="$PWD/out/bin/skep" tests/isolated.sh /usr/bin/python3 -B -m pytest tests/nodes "$@"
 }
