@@ -92,6 +92,9 @@ class SimpleNetworkDriver : public NetworkDriver {
     make(network_record(id), {.network = id}, [&] { device = set_up(wanted); });
     networks_[id].spec = wanted;
     handle["device"] = networks_[id].device = device;
+    handle["name"] = wanted.name;
+    if (const auto& tunnel = wanted.tunnel)
+      handle["tunnel"] = {{"id", tunnel->id}, {"port", tunnel->port}, {"local", tunnel->local}};
     return {handle, wanted.subnet, wanted.gateway, wanted.mtu, device};
   }
 
@@ -187,6 +190,7 @@ class SimpleNetworkDriver : public NetworkDriver {
       return;
     }
     networks_[request.id].spec = {.network = request.id,
+                                  .name = handle.text("name"),
                                   .subnet = handle.text("subnet"),
                                   .gateway = handle.text("gateway"),
                                   .mtu = handle.integer("mtu"),
@@ -194,6 +198,10 @@ class SimpleNetworkDriver : public NetworkDriver {
                                   .internal = handle.boolean("internal", false),
                                   .driver = handle.text("driver")};
     networks_[request.id].device = handle.text("device");
+    if (!handle.has("tunnel")) return;
+    const Fields tunnel(request.handle.at("tunnel"), "handle.tunnel");
+    networks_[request.id].spec.tunnel =
+        Tunnel{tunnel.integer("id"), tunnel.integer("port"), tunnel.text("local")};
   }
 
   void restore_done(const std::vector<std::string>& ids) override {
