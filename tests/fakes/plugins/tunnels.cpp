@@ -33,6 +33,7 @@ class Tunnels final : public Bridges {
   NetworkCapabilities capabilities() override { return {.scope = scope_}; }
 
   int64_t peers_apply(const Apply<Peer>& change) override {
+    const auto lock = lock_network(change.scope);
     for (const Peer& peer : change.upsert) {
       run_program({"bridge", "fdb", "append", "00:00:00:00:00:00", "dev", tunnel_of(change.scope),
                    "dst", peer.node_address});

@@ -409,7 +409,7 @@ Status NetworkReconciler::check_virtual_ip(model::ServiceId id) const {
   if (!service || !service->virtual_ip) return {};
   return fail(ErrorKind::precondition,
               "the driver of network " + stored_.name +
-                  " has no virtual IPs; give its services the endpoint mode dnsrr");
+                  " has no virtual IPs; give its services --endpoint-mode dnsrr");
 }
 
 asio::awaitable<Status> NetworkReconciler::send() {

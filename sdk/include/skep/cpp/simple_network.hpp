@@ -72,6 +72,14 @@ class SimpleNetworkDriver : public NetworkDriver {
   virtual std::vector<std::string> drift(const CreateNetwork& network,
                                          const std::vector<JoinedEndpoint>& joined) = 0;
 
+  // Takes the lock under which the methods above run. Call it first in any further operation that
+  // you override, such as peers_apply(). Throws SKEP_E_NOTFOUND if no network has this id.
+  [[nodiscard]] std::unique_lock<std::mutex> lock_network(const std::string& network) {
+    std::unique_lock lock(mutex_);
+    find(networks_, network, "network");
+    return lock;
+  }
+
  public:
   // The rest implements the operations of skep/network.h.
 
