@@ -69,10 +69,8 @@ Ipv4 choose_address(const Facts& machine, const Surveys& all, bool prefers_priva
     choices.insert(prefers_private ? choices.end() : choices.begin(), {"NAT", machine.dialled});
   const std::optional<Cidr> subnet = Cidr::parse(wanted.value_or("0.0.0.0/0"));
   for (const auto& [name, address] : choices) {
-    if (subnet               ? subnet->contains(address)
-        : wanted == "public" ? is_public(address)
-                             : wanted == name)
-      return address;
+    if (subnet && subnet->contains(address)) return address;
+    if (wanted == name || (wanted == "public" && is_public(address))) return address;
   }
   return {};
 }

@@ -12,7 +12,10 @@
 namespace skep::cli::machine {
 namespace {
 
-constexpr size_t kVolumeListCharactersMax = 300;
+std::string short_list(const Strings& names) {
+  constexpr size_t kCharactersMax = 300;
+  return ellipsis(model::join(names, ", "), kCharactersMax);
+}
 
 // Errors: precondition if the node has data that the cluster would lose, or if it can't tell.
 Status check_volumes(const Daemon& manager, const Node& node, const Options& options) {
@@ -25,9 +28,20 @@ Status check_volumes(const Daemon& manager, const Node& node, const Options& opt
   const Strings names = volumes_at_stake(*volumes);
   if (names.empty()) return {};
   return fail(ErrorKind::precondition,
-              "it has local volumes (" +
-                  ellipsis(model::join(names, ", "), kVolumeListCharactersMax) +
+              "it has local volumes (" + short_list(names) +
                   "): move them with `skep volume move`, or pass --abandon-volumes");
+}
+
+// Errors: precondition if the machine has containers of `docker run`, which go with skep.
+Status check_containers(Machine& machine, const Options& options) {
+  if (options.force || !machine.facts().is_member()) return {};
+  SKEP_TRY_ASSIGN(
+      const std::string listed,
+      machine.run(R"(skep ps -a --format '{{.Label "com.docker.swarm.task.id"}}={{.Names}}')"));
+  const Strings names = values_of(listed, "");  // of those without a task
+  if (names.empty()) return {};
+  return fail(ErrorKind::precondition, "it has standalone containers (" + short_list(names) +
+                                           "): remove them, or pass --force to have that done");
 }
 
 // Returns a manager that outlasts the removal of `leaving`. That is `selected`, if possible.
@@ -42,11 +56,16 @@ Result<Daemon> lasting_manager(const Daemon& selected, const Nodes& all, const N
               "no reachable manager with an ssh target would remain: promote another node first");
 }
 
-// Succeeds once the node runs no task and holds no cluster volume.
+// Succeeds once the node holds no cluster volume, and runs only tasks that outlast a drain.
 Status is_vacated(const Daemon& manager, const Node& node) {
   SKEP_TRY_ASSIGN(const std::string filters, filters_value({"node=" + node.id}));
   SKEP_TRY_ASSIGN(const Json tasks, manager.get("/tasks?filters=" + filters));
+  SKEP_TRY_ASSIGN(const std::string label, filters_value({"label=skep.on-drain=stay"}));
+  SKEP_TRY_ASSIGN(const Json services, manager.get("/services?filters=" + label));
+  std::set<std::string> staying;
+  for (const Json& service : services) staying.insert(text_at(service, "/ID"));
   for (const Json& task : tasks) {
+    if (staying.contains(text_at(task, "/ServiceID"))) continue;
     if (model::is_among(text_at(task, "/Status/State"), "starting running"))
       return fail(ErrorKind::busy, "it still runs tasks: see `skep node ps " + node.id + "`");
   }
@@ -142,8 +161,9 @@ Status remove_machines(const Daemon& selected, const Options& options, const Str
         machines.error().kind,
         machines.error().message + "\nFor a machine that is gone for good, use `skep node rm`.");
   }
-  SKEP_TRY(on_each(*machines, [&](Machine&, size_t i) {
-    return check_volumes(removal.manager, nodes[i], options);
+  SKEP_TRY(on_each(*machines, [&](Machine& machine, size_t i) -> Status {
+    SKEP_TRY(check_volumes(removal.manager, nodes[i], options));
+    return check_containers(machine, options);
   }));
 
   for (const Node& node : nodes) {  // no task may move to a node that is removed next

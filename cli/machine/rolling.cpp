@@ -232,7 +232,9 @@ Status reboot_machines(const Daemon& selected, const Options& options, const Str
       .run = &reboot,
       .may_pause_cluster = options.force,
       .advice = "The reboots have stopped. To go on, name the nodes that remain."};
-  return Rolling(selected, options, restart).run(names);
+  SKEP_TRY(Rolling(selected, options, restart).run(names));
+  say("Tasks don't move back by themselves: `skep service rebalance SERVICE` spreads them again.");
+  return {};
 }
 
 }  // namespace skep::cli::machine

@@ -7,6 +7,7 @@ import contextlib
 import pytest
 
 from harness import Matching, after, containing
+from machine_apps import HTTPD, push
 from machines import PATIENCE_S, archive, laptop, patiently
 
 TARGETS = "admin@10.77.0.11 second"
@@ -102,7 +103,13 @@ def test_rm_takes_the_leader_out_but_abandons_no_volume_unasked(pair):
     patiently(lambda: laptop.skep("node ls"), containing("Reachable"))
     one.run("skep volume create precious")
     laptop.skep("machine rm node1", fails=r"local volumes \(precious\)")
-    laptop.skep("machine rm --abandon-volumes node1")
+    push(one, HTTPD)
+    laptop.skep("service create --name agent --mode global --label skep.on-drain=stay", HTTPD)
+    laptop.skep("service create --name web --replicas 2", HTTPD)
+    one.skep("run -d --name alone", one.skep("service inspect -f {{.Spec.TaskTemplate.ContainerSpec.Image}} web"))
+    laptop.skep("machine rm --abandon-volumes node1", fails=r"standalone containers \(alone\)")
+    laptop.skep("machine rm --abandon-volumes --force node1")
+    patiently(lambda: len(two.running("web")), 2)
     assert laptop.skep("node ls --format {{.Hostname}}") == "node2"
     assert "precious" in one.run("find /var/lib/skep")
     laptop.skep("machine rm node2", fails="the cluster ends")
