@@ -21,7 +21,7 @@ from harness import (BIN, BUSYBOX, DOCKER, FROM_OUTSIDE, TREE, Matching, all_nod
 
 SSHD = TREE / "out/sshd/usr"
 pytestmark = [pytest.mark.cluster(3), needs("ssh", SSHD / "sbin/sshd")]
-HOME = node1.folder.parent / "laptop"
+HOME = node1.folder / "laptop"
 LAPTOP = (*FROM_OUTSIDE, "env", "-i", "-C", HOME, f"HOME={HOME}", f"TMPDIR={HOME}/tmp",
           f"PATH={HOME}/bin:{BIN}:{os.environ['PATH']}:{os.path.dirname(DOCKER)}")
 both = pytest.mark.parametrize("way", ["ssh", "tls"])
