@@ -32,13 +32,19 @@ Status check_volumes(const Daemon& manager, const Node& node, const Options& opt
                   "): move them with `skep volume move`, or pass --abandon-volumes");
 }
 
-// Errors: precondition if the machine has containers of `docker run`, which go with skep.
-Status check_containers(Machine& machine, const Options& options) {
-  if (options.force || !machine.facts().is_member()) return {};
-  SKEP_TRY_ASSIGN(
-      const std::string listed,
-      machine.run(R"(skep ps -a --format '{{.Label "com.docker.swarm.task.id"}}={{.Names}}')"));
-  const Strings names = values_of(listed, "");  // of those without a task
+// Errors: precondition if the node has containers of `docker run`, which go with skep.
+Status check_containers(const Daemon& manager, const Node& node, const Options& options) {
+  if (options.force || node.is_absent) return {};
+  if (!node.is_ready)
+    return fail(ErrorKind::precondition,
+                "it is down, and may have standalone containers: pass --force");
+  SKEP_TRY_ASSIGN(const Json containers, manager.on_node(node.id).get("/containers/json?all=1"));
+  Strings names;
+  for (const Json& container : containers) {
+    if (value_at(container, "/Labels").contains("com.docker.swarm.task.id")) continue;
+    for (const Json& name : array_at(container, "/Names"))
+      names.push_back(model::replace_all(text_at(name, ""), "/", ""));
+  }
   if (names.empty()) return {};
   return fail(ErrorKind::precondition, "it has standalone containers (" + short_list(names) +
                                            "): remove them, or pass --force to have that done");
@@ -161,9 +167,9 @@ Status remove_machines(const Daemon& selected, const Options& options, const Str
         machines.error().kind,
         machines.error().message + "\nFor a machine that is gone for good, use `skep node rm`.");
   }
-  SKEP_TRY(on_each(*machines, [&](Machine& machine, size_t i) -> Status {
+  SKEP_TRY(on_each(*machines, [&](Machine&, size_t i) -> Status {
     SKEP_TRY(check_volumes(removal.manager, nodes[i], options));
-    return check_containers(machine, options);
+    return check_containers(removal.manager, nodes[i], options);
   }));
 
   for (const Node& node : nodes) {  // no task may move to a node that is removed next
