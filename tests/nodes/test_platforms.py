@@ -10,7 +10,7 @@ from subprocess import STDOUT
 
 import pytest
 
-from harness import DIR, SKEP, eventually, node1, node2, run
+from harness import DIR, SKEP, containing, eventually, node1, node2, run
 from image_archives import for_platforms
 from images import REGISTRY, Repository
 
@@ -19,7 +19,7 @@ pytestmark = [pytest.mark.cluster(2), pytest.mark.skipif(platform.machine() != "
 
 @pytest.fixture(scope="module", autouse=True)
 def mixed():
-    node2.playground("kill")
+    node2.playground("crash")
     run("setarch", "i686", SKEP, "playground", "start", "--dir", DIR, 2)
     eventually(lambda: node1.get(f"/nodes/{node2.name}")["Description"]["Platform"]["Architecture"], "i686")
 
@@ -31,6 +31,13 @@ def push(arguments, version, *platforms, node=node1, **options):
     return node.skep(f"image push -i {archive} {arguments}", stderr=STDOUT, **options)
 
 
+def run_everywhere(name, image):
+    """Without seccomp, because node 2's filter for 386 would break the amd64 busybox that all these images have."""
+    container = {"Image": image, "Privileges": {"Seccomp": {"Mode": "unconfined"}}}
+    node1.post("/services/create", {"Name": name, "Mode": {"Global": {}}, "UpdateConfig": {"Parallelism": 0},
+                                    "TaskTemplate": {"ContainerSpec": container}})
+
+
 def wait_for_build(node, service, build):
     eventually(lambda: node.exec(node.container(service), "echo $(cat /platform) $(cat /version)"), build)
 
@@ -38,7 +45,7 @@ def wait_for_build(node, service, build):
 def test_each_node_fetches_and_runs_its_own_platform_of_a_pushed_archive():
     pinned = push("app:1", "one", "amd64/v3", "amd64", "386", "aarch64/v8")
     assert node1.skep("image ls --cluster --format {{.Platforms}}") == "linux/386,linux/amd64,linux/arm64"
-    node1.docker("service create -d --name app --mode global app:1")
+    run_everywhere("app", "app:1")
     assert node1.get("/services/app")["Spec"]["TaskTemplate"]["ContainerSpec"]["Image"] == pinned
     wait_for_build(node1, "app", "amd64 one")
     wait_for_build(node2, "app", "386 one")
@@ -46,12 +53,12 @@ def test_each_node_fetches_and_runs_its_own_platform_of_a_pushed_archive():
 
 
 @pytest.mark.endurance
-def test_platforms_are_pushed_one_by_one_and_none_outlives_its_version():
+def test_platforms_are_pushed_one_by_one_and_a_new_version_keeps_none_of_the_old():
     node1.promote(node2)
     push("--append web", "one", "386", fails="push its first platform without --append")
     assert "only for linux/386, so 1 of the nodes can't run it" in push("web", "one", "386")
     assert push("--append web", "one", "amd64", node=node2) == push("web", "one", "amd64", "386")
-    node1.skep("service create -d --name web --mode global --update-parallelism 0 web")
+    run_everywhere("web", "web")
     wait_for_build(node2, "web", "386 one")
 
     push("--append web", "two", "amd64", fails="already has another image for linux/amd64")
@@ -60,6 +67,8 @@ def test_platforms_are_pushed_one_by_one_and_none_outlives_its_version():
     node1.docker("service update -d --image web web")
     wait_for_build(node1, "web", "amd64 two")
     node1.wait_for_task("web", "unsupported platform on 1 node")
+    # Node 2's old task serves until it can be replaced, and the cluster's status says why it can't.
+    eventually(lambda: node1.skep("status", check=False), containing("unsupported platform"))
 
     pinned = push("--append web", "two", "386")
     node1.docker(f"service update -d --no-resolve-image --image {pinned} web")
