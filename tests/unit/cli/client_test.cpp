@@ -41,9 +41,9 @@ TEST_CASE("flags, variables and contexts have docker's precedence") {
   setenv("DOCKER_CONFIG", folder.path().c_str(), 1);
   os::must(os::write_file(folder.file("config.json"), R"({"credsStore":"kept"})"));
   for (const std::string name : {"current", "variable", "flag"})
-    save_context({name, {"ssh://" + name, "ssh://second"}}).value();
+    REQUIRE(save_context({name, {"ssh://" + name, "ssh://second"}}).has_value());
   CHECK(chosen() == kLocalHost);
-  use_context("current").value();
+  REQUIRE(use_context("current").has_value());
   CHECK(chosen() == "ssh://current");
   CHECK(chosen("", {"default"}) == kLocalHost);
   setenv("DOCKER_CONTEXT", "variable", 1);
@@ -60,7 +60,7 @@ TEST_CASE("flags, variables and contexts have docker's precedence") {
   setenv("DOCKER_TLS_VERIFY", "1", 1);
   CHECK_THAT(chosen("m1:1"), Catch::Contains("ca.pem: No such file"));
   CHECK_FALSE(choose_destination("m1:1", {.tls_verify = false}).value().context.tls.value().verify);
-  remove_context("current").value();
+  REQUIRE(remove_context("current").has_value());
   CHECK(os::read_or_empty(folder.file("config.json")) == "{\n    \"credsStore\": \"kept\"\n}\n");
   forget();
 }
