@@ -141,8 +141,10 @@ Status Connection::receive_some() {
   int got = static_cast<int>(::recv(socket_.get(), piece, sizeof piece, MSG_DONTWAIT));
   if (got < 0 && errno == EAGAIN) return {};
   // ssh leaves our input unread if the remote command ends first, which reads as a reset.
-  if (got < 0 && errno == ECONNRESET && carrier_) got = 0;
+  if (got < 0 && errno == ECONNRESET && ssh_failed_) got = 0;
   if (got < 0) return fail(ErrorKind::unavailable, std::strerror(errno));
+  if (got == 0 && ssh_failed_ && ssh_failed_())
+    return fail(ErrorKind::unavailable, "ssh has lost its connection");
   has_ended_ = got == 0;
   if (!tls_ || has_ended_) {
     received_.append(piece, static_cast<size_t>(got));

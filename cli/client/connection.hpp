@@ -33,9 +33,10 @@ inline constexpr size_t kPieceBytes = 256 * 1024;
 
 class Connection {
  public:
-  // `socket` is connected. `carrier`, such as an ssh process, is kept for as long as this object.
-  explicit Connection(Descriptor socket, std::shared_ptr<void> carrier = nullptr)
-      : carrier_(std::move(carrier)), socket_(std::move(socket)) {}
+  // `socket` is connected. If it leads to ssh, `ssh_failed` owns that process. It is asked at the
+  // end of the output, since on the socket a dead link looks like a normal end.
+  explicit Connection(Descriptor socket, std::function<bool()> ssh_failed = nullptr)
+      : ssh_failed_(std::move(ssh_failed)), socket_(std::move(socket)) {}
 
   // Makes the TLS handshake with the server `host`. Errors: invalid for bad settings, denied for
   // the server's certificate, deadline, unavailable.
@@ -74,7 +75,7 @@ class Connection {
   void queue_tls_records();
   void end_input();
 
-  std::shared_ptr<void> carrier_;
+  std::function<bool()> ssh_failed_;
   Descriptor socket_;
   std::unique_ptr<ssl_st, void (*)(ssl_st*)> tls_{nullptr, nullptr};
   std::string unsent_;    // encrypted, with TLS

@@ -236,8 +236,10 @@ Result<Connection> Dialer::dial_ssh(const DaemonAddress& address, seconds timeou
   SKEP_TRY_ASSIGN(os::Child process, os::spawn(command));
   ends.theirs.reset();
   const auto session = std::make_shared<SshSession>(SshSession{login, std::move(process)});
+  // The statuses from 128 on are those of a signal, and kSshFailed.
+  const auto failed = [session] { return session->process.wait_for(kHastyTimeout) >= 128; };
   Result<Connection> made =
-      probed(Connection(std::move(ends.ours), session), address, kind_, timeout);
+      probed(Connection(std::move(ends.ours), failed), address, kind_, timeout);
   if (made || made.error().kind != ErrorKind::unavailable) return made;
 
   const int status = session->process.wait_for(kHastyTimeout).value_or(0);

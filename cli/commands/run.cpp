@@ -279,6 +279,7 @@ Result<int> run_container(const RunOptions& options, const Strings& arguments,
   if (!options.volumes.empty() || options.table.sets("/HostConfig/Mounts"))
     SKEP_TRY(daemon.stay_on_machine());
   SKEP_TRY_ASSIGN(const std::string id, create_to_run(daemon, options, arguments));
+  SKEP_TRY(daemon.stay_on_machine());
   const std::string object = "/containers/" + url_escape(id);
   if (process.detach) {
     std::printf("%s\n", id.c_str());
@@ -342,6 +343,7 @@ Result<int> exec(const ProcessOptions& options, const Strings& arguments, const 
   SKEP_TRY_ASSIGN(const Json body, request_body(options, arguments));
   SKEP_TRY_ASSIGN(const Json made,
                   daemon.post("/containers/" + url_escape(arguments[0]) + "/exec", body));
+  SKEP_TRY(daemon.stay_on_machine());
   const std::string exec_path = "/exec/" + url_escape(text_at(made, "/Id"));
   if (options.detach) {
     SKEP_TRY(daemon.post(exec_path + "/start", Json{{"Detach", true}, {"Tty", options.tty}}));

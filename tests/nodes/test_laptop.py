@@ -176,6 +176,14 @@ def test_ssh_prompts_once_and_outlasts_a_ctrl_c_that_skep_handles():
         answer("password: ", "\x03")
 
 
+def test_an_exec_whose_link_dies_says_so():
+    node1.skep(f"run -d --name cut {BUSYBOX} sleep 600")
+    with terminal("skep -c ssh exec cut sh -c 'echo begun; sleep 600'") as answer:
+        answer("begun")
+        os.kill(int(run("pgrep", "-f", f"{HOME}/config.*ControlMaster=yes")), signal.SIGKILL)
+        answer("ssh has lost its connection")
+
+
 def test_a_jump_host_and_a_limit_on_sessions_are_no_obstacle():
     assert laptop("skep -H ssh://behind info -f {{.Name}}") == node1.name
     assert laptop(f"skep -H ssh://m1:2201 run --rm {BUSYBOX} echo ran") == "ran"
