@@ -37,7 +37,7 @@ inline uint64_t limit_per_node(const model::ServiceSpec& spec) {
 inline bool is_open(const store::View& view, const model::ServiceSpec& spec, model::Slot slot) {
   if (!slot.node) return true;
   const store::Row<model::Node> node = view.node(slot.node);
-  return node && node->status.state == model::NodeState::ready &&
+  return node && node->is_ready() && !node->is_shutting_down() &&
          node->spec.availability == model::NodeAvailability::active &&
          meets_constraints(spec, *node);
 }
