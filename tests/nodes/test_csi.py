@@ -96,6 +96,24 @@ def test_a_volume_has_secrets_and_a_topology_and_grows_and_is_copied():
     remove_all()
 
 
+@pytest.mark.parametrize("has_leader", [True, False])
+@with_plugin
+def test_a_shutdown_unmounts_a_volume_before_the_plugin_stops(has_leader):
+    start_on_worker()
+    node1.exec("db.1", "echo unsynced >/data/file")
+    if not has_leader:
+        node1.stop_skepd()
+    run("kill", "-PWR", node2.pid())
+    eventually(lambda: node2.pids("skepd"), [])
+    assert not csi.mounted(node2) and "node2" not in csi.writers()
+    if has_leader:
+        runs_on(node1)
+    node1.playground("start")
+    node2.playground("start")
+    eventually(lambda: node1.exec("db.1", "cat /data/file"), "unsynced")
+    remove_all()
+
+
 @with_plugin
 def test_a_refused_volume_leaves_nothing():
     node1.skep("secret create wrong -", input="barley")
