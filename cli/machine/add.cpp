@@ -95,6 +95,12 @@ class Addition {
   }
 
   Status check(Machine& machine) const {
+    if (machine.is_noisy()) {
+      return fail(
+          ErrorKind::precondition,
+          "its login scripts print text, which breaks skep and docker over ssh: let ~/.bashrc "
+          "print only in interactive shells");
+    }
     SKEP_TRY(machine.check());
     if (needs_archive(machine.facts()))
       SKEP_TRY(archive_for(archives_, machine.facts().architecture));

@@ -117,6 +117,7 @@ Result<std::string> Machine::run_with_file(const std::string& script, int input)
                 "this account can't act as root (" + last_line(text + "\n" + why) +
                     "): log in as root, or as a user who may use sudo without a password");
   }
+  is_noisy_ = start > 0;
   text.erase(0, start + kMarker.size());
   if (*status != 0) return fail(ErrorKind::precondition, last_line(text));
   return text;

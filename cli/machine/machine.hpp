@@ -24,6 +24,8 @@ class Machine {
   const SshTarget& target() const { return target_; }
   // What the last survey() has found.
   const Facts& facts() const { return facts_; }
+  // Whether the account's shell has printed a greeting on the standard output of the last script.
+  bool is_noisy() const { return is_noisy_; }
 
   // Logs in unless it is logged in. ssh may prompt.
   Status log_in();
@@ -58,6 +60,7 @@ class Machine {
   model::Nanoseconds timeout_;
   std::unique_ptr<SshLogin> login_;
   Facts facts_;
+  bool is_noisy_ = false;
   std::string reported_;
 };
 using Machines = std::vector<Machine>;

@@ -16,15 +16,15 @@ UPGRADE = "machine upgrade --passphrase-file key.pub --archive"
 
 @pytest.fixture(scope="module")
 def pair(boot):
-    """The first is reached with sudo, and has a noisy shell. The second has an alias."""
+    """The first is reached with sudo, and its shell prints on the standard error. The second has an alias."""
     one, two = boot("debian12", "debian12")
-    one.shell(r"""chsh -s /bin/bash admin; echo 'printf "swarm=yes\nWelcome"; echo hello >&2' >~admin/.bashrc""")
+    one.shell("chsh -s /bin/bash admin; echo 'echo swarm=yes >&2' >~admin/.bashrc")
     laptop.shell(f"printf 'Host second\nHostName {two.address}\n' >>ssh_config")
     return one, two
 
 
 def add(targets=TARGETS, file=None, **options):
-    return laptop.skep(f"machine add {targets} --archive", file or archive(), timeout_s=2 * PATIENCE_S, **options)
+    return laptop.skep(f"machine add --timeout {PATIENCE_S}s {targets} --archive", file or archive(), timeout_s=2 * PATIENCE_S, **options)
 
 
 @contextlib.contextmanager
@@ -46,13 +46,15 @@ def small_archive(name, install="", architecture="amd64"):
 
 def test_bad_input_is_found_before_anything_changes(pair):
     one, two = pair
-    add(f"visitor@{one.address} nobody@second", fails="visitor.*sudo without a password\nnobody.*refuses the login")
+    add(f"visitor@{one.address} stranger@second", fails="visitor.*sudo without a password\nstranger.*refuses the login")
     add("second", small_archive("arm", architecture="arm64"), fails="no archive for its architecture, amd64")
     with changed(laptop, f"echo {two.address} $(cat key.pub) >known_hosts", "rm known_hosts"):
         add("second", fails="host key of second has changed")
     with changed(two, "hostname node1; date -s '3 days'; install -D /dev/null /var/lib/docker/swarm/state.json",
                  "hostname node2; date -s '3 days ago'; rm -r /var/lib/docker"):
         add(fails="second: it is called node1.*\nsecond: it is in a Docker Swarm.*\nsecond: its clock is . days ahead")
+    with changed(one, "echo printf Welcome >>~admin/.bashrc", "sed -i /Welcome/d ~admin/.bashrc"):
+        add(f"admin@{one.address}", fails="its login scripts print text")
     with changed(one, "ip rule add pref 9 sport 2377 blackhole", "ip rule del pref 9"):
         add(fails=f"second: it can't reach {one.address} on TCP 2377")
     assert one.run("ls -A /opt") == two.run("ls -A /opt") == ""
