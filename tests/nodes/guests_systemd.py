@@ -26,7 +26,7 @@ def guest(boot):
 
 def test_restarts_of_the_units_touch_no_container_and_leave_a_clean_journal(guest):
     def processes():
-        return guest.shell("cat /sys/fs/cgroup/system.slice/skep-*.scope/cgroup.procs")
+        return guest.shell("cd /sys/fs/cgroup/system.slice; cat skep-[0-9a-f]*.scope/cgroup.procs skep-ports-*.scope/cgroup.procs")
 
     before = processes(), guest.task_states()
     guest.shell("systemctl daemon-reexec; systemctl restart skepd skep-shutdown '*containerd.service'")
