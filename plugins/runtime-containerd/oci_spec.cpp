@@ -22,6 +22,7 @@
 #include "runtime-containerd/cgroup.hpp"
 #include "runtime-containerd/seccomp.hpp"
 #include "runtime-containerd/text.hpp"
+#include "sdk/os/systemd.hpp"
 #include "sdk/os/text.hpp"
 
 namespace skep::containerd {
@@ -324,6 +325,19 @@ json device_rules(bool privileged) {
   };
 }
 
+// Creates the link /dev/char/MAJOR:MINOR, if udev hasn't, as for NVIDIA's devices. Without it, runc
+// before 1.1.7 doesn't tell systemd of the device, and the container loses it at a daemon-reload.
+void link_for_systemd(const std::filesystem::path& device, const struct stat& about) {
+  const std::string link = (S_ISCHR(about.st_mode) ? "/dev/char/" : "/dev/block/") +
+                           std::to_string(major(about.st_rdev)) + ":" +
+                           std::to_string(minor(about.st_rdev));
+  if (access(link.c_str(), F_OK) == 0 || !os::systemd_owns_cgroups()) return;
+  // ENOENT: the machine has no udev, and so no such folder.
+  if (symlink(device.c_str(), link.c_str()) != 0 && errno != EEXIST && errno != ENOENT)
+    throw Failure(SKEP_E_INTERNAL,
+                  "can't create " + link + ": " + std::generic_category().message(errno));
+}
+
 // Adds the device file `source` to `field`, the OCI spec's "linux" object. If `source` is a folder,
 // adds all devices in it. `source` may be a symlink, but symlinks inside it are skipped, because
 // /dev is full of them.
@@ -332,6 +346,7 @@ void add_devices(const std::filesystem::path& source, const std::string& target,
   struct stat about {};
   if (stat(source.c_str(), &about) != 0) return;
   if (S_ISCHR(about.st_mode) || S_ISBLK(about.st_mode)) {
+    link_for_systemd(source, about);
     const json which = {{"type", S_ISCHR(about.st_mode) ? "c" : "b"},
                         {"major", major(about.st_rdev)},
                         {"minor", minor(about.st_rdev)}};

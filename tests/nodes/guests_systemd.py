@@ -50,6 +50,13 @@ def test_a_scope_has_statistics_and_limits(guest):
     assert (guest.docker("wait", hog), guest.inspect(hog)["State"]["OOMKilled"]) == ("3", False)
 
 
+def test_a_device_that_udev_does_not_know_outlasts_a_reload(guest):
+    guest.run("rm /dev/char/4:9")
+    user = guest.docker(f"run -d --device /dev/tty9 {HTTPD}")
+    guest.run("systemctl daemon-reload")
+    guest.exec(user, ": </dev/tty9")
+
+
 def test_a_reboot_waits_for_a_slow_database_even_if_skepd_is_down(guest):
     guest.reboot()
     expect_clean_stops(guest, "db", 1, patiently)
