@@ -174,7 +174,9 @@ bool may_restart(const store::View& view, const Task& newest, model::WallTime no
   if (newest.status.interrupted) {
     // A job that allows no restart may not be safe to begin twice.
     const store::Row<model::Service> service = view.service(newest.service);
-    return policy.condition != RestartCondition::none || (service && !service->job);
+    const bool never_began =
+        newest.ended() ? !newest.status.container : newest.status.state < TaskState::starting;
+    return policy.condition != RestartCondition::none || never_began || (service && !service->job);
   }
   switch (policy.condition) {
     case RestartCondition::none:
@@ -248,7 +250,11 @@ void restart(store::Draft& draft, const Task& task, RestartCause cause, model::W
   if (old->status.interrupted) {
     // Some delay stays, or a node that calls every task interrupted could cause a tight loop.
     delay = std::min(delay, kRestartDelayDefault);
-    if (!task.slot.node && has_local_data(draft, task)) next.returns_to = task.node;
+    // The slot may be between two runs, as in a restart delay, so its earlier tasks count too.
+    draft.each_task_of_slot(task.service, task.slot, [&](const store::Row<Task>& one) {
+      if (!task.slot.node && one->node == task.node && has_local_data(draft, *one))
+        next.returns_to = task.node;
+    });
   }
   // If the old task's own restart delay hasn't passed yet, its replacement waits for that too.
   const model::WallTime start_at = std::max(now + delay, task.start_at);

@@ -26,7 +26,8 @@ const model::NodeDescription& description_of(const Offer& offer) {
 
 bool is_available(const Demand& demand, const Offer& offer) {
   const model::Node& node = *offer.load.node;
-  if (!demand.spec->settings.stays_on_drain) return takes_tasks(node);
+  const bool returns = offer.is_return && !node.is_drained();
+  if (!returns && !demand.spec->settings.stays_on_drain) return takes_tasks(node);
   return node.is_ready() && !node.description.takes_no_tasks;
 }
 

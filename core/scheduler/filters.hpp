@@ -53,6 +53,8 @@ Demand demand_of(const store::View& view, const model::ServiceSpec& spec,
 struct Offer {
   const NodeLoad& load;
   size_t copies = 0;  // replicas of the service that it holds already
+  bool is_return =
+      false;  // the task comes back after the node's shutdown, so a pause doesn't bar it
 };
 
 // Applies the filters to nodes, and counts each refused node under the first filter that it fails.

@@ -122,6 +122,7 @@ class GroupPass {
         shared_(indexes.shared),
         demand_(std::move(demand)),
         now_(now),
+        last_boot_(indexes.last_boot),
         budget_(budget) {}
 
   // Places `tasks`. Those that are tied to a node by their local volumes go first, so that tasks
@@ -197,9 +198,10 @@ class GroupPass {
   bool try_node(const store::Row<Task>& task, model::NodeId node, Refusals& refused,
                 ExpectedVolumes expected = {}) {
     const auto load = loads_.all().find(node);
-    if (load == loads_.all().end() ||
-        !refused.passes(demand_, offer_of(draft_, loads_, demand_, load->second)))
-      return false;
+    if (load == loads_.all().end()) return false;
+    Offer offer = offer_of(draft_, loads_, demand_, load->second);
+    offer.is_return = task->returns_to == node;
+    if (!refused.passes(demand_, offer)) return false;
     assign(task, node, std::move(expected));
     return true;
   }
@@ -223,7 +225,8 @@ class GroupPass {
       }
     }
     if (volume_node.policy == model::VolumePolicy::move &&
-        !wait_until(end_of_wait(volume_node, demand_, *task, now_)))
+        !wait_until(std::max(end_of_wait(volume_node, demand_, *task, now_),
+                             end_of_reboot(*task, volume_node.node))))
       return false;
     // leave_pending() sets wants_room, which asks for a retry when another task ends. Undo that if
     // the node with this slot's volumes is gone or takes no tasks: freed resources can't help.
@@ -240,14 +243,25 @@ class GroupPass {
     Refusals refused;
     if (try_node(task, task->returns_to, refused)) return true;
     const store::Row<model::Node> node = draft_.node(task->returns_to);
-    const auto label = draft_.spec_of(*draft_.service(task->service))->settings.node_loss_grace;
-    if (!wait_until(end_of_reboot(node, label, demand_, *task, now_))) return false;
+    if (!wait_until(end_of_reboot(*task, node))) return false;
     leave_pending(
         task,
         "waiting for " + node->description.hostname +
             ", which has its data, to return from a shutdown; drain that node to run elsewhere",
         refused);
     return true;
+  }
+
+  // Until when the task waits for `node` to return from a shutdown; zero if it doesn't. The time
+  // starts anew when other machines boot. Otherwise, after a night in which all were off, the first
+  // one would get all tasks, without their data.
+  model::WallTime end_of_reboot(const Task& task, const store::Row<model::Node>& node) const {
+    if (!node || node->id != task.returns_to || node->has_left() || node->is_drained() ||
+        !model::matches_all(demand_.constraints, *node))
+      return {};
+    const auto label = draft_.spec_of(*draft_.service(task.service))->settings.node_loss_grace;
+    return std::max(task.meta.created_at ? task.meta.created_at : now_, last_boot_) +
+           label.value_or(model::kRebootGraceDefault);
   }
 
   // Asks for another pass at `end`. Returns false if that time has come.
@@ -349,6 +363,7 @@ class GroupPass {
   const SharedVolumes& shared_;
   Demand demand_;
   model::WallTime now_;
+  model::WallTime last_boot_;
   store::Budget& budget_;
   Placed placed_;
   Refusals unsuitable_;  // from nodes_to_avoid()

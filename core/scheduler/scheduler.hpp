@@ -29,6 +29,7 @@ struct Indexes {
   NodeLoads loads;
   NodePools pools;
   SharedVolumes shared;
+  model::WallTime last_boot;  // when this leader began, or a node last returned from a shutdown
 };
 
 struct Placed {

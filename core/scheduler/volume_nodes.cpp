@@ -16,11 +16,6 @@ bool has_left(const store::Row<model::Node>& node) {
   return !node || node->has_left();
 }
 
-bool is_worth_waiting_for(const store::Row<model::Node>& node, const Demand& demand) {
-  return !has_left(node) && node->spec.availability == model::NodeAvailability::active &&
-         model::matches_all(demand.constraints, *node);
-}
-
 std::string reason_against(const VolumeNode& volume_node, const std::string& refusal) {
   if (volume_node.is_split())
     return "volume " + volume_node.apart->volume + " is on " + volume_node.apart->hostname;
@@ -113,21 +108,15 @@ model::WallTime end_of_grace(const model::NodeStatus& node, std::optional<model:
 // that has just booted briefly lacks drivers and tunnels.
 model::WallTime end_of_wait(const VolumeNode& volume_node, const Demand& demand,
                             const model::Task& task, model::WallTime now) {
-  if (!is_worth_waiting_for(volume_node.node, demand)) return {};
-  if (task.returns_to == volume_node.node->id)
-    return end_of_reboot(volume_node.node, volume_node.grace_label, demand, task, now);
+  if (has_left(volume_node.node) ||
+      volume_node.node->spec.availability != model::NodeAvailability::active ||
+      !model::matches_all(demand.constraints, *volume_node.node)) {
+    return {};
+  }
   if (volume_node.node->status.down_since)
     return end_of_grace(volume_node.node->status, volume_node.grace_label, /*has_data=*/true);
   return (task.meta.created_at ? task.meta.created_at : now) +
          volume_node.grace_label.value_or(model::kNodeLossGraceDefault);
-}
-
-model::WallTime end_of_reboot(const store::Row<model::Node>& node,
-                              std::optional<model::Nanoseconds> label, const Demand& demand,
-                              const model::Task& task, model::WallTime now) {
-  if (!is_worth_waiting_for(node, demand)) return {};
-  return (task.meta.created_at ? task.meta.created_at : now) +
-         label.value_or(model::kRebootGraceDefault);
 }
 
 std::string wait_reason(const store::View& view, const VolumeNode& volume_node,

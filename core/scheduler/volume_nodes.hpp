@@ -47,12 +47,6 @@ std::optional<VolumeNode> inherited_volume_node(const store::View& view, const m
 model::WallTime end_of_wait(const VolumeNode& volume_node, const Demand& demand,
                             const model::Task& task, model::WallTime now);
 
-// Until when a task waits for the node Task::returns_to to boot; zero if it doesn't wait, as when
-// that node was drained meanwhile. `label` is the grace period from the service's label, if any.
-model::WallTime end_of_reboot(const store::Row<model::Node>& node,
-                              std::optional<model::Nanoseconds> label, const Demand& demand,
-                              const model::Task& task, model::WallTime now);
-
 // The error message for a task that waits for its volume node. `refusal` says why the scheduler
 // rejected that node. If the node is active, the message gives `refusal` as the reason.
 std::string wait_reason(const store::View& view, const VolumeNode& volume_node,
