@@ -93,6 +93,7 @@ Result<Context> parse_context(const std::string& text) {
   for (const Json& one : array_at(meta, field)) context.hosts.push_back(text_at(one, ""));
   // After `docker context update`, the host may be another manager, or not in this cluster at all.
   context.made_by_skep = std::erase(context.hosts, host) > 0;
+  if (context.made_by_skep) context.cluster = text_at(meta, "/Metadata/skep.cluster");
   if (!context.made_by_skep) context.hosts.clear();
   context.hosts.insert(context.hosts.begin(), host);
   if (flag_at(meta, "/Endpoints/docker/SkipTLSVerify")) context.tls = TlsSettings{.verify = false};
@@ -102,6 +103,7 @@ Result<Context> parse_context(const std::string& text) {
 std::string context_json(const Context& context) {
   Json meta = {{"Name", context.name}};
   meta["Metadata"] = {{"Description", context.description}, {kContextHostsField, context.hosts}};
+  if (!context.cluster.empty()) meta["Metadata"]["skep.cluster"] = context.cluster;
   meta["Endpoints"]["docker"] = {{"Host", context.hosts.front()},
                                  {"SkipTLSVerify", context.tls && !context.tls->verify}};
   return compact(meta);

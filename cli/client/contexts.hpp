@@ -38,6 +38,7 @@ struct Context {
   std::string description{};
   std::optional<TlsSettings> tls{};  // for tcp:// hosts
   bool made_by_skep = true;          // if not, it may well name a Docker daemon
+  std::string cluster{};  // its id, if known; a manager of another cluster is then refused
 };
 
 // An environment variable's value, or "" if it isn't set.

@@ -9,7 +9,11 @@
 #include <cstdio>
 #include <cstring>
 
+#include <nlohmann/json.hpp>
+
 #include "cli/client/http.hpp"
+#include "cli/json.hpp"
+#include "sdk/os/json.hpp"
 #include "core/base/printable.hpp"
 #include "core/base/text.hpp"
 #include "sdk/os/fail.hpp"
@@ -214,7 +218,18 @@ Result<Connection> Dialer::choose() {
               fmt::format("Cannot connect to any of the context's {} managers", addresses_.size()));
 }
 
+// Like dial_any(), but refuses a machine that has since become a manager of another cluster.
 Result<Connection> Dialer::dial(const DaemonAddress& address, seconds timeout) {
+  Result<Connection> made = dial_any(address, timeout);
+  if (!made || cluster_.empty()) return made;
+  HttpCall call(std::move(*made), address.authority(), Method::get, "/info", {}, {.timeout = timeout});
+  SKEP_TRY(call.read_all());
+  const std::string found = text_at(parse_json<Json>(call.response().body), "/Swarm/Cluster/ID");
+  if (found.empty() || found == cluster_) return call.release();
+  return fail(ErrorKind::precondition, "it now manages another cluster; create the context anew");
+}
+
+Result<Connection> Dialer::dial_any(const DaemonAddress& address, seconds timeout) {
   if (address.scheme == Scheme::ssh) return dial_ssh(address, timeout);
   SKEP_TRY_ASSIGN(Connection connection, connect_socket(address, timeout));
   return probed(std::move(connection), address, kind_, timeout);

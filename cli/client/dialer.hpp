@@ -46,9 +46,9 @@ class Dialer {
     const DaemonAddress* address;  // lives as long as the Dialer
   };
 
-  // Requires: at least one address.
-  Dialer(std::vector<DaemonAddress> addresses, DaemonKind kind)
-      : addresses_(std::move(addresses)), kind_(kind), may_switch_(addresses_.size() > 1) {}
+  // Requires: at least one address. `cluster` is as in Context.
+  Dialer(std::vector<DaemonAddress> addresses, DaemonKind kind, std::string cluster)
+      : addresses_(std::move(addresses)), kind_(kind), cluster_(std::move(cluster)), may_switch_(addresses_.size() > 1) {}
 
   // Returns a connection for one request. Warns on standard error of each manager that it skips.
   // Errors: unavailable, denied, unauthenticated, invalid, precondition.
@@ -68,10 +68,12 @@ class Dialer {
   Result<Connection> reuse_or_dial();
   Result<Connection> choose();
   Result<Connection> dial(const DaemonAddress& address, std::chrono::seconds timeout);
+  Result<Connection> dial_any(const DaemonAddress& address, std::chrono::seconds timeout);
   Result<Connection> dial_ssh(const DaemonAddress& address, std::chrono::seconds timeout);
 
   const std::vector<DaemonAddress> addresses_;
   const DaemonKind kind_;
+  const std::string cluster_;
   std::atomic<bool> may_switch_;
   std::atomic<size_t> current_ = 0;
   std::mutex mutex_;  // guards the rest

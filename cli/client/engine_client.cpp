@@ -35,7 +35,7 @@ Result<EngineClient> EngineClient::open(const Context& context, DaemonKind kind)
     SKEP_TRY_ASSIGN(addresses.emplace_back(), DaemonAddress::parse(host, context.tls));
   }
   EngineClient client;
-  client.dialer_ = std::make_shared<Dialer>(std::move(addresses), kind);
+  client.dialer_ = std::make_shared<Dialer>(std::move(addresses), kind, context.cluster);
   return client;
 }
 

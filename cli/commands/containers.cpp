@@ -134,7 +134,8 @@ void add_stop(const Command& parent, const Daemon& daemon) {
   Options& options = command.own<Options>();
   command.text("-s,--signal", options.signal, "string", "Signal to send to the container");
   command.integer("-t,--timeout", options.timeout, "Seconds to wait before killing the container");
-  command.run([&](const Strings& names) {
+  command.run([&](const Strings& names) -> Result<int> {
+    SKEP_TRY(daemon.stay_on_machine());
     return request_each(names, [&](const std::string& name) {
       std::string query;
       if (options.timeout) query += "?t=" + std::to_string(*options.timeout);
@@ -157,7 +158,8 @@ void add_remove(const Command& parent, const Daemon& daemon) {
                "Force the removal of a running container (uses SIGKILL)");
   command.flag("-v,--volumes", options.volumes,
                "Remove anonymous volumes associated with the container");
-  command.run([&](const Strings& names) {
+  command.run([&](const Strings& names) -> Result<int> {
+    SKEP_TRY(daemon.stay_on_machine());
     return remove_each(
         daemon, "/containers", names,
         fmt::format("?force={}&v={}", options.force ? 1 : 0, options.volumes ? 1 : 0));
@@ -194,7 +196,8 @@ void add_container_commands(Command parent, const Daemon& daemon) {
   const Command kill = parent.command("kill", "Kill one or more running containers", kContainers);
   auto& signal = kill.own<std::optional<std::string>>();
   kill.text("-s,--signal", signal, "string", "Signal to send to the container");
-  kill.run([&](const Strings& names) {
+  kill.run([&](const Strings& names) -> Result<int> {
+    SKEP_TRY(daemon.stay_on_machine());
     return request_each(names, [&](const std::string& name) {
       const std::string query = signal ? "?signal=" + url_escape(*signal) : "";
       return daemon.post(container_path(name) + "/kill" + query);

@@ -53,8 +53,8 @@ class Addition {
     // The group `skep` needs a new login. As before, ssh may prompt, so they go one by one.
     for (const Daemon& daemon : daemons_) SKEP_TRY(daemon.get("/version"));
     if (!manager_) SKEP_TRY(form_cluster());
-    if (is_context_new_) SKEP_TRY(create_context());
     SKEP_TRY_ASSIGN(swarm_, manager_->get("/swarm"));
+    if (is_context_new_) SKEP_TRY(create_context());
     SKEP_TRY_ASSIGN(cluster_.nodes, read_nodes(*manager_));
     SKEP_TRY(on_each(machines_, std::bind_front(&Addition::enter, this)));
     return finish();
@@ -195,7 +195,7 @@ class Addition {
   }
 
   Status create_context() const {
-    SKEP_TRY(save_context({context_, {machines_.front().target().url()}, "A cluster of skep"}));
+    SKEP_TRY(save_context({.name = context_, .hosts = {machines_.front().target().url()}, .description = "A cluster of skep", .cluster = text_at(swarm_, "/ID")}));
     SKEP_TRY(use_context(context_));
     SKEP_TRY_ASSIGN(const Context effective, Daemon().context());
     say(effective.name == context_

@@ -2,11 +2,12 @@
 
 SPDX-License-Identifier: Apache-2.0
 """
+import json
 import os
 
 import pytest
 
-from harness import TREE, run
+from harness import SKEP, TREE, run
 
 
 def test_a_node_keeps_its_ssh_target_when_docker_updates_it(node):
@@ -16,6 +17,18 @@ def test_a_node_keeps_its_ssh_target_when_docker_updates_it(node):
     assert node.skep("node inspect -f {{.Spec.SSHTarget}} self") == "me@host:2222"
     with pytest.raises(AssertionError, match="SSHTarget"), node.editing(f"/nodes/{node.name}") as spec:
         spec["SSHTarget"] = "-oProxyCommand=id"
+
+
+def test_a_context_leads_to_no_other_cluster_and_removes_no_container_elsewhere(node, tmp_path):
+    skep = ("env", "-i", f"DOCKER_CONFIG={tmp_path}", SKEP)
+    run(*skep, "context", "create", "both", f"unix://{tmp_path}/down", f"unix://{node.socket}")
+    run(*skep, "-c", "both", "rm", "db", fails="no other manager was tried")
+    (file,) = tmp_path.glob("contexts/meta/*/meta.json")
+    meta = json.loads(file.read_text())
+    for cluster, refusal in (node.get("/swarm")["ID"], None), ("other", "it now manages another cluster"):
+        meta["Metadata"]["skep.cluster"] = cluster
+        file.write_text(json.dumps(meta))
+        run(*skep, "-c", "both", "node", "ls", fails=refusal)
 
 
 def test_a_bad_archive_is_refused(node, tmp_path):
