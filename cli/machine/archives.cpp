@@ -8,6 +8,7 @@
 #include <filesystem>
 
 #include "cli/machine/facts.hpp"
+#include "core/base/text.hpp"
 #include "sdk/host/note.hpp"
 #include "sdk/os/fail.hpp"
 #include "sdk/os/files.hpp"
@@ -57,7 +58,7 @@ Result<Archive> read_archive(const std::string& path) {
                .output = os::kCaptured,
                .errors = os::kNullDevice}));
   const Archive archive{path, sha256, value_of(release.output, "version"),
-                        value_of(release.output, "arch"), value_of(release.output, "build")};
+                        value_of(release.output, "arch"), value_of(release.output, "build"), model::parse_number<int64_t>(value_of(release.output, "level")).value_or(0)};
   if (!archive.build.empty()) return archive;
   return fail(ErrorKind::invalid, path + " is no archive of skep: name a file like " +
                                       archive_name(SKEP_VERSION, "amd64"));

@@ -15,6 +15,7 @@ struct Archive {
   std::string version;
   std::string architecture;
   std::string build;
+  int64_t feature_level = 0;  // the highest that it can read
 };
 using Archives = std::vector<Archive>;
 

@@ -72,6 +72,7 @@ Node parse_node(const Json& node) {
   const std::string address = text_at(node, "/ManagerStatus/Addr");
   return {.id = text_at(node, "/ID"),
           .name = hostname.empty() ? text_at(node, "/ID") : hostname,
+.version = text_at(node, "/Description/Engine/EngineVersion"),
           .ssh_target = text_at(node, "/Spec/SSHTarget"),
           .manager_address = address,
           .is_manager = !address.empty() || text_at(node, "/Spec/Role") == "manager",

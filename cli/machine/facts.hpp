@@ -57,6 +57,7 @@ Result<Facts> parse_facts(std::string_view survey, model::WallTime now);
 struct Node {
   std::string id;
   std::string name;
+  std::string version;  // of its skepd
   std::string ssh_target;       // empty: it has joined by hand
   std::string manager_address;  // HOST:PORT; empty unless it is in the managers' group
   bool is_manager = false;      // or about to become one, or not yet out of their group

@@ -35,8 +35,7 @@ class Rolling {
   Rolling(const Daemon& manager, const Options& options, const Restart& restart)
       : manager_(manager), options_(options), restart_(restart) {}
 
-  Status run(const Strings& names) {
-    SKEP_TRY_ASSIGN(const Nodes nodes, select_nodes(manager_, names));
+  Status run(const Nodes& nodes) {
     SKEP_TRY(ask_for_key(nodes));
     SKEP_TRY_ASSIGN(Machines machines, reach_nodes(nodes, options_.timeout));
     SKEP_TRY_ASSIGN(start_, read_health(manager_));
@@ -164,6 +163,18 @@ Status hold_feature_level(const Daemon& manager, bool holds) {
   return update_swarm(manager, swarm, spec);
 }
 
+// Refuses a downgrade that would lock the managers out, or that the user may not have meant.
+Status check_downgrade(const Archive& archive, const Json& swarm, const Nodes& nodes, const Options& options) {
+  if (archive.feature_level < integer_at(swarm, "/FeatureLevel")) {
+    return fail(ErrorKind::precondition, "skep " + archive.version + " can't read this cluster's state any more: name a newer --archive");
+  }
+  for (const Node& node : nodes) {
+    if (!options.archives.empty() || !is_older(archive.version, node.version)) continue;
+    return refuse_if_any({node.name + " runs skep " + node.version + ", which is newer than this one: to go back, pass --archive " + archive.path});
+  }
+  return {};
+}
+
 std::string snapshot_name() {
   const std::string time = model::time_text_nine(now());
   return "skep-" + model::replace_all(time.substr(0, time.find('.')), ":", "") + ".snapshot";
@@ -186,6 +197,9 @@ Status reboot(Machine& machine) {
 
 Status upgrade_machines(const Daemon& selected, const Options& options, const Strings& names) {
   SKEP_TRY_ASSIGN(const Archives archives, read_archives(options.archives));
+  SKEP_TRY_ASSIGN(const Nodes nodes, select_nodes(selected, names));
+  SKEP_TRY_ASSIGN(const Json swarm, selected.get("/swarm"));
+  for (const Archive& archive : archives) SKEP_TRY(check_downgrade(archive, swarm, nodes, options));
   Restart upgrade{.may_pause_cluster = true,  // for a few seconds, and no container stops
                   .advice =
                       "The upgrade has stopped. Run it again to go on, or go back with `skep "
@@ -202,15 +216,19 @@ Status upgrade_machines(const Daemon& selected, const Options& options, const St
     return false;
   };
   upgrade.prepare = [&]() -> Status {
-    SKEP_TRY(save_snapshot(selected, options.snapshot.value_or(snapshot_name()),
-                           options.passphrase_file));
+    const std::string path = options.snapshot.value_or(snapshot_name());
+    if (flag_at(swarm, "/Spec/Orchestration/HoldFeatureLevel") && access(path.c_str(), F_OK) == 0) {
+      say("This upgrade has begun earlier, so " + path + " stays as it is.");
+      return {};
+    }
+    SKEP_TRY(save_snapshot(selected, path, options.passphrase_file));
     return hold_feature_level(selected, /*holds=*/true);
   };
   upgrade.run = [&](Machine& machine) -> Status {
     SKEP_TRY_ASSIGN(const Archive archive, archive_for(archives, machine.facts().architecture));
     return machine.install(archive);
   };
-  SKEP_TRY(Rolling(selected, options, upgrade).run(names));
+  SKEP_TRY(Rolling(selected, options, upgrade).run(nodes));
   if (!names.empty()) {
     say("To finish the upgrade, run the command without names. Until then each node can go back.");
     return {};
@@ -232,7 +250,8 @@ Status reboot_machines(const Daemon& selected, const Options& options, const Str
       .run = &reboot,
       .may_pause_cluster = options.force,
       .advice = "The reboots have stopped. To go on, name the nodes that remain."};
-  SKEP_TRY(Rolling(selected, options, restart).run(names));
+  SKEP_TRY_ASSIGN(const Nodes nodes, select_nodes(selected, names));
+  SKEP_TRY(Rolling(selected, options, restart).run(nodes));
   say("Tasks don't move back by themselves: `skep service rebalance SERVICE` spreads them again.");
   return {};
 }

@@ -8,6 +8,7 @@
 #include <nlohmann/json.hpp>
 #include <tuple>
 
+#include "cli/values.hpp"
 #include "core/base/text.hpp"
 
 namespace skep::cli::machine {
@@ -59,6 +60,11 @@ Status is_same_node(const Node& node, const Facts& machine) {
       fmt::format("{} doesn't answer as this node: check that skepd runs there, or run `skep "
                   "node update --ssh-target USER@HOST {}`",
                   node.ssh_target, node.id));
+}
+
+bool is_older(const std::string& version, const std::string& other) {
+  if (version.starts_with(other + "-")) return true;
+  return !other.starts_with(version + "-") && natural_less(version, other);
 }
 
 Health parse_health(const Json& services, const Json& status) {

@@ -20,6 +20,9 @@ Status keeps_quorum(const Nodes& nodes, const std::string& id);
 // Errors: precondition if the machine that answers at the node's ssh target isn't that node.
 Status is_same_node(const Node& node, const Facts& machine);
 
+// Compares versions of skep. "1.0.0-rc2" is older than "1.0.0".
+bool is_older(const std::string& version, const std::string& other);
+
 // A service that is no job, and its numbers of tasks.
 struct Replicas {
   std::string name;

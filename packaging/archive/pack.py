@@ -22,6 +22,8 @@ USR = SYSROOT / "root/usr"
 # Always the machine's own: its NSS modules need them, and so do the drivers that were compiled on it.
 RUNTIME_PACKAGES = ("libc6", "libgcc-s1", "libstdc++6")
 PROMISED_GLIBC = (2, 36)
+# The last enumerator. It isn't asked of skepd, which may be built for another processor.
+FEATURE_LEVEL = re.search(r"enum class FeatureLevel[^}]* = (\d+),", (HERE / "../../core/model/feature_level.hpp").read_text())[1]
 PACKAGES = {file.stem: email.message_from_string(file.read_text()) for file in SYSROOT.glob("packages/*.control")}
 # The package of each library's file name.
 OWNERS = {name: file.stem for file in SYSROOT.glob("packages/*.list")
@@ -117,7 +119,7 @@ def pack(work):
     contents = checksums(files_in(tree), tree)
     (tree / "SHA256SUMS").write_text(contents)
     version, glibc = (BUILD / "skep-version").read_text(), needed_glibc(tree)
-    (tree / "release").write_text(f"version={version}\narch={ARCHITECTURE}\n"
+    (tree / "release").write_text(f"version={version}\narch={ARCHITECTURE}\nlevel={FEATURE_LEVEL}\n"
                                   f"build={hashlib.sha256(contents.encode()).hexdigest()[:16]}\nglibc={glibc[0]}.{glibc[1]}\n")
     # `release` comes first, so that `skep machine` can read it without unpacking the rest.
     members = ["skep/release", *sorted(f"skep/{name}" for name in os.listdir(tree) if name != "release")]

@@ -38,7 +38,7 @@ def changed(machine, change, undo):
 
 def small_archive(name, install="", architecture="amd64"):
     """An archive of another build, whose installer only runs this command."""
-    laptop.shell(f"""mkdir -p skep; printf 'version=9\narch={architecture}\nbuild={name}\n' >skep/release
+    laptop.shell(f"""mkdir -p skep; printf 'version=9\nlevel=99\narch={architecture}\nbuild={name}\n' >skep/release
         printf '#!/bin/sh -e\n{install}\ncp skep/release /opt/skep\n' >skep/install; chmod +x skep/install
         tar -czf {name} skep/release skep/install; sha256sum {name} >{name}.sha256""")
     return name

@@ -39,6 +39,9 @@ def test_a_bad_archive_is_refused(node, tmp_path):
     node.skep("machine upgrade --archive", file, fails="is no archive of skep")
     file.write_text("no")
     node.skep("machine upgrade --archive", file, fails="doesn't match its checksum")
+    run("sh", "-ec", """mkdir skep; printf 'version=0.9\nlevel=9\nbuild=1' >skep/release
+        tar -czf skep.tar.gz skep/release; sha256sum skep.tar.gz >skep.tar.gz.sha256""", cwd=tmp_path)
+    node.skep("machine upgrade --archive", file, fails="0.9 can't read this cluster's state")
 
 
 @pytest.mark.parametrize("change, refusal", [

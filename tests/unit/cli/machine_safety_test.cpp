@@ -85,3 +85,10 @@ TEST_CASE("only volumes whose data is nowhere else prevent a removal") {
       {"Name": "moved", "Labels": {"skep.spare-copy": ""}}]})");
   CHECK(volumes_at_stake(volumes) == std::vector<std::string>{"db"});
 }
+
+TEST_CASE("a release is newer than its candidates") {
+  const std::vector<std::string> rising = {"1.0.0-rc2", "1.0.0-rc10", "1.0.0", "1.2.0-rc1", "1.10.0"};
+  for (size_t a = 0; a < rising.size(); ++a) {
+    for (size_t b = 0; b < rising.size(); ++b) CHECK(is_older(rising[a], rising[b]) == (a < b));
+  }
+}
