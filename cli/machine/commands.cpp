@@ -49,7 +49,7 @@ void add_machine_commands(Command root, const Daemon& daemon) {
                                  "NODE [NODE...]", &machine::remove_machines);
   remove.alias("remove");
   remove.flag("--abandon-volumes", options.abandon_volumes, "Remove nodes that have local volumes");
-  remove.flag("--force", options.force, "Remove standalone containers, and even the last node");
+  remove.flag("--force", options.force, "Go on despite standalone containers, tasks that can't move, or the cluster's end");
 
   for (const Command& command : {add, upgrade}) {
     command.list("--archive", options.archives, "list",

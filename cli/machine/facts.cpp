@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <nlohmann/json.hpp>
 
+#include "core/base/base64.hpp"
 #include "core/base/printable.hpp"
 #include "core/base/text.hpp"
 #include "core/rules/platforms.hpp"
@@ -64,6 +65,7 @@ Result<Facts> parse_facts(std::string_view survey, model::WallTime now) {
   if (!value("state").empty()) facts.state = value("state");
   facts.node = value("node");
   facts.is_manager = value("manager") == "true";
+  facts.certificate = model::from_base64(value("certificate")).value_or("");
   return facts;
 }
 

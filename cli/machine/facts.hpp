@@ -41,6 +41,7 @@ struct Facts {
   std::string state = "inactive";  // Docker's LocalNodeState, or "stopped" for a node without skepd
   std::string node;                // its id; empty: none, or unknown
   bool is_manager = false;
+  std::string certificate;  // the node's, as DER; empty: none
 
   bool is_member() const { return state != "inactive"; }
 };

@@ -25,7 +25,8 @@ Status check_volumes(const Daemon& manager, const Node& node, const Options& opt
     return fail(ErrorKind::precondition, "its volumes can't be listed (" + volumes.error().message +
                                              "): bring it back, or pass --abandon-volumes");
   }
-  const Strings names = volumes_at_stake(*volumes);
+  SKEP_TRY_ASSIGN(const Json claims, manager.get("/skep/v1/volume-nodes"));
+  const Strings names = volumes_at_stake(node, *volumes, claims);
   if (names.empty()) return {};
   return fail(ErrorKind::precondition,
               "it has local volumes (" + short_list(names) +
@@ -33,18 +34,15 @@ Status check_volumes(const Daemon& manager, const Node& node, const Options& opt
 }
 
 // Errors: precondition if the node has containers of `docker run`, which go with skep.
-Status check_containers(const Daemon& manager, const Node& node, const Options& options) {
-  if (options.force || node.is_absent) return {};
-  if (!node.is_ready)
-    return fail(ErrorKind::precondition,
-                "it is down, and may have standalone containers: pass --force");
-  SKEP_TRY_ASSIGN(const Json containers, manager.on_node(node.id).get("/containers/json?all=1"));
-  Strings names;
-  for (const Json& container : containers) {
-    if (value_at(container, "/Labels").contains("com.docker.swarm.task.id")) continue;
-    for (const Json& name : array_at(container, "/Names"))
-      names.push_back(model::replace_all(text_at(name, ""), "/", ""));
+Status check_containers(Machine& machine, const Options& options) {
+  if (options.force || machine.facts().installed == Installed::no) return {};
+  const Result<std::string> listed = machine.run(R"(skep ps -a --format 'any={{.Names}}'
+      skep ps -a --format 'task={{.Names}}' --filter label=com.docker.swarm.task.id)");
+  if (!listed) {
+    return fail(ErrorKind::precondition, "its containers can't be listed (" + listed.error().message + "): start skepd, or pass --force");
   }
+  Strings names = values_of(*listed, "any");
+  for (const std::string& task : values_of(*listed, "task")) std::erase(names, task);
   if (names.empty()) return {};
   return fail(ErrorKind::precondition, "it has standalone containers (" + short_list(names) +
                                            "): remove them, or pass --force to have that done");
@@ -124,12 +122,7 @@ struct Removal {
     SKEP_TRY_ASSIGN(const Health before, read_health(manager));
     SKEP_TRY(drain(manager, machine, node));
     if (node.id == last_node) return leave_and_uninstall(machine);
-    // Tasks that fit no other node mustn't prevent the removal, so the wait is short.
-    const Status moved = !last_node.empty() ? Status() : machine.expect([&]() -> Status {
-      SKEP_TRY_ASSIGN(const Health health, read_health(manager));
-      return is_healthy(health, before, OldProblems::ignore);
-    });
-    if (!moved) say("WARNING: " + moved.error().message, stderr);
+    if (last_node.empty() && node.is_ready) SKEP_TRY(await_replacements(machine, node, before));
     // The context changes first: if it led to a demoted manager, no second run would be possible.
     SKEP_TRY_ASSIGN(Nodes after, read_nodes(manager));
     for (Node& one : after) one.is_manager &= one.id != node.id;
@@ -140,9 +133,27 @@ struct Removal {
     return {};
   }
 
+  Status await_replacements(Machine& machine, const Node& node, const Health& before) const {
+    // If an earlier run has drained the node, the old problems may stem from that.
+    const OldProblems old = node.is_drained ? OldProblems::count : OldProblems::ignore;
+    const auto have_moved = [&]() -> Status {
+      SKEP_TRY_ASSIGN(const Health health, read_health(manager));
+      return is_healthy(health, before, old);
+    };
+    const Status moved = force ? machine.expect(have_moved) : machine.wait_until(have_moved);
+    if (moved) return {};
+    if (force) {
+      say("WARNING: " + moved.error().message, stderr);
+      return {};
+    }
+    return fail(ErrorKind::precondition, "without it, " + moved.error().message +
+        ": pass --force, or keep it with `skep node update --availability active " + node.id + "`");
+  }
+
   Daemon manager;
   Context context;
   std::string last_node;  // its id, if the whole cluster ends
+  bool force = false;
 };
 
 }  // namespace
@@ -157,7 +168,7 @@ Status remove_machines(const Daemon& selected, const Options& options, const Str
                 "without these nodes the cluster ends, with all its services and secrets: pass "
                 "--force if you want that");
   }
-  Removal removal{.last_node = ends_cluster ? nodes.back().id : ""};
+  Removal removal{.last_node = ends_cluster ? nodes.back().id : "", .force = options.force};
   SKEP_TRY_ASSIGN(removal.context, selected.context());
   SKEP_TRY_ASSIGN(removal.manager,
                   lasting_manager(selected, all, Nodes(nodes.begin(), nodes.end() - ends_cluster)));
@@ -167,9 +178,9 @@ Status remove_machines(const Daemon& selected, const Options& options, const Str
         machines.error().kind,
         machines.error().message + "\nFor a machine that is gone for good, use `skep node rm`.");
   }
-  SKEP_TRY(on_each(*machines, [&](Machine&, size_t i) -> Status {
+  SKEP_TRY(on_each(*machines, [&](Machine& machine, size_t i) -> Status {
     SKEP_TRY(check_volumes(removal.manager, nodes[i], options));
-    return check_containers(removal.manager, nodes[i], options);
+    return check_containers(machine, options);
   }));
 
   for (const Node& node : nodes) {  // no task may move to a node that is removed next

@@ -51,10 +51,9 @@ Status keeps_quorum(const Nodes& nodes, const std::string& id) {
 }
 
 Status is_same_node(const Node& node, const Facts& machine) {
-  // A node that is stopped or has left can't tell its id.
-  if (machine.node.empty() ? !is_up(node) && (machine.is_member() || node.is_absent)
-                           : machine.node == node.id)
-    return {};
+  // A node that is stopped or locked doesn't tell its id, but its certificate names it.
+  if (machine.node == node.id || machine.certificate.find(node.id) != std::string::npos) return {};
+  if (node.is_absent && !machine.is_member()) return {};
   return fail(
       ErrorKind::precondition,
       fmt::format("{} doesn't answer as this node: check that skepd runs there, or run `skep "
@@ -104,7 +103,7 @@ Status is_healthy(const Health& now, const Health& start, OldProblems old) {
   return {};
 }
 
-std::vector<std::string> volumes_at_stake(const Json& volumes) {
+std::vector<std::string> volumes_at_stake(const Node& node, const Json& volumes, const Json& claims) {
   std::vector<std::string> names;
   for (const Json& volume : array_at(volumes, "/Volumes")) {
     const std::string type = text_at(volume, "/Options/type");
@@ -112,6 +111,11 @@ std::vector<std::string> volumes_at_stake(const Json& volumes) {
                               type == "cifs" ||
                               value_at(volume, "/Labels").contains("skep.spare-copy");
     if (!is_elsewhere && type != "tmpfs") names.push_back(text_at(volume, "/Name"));
+  }
+  for (const Json& claim : claims) {
+    const std::string name = text_at(claim, "/Volume");
+    if (text_at(claim, "/Node") == node.id && name.starts_with('/') && std::ranges::count(names, name) == 0)
+      names.push_back(name);
   }
   return names;
 }

@@ -50,7 +50,8 @@ enum class OldProblems : uint8_t { count, ignore };
 // that is only starting counts, since the next node may have the only one that serves.
 Status is_healthy(const Health& now, const Health& start, OldProblems old);
 
-// The names of the volumes whose data only this node has. `volumes` is its response to /volumes.
-std::vector<std::string> volumes_at_stake(const Json& volumes);
+// The volumes and bound folders whose data only this node has. `volumes` is its response to
+// /volumes, and `claims` a manager's to /skep/v1/volume-nodes.
+std::vector<std::string> volumes_at_stake(const Node& node, const Json& volumes, const Json& claims);
 
 }  // namespace skep::cli::machine

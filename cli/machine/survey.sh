@@ -20,4 +20,6 @@ hostname={{.Name}}
 node={{.Swarm.NodeID}}
 manager={{.Swarm.ControlAvailable}}' 2>/dev/null ||
   if [ -e /var/lib/skep/membership.json ]; then echo state=stopped; fi
+pem=/var/lib/skep/pki/node.pem
+[ ! -e $pem ] || echo "certificate=$(sed -n '/BEGIN CERTIFICATE/,$ { /-END/q; /^-/!p; }' $pem | tr -d '\n')"
 echo "time=$(date +%s)"

@@ -71,11 +71,10 @@ TEST_CASE("an ssh target that now leads to another machine isn't touched") {
   Node node = nodes_of("w").front();
   CHECK(is_same_node(node, {.state = "active", .node = "0"}));
   CHECK_FALSE(is_same_node(node, {.state = "active", .node = "1"}));
-  CHECK_FALSE(is_same_node(node, {.state = "stopped"}));
-  node.is_ready = false;
-  CHECK(is_same_node(node, {.state = "stopped"}));
+  CHECK(is_same_node(node, {.state = "stopped", .certificate = "CN=0"}));
   CHECK_FALSE(is_same_node(node, {}));
   node.is_absent = true;
+  CHECK_FALSE(is_same_node(node, {.state = "locked", .certificate = "CN=1"}));
   CHECK(is_same_node(node, {}));
 }
 
@@ -83,7 +82,8 @@ TEST_CASE("only volumes whose data is nowhere else prevent a removal") {
   const Json volumes = Json::parse(R"({"Volumes": [{"Name": "db", "Scope": "local"},
       {"Name": "ceph", "Scope": "global"}, {"Name": "share", "Options": {"type": "nfs4"}},
       {"Name": "moved", "Labels": {"skep.spare-copy": ""}}]})");
-  CHECK(volumes_at_stake(volumes) == std::vector<std::string>{"db"});
+  const Json claims = Json::parse(R"([{"Node": "0", "Volume": "/srv/db"}, {"Node": "1", "Volume": "/x"}])");
+  CHECK(volumes_at_stake({.id = "0"}, volumes, claims) == std::vector<std::string>{"db", "/srv/db"});
 }
 
 TEST_CASE("a release is newer than its candidates") {
