@@ -13,11 +13,11 @@
 
 #include "cli/client/http.hpp"
 #include "cli/json.hpp"
-#include "sdk/os/json.hpp"
 #include "core/base/printable.hpp"
 #include "core/base/text.hpp"
 #include "sdk/os/fail.hpp"
 #include "sdk/os/files.hpp"
+#include "sdk/os/json.hpp"
 #include "sdk/os/sockets.hpp"
 
 namespace skep::cli {
@@ -222,7 +222,8 @@ Result<Connection> Dialer::choose() {
 Result<Connection> Dialer::dial(const DaemonAddress& address, seconds timeout) {
   Result<Connection> made = dial_any(address, timeout);
   if (!made || cluster_.empty()) return made;
-  HttpCall call(std::move(*made), address.authority(), Method::get, "/info", {}, {.timeout = timeout});
+  HttpCall call(std::move(*made), address.authority(), Method::get, "/info", {},
+                {.timeout = timeout});
   SKEP_TRY(call.read_all());
   const std::string found = text_at(parse_json<Json>(call.response().body), "/Swarm/Cluster/ID");
   if (found.empty() || found == cluster_) return call.release();

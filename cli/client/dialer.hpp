@@ -48,7 +48,10 @@ class Dialer {
 
   // Requires: at least one address. `cluster` is as in Context.
   Dialer(std::vector<DaemonAddress> addresses, DaemonKind kind, std::string cluster)
-      : addresses_(std::move(addresses)), kind_(kind), cluster_(std::move(cluster)), may_switch_(addresses_.size() > 1) {}
+      : addresses_(std::move(addresses)),
+        kind_(kind),
+        cluster_(std::move(cluster)),
+        may_switch_(addresses_.size() > 1) {}
 
   // Returns a connection for one request. Warns on standard error of each manager that it skips.
   // Errors: unavailable, denied, unauthenticated, invalid, precondition.

@@ -195,7 +195,10 @@ class Addition {
   }
 
   Status create_context() const {
-    SKEP_TRY(save_context({.name = context_, .hosts = {machines_.front().target().url()}, .description = "A cluster of skep", .cluster = text_at(swarm_, "/ID")}));
+    SKEP_TRY(save_context({.name = context_,
+                           .hosts = {machines_.front().target().url()},
+                           .description = "A cluster of skep",
+                           .cluster = text_at(swarm_, "/ID")}));
     SKEP_TRY(use_context(context_));
     SKEP_TRY_ASSIGN(const Context effective, Daemon().context());
     say(effective.name == context_

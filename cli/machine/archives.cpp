@@ -57,8 +57,13 @@ Result<Archive> read_archive(const std::string& path) {
       os::run({.arguments = {"tar", "--force-local", "--occurrence", "-xzOf", path, "skep/release"},
                .output = os::kCaptured,
                .errors = os::kNullDevice}));
-  const Archive archive{path, sha256, value_of(release.output, "version"),
-                        value_of(release.output, "arch"), value_of(release.output, "build"), model::parse_number<int64_t>(value_of(release.output, "level")).value_or(0)};
+  const Archive archive{
+      path,
+      sha256,
+      value_of(release.output, "version"),
+      value_of(release.output, "arch"),
+      value_of(release.output, "build"),
+      model::parse_number<int64_t>(value_of(release.output, "level")).value_or(0)};
   if (!archive.build.empty()) return archive;
   return fail(ErrorKind::invalid, path + " is no archive of skep: name a file like " +
                                       archive_name(SKEP_VERSION, "amd64"));

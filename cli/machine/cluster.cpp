@@ -26,6 +26,11 @@ Result<Node> read_node(const Daemon& manager, const std::string& name) {
   return manager.get("/nodes/" + url_escape(name)).map(parse_node);
 }
 
+Result<Json> read_tasks(const Daemon& manager, const Node& node) {
+  SKEP_TRY_ASSIGN(const std::string filters, filters_value({"node=" + node.id}));
+  return manager.get("/tasks?filters=" + filters);
+}
+
 Result<Health> read_health(const Daemon& manager) {
   SKEP_TRY_ASSIGN(const Json status, manager.get("/skep/v1/status"));
   SKEP_TRY_ASSIGN(const Json services, manager.get("/services?status=1"));

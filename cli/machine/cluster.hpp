@@ -14,6 +14,7 @@ Result<bool> is_skepd(const Daemon& daemon);
 // Each of these returns the daemon's error if it is no manager, or has no leader.
 Result<Nodes> read_nodes(const Daemon& manager);
 Result<Node> read_node(const Daemon& manager, const std::string& name);
+Result<Json> read_tasks(const Daemon& manager, const Node& node);
 Result<Health> read_health(const Daemon& manager);
 
 // Sets one field of a node's spec, such as "Role".

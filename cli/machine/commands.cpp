@@ -43,13 +43,15 @@ void add_machine_commands(Command root, const Daemon& daemon) {
 
   const Command reboot =
       declare("reboot", "Reboot machines, node by node", "[NODE...]", &machine::reboot_machines);
-  reboot.flag("--force", options.force, "Reboot a manager although there are fewer than three");
+  reboot.flag("--force", options.force,
+              "Don't wait for jobs, and reboot one of fewer than three managers");
 
   const Command remove = declare("rm", "Take nodes out of the cluster, and uninstall skep",
                                  "NODE [NODE...]", &machine::remove_machines);
   remove.alias("remove");
   remove.flag("--abandon-volumes", options.abandon_volumes, "Remove nodes that have local volumes");
-  remove.flag("--force", options.force, "Go on despite standalone containers, tasks that can't move, or the cluster's end");
+  remove.flag("--force", options.force,
+              "Go on despite standalone containers, tasks that can't move, or the cluster's end");
 
   for (const Command& command : {add, upgrade}) {
     command.list("--archive", options.archives, "list",

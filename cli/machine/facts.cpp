@@ -74,11 +74,13 @@ Node parse_node(const Json& node) {
   const std::string address = text_at(node, "/ManagerStatus/Addr");
   return {.id = text_at(node, "/ID"),
           .name = hostname.empty() ? text_at(node, "/ID") : hostname,
-.version = text_at(node, "/Description/Engine/EngineVersion"),
+          .version = text_at(node, "/Description/Engine/EngineVersion"),
           .ssh_target = text_at(node, "/Spec/SSHTarget"),
           .manager_address = address,
           .is_manager = !address.empty() || text_at(node, "/Spec/Role") == "manager",
-          .is_reachable = text_at(node, "/ManagerStatus/Reachability") == "reachable",
+          .is_reachable =
+              text_at(node, "/ManagerStatus/Reachability") == "reachable" &&
+              text_at(node, "/Status/Message").find("it is shutting down") == std::string::npos,
           .is_leader = flag_at(node, "/ManagerStatus/Leader"),
           .is_ready = text_at(node, "/Status/State") == "ready",
           .is_drained = text_at(node, "/Spec/Availability") == "drain",

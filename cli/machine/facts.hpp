@@ -58,11 +58,11 @@ Result<Facts> parse_facts(std::string_view survey, model::WallTime now);
 struct Node {
   std::string id;
   std::string name;
-  std::string version;  // of its skepd
+  std::string version;          // of its skepd
   std::string ssh_target;       // empty: it has joined by hand
   std::string manager_address;  // HOST:PORT; empty unless it is in the managers' group
   bool is_manager = false;      // or about to become one, or not yet out of their group
-  bool is_reachable = false;    // as a manager
+  bool is_reachable = false;    // as a manager, and not shutting down
   bool is_leader = false;
   bool is_ready = false;
   bool is_drained = false;

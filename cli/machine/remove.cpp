@@ -39,7 +39,9 @@ Status check_containers(Machine& machine, const Options& options) {
   const Result<std::string> listed = machine.run(R"(skep ps -a --format 'any={{.Names}}'
       skep ps -a --format 'task={{.Names}}' --filter label=com.docker.swarm.task.id)");
   if (!listed) {
-    return fail(ErrorKind::precondition, "its containers can't be listed (" + listed.error().message + "): start skepd, or pass --force");
+    return fail(ErrorKind::precondition, "its containers can't be listed (" +
+                                             listed.error().message +
+                                             "): start skepd, or pass --force");
   }
   Strings names = values_of(*listed, "any");
   for (const std::string& task : values_of(*listed, "task")) std::erase(names, task);
@@ -62,8 +64,7 @@ Result<Daemon> lasting_manager(const Daemon& selected, const Nodes& all, const N
 
 // Succeeds once the node holds no cluster volume, and runs only tasks that outlast a drain.
 Status is_vacated(const Daemon& manager, const Node& node) {
-  SKEP_TRY_ASSIGN(const std::string filters, filters_value({"node=" + node.id}));
-  SKEP_TRY_ASSIGN(const Json tasks, manager.get("/tasks?filters=" + filters));
+  SKEP_TRY_ASSIGN(const Json tasks, read_tasks(manager, node));
   SKEP_TRY_ASSIGN(const std::string label, filters_value({"label=skep.on-drain=stay"}));
   SKEP_TRY_ASSIGN(const Json services, manager.get("/services?filters=" + label));
   std::set<std::string> staying;
@@ -146,8 +147,10 @@ struct Removal {
       say("WARNING: " + moved.error().message, stderr);
       return {};
     }
-    return fail(ErrorKind::precondition, "without it, " + moved.error().message +
-        ": pass --force, or keep it with `skep node update --availability active " + node.id + "`");
+    return fail(ErrorKind::precondition,
+                "without it, " + moved.error().message +
+                    ": pass --force, or keep it with `skep node update --availability active " +
+                    node.id + "`");
   }
 
   Daemon manager;

@@ -26,6 +26,7 @@ struct Restart {
   std::function<Status()> prepare;  // if set, it runs once, before the first restart
   std::function<Status(Machine&)> run;
   bool may_pause_cluster = false;  // if it has so few managers that this can't be avoided
+  bool awaits_jobs = false;        // of the node, because the restart would end them
   std::string advice;              // after a failure; the nodes that weren't restarted follow it
 };
 
@@ -100,7 +101,19 @@ class Rolling {
     });
   }
 
+  Status runs_no_job(const Node& node) const {
+    SKEP_TRY_ASSIGN(const Json tasks, read_tasks(manager_, node));
+    for (const Json& task : tasks) {
+      if (task.contains("JobIteration") &&
+          model::is_among(text_at(task, "/Status/State"), "starting running"))
+        return fail(ErrorKind::busy, "it runs a job: raise --timeout, or end the job with --force");
+    }
+    return {};
+  }
+
   Status await_turn(Machine& machine, const Node& node) const {
+    if (restart_.awaits_jobs && node.is_ready)
+      SKEP_TRY(machine.wait_until([&] { return runs_no_job(node); }));
     return machine.expect([&]() -> Status {
       SKEP_TRY(machine.survey());  // the login may have ended while other nodes had their turn
       SKEP_TRY_ASSIGN(const Nodes nodes, read_nodes(manager_));
@@ -164,13 +177,18 @@ Status hold_feature_level(const Daemon& manager, bool holds) {
 }
 
 // Refuses a downgrade that would lock the managers out, or that the user may not have meant.
-Status check_downgrade(const Archive& archive, const Json& swarm, const Nodes& nodes, const Options& options) {
+Status check_downgrade(const Archive& archive, const Json& swarm, const Nodes& nodes,
+                       const Options& options) {
   if (archive.feature_level < integer_at(swarm, "/FeatureLevel")) {
-    return fail(ErrorKind::precondition, "skep " + archive.version + " can't read this cluster's state any more: name a newer --archive");
+    return fail(ErrorKind::precondition,
+                "skep " + archive.version +
+                    " can't read this cluster's state any more: name a newer --archive");
   }
   for (const Node& node : nodes) {
     if (!options.archives.empty() || !is_older(archive.version, node.version)) continue;
-    return refuse_if_any({node.name + " runs skep " + node.version + ", which is newer than this one: to go back, pass --archive " + archive.path});
+    return refuse_if_any({node.name + " runs skep " + node.version +
+                          ", which is newer than this one: to go back, pass --archive " +
+                          archive.path});
   }
   return {};
 }
@@ -249,6 +267,7 @@ Status reboot_machines(const Daemon& selected, const Options& options, const Str
       .is_needed = is_needed,
       .run = &reboot,
       .may_pause_cluster = options.force,
+      .awaits_jobs = !options.force,
       .advice = "The reboots have stopped. To go on, name the nodes that remain."};
   SKEP_TRY_ASSIGN(const Nodes nodes, select_nodes(selected, names));
   SKEP_TRY(Rolling(selected, options, restart).run(nodes));

@@ -103,7 +103,8 @@ Status is_healthy(const Health& now, const Health& start, OldProblems old) {
   return {};
 }
 
-std::vector<std::string> volumes_at_stake(const Node& node, const Json& volumes, const Json& claims) {
+std::vector<std::string> volumes_at_stake(const Node& node, const Json& volumes,
+                                          const Json& claims) {
   std::vector<std::string> names;
   for (const Json& volume : array_at(volumes, "/Volumes")) {
     const std::string type = text_at(volume, "/Options/type");
@@ -114,7 +115,8 @@ std::vector<std::string> volumes_at_stake(const Node& node, const Json& volumes,
   }
   for (const Json& claim : claims) {
     const std::string name = text_at(claim, "/Volume");
-    if (text_at(claim, "/Node") == node.id && name.starts_with('/') && std::ranges::count(names, name) == 0)
+    if (text_at(claim, "/Node") == node.id && name.starts_with('/') &&
+        std::ranges::count(names, name) == 0)
       names.push_back(name);
   }
   return names;

@@ -52,6 +52,7 @@ Status is_healthy(const Health& now, const Health& start, OldProblems old);
 
 // The volumes and bound folders whose data only this node has. `volumes` is its response to
 // /volumes, and `claims` a manager's to /skep/v1/volume-nodes.
-std::vector<std::string> volumes_at_stake(const Node& node, const Json& volumes, const Json& claims);
+std::vector<std::string> volumes_at_stake(const Node& node, const Json& volumes,
+                                          const Json& claims);
 
 }  // namespace skep::cli::machine

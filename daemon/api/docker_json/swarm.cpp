@@ -88,7 +88,8 @@ SKEP_TABLE(SwarmView) = {
     {"DefaultAddrPool", SKEP_AT(cluster.address_pools)},
     {"SubnetSize", SKEP_AT(cluster.subnet_size)},
     {"DataPathPort", SKEP_AT(cluster.data_path_port)},
-    {"FeatureLevel", [](const auto& s, Writer& out) { out.print(static_cast<int64_t>(s.cluster.feature_level)); }},
+    {"FeatureLevel",
+     [](const auto& s, Writer& out) { out.print(static_cast<int64_t>(s.cluster.feature_level)); }},
     {"JoinTokens", &kTokenRows},
 };
 

@@ -11,13 +11,14 @@ using cli::Json;
 
 namespace {
 
-// A node for each letter: a leader, a follower, an unreachable manager or a worker. The ids count from 0.
+// A node for each letter: a leader, a follower, a manager that is unreachable or shuts down, or a worker. The ids count from 0.
 Nodes nodes_of(std::string_view kinds) {
   Nodes nodes;
   for (const char kind : kinds) {
     Json node = {{"ID", std::to_string(nodes.size())}};
     node["Description"]["Hostname"] = std::string(1, kind);
     node["Status"]["State"] = "ready";
+    if (kind == 's') node["Status"]["Message"] = "it is shutting down";
     if (kind != 'w') {
       node["ManagerStatus"] = {{"Addr", "10.1.0.1:2377"},
                                {"Leader", kind == 'l'},
@@ -49,7 +50,7 @@ TEST_CASE("broken nodes go first, then workers and followers, and the leader las
 TEST_CASE("a node is spared only if a majority of the managers is reachable without it") {
   for (const char* kinds : {"lff", "ulf", "wl", "wlfu", "flffu", "flff"})
     CHECK(keeps_quorum(nodes_of(kinds), "0"));
-  for (const char* kinds : {"lww", "fl", "flu", "flfu", "flfuu"})
+  for (const char* kinds : {"lww", "fl", "flu", "fls", "flfu", "flfuu"})
     CHECK_FALSE(keeps_quorum(nodes_of(kinds), "0"));
 }
 
@@ -82,12 +83,15 @@ TEST_CASE("only volumes whose data is nowhere else prevent a removal") {
   const Json volumes = Json::parse(R"({"Volumes": [{"Name": "db", "Scope": "local"},
       {"Name": "ceph", "Scope": "global"}, {"Name": "share", "Options": {"type": "nfs4"}},
       {"Name": "moved", "Labels": {"skep.spare-copy": ""}}]})");
-  const Json claims = Json::parse(R"([{"Node": "0", "Volume": "/srv/db"}, {"Node": "1", "Volume": "/x"}])");
-  CHECK(volumes_at_stake({.id = "0"}, volumes, claims) == std::vector<std::string>{"db", "/srv/db"});
+  const Json claims =
+      Json::parse(R"([{"Node": "0", "Volume": "/srv/db"}, {"Node": "1", "Volume": "/x"}])");
+  CHECK(volumes_at_stake({.id = "0"}, volumes, claims) ==
+        std::vector<std::string>{"db", "/srv/db"});
 }
 
 TEST_CASE("a release is newer than its candidates") {
-  const std::vector<std::string> rising = {"1.0.0-rc2", "1.0.0-rc10", "1.0.0", "1.2.0-rc1", "1.10.0"};
+  const std::vector<std::string> rising = {"1.0.0-rc2", "1.0.0-rc10", "1.0.0", "1.2.0-rc1",
+                                           "1.10.0"};
   for (size_t a = 0; a < rising.size(); ++a) {
     for (size_t b = 0; b < rising.size(); ++b) CHECK(is_older(rising[a], rising[b]) == (a < b));
   }
