@@ -5,7 +5,7 @@ SPDX-License-Identifier: Apache-2.0
 import pytest
 
 from harness import HTTPD, TREE, Matching, after, curl
-from machine_apps import push
+from machine_apps import image_file, push
 from machines import patiently
 
 DEBIAN = TREE / "out/sysroot-amd64/root"
@@ -23,7 +23,7 @@ def bundled(one):
 
 
 def runs_a_container(one, options=""):
-    return one.skep(f"run --rm --init {options} {HTTPD} cat /proc/1/comm") == "docker-init"
+    return one.docker(f"run --rm --init {options} {HTTPD} cat /proc/1/comm") == "docker-init"
 
 
 def test_a_bare_machine_runs_containers_with_the_bundled_programs(one):
@@ -64,6 +64,7 @@ def test_uninstalling_leaves_only_the_volumes(one):
     one.run("/opt/skep/uninstall", fails="is in a cluster")
     one.skep("swarm leave --force")
     one.shell("set -e; rm /etc/skep/skepd.toml; systemctl stop containerd; /opt/skep/uninstall; skep/uninstall")
+    one.shell("cd /opt && rm skep/lib/skep/plugins/other.so && rmdir -p skep/lib/skep/plugins")
     assert one.shell(TRACES) == "/var/lib/skep"
     assert one.shell("LD_LIBRARY_PATH=skep/lib skep/lib/skep/bundled/nft list tables") == ""
     assert one.shell("cd /var/lib/skep; echo * */*") == "plugins plugins/volume-local"
@@ -74,10 +75,13 @@ def test_uninstalling_leaves_only_the_volumes(one):
 def test_the_machines_containerd_serves_unless_its_cri_is_disabled(one):
     for settings, own_instance in ("", "inactive"), ('disabled_plugins = ["cri"]', "active"):
         one.shell(f"mkdir -p /etc/containerd; echo '{settings}' >/etc/containerd/config.toml; systemctl restart containerd")
-        assert "containerd" not in one.run("skep/install")
+        assert "containerd" not in one.shell("cp -al skep /opt && /opt/skep/install")  # as if unpacked there
+        assert one.run("systemctl is-enabled skepd") == "enabled"
         assert one.run("systemctl is-active skep-containerd", check=False) == own_instance
         patiently(lambda: one.skep("plugin ls"), Matching("runtime-containerd .* ready"))
         patiently(lambda: one.skep("volume ls -q"), "kept")
+        one.docker("load -i", image_file(HTTPD))
+        assert one.skep(f"run --rm -v kept:/www {HTTPD} cat /www/who") == Matching("^2.4.34")
         one.run("/opt/skep/uninstall")
 
 
@@ -86,4 +90,5 @@ def test_an_archive_that_does_not_fit_changes_nothing(one):
     for edit, error in ("s/amd64/arm64/", "take the one for amd64"), ("s/glibc=.*/glibc=2.100/", "needs glibc 2.100"):
         one.shell(f"rm -rf other; cp -al skep other; sed -i '{edit}' other/release; other/install", fails=error)
     one.shell("trap 'rm /usr/bin/skepd' EXIT; install /dev/null /usr/bin/skepd; skep/install", fails="apt-get remove skep")
+    one.shell("trap 'rm -r /opt/skep' EXIT; install -D /dev/null /opt/skep/mine; skep/install", fails="such as mine")
     assert one.run("ls /opt") == Matching(r"\A(containerd)?\Z")
