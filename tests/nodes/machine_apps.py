@@ -4,6 +4,7 @@ They are small, because an emulated processor unpacks a few megabytes a second.
 
 SPDX-License-Identifier: Apache-2.0
 """
+import gzip
 import io
 import json
 import re
@@ -45,7 +46,7 @@ def image_file(name, architecture="amd64"):
         app = images.APPS["postgres"]
         check = {**app.config["Healthcheck"], "StartInterval": 10 * 10**9}  # more would take all of the processor
         config, layers = {**app.config, "Healthcheck": check}, [postgres_layer(), images.archive_of(app.files)]
-    named = {f"{number}.tar": layer for number, layer in enumerate(layers)}
+    named = {f"{number}.tar.gz": gzip.compress(layer, 1, mtime=0) for number, layer in enumerate(layers)}
     whole = {"os": "linux", "architecture": architecture, "config": config,
              "rootfs": {"type": "layers", "diff_ids": list(map(base_layer.digest_of, layers))}}
     manifest = [{"Config": "config.json", "RepoTags": [name], "Layers": list(named)}]

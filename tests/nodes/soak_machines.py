@@ -21,6 +21,7 @@ from traffic import TRIES_PER_REPLICA, Load, Replica
 
 one, two, three = map(Machine, (1, 2, 3))
 PORT = 8080
+SLOW = 4  # also with KVM, since the arm64 guest is always emulated, and the clocks must agree
 COMPOSE = f"""
 services:
   web:
@@ -42,7 +43,8 @@ volumes:
 
 
 def machine(command, *arguments):
-    print(laptop.skep(f"machine {command} --timeout 30m", *arguments, stderr=None, timeout_s=3600))
+    """Runs `skep machine`, and shows its progress meanwhile."""
+    laptop.run(f"""sh -c '"$@" >&2' - skep machine {command} --timeout 30m""", *arguments, stderr=None, timeout_s=3600)
 
 
 def members():
@@ -118,7 +120,7 @@ class Absence(Repeated):
 def no_lost_request(what, reboots):
     """Expects this many reboots, one after the other, and an answer to each request at a machine that is up."""
     load = Load.connections(PORT, 3, [guest.number for guest in members()])
-    load.TIMEOUT_S *= one.slow
+    load.TIMEOUT_S *= SLOW
     with contextlib.ExitStack() as stack:
         absences = [stack.enter_context(Absence(guest)) for guest in members()]
         with load:
@@ -130,7 +132,7 @@ def no_lost_request(what, reboots):
 
 
 def test_one_command_forms_the_cluster(boot):
-    boot("debian12", "debian12", "debian13")
+    boot("debian12", "debian12", "debian13", slow=SLOW)
     laptop.shell(f"cp {archive()}* .; tar -xf {archive().name}; ln -sf ../skep/bin/skep bin")
     machine(f"add root@{one.address} admin@{two.address} admin@{three.address}")
     assert sorted(laptop.skep("node ls --format {{.Status}},{{.ManagerStatus}}").split()) == [
@@ -215,7 +217,7 @@ def test_an_arm64_machine_takes_the_place_of_another(boot):
     machine("rm", two.name)
     two.run("test ! -e /opt/skep")
     two.cut_power()
-    (arm,) = boot("arm64")
+    (arm,) = boot("arm64", slow=SLOW)
     machine(f"add admin@{arm.address} --archive", archive("arm64"))
     laptop.skep("image push --append -i", image_file(HTTPD, "arm64"), HTTPD)
     laptop.skep("stack deploy -c compose.yml app")
