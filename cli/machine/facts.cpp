@@ -78,9 +78,8 @@ Node parse_node(const Json& node) {
           .ssh_target = text_at(node, "/Spec/SSHTarget"),
           .manager_address = address,
           .is_manager = !address.empty() || text_at(node, "/Spec/Role") == "manager",
-          .is_reachable =
-              text_at(node, "/ManagerStatus/Reachability") == "reachable" &&
-              text_at(node, "/Status/Message").find("it is shutting down") == std::string::npos,
+          .is_reachable = text_at(node, "/ManagerStatus/Reachability") == "reachable" &&
+                          !flag_at(node, "/Status/ShuttingDown"),
           .is_leader = flag_at(node, "/ManagerStatus/Leader"),
           .is_ready = text_at(node, "/Status/State") == "ready",
           .is_drained = text_at(node, "/Spec/Availability") == "drain",

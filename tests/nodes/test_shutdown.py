@@ -34,6 +34,7 @@ def test_a_shutdown_loses_no_request_and_no_data(new_cluster, load):
         client.wait_for(20)
     assert not client.failures
     assert (len(node1.running("web")), len(node1.tasks("db", "shutdown"))) == (2, 1)
+    assert node1.get(f"/nodes/{node2}")["Status"]["ShuttingDown"]
     node2.playground("start")
     expect_clean_stops(node2, "db", 1)
     expect_clean_stops(node2, "alone", 1)

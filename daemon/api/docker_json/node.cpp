@@ -52,6 +52,7 @@ const Rows<NodeView> kStatusRows = {
     {"Addr", SKEP_AT(node.status.address)},
     {"DataPathAddr", SKEP_AT(node.data_path), Show::if_not_empty},
     {"Left", SKEP_AT(left), Show::if_not_empty},
+    {"ShuttingDown", SKEP_AT(node.description.shutting_down), Show::if_not_empty},
 };
 
 void print_manager(const NodeView& view, Writer& out) {

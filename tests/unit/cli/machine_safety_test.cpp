@@ -18,7 +18,7 @@ Nodes nodes_of(std::string_view kinds) {
     Json node = {{"ID", std::to_string(nodes.size())}};
     node["Description"]["Hostname"] = std::string(1, kind);
     node["Status"]["State"] = "ready";
-    if (kind == 's') node["Status"]["Message"] = "it is shutting down";
+    if (kind == 's') node["Status"]["ShuttingDown"] = true;
     if (kind != 'w') {
       node["ManagerStatus"] = {{"Addr", "10.1.0.1:2377"},
                                {"Leader", kind == 'l'},
