@@ -143,8 +143,8 @@ Result<std::unique_ptr<SshLogin>> SshLogin::open(const SshTarget& target,
   SKEP_TRY_ASSIGN(const Descriptor errors, os::memory_file());
   const std::string options = fmt::format(
       "-N -oControlMaster=yes -oLogLevel=INFO "
-      "-oConnectTimeout={} -oServerAliveInterval=5 -oServerAliveCountMax=3",
-      timeout.count());
+      "-oConnectTimeout={} -oServerAliveInterval=5 -oServerAliveCountMax={}",
+      timeout.count(), std::max<int64_t>(3, timeout.count() / 10));
   os::Command command{.arguments = ssh_arguments(target, login->socket_, options),
                       .input = os::kNullDevice,
                       .output = os::kNullDevice,

@@ -46,7 +46,7 @@ Error explain_ssh_failure(const SshTarget& target, std::string_view errors);
 
 // One login to a machine. It ends with this object or this process, however that dies, and so do
 // its commands. Ctrl-C alone doesn't end it, so a command can still clean up. A dead link ends it
-// after about 20 s. Any thread.
+// after about 20 s, or half of a long `timeout`. Any thread.
 class SshLogin {
  public:
   // Blocks until ssh has logged in. `timeout` limits the wait for the server's greeting, and not
