@@ -33,6 +33,7 @@ def wait_for_task(service, pattern):
 def test_the_package_is_installed_and_forms_a_cluster(boot):
     boot("packaged")
     one.put(package("skep_*_amd64.deb"), "skep_1.deb")
+    one.run("rm -f /var/lib/man-db/auto-update")  # the index of the manual is slow to rebuild
     follow("Install")
     assert one.run("systemctl is-enabled skepd") == "enabled"
     assert one.run("sysctl -n net.ipv4.neigh.default.gc_thresh3") == "262144"

@@ -177,7 +177,7 @@ def test_a_reboot_of_each_machine_loses_no_request():
 @with_stack
 @pytest.mark.parametrize("role", ["worker", "leader"])
 def test_tasks_and_traffic_leave_a_machine_that_shuts_down(role):
-    guest = two if role == "worker" else next(guest for guest in members() if one.managers()[guest.name] == "Leader")
+    guest = three if role == "worker" else next(guest for guest in members() if one.managers()[guest.name] == "Leader")
     if role == "worker":
         laptop.skep("node demote", guest.name)
         wait_until_whole(managers=2)
@@ -202,11 +202,12 @@ def test_the_cluster_is_back_after_all_machines_shut_down_at_once():
 @with_stack
 def test_after_a_power_cut_replicas_move_and_the_database_recovers():
     spread()
+    others = members()[1:]
     with database(recoveries=1):
         one.cut_power()  # the first manager of the laptop's context
         places = "service ps -f desired-state=running --format '{{.Node}} {{.CurrentState}}' app_web"
-        patiently(lambda: len(re.findall(f"({two}|{three}) Running", laptop.skep(places))), 3)
-        patiently(lambda: all(curl(f"{guest.address}:{PORT}/who") for guest in [two, three] * 10))
+        patiently(lambda: len(re.findall(f"({others[0]}|{others[1]}) Running", laptop.skep(places))), 3)
+        patiently(lambda: all(curl(f"{guest.address}:{PORT}/who") for guest in others * 10))
         one.power_on()
         one.wait_for_boot()
         wait_until_whole()
