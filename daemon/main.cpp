@@ -136,8 +136,9 @@ asio::awaitable<void> trim_memory_when_quiet() {
   }
 }
 
-// Whether systemd stops this daemon because the machine shuts down. If systemd doesn't answer, no
-// container is touched: at a real shutdown, skep-shutdown.service then stops them.
+// Whether systemd is stopping skepd because the machine is shutting down. If systemd doesn't
+// answer, skepd leaves the containers running. If the machine is shutting down after all,
+// skep-shutdown.service stops them.
 asio::awaitable<bool> machine_is_stopping() {
   if (!os::is_systemd_service()) co_return false;
   bool stopping = false;
@@ -157,7 +158,8 @@ asio::awaitable<bool> machine_is_stopping() {
   co_return stopping;
 }
 
-// Keeps systemd waiting for grace periods of any length. A daemon that hangs is still killed.
+// Keeps extending systemd's stop timeout, so that containers get their full stop grace period,
+// however long. If skepd hangs, the extensions cease and systemd still kills it.
 asio::awaitable<void> extend_stop_timeout() {
   for (;;) {
     sd_notify(0, "EXTEND_TIMEOUT_USEC=30000000");

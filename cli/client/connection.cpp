@@ -140,7 +140,8 @@ Status Connection::receive_some() {
   char piece[kPieceBytes];
   int got = static_cast<int>(::recv(socket_.get(), piece, sizeof piece, MSG_DONTWAIT));
   if (got < 0 && errno == EAGAIN) return {};
-  // ssh leaves our input unread if the remote command ends first, which reads as a reset.
+  // If the remote command ends first, ssh exits without reading all that we sent, and recv() fails
+  // with ECONNRESET. Treat that as EOF.
   if (got < 0 && errno == ECONNRESET && ssh_failed_) got = 0;
   if (got < 0) return fail(ErrorKind::unavailable, std::strerror(errno));
   if (got == 0 && ssh_failed_ && ssh_failed_())

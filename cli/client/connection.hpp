@@ -33,8 +33,9 @@ inline constexpr size_t kPieceBytes = 256 * 1024;
 
 class Connection {
  public:
-  // `socket` is connected. If it leads to ssh, `ssh_failed` owns that process. It is asked at the
-  // end of the output, since on the socket a dead link looks like a normal end.
+  // `socket` must be connected. If its peer is an ssh process, the callback `ssh_failed` owns that
+  // process and returns whether it has failed. The callback is called at EOF, because on the socket
+  // a lost ssh connection looks like a normal close.
   explicit Connection(Descriptor socket, std::function<bool()> ssh_failed = nullptr)
       : ssh_failed_(std::move(ssh_failed)), socket_(std::move(socket)) {}
 
@@ -42,8 +43,8 @@ class Connection {
   // the server's certificate, deadline, unavailable.
   Status start_tls(const TlsSettings& settings, const std::string& host, Deadline deadline);
 
-  // Adds bytes for advance() to send. They are dropped if the peer no longer reads: what it has
-  // answered decides whether that is an error.
+  // Queues bytes for advance() to send. They are silently dropped if the peer has stopped reading.
+  // The caller decides from the peer's response whether that is an error.
   void queue(std::string_view bytes);
   // Whether all that was queued has been sent, and the peer still reads.
   bool wants_more() const { return unsent_.empty() && !send_failed_; }

@@ -91,7 +91,8 @@ Result<Context> parse_context(const std::string& text) {
                   .description = text_at(meta, "/Metadata/Description")};
   const std::string field = std::string("/Metadata/") + kContextHostsField;
   for (const Json& one : array_at(meta, field)) context.hosts.push_back(text_at(one, ""));
-  // After `docker context update`, the host may be another manager, or not in this cluster at all.
+  // `docker context update` may have changed `host` to another manager, or to a daemon outside this
+  // cluster. So use the stored list of managers only if it contains `host`.
   context.made_by_skep = std::erase(context.hosts, host) > 0;
   if (context.made_by_skep) context.cluster = text_at(meta, "/Metadata/skep.cluster");
   if (!context.made_by_skep) context.hosts.clear();

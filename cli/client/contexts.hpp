@@ -26,7 +26,7 @@ struct TlsSettings {
   bool verify = true;  // whether the server's certificate is checked
 };
 
-// Docker's names for the files of those texts.
+// The name of the file in which Docker stores each PEM field of TlsSettings.
 inline constexpr std::pair<const char*, std::string TlsSettings::*> kTlsFiles[] = {
     {"ca.pem", &TlsSettings::ca},
     {"cert.pem", &TlsSettings::certificate},
@@ -50,7 +50,7 @@ std::string docker_config_folder();
 Status validate_context_name(const std::string& name);
 // Parses a context's meta.json, which has all but the PEM texts. Errors: invalid.
 Result<Context> parse_context(const std::string& text);
-// The reverse. Requires: the context has a host.
+// Formats a context as the text of its meta.json. Requires: the context has a host.
 std::string context_json(const Context& context);
 // Errors: not_found; invalid if its files are damaged.
 Result<Context> read_context(const std::string& name);
@@ -58,7 +58,8 @@ Result<Context> read_context(const std::string& name);
 Result<std::vector<Context>> list_contexts();
 // Creates or replaces a context. Errors: invalid for a bad name, or if it has no host.
 Status save_context(const Context& context);
-// Removes a context and its keys. If it was the current one, none is. Errors: not_found.
+// Removes a context and its TLS keys. If it was the current context, kDefaultContext becomes
+// current. Errors: not_found.
 Status remove_context(const std::string& name);
 
 // The context that was last given to use_context() or `docker context use`, or kDefaultContext.

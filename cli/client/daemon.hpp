@@ -43,8 +43,9 @@ struct Daemon {
   bool is_remote() const;
   // How many requests to make side by side. sshd allows a login ten sessions by default.
   size_t requests_at_once() const { return is_remote() ? 8 : 16; }
-  // For a command that concerns the daemon's own machine: later requests go to the manager that got
-  // the last one, or else to the context's first, even if it is down. Does nothing with `node`.
+  // Turns off failover, for a command that concerns the daemon's own machine. Later requests go to
+  // the manager that got the last request, or else to the context's first manager, even if that
+  // manager is down. Does nothing if `node` is set.
   Status stay_on_machine() const;
 
   // Each of these functions sends one request, and returns the response body as JSON, or null if

@@ -135,7 +135,8 @@ Result<DaemonAddress> DaemonAddress::parse(std::string_view text,
   return address;
 }
 
-// Whether each request simply gets a new connection, because that is cheap and there is no choice.
+// Whether each request gets a new connection instead of reusing one. That is so if connecting is
+// cheap (no ssh or TLS), there is only one address, and the kind of daemon is known.
 bool Dialer::is_direct() const {
   return addresses_.size() == 1 && address().scheme != Scheme::ssh && !address().tls &&
          kind_ != DaemonKind::unsure;
@@ -181,8 +182,8 @@ Result<Connection> Dialer::reuse_or_dial() {
   return choose();
 }
 
-// Tries each manager in haste. If none is in touch with a leader, settles for any daemon that
-// answers at all, which can then say what is wrong.
+// Tries each manager with a short timeout. If none can reach the cluster's leader, uses any daemon
+// that answers, so that the daemon can report what is wrong.
 Result<Connection> Dialer::choose() {
   const auto adopt = [&](size_t index, const Result<Connection>& made) {
     if (made) {
@@ -252,7 +253,7 @@ Result<Connection> Dialer::dial_ssh(const DaemonAddress& address, seconds timeou
   SKEP_TRY_ASSIGN(os::Child process, os::spawn(command));
   ends.theirs.reset();
   const auto session = std::make_shared<SshSession>(SshSession{login, std::move(process)});
-  // The statuses from 128 on are those of a signal, and kSshFailed.
+  // An exit status of 128 or more means death by a signal, or a failure of ssh itself (kSshFailed).
   const auto failed = [session] { return session->process.wait_for(kHastyTimeout) >= 128; };
   Result<Connection> made =
       probed(Connection(std::move(ends.ours), failed), address, kind_, timeout);
@@ -268,7 +269,8 @@ Result<Connection> Dialer::dial_ssh(const DaemonAddress& address, seconds timeou
   if (status == kCommandNotFound)
     return fail(ErrorKind::precondition, program + " isn't installed there, or isn't in the PATH");
   if (status == 0 || printed.empty()) return made;
-  // Leave out the start of the remote client's message, which is much like that of ours.
+  // Drop the prefix "Cannot connect ...: " from the remote CLI's message, because our own error
+  // message begins with similar words.
   const std::string line = last_printed_line(printed);
   const size_t reason = line.starts_with("Cannot connect") ? line.find(": ") : line.npos;
   return fail(ErrorKind::unavailable, reason == line.npos ? line : line.substr(reason + 2));

@@ -82,7 +82,8 @@ HttpCall::HttpCall(Connection connection, std::string_view host, Method method,
   parser_->body_limit(UINT64_MAX);
   parser_->skip(method == Method::head);
   std::string head = std::string(name_of(method)) + " ";
-  // A path may hold an id that a worker has chosen, which must not be able to end the line.
+  // Escape spaces and unprintable bytes. The path may contain an id chosen by a worker, which could
+  // otherwise inject a line break into the HTTP request.
   for (const char c : path) head += c > ' ' && c <= '~' ? std::string(1, c) : url_escape({&c, 1});
   head += fmt::format(" HTTP/1.1\r\nHost: {}\r\n", host);
   bool has_type = false;

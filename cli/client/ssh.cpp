@@ -156,7 +156,8 @@ Result<std::unique_ptr<SshLogin>> SshLogin::open(const SshTarget& target,
   SKEP_TRY(login->start_watcher());
   // ssh creates the socket once it has logged in.
   for (size_t polls = 1, shown = 0; ::access(login->socket_.c_str(), F_OK) != 0; ++polls) {
-    // A login that takes long may wait for the user, as with a banner that names a page to visit.
+    // During a slow login, show what ssh has printed. It may be waiting for the user, for example
+    // after a banner that asks the user to visit a web page.
     if (polls % kPollsBetweenNews == 0) {
       const std::string news = printed_to(errors).substr(shown);
       std::fputs(model::replace_all(news, "\r", "").c_str(), stderr);
@@ -184,7 +185,8 @@ Status SshLogin::start_watcher() {
     pidfd_send_signal(1, SIGTERM, nullptr, 0);  // lets ssh restore the terminal at a prompt
     ::unlink(socket_.c_str());
     ::rmdir(folder_.c_str());
-    // Some versions of ssh can miss a signal that comes just before it waits.
+    // Send SIGKILL if ssh doesn't exit in time. Some versions of ssh can miss a signal that arrives
+    // just before they block.
     pollfd end{1, POLLIN, 0};
     if (::poll(&end, 1, kMasterEndMs) <= 0) pidfd_send_signal(1, SIGKILL, nullptr, 0);
     return 0;
@@ -205,7 +207,8 @@ SshLogin::~SshLogin() {
 }
 
 os::Command SshLogin::command(const std::string& script) const {
-  // Without its master, ssh would log in by itself. A proxy that fails prevents that.
+  // If the ControlMaster process has exited, ssh would fall back to a new login. ProxyCommand=false
+  // makes that fallback fail.
   os::Command command{
       .arguments = ssh_arguments(target_, socket_,
                                  "-oControlMaster=no -oLogLevel=ERROR -oProxyCommand=false"),

@@ -40,13 +40,15 @@ std::string printed_to(const Descriptor& file);
 // The last line of `text`, made fit to be part of a message.
 std::string last_printed_line(std::string_view text);
 
-// Explains the status kSshFailed in one sentence with its cure, from what ssh has printed. The kind
-// is denied for a wrong key or host key, deadline for a silent machine, and otherwise unavailable.
+// Turns ssh's error output, after the exit status kSshFailed, into one sentence with the problem
+// and how to fix it. The error kind is denied for a wrong key or host key, deadline if the machine
+// doesn't answer, and otherwise unavailable.
 Error explain_ssh_failure(const SshTarget& target, std::string_view errors);
 
-// One login to a machine. It ends with this object or this process, however that dies, and so do
-// its commands. Ctrl-C alone doesn't end it, so a command can still clean up. A dead link ends it
-// after about 20 s, or half of a long `timeout`. Any thread.
+// One ssh login to a machine. The login and its commands end when this object is destroyed or this
+// process dies for any reason. Ctrl-C alone doesn't end the login, so a command can still clean up.
+// If the network fails, the login ends after about 20 s, or after half of `timeout` if that is
+// longer. Any thread.
 class SshLogin {
  public:
   // Blocks until ssh has logged in. `timeout` limits the wait for the server's greeting, and not

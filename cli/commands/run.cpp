@@ -270,7 +270,8 @@ Result<int> run_container(const RunOptions& options, const Strings& arguments,
   const ProcessOptions& process = options.process;
   SKEP_TRY(process.check_terminal());
   for (const std::string& volume : options.volumes) {
-    // The node would create an empty folder at the path that the source has here.
+    // Refuse a relative path with a remote daemon. The path would be resolved on this machine, and
+    // the remote node would create an empty folder at the resulting path.
     if (volume.starts_with('.') && daemon.is_remote())
       return fail(ErrorKind::invalid, "-v " + volume +
                                           " names a path on this machine, but the daemon is on "

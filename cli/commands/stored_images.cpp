@@ -73,7 +73,7 @@ Result<Json> upload_image(const Daemon& daemon, const ImagePushOptions& options,
   return push_from_engine(daemon, with_archive, from, name);
 }
 
-// Does the same, and prints the manager's warning.
+// Calls upload_image(), and prints the warning in the manager's response, if there is one.
 Result<Json> push_to_managers(const Daemon& daemon, const ImagePushOptions& options,
                               const std::string& name) {
   Result<Json> pushed = upload_image(daemon, options, name);

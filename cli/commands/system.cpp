@@ -99,7 +99,8 @@ Result<int> info(const std::optional<std::string>& format, const Daemon& daemon)
 // Joins the standard input and output to the daemon's socket.
 Result<int> dial_stdio(Daemon daemon) {
   if (daemon.node) return fail(ErrorKind::invalid, "dial-stdio can't be combined with --node");
-  // The caller wants this machine's skepd, whatever the account has set up for docker.
+  // Default to this machine's skepd, and ignore the account's DOCKER_HOST and current docker
+  // context.
   if (!daemon.host && !daemon.flags.context && environment_value("SKEP_HOST").empty())
     daemon.host = kLocalHost;
   SKEP_TRY_ASSIGN(const EngineClient engine, daemon.client());

@@ -50,7 +50,8 @@ class Addition {
     SKEP_TRY(on_each(machines_, std::bind_front(&Addition::probe, this)));
 
     SKEP_TRY(on_each(machines_, [&](Machine& machine, size_t) { return install(machine); }));
-    // The group `skep` needs a new login. As before, ssh may prompt, so they go one by one.
+    // Connect to each daemon with a new ssh login, because membership of the group `skep` takes
+    // effect only at login. ssh may prompt the user, so connect to one machine at a time.
     for (const Daemon& daemon : daemons_) SKEP_TRY(daemon.get("/version"));
     if (!manager_) SKEP_TRY(form_cluster());
     SKEP_TRY_ASSIGN(swarm_, manager_->get("/swarm"));
@@ -107,14 +108,17 @@ class Addition {
     return {};
   }
 
-  // Lets an account with sudo use skepd's socket, as a context needs. It was root in effect before.
+  // Adds the account that ran sudo to the group `skep`, so that a CLI context can reach skepd's
+  // socket through that account. This grants no new power, since the account can already become
+  // root.
   static Status admit_user(Machine& machine) {
     SKEP_TRY(machine.run(R"([ -z "${SUDO_USER-}" ] || gpasswd --add "$SUDO_USER" skep)"));
     return {};
   }
 
   Status make_plan() {
-    // The first machine may have formed the cluster in an interrupted run, or on another computer.
+    // The first machine may already be a manager, if this command was run before and was
+    // interrupted, or was run from another computer.
     if (!manager_ && machines_.front().facts().is_manager) {
       SKEP_TRY(admit_user(machines_.front()));
       manager_ = daemons_.front();
@@ -168,7 +172,8 @@ class Addition {
     return admit_user(machine);
   }
 
-  // Sends the machine's daemon an init or a join, with its addresses, and surveys it again.
+  // Sends a swarm init or join request, with the listen and advertise addresses, to the machine's
+  // daemon. Then reads the machine's Facts again.
   Status send_entry(size_t index, const char* path, Json body) {
     body["ListenAddr"] = std::string("0.0.0.0:") + kManagerPort;
     body["AdvertiseAddr"] = plan_.entries[index].address.str();
@@ -176,7 +181,8 @@ class Addition {
         Method::post, path, compact(body),
         {.timeout = std::chrono::ceil<std::chrono::milliseconds>(options_.timeout)});
     SKEP_TRY(machines_[index].survey());
-    // A join that has timed out goes on in the background, once the node has its id.
+    // If the machine has a node id, succeed even if the request timed out: the daemon continues the
+    // join in the background.
     if (!machines_[index].facts().node.empty()) return {};
     return fail(sent ? Error{ErrorKind::unavailable, "skepd has stopped: see `journalctl -u skepd`"}
                      : sent.error());
@@ -225,8 +231,9 @@ class Addition {
     return machine.wait_until([&] { return record(machine, daemons_[index]); });
   }
 
-  // Stores the machine's ssh target, once its node is up. A manager's target will be sent the unlock
-  // key. So a machine must prove that it is a manager, and never replaces a node's target.
+  // Records the machine's ssh address for its node, once the node is up. The unlock key will be
+  // sent to the addresses of managers. So a machine that claims to be a manager must prove that,
+  // and an address that is already recorded is never replaced.
   Status record(Machine& machine, const Daemon& own) const {
     SKEP_TRY_ASSIGN(const Node node, read_node(*manager_, machine.facts().node));
     if (!is_up(node)) {

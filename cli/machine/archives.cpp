@@ -21,8 +21,9 @@ std::string archive_name(const std::string& version, const std::string& architec
   return fmt::format("skep-{}-linux-{}.tar.gz", version, architecture);
 }
 
-// This program is FOLDER/skep/bin/skep beside its archive, or out/bin/skep beside out/package. An
-// archive runs as root, so one that another user has put into a shared folder doesn't count.
+// Looks for release archives in FOLDER if this program is FOLDER/skep/bin/skep, in out/package if
+// it is out/bin/skep, and in the current folder. An archive's contents run as root, so an archive
+// that another user has put into a shared folder is ignored.
 std::vector<std::string> find_archives() {
   std::error_code unknown;  // then only the current folder is searched
   const std::filesystem::path top =

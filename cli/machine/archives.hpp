@@ -8,7 +8,8 @@
 
 namespace skep::cli::machine {
 
-// An archive whose checksum was right. All but the path and the checksum is from its skep/release.
+// A release archive whose checksum has been verified. All fields except `path` and `sha256` come
+// from the file skep/release in the archive.
 struct Archive {
   std::string path;
   std::string sha256;  // in hex, as computed here

@@ -24,8 +24,9 @@ Status set_node_field(const Daemon& manager, const std::string& id, const char* 
 // The nodes with these names or ids, or all if there are no names, in_safe_order().
 Result<Nodes> select_nodes(const Daemon& manager, const std::vector<std::string>& names);
 
-// Logs in to the nodes' machines, surveys them, and makes sure that each is its node. They are in
-// the order of `nodes`. Errors: precondition, with a line for each node that fails.
+// Logs in to each node's machine, reads its Facts, and checks that the machine really is that node.
+// Returns the machines in the order of `nodes`. Errors: precondition, with a line for each node
+// that fails.
 Result<Machines> reach_nodes(const Nodes& nodes, model::Nanoseconds timeout);
 
 // Adds the managers among `nodes` to a context's hosts, and takes the workers out. Does nothing to a

@@ -136,7 +136,8 @@ Status Machine::survey() {
 }
 
 Status Machine::check() {
-  // An error of run() would have only the last reason.
+  // Capture all of the check script's output. If the script simply failed, the error from run()
+  // would contain only the last line, and so only one of the problems.
   SKEP_TRY_ASSIGN(const std::string reasons,
                   run(R"(reasons=$(sh) || echo "$reasons")", kCheckScript));
   if (reasons.empty()) return {};
@@ -175,7 +176,8 @@ Status Machine::retry(const std::function<Status()>& attempt, model::Nanoseconds
   while (true) {
     const Status status = attempt();
     if (status || Steady::now() - start >= limit) return status;
-    // The advice after the colon applies only once the time is up.
+    // Errors have the form "problem: advice". While retrying, print only the problem, because the
+    // advice applies only after the timeout.
     const std::string& why = status.error().message;
     report("waiting: " + (login_ ? why.substr(0, why.find(": ")) : "ssh doesn't answer"));
     std::this_thread::sleep_for(login_ ? kRetryPause : kLoginPause);

@@ -16,7 +16,8 @@ namespace skep::cli::machine {
 // One thread at a time.
 class Machine {
  public:
-  // `name` begins its lines of progress. `timeout` limits each script and each wait.
+  // `name` is the prefix of this machine's progress messages. `timeout` limits each script and each
+  // wait.
   Machine(std::string name, SshTarget target, model::Nanoseconds timeout)
       : name_(std::move(name)), target_(std::move(target)), timeout_(timeout) {}
 
@@ -47,7 +48,8 @@ class Machine {
   void report(const std::string& text);
   // Repeats `attempt` until it succeeds, and reports its errors. Returns the last one at the timeout.
   Status wait_until(const std::function<Status()>& attempt) { return retry(attempt, timeout_); }
-  // The same with a tenth of the time, for what should be so already.
+  // Like wait_until(), but with a tenth of the timeout. Use it for a condition that should already
+  // hold.
   Status expect(const std::function<Status()>& attempt) { return retry(attempt, timeout_ / 10); }
 
  private:

@@ -86,14 +86,16 @@ int64_t count_new_managers(const Surveys& all, const Nodes& nodes, const Choices
   return nodes.empty() ? 1 : 0;
 }
 
-// The clock that counts as right: the cluster's, or else that of the machine nearest to ours.
+// Returns the offset of the reference clock from ours. The reference is a manager's clock or, if
+// there is no cluster yet, the clock of the machine whose time is closest to ours.
 std::chrono::seconds right_clock(const Surveys& all, const ClusterFacts& cluster) {
   if (!cluster.nodes.empty()) return cluster.clock_ahead;
   const auto distance = [](const Facts& one) { return std::chrono::abs(one.clock_ahead); };
   return std::ranges::min_element(all, {}, distance)->clock_ahead;
 }
 
-// The next three functions return a sentence with its cure, or "" if all is well.
+// The next three functions return a message with a problem and how to fix it, or "" if there is no
+// problem.
 
 std::string membership_problem(const Facts& machine, const Nodes& nodes) {
   if (machine.state == "locked") return "it is a locked manager: run `skep swarm unlock` on it";

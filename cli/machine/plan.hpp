@@ -28,7 +28,8 @@ struct Choices {
   std::optional<std::string> advertise;  // an interface, a subnet or "public"
 };
 
-// How one machine enters. For a machine that is a node already, nothing is set.
+// The role and address with which one machine joins the cluster. Neither is set for a machine that
+// is already a node.
 struct Entry {
   bool as_manager = false;
   model::Ipv4 address;

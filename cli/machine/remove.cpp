@@ -33,7 +33,8 @@ Status check_volumes(const Daemon& manager, const Node& node, const Options& opt
                   "): move them with `skep volume move`, or pass --abandon-volumes");
 }
 
-// Errors: precondition if the node has containers of `docker run`, which go with skep.
+// Fails with `precondition` if the node has standalone containers (from `docker run`), because
+// uninstalling skep would remove them.
 Status check_containers(Machine& machine, const Options& options) {
   if (options.force || machine.facts().installed == Installed::no) return {};
   const Result<std::string> listed = machine.run(R"(skep ps -a --format 'any={{.Names}}'
@@ -50,7 +51,7 @@ Status check_containers(Machine& machine, const Options& options) {
                                            "): remove them, or pass --force to have that done");
 }
 
-// Returns a manager that outlasts the removal of `leaving`. That is `selected`, if possible.
+// Returns a manager that isn't among the nodes being removed (`leaving`). Prefers `selected`.
 Result<Daemon> lasting_manager(const Daemon& selected, const Nodes& all, const Nodes& leaving) {
   SKEP_TRY_ASSIGN(const Json info, selected.get("/info"));
   if (!find_node(leaving, text_at(info, "/Swarm/NodeID"))) return selected;
@@ -62,7 +63,8 @@ Result<Daemon> lasting_manager(const Daemon& selected, const Nodes& all, const N
               "no reachable manager with an ssh target would remain: promote another node first");
 }
 
-// Succeeds once the node holds no cluster volume, and runs only tasks that outlast a drain.
+// Succeeds once the node holds no cluster volume, and runs only tasks of services with the label
+// skep.on-drain=stay.
 Status is_vacated(const Daemon& manager, const Node& node) {
   SKEP_TRY_ASSIGN(const Json tasks, read_tasks(manager, node));
   SKEP_TRY_ASSIGN(const std::string label, filters_value({"label=skep.on-drain=stay"}));
@@ -104,7 +106,8 @@ Status demote(const Daemon& manager, Machine& machine, const Node& node) {
   });
 }
 
-// One script does both, so it finishes even if the link dies.
+// Leaves the cluster and uninstalls skep in a single script, so that both steps finish even if the
+// ssh connection is lost.
 Status leave_and_uninstall(Machine& machine) {
   const Facts& facts = machine.facts();
   std::string script;
@@ -124,7 +127,8 @@ struct Removal {
     SKEP_TRY(drain(manager, machine, node));
     if (node.id == last_node) return leave_and_uninstall(machine);
     if (last_node.empty() && node.is_ready) SKEP_TRY(await_replacements(machine, node, before));
-    // The context changes first: if it led to a demoted manager, no second run would be possible.
+    // Remove the node from the CLI context before demoting it. If the context still pointed at a
+    // demoted manager, the user couldn't run this command again after a failure.
     SKEP_TRY_ASSIGN(Nodes after, read_nodes(manager));
     for (Node& one : after) one.is_manager &= one.id != node.id;
     SKEP_TRY(refresh_context(context.name, after));
@@ -135,7 +139,8 @@ struct Removal {
   }
 
   Status await_replacements(Machine& machine, const Node& node, const Health& before) const {
-    // If an earlier run has drained the node, the old problems may stem from that.
+    // If an earlier run of this command has drained the node, the drain may have caused the
+    // problems that the cluster already had when this run began. So don't ignore those problems.
     const OldProblems old = node.is_drained ? OldProblems::count : OldProblems::ignore;
     const auto have_moved = [&]() -> Status {
       SKEP_TRY_ASSIGN(const Health health, read_health(manager));

@@ -58,13 +58,15 @@ class Rolling {
       }
       if (!status) return stop(status.error().within(nodes[i].name), pending);
     }
-    // An earlier run may have stopped at its last node.
+    // Check the cluster's health even if no node needed a restart: an earlier run of this command
+    // may have stopped after restarting the last node.
     return has_begun_ ? Status() : machines.at(0).expect([&] { return may_go_on(); });
   }
 
  private:
-  // An administrator could just read the key. Asking makes sure that the user has it, before a
-  // restart may lock the last manager that could tell it.
+  // Asks the user for the unlock key, although an administrator can read it from the API. This
+  // makes sure that the user has a copy, because a restart may lock the last manager that could
+  // show the key.
   Status ask_for_key(const Nodes& nodes) {
     SKEP_TRY_ASSIGN(const Json answer, manager_.get("/swarm/unlockkey"));
     const std::string key = text_at(answer, "/UnlockKey");
@@ -77,7 +79,8 @@ class Rolling {
   }
 
   Status unlock(Machine& machine, const Node& node) const {
-    // A worker may only pretend to be locked.
+    // Send the unlock key only to managers. A worker could claim to be locked in order to get the
+    // key.
     if (!node.is_manager || machine.facts().state != "locked") return {};
     machine.report("unlocking");
     SKEP_TRY(machine.run("skep swarm unlock", unlock_key_));
@@ -118,7 +121,8 @@ class Rolling {
       SKEP_TRY(machine.survey());  // the login may have ended while other nodes had their turn
       SKEP_TRY_ASSIGN(const Nodes nodes, read_nodes(manager_));
       SKEP_TRY(can_spare(nodes, node));
-      // The restart of a node that is down can only help.
+      // If the node is already down, don't require a healthy cluster: restarting the node can't
+      // make anything worse.
       const Node* current = find_node(nodes, node.id);
       return current && !current->is_ready ? Status() : may_go_on();
     });
@@ -176,7 +180,8 @@ Status hold_feature_level(const Daemon& manager, bool holds) {
   return update_swarm(manager, swarm, spec);
 }
 
-// Refuses a downgrade that would lock the managers out, or that the user may not have meant.
+// Refuses a downgrade to a version that can't read the cluster's state. Also refuses a downgrade
+// without an explicit --archive, because the user may not have meant it.
 Status check_downgrade(const Archive& archive, const Json& swarm, const Nodes& nodes,
                        const Options& options) {
   if (archive.feature_level < integer_at(swarm, "/FeatureLevel")) {

@@ -23,7 +23,7 @@ Status is_same_node(const Node& node, const Facts& machine);
 // Compares versions of skep. "1.0.0-rc2" is older than "1.0.0".
 bool is_older(const std::string& version, const std::string& other);
 
-// A service that is no job, and its numbers of tasks.
+// The running and desired task counts of a service. Not used for jobs.
 struct Replicas {
   std::string name;
   int64_t running = 0;
@@ -44,14 +44,15 @@ Health parse_health(const Json& services, const Json& status);
 // Whether the node is ready and, if it is a manager, reachable.
 bool is_up(const Node& node);
 
-// Whether what was wrong at the start of a command is an obstacle.
+// Whether problems that the cluster already had when the command began make is_healthy() fail.
 enum class OldProblems : uint8_t { count, ignore };
-// Errors: unavailable, with the first thing that is wrong `now`. Unlike in `skep status`, a task
-// that is only starting counts, since the next node may have the only one that serves.
+// Fails with `unavailable`, naming the first problem in `now`. Unlike in `skep status`, a task that
+// is still starting is a problem, because the next node to be taken down may have the service's
+// only running task.
 Status is_healthy(const Health& now, const Health& start, OldProblems old);
 
-// The volumes and bound folders whose data only this node has. `volumes` is its response to
-// /volumes, and `claims` a manager's to /skep/v1/volume-nodes.
+// Lists the volumes and bind-mounted folders whose data exists only on this node. `volumes` is the
+// node's response to /volumes, and `claims` is a manager's response to /skep/v1/volume-nodes.
 std::vector<std::string> volumes_at_stake(const Node& node, const Json& volumes,
                                           const Json& claims);
 

@@ -57,7 +57,7 @@ class Interrupt {
     return came_;
   }
 
-  // If Ctrl-C has come, lets it have the effect that it would have without this object.
+  // If Ctrl-C was pressed, restores the signal mask so that the pending SIGINT is delivered.
   void deliver() {
     if (wait(0)) pthread_sigmask(SIG_SETMASK, &before_, nullptr);
   }

@@ -261,7 +261,8 @@ Status build_image(const Daemon& daemon, const DeployOptions& options,
   // DOCKER_HOST isn't used: it may point at skepd, which can't build images.
   const std::string builder = options.builder.value_or(local_docker().value_or(kSystemDocker));
   Strings arguments = {"docker", "--host", builder, "build"};
-  // These variables are meant for the cluster, but docker would apply them to a Unix socket too.
+  // DOCKER_TLS and DOCKER_TLS_VERIFY are meant for the connection to the cluster. Unset them unless
+  // the builder uses TCP, because docker would apply them to a Unix socket too.
   const bool has_tls =
       !(environment_value("DOCKER_TLS_VERIFY") + environment_value("DOCKER_TLS")).empty();
   if (has_tls && !builder.starts_with("tcp://"))

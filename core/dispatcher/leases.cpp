@@ -75,9 +75,10 @@ bool Leases::most_are_silent(Instant time, std::chrono::nanoseconds silence) con
   return count >= 2 && 2 * count > expires_.size();
 }
 
-// If most nodes fall silent at once, the network is a likelier cause than the nodes. This then
-// extends, once, each lease that ends within a heartbeat period, and returns the extended nodes.
-// One period is enough to include all nodes that were cut off at the same moment.
+// If most nodes stop sending heartbeats at once, a network fault is likelier than node failures. In
+// that case, extends each lease that expires within one heartbeat period and wasn't extended
+// before, and returns those leases' nodes. One period is enough to include all nodes that were cut
+// off at the same moment.
 std::vector<model::NodeId> Leases::extend_if_most_are_silent(Instant time) {
   if (!most_are_silent(time, timing_.lease() - timing_.beat)) return {};
   std::vector<model::NodeId> silent;

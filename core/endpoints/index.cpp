@@ -314,8 +314,8 @@ void Index::refresh_directory() {
 }
 
 // Updates the entries of a node's standalone containers. Each is listed as a task without a
-// service, which nodes of any version understand. Its `serves` is false, so it can't take a DNS
-// name away from a running service.
+// service, a form that nodes of any version understand. TaskEntry::serves is false in these
+// entries, so a container can't take a DNS name away from a running service.
 void Index::refresh_overlay_endpoints(const store::Row<model::Node>& before,
                                       const store::Row<model::Node>& after) {
   std::map<model::IdBits, Entries> all;

@@ -70,7 +70,8 @@ class Index {
   void refresh_overlay_endpoints(const store::Row<model::Node>& before,
                                  const store::Row<model::Node>& after);
   // Does one piece of the pending refresh work: changed services first, then nodes, then tasks.
-  // Returns its cost, as the weight of the tasks that it read.
+  // Returns the estimated cost of that work: the sum of View::weight_of() over the tasks that it
+  // read.
   size_t advance();
   // Recomputes the entries of the tasks that the current follow() has collected in `tasks_`.
   void refresh_tasks();

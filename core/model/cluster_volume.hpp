@@ -34,7 +34,8 @@ inline constexpr std::array<std::string_view, 4> kVolumeSharings = {"none", "rea
 // A mount whose source is "group:NAME" gets any one volume of the volume group NAME.
 inline constexpr std::string_view kVolumeGroupPrefix = "group:";
 
-// A part of the cluster, such as a zone: the nodes whose ClusterDriver::topology has all segments.
+// A part of the cluster, such as a zone. A node belongs to it if the node's ClusterDriver::topology
+// contains every key-value pair in `segments`.
 struct Topology {
   Labels segments;
   bool operator==(const Topology&) const = default;

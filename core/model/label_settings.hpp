@@ -28,7 +28,8 @@ inline constexpr Nanoseconds kDrainBehindTraefik = std::chrono::seconds(20);
 // to tasks that keep data on the node; others are replaced at once.
 inline constexpr std::string_view kNodeLossGraceLabel = "skep.node-loss-grace";
 inline constexpr Nanoseconds kNodeLossGraceDefault = std::chrono::seconds(30);
-// The default instead if the node has shut down cleanly. A server's firmware alone may take minutes.
+// Replaces kNodeLossGraceDefault if the node has shut down cleanly. It allows for a reboot, in
+// which a server's firmware alone may take minutes.
 inline constexpr Nanoseconds kRebootGraceDefault = std::chrono::minutes(10);
 // Service label: the services that must be up before a new version starts, as in
 // "db:healthy,migrate:completed". core/update/conditions.hpp says when a condition is met.

@@ -83,8 +83,8 @@ struct ClusterSpec {
   // unchanged.
   std::optional<bool> encrypt_networks{};
   uint64_t network_key_generation = 0;  // raising it gives every node a new key; it never falls
-  // Keeps the feature level from rising, so that upgraded managers can still go back. Absent in an
-  // update: unchanged.
+  // Keeps the cluster's feature level from rising, so that upgraded managers can still be
+  // downgraded. If an update omits this field, the stored value is kept.
   std::optional<bool> hold_feature_level{};
   bool operator==(const ClusterSpec&) const = default;
 };
@@ -136,8 +136,8 @@ struct Cluster {
   std::optional<RootRotation> root_rotation;
   // The secret key with which managers encrypt their disks. Empty if and only if autolock is off.
   std::string unlock_key;
-  // The level that all managers can read; nothing newer is written. Set by
-  // requests::bootstrap_cluster().
+  // The feature level that all managers support. Nothing that needs a higher level is written to
+  // the store. Initialized by requests::bootstrap_cluster().
   FeatureLevel feature_level = FeatureLevel::base;
   std::vector<User> users{};  // oldest first
   // The CA for the users' and TCP listeners' certificates. Empty if and only if there are no users.
@@ -226,11 +226,13 @@ struct NodeDescription {
   bool low_on_disk = false;  // the node gets only the tasks that no other node can take
   // The ports of the node's standalone containers, sorted. Tasks with host-mode ports avoid them.
   std::vector<Port> standalone_ports{};
-  // The plugins' volumes that its standalone containers have mounted, sorted. They can't become
-  // cluster volumes meanwhile, because another node could then take the disk from the container.
+  // The plugin-provided volumes that the node's standalone containers have mounted, sorted. While
+  // mounted, they can't become cluster volumes, because another node could then take the disk from
+  // the container.
   std::vector<std::string> standalone_volumes{};
-  // The machine is shutting down or, if the node is down, has shut down. Its tasks leave as from a
-  // drained node, but are *interrupted* (docs/semantics.md#shutdown). The next skepd clears this.
+  // The machine is shutting down or, if the node is down, has shut down. Its tasks are evicted as
+  // in a drain, but are marked as interrupted, so they don't count as failed
+  // (docs/semantics.md#shutdown). skepd clears this flag when it next starts.
   bool shutting_down = false;
   bool operator==(const NodeDescription&) const = default;
 };
@@ -287,7 +289,8 @@ struct Node {
   NodeDescription description;
   NodeStatus status;
   // The role that the node's certificate should carry; the node renews a certificate that differs.
-  // It follows spec.role, the administrator's setting, once the manager group has changed.
+  // It follows spec.role, the administrator's setting: at once on a promotion, but on a demotion
+  // only after the node has left the raft group.
   NodeRole role = NodeRole::worker;
   std::optional<ManagerStatus> manager;
   WallTime certificate_expires_at;
@@ -389,8 +392,8 @@ struct NetworkAttachment {
   // Whether the network is internal. Copied from the network when the spec is stored, so that the
   // spec alone tells whether a task may connect to the outside. Not shown in the API.
   bool internal = false;
-  // The user's choice; none: any. A service's is copied from kAddressOption when the spec is
-  // stored.
+  // The fixed IP address that the user asked for; if unset, any address will do. For a service, it
+  // is copied from the option kAddressOption when the spec is stored.
   Ipv4 address = {};
   bool operator==(const NetworkAttachment&) const = default;
 };
@@ -586,11 +589,12 @@ struct TaskStatus {
   // The names of the task's local anonymous volumes, if its service keeps them (local_volumes.hpp).
   std::vector<std::string> anonymous_volumes = {};
   // True if the task is pending because no node passes the scheduler's filters. False if it waits
-  // for something else, such as its volume node.
+  // for something else, such as the node that has its local volumes.
   bool fits_no_node = false;
   ErrorCauses causes{};
-  // The task was told to stop because its node shuts down, by the leader or by the node itself. It
-  // gets no new connections, and its end is no failure and costs no restart attempt.
+  // The leader or the task's own node told the task to stop, because that node is shutting down.
+  // The task gets no new connections, and its end counts neither as a failure nor as a restart
+  // attempt.
   bool interrupted = false;
   bool operator==(const TaskStatus&) const = default;
 

@@ -32,8 +32,8 @@ struct Rollout {
   Phase phase = Phase::rolling;
   WallTime started_at;
   WallTime completed_at;  // zero unless the rollout is completed or abandoned
-  // The denominator of the failure ratio: the slots that had to change when the rollout began, or
-  // all slots if it continues an earlier one's work. 0: not counted yet.
+  // The denominator of the failure ratio: the number of slots that had to change when the rollout
+  // began, or of all slots if this rollout continues an unfinished earlier one. 0: not counted yet.
   uint64_t slots = 0;
   uint64_t failures = 0;  // tasks made for this rollout that failed
   // The rollout's spec is a valid rollback target. Either it ran for the monitoring period with no

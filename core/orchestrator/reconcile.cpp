@@ -36,7 +36,8 @@ SlotRows fill_slot(store::Draft& draft, const model::Service& service, model::Sl
   return {{draft.task(id)}, SlotState::active};
 }
 
-// Creates, stops or removes the tasks of one slot, regardless of the others. Returns its new state.
+// Creates, stops or removes the tasks of one slot, regardless of the service's other slots. Returns
+// the slot's new state.
 SlotRows reconcile_slot(store::Draft& draft, const model::Service& service, model::Slot slot,
                         model::WallTime now, model::IdSource& ids) {
   if (service.job) remove_stale_tasks(draft, service.id, slot, &service);

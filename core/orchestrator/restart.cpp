@@ -172,7 +172,8 @@ bool may_restart(const store::View& view, const Task& newest, model::WallTime no
   if (newest.gave_up) return false;
   const RestartPolicy policy = policy_of(view, newest);
   if (newest.status.interrupted) {
-    // A job that allows no restart may not be safe to begin twice.
+    // A task stopped by its node's shutdown is restarted, unless it had started and belongs to a
+    // job with the restart condition `none`. Such a job may not be safe to run twice.
     const store::Row<model::Service> service = view.service(newest.service);
     const bool never_began =
         newest.ended() ? !newest.status.container : newest.status.state < TaskState::starting;
@@ -239,8 +240,8 @@ void restart(store::Draft& draft, const Task& task, RestartCause cause, model::W
   }
 
   Task next = make_next_task(draft, *service, task.slot, &task, model::TaskId{ids.next()}, now);
-  // If an update's new task is lost with its node before it runs, the successor takes its place in
-  // the update.
+  // If a rolling update created `task`, and its node was lost before the task ran, the replacement
+  // counts as part of that update too.
   next.made_for.rollout = task.made_for.rollout && task.spec_version == next.spec_version &&
                           cause != RestartCause::ended && task.status.state < TaskState::running;
   model::Nanoseconds delay{0};
@@ -248,9 +249,11 @@ void restart(store::Draft& draft, const Task& task, RestartCause cause, model::W
     delay = policy_of(draft, task).delay.value_or(kRestartDelayDefault);
   }
   if (old->status.interrupted) {
-    // Some delay stays, or a node that calls every task interrupted could cause a tight loop.
+    // Shorten the restart delay after a node shutdown, but don't drop it. Otherwise a node that
+    // reports every task as interrupted by a shutdown could cause a tight restart loop.
     delay = std::min(delay, kRestartDelayDefault);
-    // The slot may be between two runs, as in a restart delay, so its earlier tasks count too.
+    // The new task returns to this node if the slot has data there. Check the slot's earlier tasks
+    // too, because `task` may not have started yet, as during a restart delay.
     draft.each_task_of_slot(task.service, task.slot, [&](const store::Row<Task>& one) {
       if (!task.slot.node && one->node == task.node && has_local_data(draft, *one))
         next.returns_to = task.node;
@@ -276,7 +279,7 @@ std::optional<Wait> release_if_due(store::Draft& draft, const Task& task, model:
   if (now < task.start_at) return Wait{task.start_at, task.start_after};
   const store::Row<Task> before = task.start_after ? draft.task(task.start_after) : nullptr;
   if (before && !presumed_stopped(draft, *before)) {
-    // The old task is still wanted; a rolling update decides when to stop it.
+    // The old task hasn't been told to stop yet; a rolling update decides when to stop it.
     if (before->wanted()) return Wait{std::nullopt, before->id};
     const model::WallTime latest = task.start_at + longest_stop(draft, *before);
     if (now < latest) return Wait{latest, before->id};

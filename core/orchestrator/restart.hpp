@@ -61,7 +61,8 @@ void stop_for_successor(store::Draft& draft, model::Task task, model::WallTime n
 // True if the policy allows a successor for `newest`, which has ended or must end.
 bool may_restart(const store::View& view, const model::Task& newest, model::WallTime now);
 
-// Whether the slot may get a new task. False only in a global mode, while its node isn't eligible.
+// Whether the slot may get a new task. False only for a global service or job, while the slot's
+// node isn't eligible to run it.
 bool is_open(const store::View& view, const model::Service& service, model::Slot slot);
 
 // Whether the task's node is drained or shuts down, or is active and doesn't meet the constraints of the task's
@@ -93,8 +94,8 @@ std::optional<Wait> release_if_due(store::Draft& draft, const model::Task& task,
 // completed task, which is the record that the slot is done.
 void trim_history(store::Draft& draft, model::ServiceId service, model::Slot slot);
 
-// True if the managers may assume that the task is no longer running. A task that is still wanted
-// on a node that is down is in its grace period, and may well be running.
+// True if the managers may assume that the task is no longer running. If a task's node is down but
+// the task hasn't been told to stop, it is in its grace period and may well be running.
 bool presumed_stopped(const store::View& view, const model::Task& task);
 // Whether the row can be erased: no live node runs the task or still holds its addresses.
 bool may_erase(const store::View& view, const model::Task& task);

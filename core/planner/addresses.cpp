@@ -69,7 +69,8 @@ std::vector<NetworkAddress> fixed_addresses_of(const store::View& view,
   return all;
 }
 
-// Names `holder` if it keeps `task` from getting its fixed address. Otherwise returns "".
+// `holder` is the id of whatever has the fixed IP address that `task` asks for. Returns a
+// description of the holder if it keeps `task` from getting the address, and otherwise "".
 std::string rival_for_address(const store::View& view, const Task& task, model::IdBits holder) {
   if (const store::Row<model::Node> node = view.node({holder}))
     return "node " + node->description.hostname + " or one of its containers";
@@ -217,14 +218,15 @@ class Addresses final : public Module {
     std::map<model::NodeId, std::set<std::pair<model::WallTime, model::TaskId>>> ended;
     size_t ended_max = 0;  // the limit on `ended` for one worker, once the network is full
   };
-  // What a network of the scope swarm has besides its Pool.
+  // The state kept, in addition to a Pool, for a network with NetworkScope::swarm, such as macvlan.
   struct Lan {
     store::Row<model::Network> network;
     allocator::NumberPool range;  // the addresses that are free whenever they have no holder
     std::map<model::Ipv4, std::set<model::IdBits>> holders;  // tasks, services and nodes
   };
 
-  // Adds to `list` the node's own addresses that lie in networks. `node` may be null.
+  // Adds to `list` those of the node's own IP addresses that lie in a macvlan-like network (one in
+  // `lans_`). `node` may be null.
   List with_own_addresses(const store::Row<model::Node>& node, List list) const {
     if (!node) return list;
     for (const auto& [id, lan] : lans_) {
@@ -418,8 +420,9 @@ class Addresses final : public Module {
     return "";
   }
 
-  // Whether nothing holds an address that a container asks for. Only the scope swarm has such
-  // addresses outside the IP range. Requires: the network exists.
+  // Whether `address`, which a container has asked for, is free. The address may lie outside the
+  // network's IP range only with NetworkScope::swarm (such as macvlan). Requires: the network
+  // exists.
   bool is_unused(model::NetworkId network, model::Ipv4 address) {
     const Lan* lan = lan_of(network);
     if (lan != nullptr && !lan->range.contains(address.bits))
@@ -478,7 +481,7 @@ class Addresses final : public Module {
     return found == pools_.end() ? nullptr : &found->second;
   }
 
-  // Returns null unless the network exists and has the scope swarm.
+  // Returns null unless the network exists and has NetworkScope::swarm, as a macvlan network does.
   Lan* lan_of(model::NetworkId network) {
     const auto found = lans_.find(network);
     return found == lans_.end() ? nullptr : &found->second;

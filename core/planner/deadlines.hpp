@@ -25,8 +25,9 @@ class Deadlines {
   // Call it when the task `other` ends or is told to stop. Makes the tasks that wait for it due.
   void over(model::TaskId other);
   // Returns the due tasks in id order. A task whose deadline has passed is returned by every call
-  // until erase() or set(); it costs its weight from the budget `allowed`, and is left out once
-  // that is spent. A task that is due because its awaited task ended (over()) is returned once.
+  // until erase() or set(). Each such task's estimated cost (View::weight_of()) is subtracted from
+  // `allowed`; once that is 0, the rest are left out. A task that is due because its awaited task
+  // ended (over()) is returned once.
   std::set<model::TaskId> due(const store::View& view, model::WallTime now, size_t& allowed);
   // The earliest `when` that is set for any task. A call of over() can make a task due before its
   // `when`, but that doesn't affect the result.

@@ -105,14 +105,15 @@ bool serves_until_replaced(const store::View& view, const Task& task, model::Wal
   const bool starts_first = spec->update && spec->update->order == model::UpdateOrder::start_first;
   if (!view.node(task.node)->is_shutting_down())
     return starts_first && orchestrator::may_restart(view, task, now);
-  // Earlier reboots may have put all replicas on this node. An only replica keeps its order, because
-  // it may rely on running alone.
+  // On a node shutdown, start the replacement first even if the order is stop-first: earlier
+  // reboots may have put all replicas on this node. A service with one replica keeps its configured
+  // order, because its task may rely on running alone.
   const auto* mode = std::get_if<model::Replicated>(&spec->mode);
   return mode && (starts_first || mode->replicas > 1) && !keeps_data(task, *view.spec_of(task));
 }
 
-// If the task was placed on a node other than its volume node and hasn't started yet, returns its
-// service's current volume policy. Otherwise nullopt.
+// If the task hasn't started yet and was placed on a node other than the one that has its local
+// volumes, returns its service's current volume policy. Otherwise nullopt.
 std::optional<model::VolumePolicy> policy_of_pending_move(const store::View& view,
                                                           const Task& task) {
   if (!task.node || !task.wanted() || task.status.state >= TaskState::starting ||

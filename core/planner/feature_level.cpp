@@ -23,7 +23,8 @@ class FeatureLevels final : public Module {
       managers_[node.id] = node.description.feature_level;
   }
 
-  // Raises the cluster's level if all managers support a higher one, unless it is held.
+  // Raises the cluster's feature level if all managers support a higher one, unless the cluster's
+  // spec sets hold_feature_level.
   void decide(store::Draft& draft, model::WallTime, Batch&) override {
     const store::Row<model::Cluster> cluster = draft.cluster();
     if (!cluster || managers_.empty() || cluster->spec.hold_feature_level == true) return;

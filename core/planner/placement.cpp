@@ -104,7 +104,8 @@ class Placement final : public Module {
     // Without ports the service's tasks no longer need a node with a balancer.
     retry_all_ |= !before->ports.empty() && after->ports.empty();
     // Try to place the service's pending tasks again after any change of its spec. Even a label or
-    // the replica count can decide whether a task must keep waiting for its volume node.
+    // the replica count can decide whether a task must keep waiting for the node that has its local
+    // volumes.
     if (before->spec_version == after->spec_version && before->wait == after->wait) return;
     for (auto group = groups_.lower_bound({after->id, 0});
          group != groups_.end() && group->first.service == after->id; ++group) {

@@ -30,9 +30,9 @@ const model::StoredImage* find_stored_image(const std::vector<model::StoredImage
 // Whether one of the node's tasks has the stored image with this digest.
 bool has_task_with_image(const store::View& view, model::NodeId node, const std::string& digest);
 
-// Describes the build that a push of `manifests` makes, without its digest, sizes and time. It also
-// gets the platforms of `extended`, unless that is null. Errors: invalid; conflict if an
-// architecture would have two manifests.
+// Returns the record for an image pushed with `manifests`, leaving its digest, sizes and time
+// unset. If `extended` isn't null, the result also includes that existing image's platforms.
+// Errors: invalid; conflict if an architecture would have two manifests.
 Result<model::StoredImage> plan_stored_image(std::string name,
                                              const std::vector<model::PlatformManifest>& manifests,
                                              const model::StoredImage* extended);
@@ -41,11 +41,12 @@ Result<model::StoredImage> plan_stored_image(std::string name,
 std::string platform_warning(const store::View& view, const model::StoredImage& image);
 
 // Adds an image, and marks any older build of the same name as replaced. Fails with `exhausted` if
-// the managers already store kStoredImagesMax images, and with `conflict` if the name has left the
-// build that the image extends.
+// the managers already store kStoredImagesMax images. Fails with `conflict` if `image` adds
+// platforms to an earlier build (`image.extends`), but the name now refers to neither that build
+// nor `image`.
 Status add_stored_image(store::Draft& draft, const model::StoredImage& image);
 
-// Whose use of an image prevents its removal.
+// Selects which references to a stored image prevent the image's removal.
 enum class ImageUse : uint8_t {
   present,              // a service's spec, or a task that hasn't ended
   present_or_rollback,  // also the spec that a rollback would return to

@@ -104,7 +104,8 @@ tl::unexpected<Error> no_network_driver(const store::View& view, const std::stri
                                         "\" not found; the cluster's network drivers are: " + list);
 }
 
-// The scope of a new network of `driver`. A worker's report counts only if no manager has the driver.
+// Returns the NetworkScope (overlay-like or macvlan-like) that the nodes report for `driver`. A
+// worker's report counts only if no manager has the driver.
 Result<model::NetworkScope> reported_scope(const store::View& view, const std::string& driver) {
   if (driver == model::kOverlayDriver) return model::NetworkScope::global;
   std::optional<model::NetworkScope> scope;

@@ -28,8 +28,9 @@ Result<model::NetworkId> create_network(store::Draft& draft, model::NetworkSpec 
                                         NetworkRole role = NetworkRole::overlay);
 
 // Removes a network. Tasks that are being stopped don't prevent that, so they may be left with an
-// address in a network that is gone. Errors: not_found; conflict if a service, a wanted task or a
-// standalone container uses the network, or a service publishes a port through it.
+// address in a network that is gone. Errors: not_found; conflict if the network is used by a
+// service, a standalone container or a task that hasn't been told to stop, or if a service
+// publishes a port through it.
 Status remove_network(store::Draft& draft, model::NetworkId id);
 
 // Replaces the node's list of standalone containers on overlays. A container that is already listed

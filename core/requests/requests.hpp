@@ -68,7 +68,7 @@ struct TrustChange {
   std::optional<std::string> manager_token;
   std::optional<model::RootRotation> rotation;
   std::string cross_signed_by;  // the root that signed rotation->cross_signed_pem
-  // The managers' new unlock key. Required when the lock is turned on, and ignored while it is off.
+  // The managers' new unlock key. Required when autolock is turned on, and ignored while it is off.
   std::optional<std::string> unlock_key;
 };
 Status update_cluster(store::Draft& draft, uint64_t version, model::ClusterSpec spec,

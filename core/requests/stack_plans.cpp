@@ -208,7 +208,8 @@ Result<std::vector<std::string>> plan_deploy(const store::View& view, model::Sta
       const store::Row<model::Network> network = view.network_by_name(attachment.target);
       if (!network) continue;
       attachment.target = network->id.str();
-      // A Compose file doesn't say whether an external network is an overlay.
+      // Drop a fixed address on an overlay network, with a warning. This is done here because a
+      // Compose file doesn't say whether an external network is an overlay.
       if (network->spec.driver != model::kOverlayDriver ||
           attachment.options.erase(model::kAddressOption) == 0)
         continue;

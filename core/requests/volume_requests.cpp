@@ -134,8 +134,9 @@ Status begin_removal(const store::View& view, ClusterVolume& volume) {
   return {};
 }
 
-// Some drivers can fence only a whole node, which cuts off all its volumes. Returns the name of a
-// service with a wanted task on `node` that uses a volume of such a driver; empty if there is none.
+// Some drivers can fence only a whole node, which cuts off all the node's volumes. Looks for a task
+// on `node` that uses a volume of such a driver and hasn't been told to stop. Returns the name of
+// that task's service; empty if there is none.
 std::string bystander_on(const store::View& view, model::NodeId node) {
   std::string service;
   view.each_task_of_node(node, [&](const store::Row<model::Task>& task) {

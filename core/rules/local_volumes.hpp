@@ -66,7 +66,7 @@ std::string move_warning(const VolumeClaim& claim);
 inline constexpr const char* kStackFolderLabel = "skep.stack.folder";
 
 // Whether the service shares its local volumes with other services (label `skep.volumes=share`).
-// Its tasks then stay on their volume node, as with `skep.volumes=pin`.
+// Its tasks then stay on the node that has those volumes, as with `skep.volumes=pin`.
 bool shares_volumes(const ServiceSpec& spec);
 
 // The volumes to which the label `skep.volumes=share` would apply, whether or not the service has

@@ -19,8 +19,8 @@ constexpr size_t kSocketPathMax = 107;
 constexpr int64_t kLogBufferDefault = 1 << 20;
 constexpr int64_t kSyslogPort = 514;
 constexpr int64_t kFluentdPort = 24224;
-// How often the name of a UDP server is looked up again. No error tells a sender of datagrams that
-// the address has changed.
+// How often the host name of a UDP log server is resolved again. This must be periodic, because a
+// UDP sender gets no error when the server's address changes.
 constexpr int64_t kDatagramLookupMs = 60'000;
 // The syslog facilities by number. The blank entries have no common name.
 constexpr std::array<std::string_view, 24> kFacilities = {

@@ -92,7 +92,8 @@ Status validate_fixed_addresses(const ServiceSpec& spec) {
     if (network.options.contains(kAddressOption) && !fixed_address_of(network))
       return wrong_attachment_option("skep.address must be an address such as 192.168.1.53");
     if (!network.options.contains(kMacOption)) continue;
-    // A driver can find out whether a lost node still uses an address, but not a MAC.
+    // A fixed MAC requires a fixed IP address: a network driver can check whether an unreachable
+    // node still uses an IP address, but it can't check that for a MAC.
     if (!fixed_address_of(network))
       return wrong_attachment_option("skep.mac needs skep.address too");
     const std::string& mac = network.options.at(kMacOption);

@@ -18,14 +18,15 @@ namespace skep::model {
 inline constexpr const char* kInterfaceNameOption = "com.docker.network.endpoint.ifname";
 inline constexpr const char* kInterfaceSysctlsOption = "com.docker.network.endpoint.sysctls";
 
-// The option that holds a service's fixed address on a network of the scope swarm.
+// The option that holds a service's fixed IP address on a network whose driver knows nothing about
+// other nodes, such as macvlan (NetworkScope::swarm).
 inline constexpr const char* kAddressOption = "skep.address";
 // The address in the attachment's kAddressOption; none if that is absent or invalid.
 Ipv4 fixed_address_of(const NetworkAttachment& network);
 // Whether a service's task has a fixed address on any network.
 bool has_fixed_address(const TaskSpec& task);
-// Checks the form of a service's fixed addresses and MACs, and that it then never runs two tasks at
-// once. Errors: invalid.
+// Checks the syntax of a service's fixed IP and MAC addresses, and that a service with such an
+// address never runs two tasks at once. Errors: invalid.
 Status validate_fixed_addresses(const ServiceSpec& spec);
 
 // A task's interface on one network.

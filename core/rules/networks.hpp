@@ -39,19 +39,20 @@ inline constexpr const char* kBridgeNetwork = "bridge";
 // The network mode in which a standalone container has only a loopback interface.
 inline constexpr const char* kNoNetwork = "none";
 
-// Types of EnginePlugin. A node lists the name of each working network driver with the first type.
-// It lists a driver whose scope is global with the second type too, except for kOverlayDriver,
-// which is always global.
+// Values for an EnginePlugin's type. A node lists each working network driver as "Network". If a
+// driver needs the other nodes' endpoints (NetworkScope::global), the node also lists it as
+// "GlobalNetwork". kOverlayDriver is always global, so it gets no second entry.
 inline constexpr const char* kNetworkPluginType = "Network";
 inline constexpr const char* kGlobalNetworkPluginType = "GlobalNetwork";
 
-// The scope of the cluster networks that `driver` serves on the node; nullopt if the node lacks it.
+// Returns `global` if the node's network driver `driver` is told about other nodes' endpoints (like
+// overlay), `swarm` if it isn't (like macvlan), and nullopt if the node lacks the driver.
 std::optional<NetworkScope> scope_of_driver(const NodeDescription& node, const std::string& driver);
 // Whether `driver` is "bridge" or "overlay". Any other may put containers on the nodes' own LAN.
 bool is_default_network_driver(std::string_view driver);
 
-// The address from which the node has connected, and the address that a manager advertises. None if
-// there is no such IPv4 address.
+// seen_address() is the address from which the node has connected. advertised_address() is the one
+// that the node advertises if it is a manager. Each is unset if there is no such IPv4 address.
 Ipv4 seen_address(const Node& node);
 Ipv4 advertised_address(const Node& node);
 // Where other nodes send the node's tunnel packets (decision 0065). None if it has no IPv4 address.
@@ -110,7 +111,8 @@ std::vector<PortConfig> host_ports_of(const ServiceSpec& spec);
 
 // The id of the network that a stored attachment refers to; none for "host" and "bridge".
 NetworkId network_of(const NetworkAttachment& attachment);
-// Whether the task has exactly one address for each overlay of `spec`, and each fixed one.
+// Whether the task has exactly one address on each overlay of `spec`, and has every fixed address
+// that `spec` asks for.
 bool has_addresses_for(const Task& task, const TaskSpec& spec);
 // Returns the entry of `addresses` that is on `network`, or null if there is none.
 const NetworkAddress* address_on(const std::vector<NetworkAddress>& addresses, NetworkId network);

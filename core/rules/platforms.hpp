@@ -16,9 +16,9 @@ namespace skep::model {
 // OCI's name for an architecture that is given by either name, in any case: "amd64" for "x86_64".
 std::string normal_architecture(std::string_view name);
 
-// Whether `node` is one of a spec's `platforms`. An empty list or field allows any. But Docker's
-// clients also write 32-bit ARM as an empty architecture, so that is what it means beside an entry
-// for the same system that names one.
+// Whether `node` matches one of a spec's `platforms`. An empty list or field matches anything, with
+// one exception: if another entry for the same OS names an architecture, an empty architecture
+// means 32-bit ARM, because Docker's clients write it that way.
 bool allows_platform(const std::vector<Platform>& platforms, const Platform& node);
 
 // The manifest of `image` for an architecture that is given by either name, or null.

@@ -13,8 +13,9 @@ using templates::Object;
 using templates::Value;
 
 constexpr std::string_view kContainerField = "TaskTemplate.ContainerSpec.";
-// The budgets are small, because a node expands all its new tasks at once, and keeps the results.
-// `output_bytes` is allowed on top of the templates' own length, which spec_weight() accounts for.
+// The limits are small, because a node expands the templates of all its new tasks at once, and
+// keeps the results. The output may exceed the templates' own length by `output_bytes`. That length
+// is already counted in the spec's cost (spec_weight()).
 constexpr templates::Budget kContainerBudget{.steps = 3000, .output_bytes = 16 * 1024};
 constexpr templates::Budget kHostnameBudget{.steps = 500, .output_bytes = 1024};
 constexpr size_t kHostnameTemplateBytesMax = 1024;

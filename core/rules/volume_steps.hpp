@@ -47,11 +47,13 @@ bool uses_conflict(VolumeSharing sharing, VolumeUse one, VolumeUse other);
 
 // The node's driver of this name or id; null if it has none for cluster volumes.
 const ClusterDriver* cluster_driver_of(const Node& node, std::string_view name);
-// Whether the node has that driver, and the driver is healthy and waits for nothing.
+// Whether the node has the cluster volume driver `name`, and that driver is healthy and ready to
+// work.
 bool can_use_driver(const Node& node, std::string_view name);
 // Whether `node` is in a part of the cluster from which the volume can be reached.
 bool is_in_topology(const Node& node, const ClusterVolume& volume);
-// Tells the operator why the volume has no controller.
+// The message that tells the operator why no node can act as the volume's controller, which makes
+// driver calls such as create and attach for the managers.
 std::string no_controller_text(const ClusterVolume& volume);
 
 // Tells the operator how to release the volume from the node of `holder`.

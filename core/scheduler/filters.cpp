@@ -35,7 +35,8 @@ bool has_few_enough_tasks(const Demand&, const Offer& offer) {
   return offer.load.active_tasks < kTasksPerNodeMax;
 }
 
-// Limits the tasks with large specs (weight above 1) on a node, by the sum of their extra weight.
+// Limits the tasks with large specs on a node. A task's weight is its cost to the managers, where
+// an ordinary task is 1, and the limit applies to the sum of (weight - 1) over the node's tasks.
 // Ordinary tasks always pass, so that large ones can't crowd them out.
 bool has_little_enough_weight(const Demand& demand, const Offer& offer) {
   return demand.weight == 1 || offer.load.extra_weight < kTasksPerNodeMax;
@@ -169,7 +170,8 @@ void constrain_by_ports(const store::View& view, Demand& demand) {
   });
 }
 
-// Whether the node's feature level is high enough for the spec. Reporting none counts as `base`.
+// Whether the node's version of skep supports the features that the spec uses. A node that reports
+// no feature level counts as FeatureLevel::base.
 bool reads_spec(const Demand& demand, const Offer& offer) {
   return std::max(description_of(offer).feature_level, model::FeatureLevel::base) >= demand.level;
 }

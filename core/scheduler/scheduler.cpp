@@ -24,8 +24,9 @@ namespace {
 using model::Task;
 using model::TaskState;
 
-// Orders tasks for placement. A task that replaces a still wanted task goes last, because it can
-// inherit that task's resources on its node. Free resources go first to slots with no other task.
+// Orders tasks for placement. A task goes last if the task that it replaces hasn't been told to
+// stop yet, because it can inherit that task's resources on its node. Free resources go first to
+// slots with no other task.
 std::vector<store::Row<Task>> by_urgency(const store::View& view,
                                          std::vector<store::Row<Task>> order) {
   std::ranges::stable_partition(order, [&](const store::Row<Task>& task) {
@@ -206,7 +207,8 @@ class GroupPass {
     return true;
   }
 
-  // Places the task at its volume node, or lets it wait. Returns false if it must go elsewhere.
+  // Places the task on the node that has its local volumes, or lets it wait for that node. Returns
+  // false if the task must go elsewhere.
   bool keep_at_volume_node(const store::Row<Task>& task, const VolumeNode& volume_node,
                            const VolumeGroup& group) {
     Refusals refused;
@@ -238,7 +240,8 @@ class GroupPass {
     return true;
   }
 
-  // Like keep_at_volume_node(), for data that no volume claim records, such as a bind's.
+  // Places the task on the node that it ran on before a shutdown, or lets it wait for that node.
+  // Like keep_at_volume_node(), but for data that no VolumeClaim tracks, as in a bind mount.
   bool keep_for_reboot(const store::Row<Task>& task) {
     Refusals refused;
     if (try_node(task, task->returns_to, refused)) return true;
@@ -252,9 +255,9 @@ class GroupPass {
     return true;
   }
 
-  // Until when the task waits for `node` to return from a shutdown; zero if it doesn't. The time
-  // starts anew when other machines boot. Otherwise, after a night in which all were off, the first
-  // one would get all tasks, without their data.
+  // The time until which the task waits for `node` to return from a shutdown; zero if it doesn't
+  // wait. The wait restarts whenever another node boots. Otherwise, after the whole cluster was
+  // powered off, the first node to boot would get all tasks, without their data.
   model::WallTime end_of_reboot(const Task& task, const store::Row<model::Node>& node) const {
     if (!node || node->id != task.returns_to || node->has_left() || node->is_drained() ||
         !model::matches_all(demand_.constraints, *node))
@@ -264,7 +267,8 @@ class GroupPass {
            label.value_or(model::kRebootGraceDefault);
   }
 
-  // Asks for another pass at `end`. Returns false if that time has come.
+  // Schedules another placement attempt for the time `end`. Returns false if `end` has already been
+  // reached.
   bool wait_until(model::WallTime end) {
     if (end <= now_) return false;
     if (!placed_.retry_at || end < placed_.retry_at) placed_.retry_at = end;

@@ -27,9 +27,9 @@ inline constexpr size_t kMovesTimesNodesMax = 1'000'000;
 // The node's values of the labels that the service's spread preferences name, in their order.
 std::vector<std::string> branch_of(const Demand& demand, const model::Node& node);
 
-// The tasks that a rebalance should move; empty if the service is as even as it can be. Reads its
-// tasks and all nodes. Errors: precondition (it is uneven, but its tasks may have data on their
-// nodes).
+// The tasks that a rebalance should move; empty if the service's tasks are already spread as evenly
+// as possible. Reads the service's tasks and all nodes. Errors: precondition, if the spread is
+// uneven but the tasks may have data on their nodes.
 Result<std::vector<model::TaskId>> tasks_to_move(const store::View& view,
                                                  const model::Service& service);
 

@@ -139,7 +139,7 @@ std::string owner_text(const store::View& view, const Task& task, uint32_t mount
 
 // Whether a slot still needs this volume, which was chosen for it from a volume group.
 // `volume.owners` records each such "group:NAME" mount as "SERVICE.SLOT:TARGET". An entry counts
-// while its slot has a wanted task with that mount.
+// while its slot has a task that has that mount and hasn't been told to stop.
 bool has_live_owner(const store::View& view, const ClusterVolume& volume) {
   bool found = false;
   for (const std::string& owner : volume.owners) {
@@ -218,9 +218,10 @@ Status check_no_local_data(const store::View& view, const Task& task, const std:
                                 "give the new volume another name, and restore a backup into it");
 }
 
-// If a volume lease reserves one of the task's local volumes on some node, adds that node to
-// `fit.barred` and returns an error, so that the task waits until the lease ends. There is no error
-// if the task must run on a different node anyway, because its data or its global slot is there.
+// If a backup, restore or move has reserved one of the task's local volumes on some node (a
+// VolumeLease), adds that node to `fit.barred` and returns an error, so that the task waits until
+// the lease ends. There is no error if the task must run on a different node anyway, because its
+// data is there or it is a global service's task for that node.
 Status heed_leases(const store::View& view, const Task& task, VolumeFit& fit) {
   Status free;
   view.each<model::VolumeLease>([&](const store::Row<model::VolumeLease>& lease) {

@@ -63,7 +63,8 @@ bool has_lost_volume(const store::View& view, const model::Task& task);
 // created, or the access of the user's node was revoked.
 bool is_displaced(const model::ClusterVolume& volume, const model::VolumeAttachment& attachment,
                   const model::VolumeUser& user);
-// Whether the planner is about to stop a placed task because of one of its cluster volumes.
+// Whether a placed task is about to be stopped because a cluster volume that it uses was deleted,
+// is reserved for a backup, restore or move, went to another slot, or meets is_displaced().
 bool must_stop_for_volume(const store::View& view, const model::Task& task);
 
 // Makes a placed task a user of its volumes. Returns false if one of them no longer exists.

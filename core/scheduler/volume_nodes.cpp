@@ -103,9 +103,9 @@ model::WallTime end_of_grace(const model::NodeStatus& node, std::optional<model:
   return std::max(node.away_until, node.down_since + model::kNodeLossGraceDefault);
 }
 
-// Until when a task waits for its volume node, which can't take it now. Unset (no wait) if that
-// node has left, isn't active or violates the constraints. Other reasons may be temporary: a node
-// that has just booted briefly lacks drivers and tunnels.
+// The time until which a task waits for the node with its local volumes, which can't take the task
+// now. Unset (no wait) if that node has left, isn't active or violates the constraints. Other
+// obstacles may be temporary: for a short time after booting, a node lacks drivers and tunnels.
 model::WallTime end_of_wait(const VolumeNode& volume_node, const Demand& demand,
                             const model::Task& task, model::WallTime now) {
   if (has_left(volume_node.node) ||

@@ -33,7 +33,8 @@ struct VolumeNode {
 // one that joined later under the same host name. Null if it was removed and not replaced.
 store::Row<model::Node> node_of(const store::View& view, const model::VolumeClaim& claim);
 
-// The task's volume node; nullopt if the slot has never used any of this task's local volumes.
+// The node that has the task's local volumes; nullopt if the task's slot has never used any of
+// them.
 std::optional<VolumeNode> volume_node_of(const store::View& view, const model::Task& task);
 
 // Lets a slot without a volume node inherit the node of `claim`, if the claim's service was

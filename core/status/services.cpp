@@ -220,7 +220,7 @@ struct Tally {
     if (service->job && task.status.state == TaskState::complete) completed.insert(task.slot);
     const auto node = task.slot.node ? view.node(task.slot.node) : nullptr;
     // Count the desired slots of a global service or job. For a job, an eligible node counts even
-    // if its task has failed and is no longer wanted.
+    // if its task has failed and is no longer meant to run.
     if (node && (wanted || (service->job && model::node_fit(*spec, *node) == model::NodeFit::run)))
       expected.insert(task.slot);
   }

@@ -136,7 +136,8 @@ class Assessment {
            (drained ? fmt::format(", {} drained", drained) : "") + bundled_programs();
   }
 
-  // Names the programs that the machines' own updates don't mend, and the nodes that use them.
+  // Lists the programs bundled with skep, such as runc, and the nodes that use them. Operating
+  // system updates don't patch these programs.
   std::string bundled_programs() const {
     constexpr size_t kListsMax = 3, kListBytesMax = 200;
     std::map<std::string, std::vector<std::string>> users;

@@ -92,7 +92,8 @@ class Draft final : public View, private DraftOfObjectTypes {
 
   // Like take_journal(), but the rows stay in the journal.
   const std::vector<RowChange>& journal() const { return journal_; }
-  // The total number of puts and erases. A task or service counts as View::weight() writes.
+  // The total number of puts and erases. Writing a task or service with a costly spec counts as
+  // several writes (see View::weight()).
   size_t writes() const { return writes_; }
   // A measure of how much has been read through this draft, which Budget uses to bound a batch.
   // Reading a spec adds its weight(). Scanning the tasks of a service or node adds one per task.

@@ -161,8 +161,8 @@ size_t encoded_bytes(const AnsweredRequest& request) {
   return field_bytes(message.ByteSizeLong());
 }
 
-// Protobuf reads concatenated messages as one. So the changes are written one by one, through a
-// single message that stays in the processor's cache.
+// Protobuf parses concatenated messages as one merged message. So each change is encoded separately
+// and appended, reusing one message object that stays in the CPU cache.
 std::string encode(const Transaction& transaction) {
   std::string bytes;
   proto::Entry part;

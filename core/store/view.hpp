@@ -52,8 +52,8 @@ struct Applied {
 // Tasks of one service, in order of slot.
 using TasksBySlot = std::set<std::pair<model::Slot, model::TaskId>>;
 
-// Counters for the size of a cluster. A slot counts View::weight() times, so costly specs count
-// more.
+// Counters for the size of a cluster. Each replica is multiplied by its relative cost to the
+// managers (View::weight(), 1 for a typical task), so costly specs count more.
 struct Totals {
   uint64_t nodes = 0;
   uint64_t replicas = 0;         // that the services ask for; a job asks for all its completions
@@ -64,7 +64,7 @@ struct Totals {
   // configs, secrets, stack revisions and cluster volumes. Uncommitted rows aren't counted.
   uint64_t stored_bytes = 0;
 
-  // Adds a service to the totals with weight `by`; a negative `by` subtracts it. Ignores null.
+  // Adds a service to the totals `by` times; a negative `by` subtracts it. Ignores null.
   void count(const model::ServiceSpec* spec, int by);
   void count(const model::Network* network, int by);
   // How many slots the services can have together.

@@ -15,7 +15,7 @@ namespace skep::templates {
 
 // An expression in a template: a constant, the dot, a variable or a function call.
 struct Term {
-  // `all` and `any` are Go's `and` and `or`, which stop at the argument that decides.
+  // `all` and `any` are Go's `and` and `or`, which use short-circuit evaluation.
   enum class Kind : uint8_t { constant, dot, variable, call, all, any };
   Kind kind = Kind::constant;
   Value constant;

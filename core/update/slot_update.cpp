@@ -99,9 +99,9 @@ void SlotUpdate::update_in_place(TaskRow& task) {
     change(task, [&](Task& changed) {
       changed.spec_version = pass_.service->spec_version;
       if (nowhere) changed.status.set_pending_error();  // the error referred to the old spec
-      // If this unplaced task must run on its volume node, mark it so that its failure counts
-      // against the rollout. It may be the first task to run the new spec, even if that node takes
-      // it only after the update has ended.
+      // If this unplaced task must run on the node with its local volumes, mark the task so that
+      // its failure counts against the rollout. It may be the first task to run the new spec, even
+      // if it is placed on that node only after the update has ended.
       changed.made_for.rollout |= follows && pass_.is_active() &&
                                   is_alone_in_slot(draft_, changed) &&
                                   scheduler::volume_node_of(draft_, changed);

@@ -89,11 +89,12 @@ class Agent {
   // runtime hasn't finished within `limit`, returns unavailable and keeps trying.
   virtual asio::awaitable<Status> remove_all(std::chrono::seconds limit) = 0;
 
-  // Whether the leader still wants a task here that it would move or stop for a shutdown.
+  // Whether this node still has a task that is meant to run, and that the leader would move or stop
+  // before this machine shuts down.
   virtual bool has_tasks_to_move() const = 0;
-  // For the machine's shutdown: stops every container with its own signal and grace period, and
-  // unmounts the cluster volumes. It needs no manager. Gives up, with a warning, on what takes much
-  // longer than its grace period. Call stop() afterwards.
+  // Call when the machine shuts down. Stops every container with its own stop signal and grace
+  // period, and unmounts the cluster volumes. Needs no manager. If stopping takes much longer than
+  // the grace period, logs a warning and gives up. Call stop() afterwards.
   virtual asio::awaitable<void> stop_containers() = 0;
 
   // Stops all coroutines and all reporting. Containers keep running.

@@ -185,8 +185,8 @@ Result<StoredStandalone> read_standalone(const Statement& row) {
 
 // Whether the network's row needs a backup file. Bridges do. So does ingress: without its row, a
 // starting skepd would close the published ports until a manager answers. Other overlays don't,
-// because they can be found again through the containers that use them. Those don't tell the
-// driver, so another driver's network needs a backup too.
+// because they can be found again through the containers that use them. Containers don't record a
+// network's driver, though, so a network with any other driver needs a backup too.
 bool needs_copy(const StoredNetwork& network) {
   return network.user_defined || !network.driver.empty() || network.name == model::kBridgeNetwork ||
          network.name == drivers::kIngressScope;

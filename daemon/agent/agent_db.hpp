@@ -112,7 +112,7 @@ struct StoredVolume {
   std::string path;               // data location on the node; empty if unknown until published
   std::string owner;              // the container it is created and removed with; empty if named
   std::set<std::string> holders;  // containers using it or about to
-  // Containers that have unmounted it, but still prevent its removal.
+  // Containers that have unmounted the volume, but still prevent its removal.
   std::set<std::string> stopped;
   bool cluster = false;  // a cluster volume; its row lasts from stage to unstage
   bool operator==(const StoredVolume&) const = default;

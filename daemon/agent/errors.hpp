@@ -22,7 +22,7 @@ inline bool says_no_process(const Error& error) {
   return error.kind == ErrorKind::precondition || error.kind == ErrorKind::not_found;
 }
 
-// The outcome of an optional driver call: it is no failure that the driver lacks the call.
+// Turns an `unimplemented` error into success. Use it for calls that a driver need not support.
 inline Status unless_unimplemented(Status done) {
   return !done && done.error().kind == ErrorKind::unimplemented ? Status() : done;
 }

@@ -34,7 +34,8 @@ struct AgentOptions {
   std::string hostname;       // the node's name in the cluster
   std::string cgroup_parent;  // default: "/skep/NODENAME"
   model::Platform platform;   // as in the node's description
-  // The paths that replace Docker's socket and Docker's folder of volumes in a task's binds.
+  // If a task bind-mounts Docker's socket or Docker's volume directory, these paths are mounted
+  // instead.
   std::string api_socket;
   std::string read_api_socket;  // the API socket for containers with the label skep.api=read
   std::string local_volumes;

@@ -19,8 +19,9 @@ namespace skep::base {
 Result<os::Child> start_companion(const CompanionOptions& options, int listener) {
   std::vector<std::string> arguments;
   if (os::is_systemd_service()) {
-    // In skepd's cgroup, systemd would take the companion for a leftover. Without the default
-    // dependencies its scope lasts through a shutdown, during which containers still need it.
+    // Run the companion process in its own systemd scope unit: in skepd's cgroup, systemd would
+    // treat it as a leftover process. DefaultDependencies=no keeps that unit running during a
+    // machine shutdown, when containers still need the companion.
     const std::string name = std::filesystem::path(options.program).filename();
     arguments = {"systemd-run",
                  "--scope",

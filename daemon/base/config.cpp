@@ -282,7 +282,8 @@ Status name_balancers(const std::vector<std::string>& words, Config& config) {
   return {};
 }
 
-// Gives the default names to those shipped network plugins that are configured.
+// Maps the default network driver names, such as "overlay", to the plugins that ship with skep.
+// Leaves out a name if its plugin isn't configured.
 void name_shipped_network_drivers(Config& config) {
   config.network_drivers = {{"bridge", "net-bridge"},
                             {"overlay", "net-vxlan"},

@@ -64,7 +64,8 @@ struct Config {
   std::map<std::string, std::string> volume_drivers;  // each plugin's settings as JSON
   // The names of the balancer plugins, in the order in which they are tried.
   std::vector<std::string> balancers;
-  // The plugin that serves each name of `network create -d`. Each value is a key of `plugins`.
+  // Maps each driver name for `docker network create -d NAME` to the plugin that implements it.
+  // Each value is a key of `plugins`.
   std::map<std::string, std::string> network_drivers;
   images::DiskLimits disk_limits;
   UiSection ui;

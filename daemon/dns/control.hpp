@@ -30,7 +30,8 @@ struct KeepOnly {
   std::set<std::string> zones;
   std::set<std::string> tasks;
 };
-// CheckTask and CheckNames change nothing. If they find drift, they fail with a description of it.
+// The commands CheckTask and CheckNames change nothing. If the actual state differs from the
+// expected state, they fail with a description of the difference.
 struct CheckTask {
   std::string task;
 };

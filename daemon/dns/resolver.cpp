@@ -283,8 +283,8 @@ class ProcessResolver final : public Resolver {
     send(std::move(keep));
   }
 
-  // Asks skep-dns for drift. Each task is checked by a separate command, so that skep-dns can
-  // answer DNS queries in between.
+  // Asks skep-dns where its actual state differs from the expected state. Each task is checked by a
+  // separate command, so that skep-dns can answer DNS queries in between.
   asio::awaitable<Result<std::vector<std::string>>> check() override {
     const auto drift = std::make_shared<std::vector<std::string>>();
     if (tasks_.empty()) co_return *drift;

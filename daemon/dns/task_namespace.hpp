@@ -41,8 +41,9 @@ using RuleWriter = Descriptor;
 // single-threaded process that doesn't read its standard input, which is closed during the call.
 Result<RuleWriter> redirect_to(ResolverPorts ports);
 
-// The rules of redirect_to() in the kernel's encoding, for comparison only. Uses `writer` unless it
-// is empty. Requires: called within in_namespace().
+// Reads back the nftables rules that redirect_to() installed, as raw bytes meant only for
+// comparison. Uses the netlink socket `writer`, or opens a new one if `writer` is empty. Requires:
+// called within in_namespace().
 Result<std::string> read_rules(const RuleWriter& writer);
 
 // Whether `lo` is up in the namespace of this socket.

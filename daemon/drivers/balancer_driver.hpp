@@ -38,9 +38,10 @@ class BalancerDriver : public BalancerClient {
   virtual Reply<void> endpoint_attach(BalancerEndpoint endpoint);
   // Whether the driver can publish a port on a single address, rather than on all of the node's.
   virtual Reply<bool> has_port_addresses();
-  // Updates the scope's services, and returns the generation now in effect. If the driver can't
-  // enforce a service's `allow` list of clients, its ports stay closed, and check() reports them.
-  // Fails with unimplemented if a port has an address and has_port_addresses() is false.
+  // Updates the services of `scope` (a network's id, or kIngressScope), and returns the generation
+  // number now in effect. If the driver can't enforce a service's `allow` list of clients, that
+  // service's ports stay closed, and check() reports them. Fails with unimplemented if a port has
+  // an address and has_port_addresses() is false.
   Reply<int64_t> apply(std::string scope, NumberedChange<LbService> change) override;
   virtual Reply<void> cut(std::string scope, std::string task);
   // One message for each difference between the kernel and the applied state.

@@ -146,8 +146,9 @@ asio::awaitable<std::vector<std::string>> pages_of(std::string key, std::string 
   co_return pages;
 }
 
-// Sends a change in as many messages as it needs, and returns the generation in force. Calls for
-// one scope run in order. Fails with precondition if a delta doesn't fit in one message.
+// Sends `change` to the driver in as many messages as needed, and returns the generation number now
+// in effect. Calls with the same `scope` argument run in order. Fails with precondition if `change`
+// is a delta, not a full set, and doesn't fit in one message.
 asio::awaitable<Result<int64_t>> apply_in_pages(Plugin* plugin, const host::Operation& operation,
                                                 std::string scope,
                                                 NumberedChange<LazyDocument> change) {

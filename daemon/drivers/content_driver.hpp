@@ -42,9 +42,9 @@ class ContentDriver {
   // an id, or the digest of a manifest whose blobs are all on this node.
   Reply<void> tag(std::string image, std::string name, Keep keep);
 
-  // Imports an image archive. With Keep::no the images stay untagged, and their names are only
-  // returned; so are the images for other platforms, whose blobs stay for an hour. On error none of
-  // the images is kept.
+  // Imports an image archive. With Keep::no, the images' names are returned but not applied as
+  // tags, and the result also lists images for other platforms, whose blobs are kept for an hour.
+  // On error none of the images is kept.
   Reply<std::vector<LoadedImage>> load(Source source, Keep keep);
   // Streams an image archive to `sink`. A missing image fails with not_found before any data.
   Reply<void> save(std::vector<std::string> references_or_ids, Sink sink);

@@ -64,8 +64,9 @@ class DriverHost : public Callee {
 
   // Waits until the driver's first start has succeeded or failed, but not beyond `until`.
   virtual boost::asio::awaitable<Status> await_first_start(std::optional<base::MonoTime> until) = 0;
-  // Registers `source`, which lists the driver's objects, and restores them now. Fails if the
-  // restore phase can't complete. Errors for single objects go to RestorePlan::told instead.
+  // Registers the callback `source`, which lists the driver's objects (containers, networks, ...),
+  // and tells the driver about them now. Fails if that can't be completed. Errors for single
+  // objects go to the callback RestorePlan::told instead.
   virtual boost::asio::awaitable<Status> restore_from(RestoreSource source) = 0;
   virtual void forget_source() = 0;
   // Reloads the file and the configuration. On error nothing changes.

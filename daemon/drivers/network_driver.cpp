@@ -26,7 +26,8 @@ std::string NetworkDriver::identity() const {
 void NetworkDriver::add_to(RestorePlan& plan, const std::string& id, const std::string& handle,
                            const std::string& maker) const {
   plan.ids.value().push_back(id);
-  // Earlier versions recorded no maker.
+  // `maker` identifies the driver that returned `handle`. It is empty if an earlier version of skep
+  // saved the handle.
   if (!handle.empty() && (maker.empty() || maker == identity()))
     plan.objects.push_back({id, handle});
 }

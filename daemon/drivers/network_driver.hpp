@@ -27,8 +27,9 @@ class NetworkDriver : public NetworkClient {
   bool is_global() const { return reported && reported->scope == "global"; }
   // The plugin's configured name and id. It is stored with each handle that the driver returns.
   virtual std::string identity() const;
-  // Adds an object to the plan for restoring this driver. `maker` is the identity() of the driver
-  // that returned `handle`: no other driver gets that handle. Requires: plan.ids is present.
+  // Adds the object `id` to `plan`, which tells a restarted driver which objects exist. `maker` is
+  // the identity() of the driver that returned `handle`; the handle is left out if that was a
+  // different driver. Requires: plan.ids is present.
   void add_to(RestorePlan& plan, const std::string& id, const std::string& handle,
               const std::string& maker) const;
 

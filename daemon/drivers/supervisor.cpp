@@ -220,8 +220,9 @@ void Supervisor::serve(ProcessPtr process) {
   open_gate();
 }
 
-// Sends the queued calls to the driver's process, or kills it if it failed to restore its objects.
-// Does nothing during a reload or a driver restore; both call resume() when they finish.
+// Sends the queued calls to the driver's process. If that process failed to restore its objects,
+// kills the process instead. Does nothing while a reload or a restore is in progress; both call
+// resume() when they finish.
 void Supervisor::resume() {
   if (!process_ || stopped_ || exchanging_ || restoring_ == process_) return;
   if (unrestored_.empty()) {

@@ -40,7 +40,8 @@ std::vector<Topology> topologies_for_driver(const std::vector<model::Topology>& 
   return all;
 }
 
-// Refuses the settings of a new volume that its driver would ignore, or would get damaged.
+// Rejects a new volume if it has settings that its driver would ignore, or a secret that isn't
+// valid UTF-8 and so would reach the driver corrupted.
 Status check_volume_settings(const model::ClusterVolume& volume, const VolumeCapabilities& has) {
   const ClusterCapabilities cluster = has.cluster.value_or(ClusterCapabilities());
   const model::ClusterVolumeSpec& spec = volume.spec;

@@ -28,8 +28,9 @@ class VolumeDriver : public VolumeClient {
   virtual Reply<void> unpublish(PublishVolume holding);
   virtual Reply<int64_t> usage(std::string volume);  // -> bytes; may take long
 
-  // What the driver supports for cluster volumes, from its capabilities and node_info. The caller
-  // fills in the driver's names. Nullopt if it has no cluster volumes.
+  // Returns what the driver supports for cluster volumes, according to capabilities() and
+  // node_info(), or nullopt if it doesn't support them. The caller fills in the result's name
+  // fields.
   virtual Reply<std::optional<model::ClusterDriver>> cluster_support();
   // Makes the driver call for `step.action`, which must not be confirm_unmount. Succeeds if that
   // call is optional and the driver lacks it. The arguments must stay valid until the reply.

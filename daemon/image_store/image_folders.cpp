@@ -16,8 +16,8 @@ namespace {
 
 constexpr std::string_view kDigestPrefix = "sha256:";
 constexpr std::string_view kDigestDigits = "0123456789abcdef";
-// Free space that images must leave: twice the level at which a manager stops taking writes
-// (storage::SpaceLimits).
+// The disk space that must stay free after storing an image. It is twice the amount of free space
+// below which a manager refuses writes (storage::SpaceLimits).
 constexpr uint64_t kSpareDiskBytes = 256 << 20;
 
 // Returns a digest's hex digits. Strict, since digests from other machines become file names.

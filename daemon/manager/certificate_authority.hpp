@@ -46,7 +46,8 @@ class CertificateAuthority {
   // Hands out the certificate that issue_certificate() signed on this manager.
   asio::awaitable<Result<std::string>> certificate_status(transport::Caller caller,
                                                           std::string payload);
-  // Signs a new key for the calling node. core/identity/expiry.hpp has the rules after an expiry.
+  // Issues a certificate for the calling node's new key. See core/identity/expiry.hpp for the rules
+  // that apply if the node's old certificate has already expired.
   asio::awaitable<Result<std::string>> renew_certificate(transport::Caller caller,
                                                          std::string payload);
 

@@ -79,7 +79,8 @@ std::optional<ClusterEvent> row_event(const store::Replaced<model::Network>& cha
   return bare_event(change, "network", change.row().id.str(), change.row().spec.name);
 }
 
-// A volume claim causes an event only when it moves to another node.
+// A VolumeClaim records which node holds a service's local volume. It causes an event only when the
+// claim moves to another node.
 std::optional<ClusterEvent> row_event(const store::Replaced<model::VolumeClaim>& change,
                                       const store::View&) {
   if (!change.before || !change.after) return std::nullopt;

@@ -216,8 +216,8 @@ class Control {
   // Audits this node's networks, starts repairs, and probes `peers`, or a sample of all nodes if
   // `peers` is empty. Returns within ten seconds.
   virtual asio::awaitable<netcheck::NodeReport> audit_networks(netcheck::NodeChoice peers) = 0;
-  // Gets the traffic metrics from this node's balancer, which reads all of its flows. Leaves out a
-  // network if that fails.
+  // Gets the traffic metrics from this node's load balancer, which reads all of its flows to
+  // compute them. A network whose metrics can't be read is left out.
   virtual asio::awaitable<netcheck::Traffic> traffic() = 0;
   // Opens a new session with the leader, which then sends this node its whole state again.
   virtual void renew_session() = 0;

@@ -381,7 +381,8 @@ Status Manager::choose_credentials() {
 asio::awaitable<Status> Manager::set_unlock_key(std::optional<storage::UnlockKey> key) {
   const Alive alive = alive_;
   SKEP_CO_TRY_ASSIGN(const bool old_keys, co_await queue_->member().set_unlock_key(std::move(key)));
-  // Re-encrypt the log through a snapshot, or anyone who saw the old data keys could still read it.
+  // Take a snapshot, which replaces the log data that is encrypted with old data keys. Otherwise
+  // anyone who has seen those keys could still read that data.
   if (old_keys && !alive.expired()) queue_->snapshot_soon();
   co_return Status{};
 }

@@ -62,8 +62,8 @@ Result<std::optional<StoredCredentials>> stored_credentials(const Keyring& keyri
   return fail(ErrorKind::internal, message);
 }
 
-// The error for an unusable membership.json. It suggests a minimal file, since the managers send
-// the rest.
+// The error for an unusable membership.json. Its message tells the operator the minimal content to
+// write into that file; the node gets the remaining data from the managers.
 tl::unexpected<Error> lost_addresses(const std::string& why) {
   return fail(ErrorKind::internal,
               why +
@@ -193,7 +193,8 @@ asio::awaitable<Status> Lifecycle::resume(pki::NodeCredentials credentials) {
     const Status started = manager_.start(credentials);
     if (!started && !manager_.log_health().failed()) co_return started;
     // A sole manager must apply its whole log before serving, or writes acknowledged before the
-    // restart would appear lost. In a larger group, every read checks the group's progress.
+    // restart would appear lost. With several managers this isn't needed, because every read first
+    // waits for the store to catch up with the group.
     if (manager_.running() && manager_->alone()) {
       const Status ready = co_await manager_->ready();
       if (!ready && !manager_.log_health().failed()) co_return ready;

@@ -205,8 +205,8 @@ void ManagerHost::remove_log() {
   if (error) base::log_error("node", data_dir_.string() + ": " + error.message());
 }
 
-// Records that the raft log has failed, and wakes the role loop to deal with it. The Manager can't
-// be closed here, because this may be called from inside it.
+// Records that the raft log has failed, and wakes RoleKeeper's loop, which handles the failure. The
+// Manager can't be closed here, because the Manager itself may be the caller.
 void ManagerHost::log_failed(model::NodeId node, const Error& why) {
   log_health_.record_failure(node, why, base::mono_now());
   base::log_error("node", log_health_.message());

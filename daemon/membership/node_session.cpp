@@ -101,8 +101,9 @@ void NodeSession::restart_if_moved() {
   start(state_.credentials());
 }
 
-// Compares the data path address that this node asked for with the one in its row from the leader.
-// A mismatch means a refusal, not an outdated row: asking for a new address opens a new session.
+// Checks that the leader has recorded the data path address that this node asked for. A different
+// address in the node's row means that the leader refused. The row can't just be outdated, because
+// asking for a new address opens a new session.
 Status NodeSession::data_path_granted() const {
   const std::string& claim = addresses_.get().data_path_address;
   if (claim.empty() || !state_.member() || !state_.member()->row) return {};
@@ -206,7 +207,8 @@ asio::awaitable<void> NodeSession::stop() {
   stopped_ = true;
   Status told;
   if (shutting_down_) {
-    // A report that doesn't get through is in agent.db, and is sent after the boot.
+    // Wait briefly for the last task status reports to be sent. Any that don't get through stay in
+    // agent.db, and are sent after the machine has booted again.
     const base::MonoTime end = base::mono_time() + dispatcher::kAnnounceMax;
     do {
       co_await async::sleep_for(kShutdownPollPause);  // the agent posts its reports
@@ -285,8 +287,9 @@ void NodeSession::spread_changed(std::chrono::milliseconds spread) {
 }
 
 Status NodeSession::generation_changed(raft::Generation generation) {
-  // A newer generation means that `--force-new-cluster` has excluded this manager. Raft didn't tell
-  // it, perhaps because no other manager knows its address.
+  // A newer generation means that `--force-new-cluster` has recreated the raft group without this
+  // manager. No raft message has revealed that, perhaps because no other manager knows this one's
+  // address.
   if (manager_.running() && raft::ordinal(manager_->generation()) < raft::ordinal(generation)) {
     manager_.supersede(generation);
   }

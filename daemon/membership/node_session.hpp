@@ -73,8 +73,9 @@ class NodeSession {
   // Tells the managers that the machine shuts down, and waits while they move its tasks: at most a
   // minute, and only seconds without a leader.
   asio::awaitable<void> announce_shutdown();
-  // Tells the managers that the daemon will be back, best effort, and disconnects. After
-  // announce_shutdown() it sends the last reports instead, and lets the lease run out.
+  // Tells the managers that the daemon will be back (best effort), and disconnects. If
+  // announce_shutdown() was called, sends the remaining task status reports instead, and lets the
+  // node's heartbeat lease expire.
   asio::awaitable<void> stop();
   // Destroys the session at once. None of its callbacks runs afterwards.
   void close() { session_.reset(); }

@@ -49,7 +49,8 @@ drivers::PluginConfig plugin_config(const base::PluginSection& section) {
       fs::path(section.path).is_absolute() ? fs::path(section.path) : shipped / section.path;
   plugin.path = path.string();
   std::error_code error;
-  // The folder isn't enough: third parties install their drivers there too.
+  // To count as shipped with skep, a plugin must also have a known file name, because third parties
+  // install their drivers in the same folder.
   plugin.shipped = fs::equivalent(path.parent_path(), shipped, error) &&
                    model::is_among(path.stem().string(), kShippedDrivers);
   if (!section.sha256.empty()) plugin.sha256 = section.sha256;

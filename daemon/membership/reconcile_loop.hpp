@@ -41,7 +41,8 @@ class ReconcileLoop {
   bool stopped_ = false;
 };
 
-// The loops of RoleKeeper and SwarmLock, so that others can wake them without depending on them.
+// The loops that apply changes of the node's role (RoleKeeper) and of the unlock key (SwarmLock).
+// They are kept here so that other code can wake them without depending on those classes.
 struct ReconcileLoops {
   ReconcileLoop role;
   ReconcileLoop lock;

@@ -104,8 +104,8 @@ Status Recovery::force_group_of_one(const MembershipFile& addresses) {
     return manager::force_group_of_one(*log, survivor, base::wall_now(), ids.next().low);
   };
   const Result<raft::Generation> generation = forced();
-  // Restart the manager either way: as the sole member, or unchanged. A failed start is reported
-  // and retried (log_health.hpp).
+  // Restart the manager in any case: as the raft group's only member if forced() succeeded, and
+  // otherwise with the old members. A failed start is reported and retried (log_health.hpp).
   const Status started = manager_.start_without_events(state_.credentials());
   if (!generation) return fail(generation.error());
   SKEP_TRY(started);
@@ -115,8 +115,9 @@ Status Recovery::force_group_of_one(const MembershipFile& addresses) {
   return {};
 }
 
-// Rebuilds a corrupt raft log from raft.copy, in a temporary folder. raft.db is emptied first and
-// replaced last, so after a crash the log is still corrupt, and the command can be repeated.
+// Rebuilds a corrupt raft log from raft.copy, the backup of the cluster's state, working in a
+// temporary folder. raft.db is emptied first and replaced last. A crash in between thus leaves the
+// log corrupt, so the user can repeat the recovery.
 Status Recovery::restore_log_from_copy() {
   const Result<storage::Archive> copy = read_copy(manager_.copy_path(), keyring_);
   if (!copy) {

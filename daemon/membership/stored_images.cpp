@@ -259,7 +259,8 @@ asio::awaitable<Result<model::StoredImage>> StoredImages::push(model::StoredImag
   image.pushed_at = base::wall_now();
   if (!manager_.store()) co_return manager::manager_stopping();
   const store::Row<model::Cluster> cluster = manager_.store()->cluster();
-  // The blobs of the earlier platforms are linked from their folder, which must be complete here.
+  // If this push adds platforms to an already stored image, that image's blobs are linked from its
+  // folder. So first fetch any of them that this manager lacks.
   if (const auto* extended = requests::find_stored_image(cluster->images, "@" + image.extends)) {
     suspect_.insert(extended->digest);
     SKEP_CO_TRY(co_await fetch(*extended, model::NodeId()));

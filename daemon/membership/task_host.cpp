@@ -46,8 +46,8 @@ std::string local_volumes_folder(const base::Config& config, const std::string& 
   return config.data_dir + "/plugins/" + name + "/volumes";
 }
 
-// Whether the volume driver with this id is loaded once for each Docker or CSI plugin. Users know
-// it only by its configured name, because the id doesn't tell the instances apart.
+// Whether this volume driver is an adapter, of which one instance is loaded for each Docker or CSI
+// plugin. All instances share the id, so users refer to an instance only by its configured name.
 bool is_volume_adapter(std::string_view id) {
   return id == drivers::kDockerVolumeBridge || id == "volume-csi";
 }
@@ -122,7 +122,8 @@ Result<drivers::PluginConfig> TaskHost::fresh_config(const std::string& name) co
                                        " any more: removing it needs a restart of skepd");
 }
 
-// Names the network plugins that [network_drivers] doesn't mention, each after its section.
+// Gives a driver name to each network plugin that the [network_drivers] configuration doesn't
+// mention. It is the name of the plugin's own section, without any "net-" prefix.
 void TaskHost::name_network_plugins() {
   network_plugins_ = config_.network_drivers;
   std::set<std::string> named;

@@ -25,9 +25,9 @@ namespace {
 namespace asio = boost::asio;
 namespace ip = boost::asio::ip;
 
-// Limits relayed connections, since each takes one of the node's 28,000 ephemeral ports. So that
-// one client network (an IPv6 /64) can't take them all, it gets at most half of what the other
-// networks leave of this limit.
+// Limits relayed connections, since each takes one of the node's 28,000 ephemeral ports. To keep
+// one client network (an IPv6 /64) from taking them all, each network may have at most
+// (kConnectionsMax - the connections of all other networks) / 2.
 constexpr size_t kConnectionsMax = 16'384;
 constexpr size_t kFlowsMax = 4'096;  // a new one replaces the one that was silent longest
 constexpr std::chrono::seconds kFlowSilenceMax{120};

@@ -136,8 +136,9 @@ class Keeper {
   std::string running_;     // the file_identity() of the linked process's program
 };
 
-// Does the blocking work for Reservations: binds a socket for each wanted port, and hands it to the
-// process that keeps it open. Only one thread may use it at a time.
+// Does the blocking work for Reservations: binds a socket for each port to be reserved, and passes
+// the socket to the helper process skep-ports, which keeps it open. Only one thread may use this
+// object at a time.
 class SocketTable {
  public:
   explicit SocketTable(const ReservationOptions& options)

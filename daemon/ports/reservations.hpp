@@ -44,7 +44,7 @@ class Reservations {
   virtual ~Reservations() = default;
 
   // Reserves these ports, frees all others, and replaces lost sockets. check() reports the ports
-  // that failed. Errors: internal, if the kernel's socket tables can't be read.
+  // that failed. Errors: internal, if the lists of sockets in /proc can't be read.
   virtual boost::asio::awaitable<Result<Reserved>> apply(WantedPorts wanted) = 0;
   // The addresses on which other processes listen on these ports now. Errors: as apply().
   virtual boost::asio::awaitable<Result<Taken>> taken(std::set<model::Port> ports) = 0;

@@ -271,8 +271,9 @@ Result<Archive> read_archive(std::string_view file, const std::optional<std::str
     last = bytes.left.size() <= kArchiveEnd.size();
     const Result<std::string> plain = seal.open(about_chunk(number, last, head), sealed);
     if (!plain) {
-      // A chunk's encryption covers whether it is the archive's last. If the chunk at the end of
-      // the file decrypts as "not last", the file was truncated rather than damaged.
+      // Each chunk's authenticated data includes a flag that marks the archive's last chunk. If the
+      // chunk at the end of the file decrypts with that flag unset, the file was truncated rather
+      // than damaged.
       if (last && seal.open(about_chunk(number, false, head), sealed)) return cut_short();
       return damaged(name + " can't be decrypted");
     }

@@ -16,7 +16,8 @@ namespace skep::storage {
 
 struct SpaceLimits {
   uint64_t ballast_bytes = 64 << 20;  // zero: no ballast
-  // The raft log is read-only from when free space falls below this until it is 1.25 times this.
+  // The raft log becomes read-only when free disk space falls below this value. It becomes writable
+  // again when free space reaches 1.25 times this value.
   uint64_t low_bytes = 128 << 20;
 };
 
@@ -32,8 +33,9 @@ class Ballast {
   // `files` must outlive this object.
   Ballast(FileSystem& files, std::string folder, SpaceLimits limits);
 
-  // Checks free space, and creates the ballast if it is missing and fits. Cheap. If the query
-  // fails, the last result is kept; the next write reveals any problem.
+  // Checks free disk space, and creates the space-reserving file if it is missing and there is
+  // room. The call is cheap. If free space can't be queried, the last result is kept; the next
+  // write reveals any problem.
   void check();
   // Deletes the ballast file, which exists only to reserve disk space. True if that freed any.
   bool give_up();

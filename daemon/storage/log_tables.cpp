@@ -248,8 +248,8 @@ Result<raft::Index> LogTables::slice(raft::Index first, raft::Index through) {
   uint64_t bytes = 0;
   for (;;) {
     SKEP_TRY_ASSIGN(const bool row, slice_.next());
-    // No more rows. Unless the query's LIMIT cut it short, all entries up to `through` fit the
-    // slice.
+    // No more rows. Unless the query stopped at its LIMIT, all entries up to `through` can be
+    // deleted in one transaction.
     if (!row) return rows < kSliceRows ? through : last;
     last = {slice_.number(0)};
     ++rows;

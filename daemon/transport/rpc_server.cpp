@@ -241,7 +241,8 @@ asio::awaitable<void> RpcServer::State::welcome(tcp::socket socket) {
 
 void RpcServer::State::enter(std::unique_ptr<TlsSocket> secured, Caller caller,
                              const std::string& source) {
-  // An expired certificate counts as anonymous, so an old key can't use up its node's connections.
+  // Count a peer with an expired certificate as anonymous, so that someone who has a node's old key
+  // can't exhaust that node's connection limit.
   const bool anonymous = !caller.identity || caller.expired;
   if (anonymous) {
     boost::system::error_code ignored;  // fails only on a closed socket, which the first read finds

@@ -35,7 +35,8 @@ struct ServerOptions {
   std::function<bool(const std::string&)> is_manager_address;
   // Optional. Called for each connection that is refused because too many handshakes are running.
   std::function<void()> on_crowded;
-  // Optional. Whether a connecting node's certificate has expired. If so, it may only renew it.
+  // Optional. Returns whether a connecting node's certificate has expired. Such a node may do
+  // nothing but renew its certificate.
   std::function<bool(const pki::PeerIdentity&)> has_expired;
   Log log;
   // Limits concurrent handshakes, in total and per address. A handshake lasts about one round trip,

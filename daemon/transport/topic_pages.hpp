@@ -17,7 +17,8 @@ namespace skep::transport {
 // Each returns a fragment of a serialised rpc::TopicPage. Concatenate fragments to build a page.
 std::string encode_entry(const endpoints::Entry& entry);
 std::string encode_removal(model::IdBits key);
-// Encodes a page's own fields. It is a delta from generation `base`, or full state if that is 0.
+// Encodes a page's fields other than its entries and removals. The page is a delta from generation
+// `base`, or the full state if `base` is 0.
 std::string encode_page_fields(endpoints::Topic topic, uint64_t base, bool more);
 
 struct TopicPage {

@@ -80,7 +80,8 @@ class EbpfBalancer final : public sdk::BalancerDriver {
     return {};
   }
 
-  // Adds an empty scope, which keeps the flow tables from being freed before its services arrive.
+  // Adds an empty record for the scope `id` (ingress, or one overlay). That keeps the eBPF flow
+  // tables from being freed before the scope's services arrive.
   void restore(const std::string& id) override {
     const std::scoped_lock lock(mutex_);
     scopes_.try_emplace(id);

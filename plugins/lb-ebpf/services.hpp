@@ -30,7 +30,7 @@ uint64_t task_owner(const std::string& task);
 
 class Services {
  public:
-  // The facts about this node that a scope's entries depend on.
+  // The facts about this node that the services' eBPF map entries depend on.
   struct Node {
     int64_t port_max = UINT16_MAX;  // the highest port that it can publish
     std::string address = {};       // the `node_address` of its own backends

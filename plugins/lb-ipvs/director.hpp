@@ -31,15 +31,16 @@ class Director {
   // Creates or corrects the namespace, IPVS table and nftables rules so that they hold `all`,
   // whatever the kernel's state. Flows of unchanged entries survive.
   Director(Place place, const Entries& all);
-  // Removes a scope's kernel state, given only its namespace file (Place::file). Succeeds if that
-  // state is already gone.
+  // Removes the load balancer's kernel state for ingress or for one overlay, given only its
+  // namespace file (Place::file). Succeeds if that state is already gone.
   static void remove(const std::filesystem::path& file);
 
   // Replaces the kernel entries `before` with `after`, and leaves all others alone.
   void change(const Entries& before, const Entries& after);
   // Ends all flows to `servers`, which are backends in `services`. Returns how many flows it ended.
   int64_t cut(const Table& services, const std::set<RealServer>& servers);
-  // The usage of the kernel tables that track the flows of `services`, labelled with `scope`.
+  // Returns how full IPVS, conntrack and the nftables set `half_open` are, counting the IPVS flows
+  // of `services`. For an overlay, the results are labelled with its id, `scope`.
   std::vector<sdk::LbTableStats> table_stats(const Table& services, const std::string& scope);
   // One message for each drift in the kernel state. The IPVS table itself isn't checked here.
   std::vector<std::string> drift(const Entries& all);

@@ -314,8 +314,8 @@ void BridgeDriver::apply_firewall() {
   change_host_firewalls(rules.empty() ? HostFirewalls::Goal::close : HostFirewalls::Goal::open);
 }
 
-// Opens or closes other programs' firewalls for containers. Problems are only logged, because
-// containers that need no forwarding still work.
+// Adds or removes the rules that let containers' traffic through other programs' firewalls.
+// Problems are only logged, because containers that need no forwarding still work.
 void BridgeDriver::change_host_firewalls(HostFirewalls::Goal goal) {
   for (const std::string& sentence : node().host_firewalls.visit(goal))
     log(SKEP_LOG_WARNING, sentence);
@@ -382,7 +382,8 @@ void BridgeDriver::remove_orphan_neighbours() {
   }
 }
 
-// Removes the bridge, and the ports that forgotten endpoints left on it.
+// Removes the bridge, and any of our veths that are still attached to it from endpoints that the
+// driver no longer knows.
 void BridgeDriver::remove_bridge(const LinkInfo& bridge) {
   Netlink& netlink = node().netlink;
   for (const LinkInfo& port : netlink.ports(bridge.index)) {
@@ -565,8 +566,8 @@ void BridgeDriver::plug_in(const EndpointEntry& endpoint) {
 json BridgeDriver::restore(const json& request) {
   const json handle = request.value("handle", json());
   const std::string id = Fields(request).id("id");
-  // Without a handle, our reply to the creation never reached the plugin host. Any leftovers are
-  // cleaned up when the id is created again or removed.
+  // The handle is null if our reply to the call that created this network or endpoint never reached
+  // the plugin host. Any leftovers are cleaned up when the id is created again or removed.
   if (handle.is_null()) throw Failure(SKEP_E_NOTFOUND, "nothing is known of " + id);
   if (!handle.is_object() || handle.value("version", 0) != kHandleVersion) {
     throw Failure(SKEP_E_PRECONDITION,

@@ -83,8 +83,8 @@ std::vector<std::string> opening_rules(const std::string& listing,
   return rules;
 }
 
-// The commands that make `chain` hold `rules`, and the built-in chain `hook` call it. Without rules
-// they remove it.
+// Returns the iptables commands that fill `chain` with `rules`, and make the built-in chain `hook`
+// jump to `chain`. If `rules` is empty, the commands remove `chain`.
 std::string changes_at(const std::string& listing, const std::string& hook,
                        const std::string& chain, const std::vector<std::string>& rules) {
   RulesByChain chains = parse_listing(listing);

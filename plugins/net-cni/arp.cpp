@@ -42,7 +42,8 @@ class ArpSocket {
   // Listens for `time`. Throws BUSY if another machine uses the address or probes for it.
   void expect_silence(std::chrono::milliseconds time) const {
     const auto end = std::chrono::steady_clock::now() + time;
-    // Packets that are queued at the end still count, but a flood can't hold us for ever.
+    // When the time is up, still read the queued packets, but at most kQueuedMax of them, so that a
+    // flood can't keep this loop running.
     for (int late = 0; late < kQueuedMax; late += time.count() <= 0) {
       pollfd readable{socket_.get(), POLLIN, 0};
       if (poll(&readable, 1, std::max(0, static_cast<int>(time.count()))) == 0) return;
@@ -89,11 +90,12 @@ class ArpSocket {
                         .sll_protocol = htons(ETH_P_ARP),
                         .sll_halen = ETH_ALEN,
                         .sll_addr = {0xff, 0xff, 0xff, 0xff, 0xff, 0xff}};
-  // Its sender's address is 0.0.0.0, so it changes nobody's ARP cache.
+  // The ARP probe packet. Its sender address is 0.0.0.0, so it changes nobody's ARP cache.
   ether_arp probe_{{htons(ARPHRD_ETHER), htons(ETH_P_IP), ETH_ALEN, 4, htons(ARPOP_REQUEST)}};
 };
 
-// A node doesn't answer its own probes.
+// Throws BUSY if the node itself has `address`. ARP can't detect that, because a node doesn't
+// answer its own probes.
 void refuse_own_address(const std::string& address) {
   net::Netlink(net::LinkGroup()).request([&](nl_sock* socket) {
     nl_cache* list = nullptr;
@@ -112,7 +114,8 @@ void claim_address(const net::LinkInfo& link, const std::string& address,
                    const std::function<void()>& take) {
   refuse_own_address(address);
   const ArpSocket arp(link, address);
-  // Listen first, so that the later of two nodes gives way without stopping the earlier one.
+  // Listen before probing. If two nodes want the same address, the later one then gives up without
+  // sending a probe, which would make the earlier one give up too.
   arp.expect_silence(2 * kProbeInterval);
   for (int sent = 0; sent < kProbes; ++sent) {
     arp.probe();

@@ -15,16 +15,17 @@
 
 namespace skep::net_cni {
 
-// Throws BUSY if this node has `address`, or if a machine behind `link` has it or probes for it.
-// Otherwise runs `take` on another thread, and keeps other nodes from the address until it ends.
+// Throws BUSY if this node has `address`, or if a machine on the LAN of `link` has it or sends ARP
+// probes for it. Otherwise runs `take` on another thread, and keeps probing until `take` returns,
+// so that no other node claims the address.
 void claim_address(const net::LinkInfo& link, const std::string& address,
                    const std::function<void()>& take);
 
 // Tells the LAN that `link` now has `address`, with a gratuitous ARP request.
 void announce_address(const net::LinkInfo& link, const std::string& address);
 
-// Sends one probe for an address that has left this node. If another node has it already, the
-// answer shows the switches where its MAC is now.
+// Sends one ARP probe for an address that this node no longer uses. If another node already has the
+// address, its reply tells the LAN's switches where the address's MAC is now.
 void release_address(const net::LinkInfo& link, const std::string& address);
 
 }  // namespace skep::net_cni

@@ -35,7 +35,8 @@ using Endpoint = sdk::ListedEndpoint;
 using sdk::Ipv4Subnet;
 
 constexpr int kHandleVersion = 1;
-// Each call must end within 10 s. A join may undo an earlier attempt, add, and undo that too.
+// Time limits for the CNI plugins. Each driver call must end within 10 s, and one join may run DEL
+// for an earlier attempt, then ADD, and then DEL again to undo that ADD.
 constexpr std::chrono::seconds kAddTime{5}, kUndoTime{2}, kLeaveTime{8};
 
 constexpr const char* kConfigSchema = R"({
@@ -85,7 +86,8 @@ struct Interface {
     spec.name = attachment.interface;
     spec.mtu = link && network.mtu == 0 ? link->mtu : static_cast<uint32_t>(network.mtu);
     if (!network.shares_mac()) spec.mac = endpoint.mac;
-    // Other plugins, such as ptp, may not want the route to the subnet that this implies.
+    // Set the address only for macvlan and ipvlan. It implies a route to the subnet, which other
+    // CNI plugins, such as ptp, may not want.
     if (!network.parent.empty()) spec.address = endpoint.address;
     spec.gateway = network.gateway;
     if (!attachment.default_route) spec.gateway_source = endpoint.address;
@@ -118,7 +120,8 @@ class CniDriver final : public sdk::NetworkDriver {
     group_ = net::link_group(std::filesystem::path(place.data_dir).filename());
     for (const auto& file : std::filesystem::directory_iterator(run_dir_)) {
       if (file.path().extension() != ".attachment") continue;
-      // A run folder that is on a disk may have empty files after a power cut.
+      // Skip files that don't parse. If the run folder is on a disk, a power cut may leave empty
+      // files.
       const json saved = parse_json(os::must(os::read_file(file.path())));
       if (saved.is_object()) attachments_[saved.at("endpoint")] = saved;
     }
@@ -273,12 +276,14 @@ class CniDriver final : public sdk::NetworkDriver {
     return link && link->up ? link : std::nullopt;
   }
 
-  // Requires the lock. The plugins aren't compared, because their file may have been edited.
+  // Throws if `network` conflicts with a known network. CNI plugin configurations aren't compared,
+  // because their file may have been edited. Requires the lock.
   void refuse_conflicts(const std::string& id, const Network& network) const {
     const auto arguments = [](const Network& of) {
       return std::tie(of.driver, of.subnet, of.gateway, of.mtu, of.parent, of.mode, of.flag);
     };
-    // The kernel keeps these once per parent, so a second network would change the first.
+    // The kernel stores the type, mode and ipvlan flag once per parent interface, so a second
+    // network with other values would change those of the first.
     const auto use_of_parent = [](const Network& of) {
       return of.shares_mac() ? of.type() + of.mode + of.flag : "";
     };
@@ -293,7 +298,8 @@ class CniDriver final : public sdk::NetworkDriver {
     }
   }
 
-  // Requires the lock. Only VLANs that this driver created are in its link group.
+  // Removes the VLAN interfaces that this driver created and no network uses. It recognises them by
+  // their link group, the kernel's tag on an interface. Requires the lock.
   void remove_unused_vlans() const {
     std::set<std::string> used;
     for (const auto& [id, network] : networks_) used.insert(network.parent);
@@ -341,7 +347,8 @@ class CniDriver final : public sdk::NetworkDriver {
     return run_dir_ + "/" + sdk::interface_name("cni", endpoint) + ".attachment";
   }
 
-  // Throws BUSY if another container here has the address: probes don't reach those.
+  // Records the attachment in its file. Throws BUSY if another container on this node has the
+  // address, because ARP probes don't reach local containers.
   void save(const Attachment& attachment) {
     const std::scoped_lock lock(mutex_);
     const std::string address = without_prefix(attachment.address);
@@ -355,7 +362,8 @@ class CniDriver final : public sdk::NetworkDriver {
     attachments_[attachment.endpoint] = attachment;
   }
 
-  // Serves a repeated join in place. Returns false if the plugins must make the interface.
+  // Handles a repeated join by keeping the container's existing interface. Returns false if the CNI
+  // plugins must create the interface.
   bool keep_attachment(const sdk::JoinEndpoint& request, const Network& network,
                        const Endpoint& endpoint) {
     Attachment attachment = attachment_of(request.endpoint);
@@ -378,7 +386,7 @@ class CniDriver final : public sdk::NetworkDriver {
     return true;
   }
 
-  // Makes the interface. After a failure nothing of it is left.
+  // Creates the container's interface with the CNI plugins. A failure leaves nothing behind.
   void attach(const Network& network, const Endpoint& endpoint, Attachment attachment) try {
     if (Interface(network, endpoint, attachment).link)
       throw Failure(SKEP_E_EXISTS,

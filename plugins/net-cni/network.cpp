@@ -18,7 +18,8 @@ constexpr const char* kMtuOption = "com.docker.network.driver.mtu";
 constexpr size_t kFileBytesMax = 64 << 10;
 constexpr int kVlanMax = 4094;
 
-// Fills in the plugins and the flag of a macvlan or ipvlan network.
+// Sets the CNI plugin configuration and `ipvlan_flag` of a macvlan or ipvlan network from the
+// options `given`.
 void read_options(const sdk::TextMap& given, Network& network) {
   const json document = given;
   const sdk::Fields options(document);

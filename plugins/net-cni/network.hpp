@@ -12,7 +12,8 @@
 
 namespace skep::net_cni {
 
-// A network on this node. As JSON, it is also its handle.
+// A network on this node. Its JSON form is the handle, the data from which the driver restores the
+// network after a restart.
 struct Network {
   std::string driver;
   std::string subnet;
@@ -34,8 +35,9 @@ struct Network {
 // Checks a request. `folder` has the .conflist files. Throws INVALID or PRECONDITION.
 Network read_network(const sdk::CreateNetwork& request, const std::string& folder);
 
-// Returns the network's parent, or throws PRECONDITION if it can't be used. A missing VLAN such as
-// eth0.10 is created, in the link group `own`. Requires: the network has a parent.
+// Returns the network's parent interface, or throws PRECONDITION if that can't be used. A missing
+// VLAN interface such as eth0.10 is created, and tagged with the link group `own`. Requires: the
+// network has a parent.
 net::LinkInfo prepare_parent(const Network& network, net::LinkGroup own);
 
 // Sets the option ipvlan_flag on a link. The kernel applies it to all links of the same parent.

@@ -358,7 +358,8 @@ class VxlanDriver final : public sdk::NetworkDriver {
     networks_[settings.id] = {settings, std::move(sandbox)};
   }
 
-  // Calls `work` with the namespace that has the socket of an overlay's VXLAN.
+  // Calls `work` with a netlink socket in the namespace that holds the UDP socket of the overlay's
+  // VXLAN: the WireGuard namespace if the overlay is encrypted, otherwise the node's.
   void on_underlay(const NetworkSettings& settings,
                    const std::function<void(net::Netlink&)>& work) {
     if (!settings.encryption) return work(*node_);

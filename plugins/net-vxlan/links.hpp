@@ -45,7 +45,7 @@ void pin_to_port(net::Netlink& netlink, int port, const std::string& mac);
 // Makes the VXLAN answer ARP for a remote endpoint, and send frames for it to its node.
 void add_peer(net::Netlink& netlink, int vxlan, const sdk::Peer& peer);
 
-// The static entries of an overlay.
+// The static ARP and forwarding entries of an overlay's VXLAN device and bridge.
 struct EntryTables {
   std::map<std::string, std::string> neighbours;  // the VXLAN's: address to MAC
   std::map<std::string, std::string> nodes;       // the VXLAN's: MAC to a node's address

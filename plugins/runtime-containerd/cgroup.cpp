@@ -126,7 +126,8 @@ bool was_oom_killed(const std::string& path) {
       is_unified()
           ? read_keyed(below(kMountPoint, path) / "memory.events", "oom_kill")
           : read_keyed(below(kMountPoint / "memory", path) / "memory.oom_control", "oom_kill");
-  // systemd removes a scope's cgroup, with its counters, as soon as the last process has ended.
+  // Without an OOM counter, search the kernel's log: systemd removes a scope unit's cgroup, with
+  // its counters, as soon as the last process has ended.
   return kills ? *kills > 0 : path.ends_with(".scope") && kernel_logged_oom(path);
 }
 

@@ -41,7 +41,8 @@ fs::path log_program_in(const fs::path& folder) {
   return access(beside.c_str(), X_OK) == 0 ? beside : fs::path();
 }
 
-// The defaults, with the containerd and the tini that the archive's installer has chosen, if any.
+// The default configuration. If the installer of skep's release archive has chosen a containerd or
+// a tini (init program), the configuration uses those.
 Config defaults_for(const fs::path& plugin_dir) {
   Config config;
   if (const char* state = std::getenv("SKEP_CONTAINERD_STATE")) {

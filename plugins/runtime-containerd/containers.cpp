@@ -446,7 +446,8 @@ json Containers::remove(const json& request) {
   }
   end_process(id, request_of(*known));
   delete_snapshot(id);
-  // Delete the record last: after a crash, a retry needs it to find the rest.
+  // Delete containerd's record of the container last: after a crash, a retry needs the record to
+  // find what else to remove.
   containers::DeleteContainerRequest over;
   over.set_id(id);
   rpc_.call_if_exists<Empty>("Containers/Delete", over);

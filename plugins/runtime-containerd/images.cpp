@@ -214,8 +214,9 @@ json Images::inspect(const json& request) {
   return describe(find(text_of(request, "image")));
 }
 
-// The plugin host limits a reply's size, so a few huge image configs could fail the whole list. An
-// image that exceeds its share has its config cut down to the labels, or if need be to nothing.
+// The plugin host limits a reply's size, so a few huge image configs could fail the whole list.
+// Each image gets an equal share of that limit. An image that exceeds its share has its config cut
+// down to the labels, or if need be to nothing.
 json Images::list() {
   const std::vector<Known> present = all();
   const size_t shares = std::max<size_t>(present.size(), 64);

@@ -26,7 +26,8 @@ sdk::json cgroup_limits(const sdk::json& wanted);
 // A warning about the resource limits that this node can't enforce; usually empty.
 std::string unenforced_limits(const sdk::json& request);
 
-// The process field for an exec: the container's, with the request's overrides.
+// Builds the OCI "process" object for an exec: a copy of the container's, with the request's
+// overrides.
 sdk::json exec_process(const sdk::json& request, const sdk::json& container_spec, const User& user);
 
 // A container's user string: the request's, or else the image's.

@@ -102,7 +102,8 @@ fs::path bundle_of(const std::string& id, const Config& config) {
 // that runc left may still use the root.
 void unmount_root(const fs::path& bundle) {
   const fs::path root = bundle / "rootfs";
-  // Make it private first, or the unmount would propagate to the sources of shared bind mounts.
+  // Make the mount private first, or unmounting would propagate to the sources of shared bind
+  // mounts.
   while (mount(nullptr, root.c_str(), nullptr, MS_REC | MS_PRIVATE, nullptr) == 0 &&
          umount2(root.c_str(), MNT_DETACH | UMOUNT_NOFOLLOW) == 0) {
   }

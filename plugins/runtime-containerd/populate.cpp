@@ -98,8 +98,9 @@ class Work {
     records_.end(begun);
   }
 
-  // Removes a failed copy at once, so that a volume that was too small isn't left full. If that
-  // fails, for example after cancellation, the record remains and the next populate() cleans up.
+  // Removes a failed copy at once, so that a volume that was too small isn't left full. If the
+  // removal fails, for example after cancellation, the copy's progress record remains, and the next
+  // populate() cleans up.
   void give_back(const Begun& begun) {
     try {
       take_back(begun);

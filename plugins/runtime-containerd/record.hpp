@@ -53,7 +53,8 @@ bool is_ours(const ContainerRecord& record, const std::string& node);
 // skep-NAME.scope. That is the id and a suffix, which differs for each run.
 inline constexpr const char* kScopeField = "systemd_scope";
 
-// The cgroup of the container with this stored request: "/skep/NODE/ID", or that of its scope.
+// The cgroup path of the container with this stored create request: "/skep/NODE/ID", or the cgroup
+// of its systemd scope unit if it has one.
 std::string cgroup_path(const sdk::json& request);
 // SKEP_E_NOTFOUND "No such container: ID".
 sdk::Failure no_such_container(const std::string& id);

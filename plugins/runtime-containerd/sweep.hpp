@@ -24,7 +24,8 @@ class Sweep {
   // gets one line when the sweep is deferred, and one when it finishes or gives up.
   Sweep(std::function<void(bool may_wait)> clean_up, std::function<bool()> answers,
         std::function<void(int, std::string)> log);
-  // Waits for a sweep in progress. Close the connection to containerd first, so that it ends.
+  // Waits for a cleanup in progress. Close the connection to containerd first, so that the cleanup
+  // ends.
   ~Sweep();
   Sweep(const Sweep&) = delete;
   Sweep& operator=(const Sweep&) = delete;

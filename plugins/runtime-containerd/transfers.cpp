@@ -85,8 +85,9 @@ void check_layer(const Blob& layer, const std::string& content_digest, const std
                                     "expects " + diff_id);
 }
 
-// Checks an image as far as is possible without unpacking it, and keeps its blobs for as long as
-// its manifest, which joins `lease`. Blocks. Throws as unpack_image() does, but takes any platform.
+// Checks an image as far as is possible without unpacking it. Adds its manifest to the containerd
+// lease `lease`, and makes containerd keep the other blobs for as long as the manifest exists.
+// Blocks. Throws as unpack_image() does, but accepts any platform.
 void hold_image(Rpc& rpc, const ImageFacts& image, Leases::Scoped& lease) {
   if (image.blobs.size() != image.diff_ids.size() + 1) {
     throw Failure(SKEP_E_INVALID, "the image's manifest and its config list different layers");

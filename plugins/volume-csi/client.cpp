@@ -47,8 +47,9 @@ std::string take(grpc_slice slice) {
 grpc_channel* open_channel(const std::string& socket) {
   static std::once_flag initialized;
   std::call_once(initialized, grpc_init);
-  // A shared connection would pause for up to minutes after the plugin was down. And some servers
-  // refuse the default authority, which is the socket's path.
+  // Don't share a gRPC connection: after the CSI plugin was down, its reconnect back-off could last
+  // minutes. Also set the HTTP/2 authority, because some servers refuse the default, which is the
+  // socket's path.
   grpc_arg settings[] = {
       {GRPC_ARG_INTEGER, const_cast<char*>(GRPC_ARG_USE_LOCAL_SUBCHANNEL_POOL), {.integer = 1}},
       {GRPC_ARG_STRING,
@@ -178,7 +179,8 @@ std::string Client::exchange(const std::string& method, const std::string& reque
   for (const auto& [theirs, ours] : kFinalErrors) {
     if (theirs == answer.code) code = ours;
   }
-  // From stage, PRECONDITION would tell skep that this node is fenced.
+  // Report BUSY instead. If the `stage` (mount) operation returned PRECONDITION, skep would
+  // conclude that this node is fenced, that is, cut off from the volume.
   if (code == SKEP_E_PRECONDITION && method.starts_with("Node/")) code = SKEP_E_BUSY;
   throw Failure(code, title_of(method) + " failed: " + without_secrets(answer.error, secrets));
 }
@@ -192,7 +194,8 @@ Handle::Handle(const json& document) {
   std::istringstream flags(fields.text("mount_flags", ""));
   for (std::string flag; std::getline(flags, flag, ',');)
     capability.mutable_mount()->add_mount_flags(flag);
-  // skep itself makes mounts read-only, and enforces the sharing between tasks.
+  // Always ask the CSI plugin for write access. skep itself makes mounts read-only, and enforces
+  // how tasks may share the volume.
   capability.mutable_access_mode()->set_value(
       fields.boolean("multi_node", false) ? kMultiNodeMultiWriter : kSingleNodeWriter);
 }

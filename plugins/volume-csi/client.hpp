@@ -21,7 +21,8 @@ using Pairs = google::protobuf::RepeatedPtrField<csi::Pair>;
 Pairs pairs_of(const sdk::TextMap& map);
 sdk::TextMap map_of(const Pairs& pairs);
 
-// An optional part of CSI: the method that lists it, and its number there.
+// An optional CSI capability: the gRPC method that reports it, and its number in that method's
+// reply.
 struct Feature {
   const char* method;
   int number;
@@ -59,7 +60,8 @@ struct Client {
                        const sdk::Secrets& secrets) const;
 };
 
-// Reads a volume's handle, which has all that CSI needs to know of it. Throws INVALID.
+// A volume's parsed handle: the saved JSON with everything that CSI calls need to know about the
+// volume. The constructor throws INVALID.
 struct Handle {
   explicit Handle(const json& document);
 

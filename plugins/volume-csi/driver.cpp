@@ -203,7 +203,8 @@ class CsiVolumes final : public sdk::VolumeDriver {
     if (controller_.has(kAttaching)) take_from_node(request);
   }
 
-  // The silent node has told skep that it can be fenced. A manager's own configuration must agree.
+  // Cuts an unresponsive node off from a volume. That node has told skep that it can be fenced, but
+  // `unpublish_fences` must be set on this manager too.
   void fence(const sdk::AttachVolume& request) override {
     if (!fences_) throw Failure(SKEP_E_INVALID, "unpublish_fences isn't set on this manager");
     need_fence();
@@ -212,8 +213,8 @@ class CsiVolumes final : public sdk::VolumeDriver {
 
   // ---- Operations that run on the node that uses the volume.
 
-  // skep asks every few seconds, and NodeGetInfo may call a cloud's API. So its reply is kept until
-  // the plugin is found to be down.
+  // skep calls this every few seconds, and CSI's NodeGetInfo may call a cloud's API. So the reply
+  // of NodeGetInfo is cached until the CSI plugin is found to be down.
   sdk::VolumeNode node_info() override try {
     check_plugin();
     if (const std::scoped_lock lock(identity_lock_); identity_) return *identity_;
@@ -234,7 +235,8 @@ class CsiVolumes final : public sdk::VolumeDriver {
 
   void stage(const sdk::StageVolume& request) override {
     const NodeVolume volume = on_node(request.volume);
-    // A volume that was removed while this node was away may have had the same name.
+    // If the mounted volume has a different CSI id, unmount it. It is an older volume of the same
+    // name, which was removed while this node was offline.
     if (volume.is_ready() && Handle(volume.handle()).id != Handle(request.handle).id)
       volume.unmount({request.volume, volume.handle(), /*discard=*/true});
     if (!volume.is_ready()) volume.mount(request);

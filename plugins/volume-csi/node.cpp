@@ -17,7 +17,8 @@ bool is_mount_point(const std::string& path) {
   return (status.stx_attributes & STATX_ATTR_MOUNT_ROOT) != 0;
 }
 
-// Runs a program that may wait for the storage; a thread that hung would get the driver killed.
+// Runs a program and returns whether it exited with 0. Work that may block on the storage runs in a
+// child process, because the driver would be killed if one of its own threads hung.
 bool succeeds(std::vector<std::string> arguments) {
   os::Child child = os::must(os::spawn({std::move(arguments)}));
   while (true) {
@@ -66,7 +67,8 @@ void NodeVolume::mount(const sdk::StageVolume& request) const {
                       folder_.parent_path().parent_path().string() +
                       " into its service at the same path, with bind-propagation=rshared");
   }
-  // Another node could have planted a link there, to get at this node's files.
+  // Refuse a symlink at data(): another node could have put one in the volume to reach this node's
+  // files.
   if (!succeeds({"mkdir", "-p", "-m755", data()}) || is_symlink(data()))
     throw Failure(SKEP_E_UNAVAILABLE,
                   "can't make the folder " + data().string() + "; see skepd's log");
@@ -91,7 +93,8 @@ void NodeVolume::grow(const sdk::StageVolume& request) const {
   os::must(os::write_file(folder_ / "bytes", std::to_string(bytes)));
 }
 
-// The plugin is called even if a reboot has removed the folder, since it may have its own records.
+// Calls the CSI plugin even if a reboot has removed the volume's folder, because the plugin may
+// have its own records of the mount.
 void NodeVolume::unmount(const sdk::UnstageVolume& request) const {
   const std::string id = Handle(request.handle).id;
   const bool stages = plugin_.has(kStaging);

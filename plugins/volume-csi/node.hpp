@@ -22,7 +22,7 @@ class NodeVolume {
   std::filesystem::path data() const { return target() / "data"; }
   // Whether tasks can use data(). Needs neither the plugin nor the storage.
   bool is_ready() const;
-  // The handle with which it was mounted. Requires: is_ready().
+  // The volume's handle (its JSON description), as saved by mount(). Requires: is_ready().
   json handle() const;
 
   // Mounts the volume, or completes an interrupted mount.

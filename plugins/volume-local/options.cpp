@@ -122,7 +122,8 @@ std::string server_in(const std::string& device) {
 }
 
 void name_server(MountPlan& plan) {
-  // Refuse a login in the device, because the device appears in error messages.
+  // Refuse credentials ("user@host") in the option `device`, because its value appears in error
+  // messages.
   if (server_in(plan.device).find('@') != std::string::npos) {
     throw Failure(SKEP_E_INVALID, "\"options.device\" must not hold a login; give it in \"o\"");
   }

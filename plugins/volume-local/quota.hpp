@@ -23,7 +23,7 @@ class ProjectQuota {
   // Limits the empty directory `folder` to `bytes` (rounded up to KiB) with a new file system
   // project quota. Returns the project id. Throws Failure. [any-thread]
   uint32_t limit(const std::string& folder, int64_t bytes);
-  // Frees a project whose directory was removed. [any-thread]
+  // Removes the quota with this project id, after its directory has been removed. [any-thread]
   void release(uint32_t project) const;
 
  private:

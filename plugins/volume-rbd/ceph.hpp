@@ -40,7 +40,7 @@ class Ceph {
   explicit Ceph(const sdk::Fields& config);
 
   const std::string& pool() const { return pool_; }
-  // The command line of one of Ceph's programs, with the login.
+  // Builds the command line for one of Ceph's programs, including the authentication options.
   Arguments command(const std::string& program, const Arguments& arguments) const;
   // Runs `rbd` in the pool, and returns its output. The errno `harmless` counts as success.
   std::string rbd(Arguments arguments, int harmless = 0,

@@ -23,8 +23,8 @@ class Disk {
   // Whether the image is mapped, and mount() has succeeded since.
   bool ready() const;
   const fs::path& root() const { return root_; }
-  // The folder that containers get. It isn't the root: PostgreSQL, for one, refuses a folder with
-  // lost+found.
+  // The folder that is mounted into containers. It isn't the file system's root, because that
+  // contains lost+found, and programs such as PostgreSQL refuse such a folder.
   fs::path data() const { return root_ / "data"; }
   // Returns the used and available bytes of the disk's file system. Requires ready().
   sdk::VolumeUsage usage() const;

@@ -44,8 +44,8 @@ constexpr const char* kFenceSeconds = "315360000";
 
 // Keys of an RBD image's metadata. An image needs formatting if it has kCreatedBlank but not
 // kFormatted. Neither key is ever removed, so a delayed call can't make a used image look blank
-// again. The image's id is appended to kHolder, so that a clone doesn't inherit its parent's
-// holder.
+// again. kHolder records the node that the image is attached to. The image's id is appended to that
+// key, so that a clone doesn't inherit its parent's attachment.
 constexpr const char* kCreatedBlank = "skep.created-blank";
 constexpr const char* kFormatted = "skep.formatted";
 constexpr const char* kHolder = "skep.holder.";
@@ -293,9 +293,9 @@ class RbdVolumes final : public sdk::VolumeDriver {
     return request.volume + "@" + request.snapshot;
   }
 
-  // Creates the image under a temporary name, and renames it when it is complete. The image lacks
-  // the feature exclusive-lock, which doesn't fence, and which would make the next node wait for a
-  // dead one.
+  // Creates the image under a temporary name, and renames it when it is complete. RBD's
+  // exclusive-lock feature is left off: it doesn't stop a failed node from writing, and it would
+  // make the next node that uses the image wait for a dead one.
   Image create_image(const std::string& name, const Wanted& wanted) const {
     const std::string draft = ".new." + name + "." + std::to_string(std::random_device()());
     const std::string pool = "--dest-pool=" + ceph_->pool();
@@ -320,8 +320,9 @@ class RbdVolumes final : public sdk::VolumeDriver {
     return image_of(name, nullptr);
   }
 
-  // Deletes the RBD image with this id. rbd deletes by name, and a name can pass to a new image at
-  // any moment. So it is first renamed to a name that no volume can have, and its id checked again.
+  // Deletes the RBD image with this id. rbd deletes by name, and a new image may take over the name
+  // at any moment. So the image is first renamed to a name that no volume can have, and its id is
+  // then checked again.
   void remove_image(const std::string& name, const std::string& id) const {
     const std::string doomed = ".removed." + id;
     const std::string pool = "--dest-pool=" + ceph_->pool();

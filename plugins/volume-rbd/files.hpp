@@ -38,8 +38,9 @@ inline std::string mounted_at(const std::filesystem::path& path) {
   return std::to_string(status.stx_dev_major) + ":" + std::to_string(status.stx_dev_minor);
 }
 
-// Unmounts `path` if needed, and removes it. The removal also ends the copies of the mount in other
-// mount namespaces, such as that of a monitoring container with the node's root.
+// Unmounts `path` if needed, and removes the directory. Removing it also unmounts the copies of the
+// mount in other mount namespaces, for example in a monitoring container that has bind-mounted the
+// node's root directory.
 inline void remove_mount_point(const std::filesystem::path& path, int flags) {
   constexpr std::chrono::seconds kBusyTimeout{2};  // udev opens a device briefly after a change
   const auto remove = [&] {

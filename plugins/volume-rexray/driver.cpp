@@ -272,7 +272,8 @@ class DockerVolumes final : public sdk::VolumeDriver {
   }
 
   // Returns why the mount point that the Docker plugin named is unsafe for a task, or null. A local
-  // plugin is root anyway, but one reached over TCP must not pick any folder of this machine.
+  // plugin runs as root anyway, but one reached over TCP must not be able to expose an arbitrary
+  // folder of this machine.
   const char* objection(const std::string& volume, const std::string& path) const {
     for (const std::filesystem::path& folder : reserved_) {
       if (overlap(path, folder)) return "would expose skep's own files";

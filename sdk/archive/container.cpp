@@ -35,7 +35,8 @@ using nlohmann::json;
 
 constexpr int kAnswerFd = 4;
 constexpr int kLockFd = 5;
-// Bounds the memory that an archive can demand, by a compression dictionary or by its many folders.
+// Limits the memory for unpacking an archive, which may have a huge compression dictionary or very
+// many folders.
 constexpr rlim_t kMemoryBytesMax = 256 << 20;
 
 // Runs `build` in a new mount namespace, in a tmpfs over `folder` that has the folders "root" and

@@ -65,8 +65,8 @@ Status move_files(const std::string& from, const std::string& to, const std::str
   return sync_folder(to);
 }
 
-// The extended attributes that a folder's user has set, without those of the node or the file
-// system.
+// Returns a folder's ACLs and its "user." and "trusted." extended attributes. The other attributes
+// are left out, because they are specific to the node or the file system.
 Result<Attributes> user_attributes(const std::string& path) {
   std::optional<Attributes> all = attributes_of(path);
   SKEP_TRY(must(all ? 0 : -1, path));
@@ -117,9 +117,9 @@ Status remove_staging(const std::string& staging) {
 }
 
 // Removes the staging folders that other nodes' restores left half-written. A restore writes its
-// files into the subfolder `new`, moves the volume's files to `old`, then installs the new ones. In
-// case it is still running, remove the empty `old` first: the restore then fails at its second
-// step, and can't install files that we have partly deleted.
+// files into the subfolder `new`, moves the volume's files to `old`, then installs the new ones.
+// Such a restore may still be running, so the empty `old` is removed first: the restore then fails
+// at its second step, and can't install files that we have partly deleted.
 Status remove_abandoned() {
   return each_name(open_folder("."), ".", [](const std::string& name) {
     const bool is_abandoned =

@@ -40,7 +40,8 @@ struct Rule {
   std::string_view sentence;  // what must hold, for a driver's author
 };
 
-// Looks up a numbered rule of the contract. Requires: it binds drivers, not only the plugin host.
+// Looks up a numbered rule of the driver contract. The rule must be one that applies to drivers,
+// not only to the plugin host.
 const Rule& rule(int number);
 
 inline constexpr bool kKills = true;  // for Case::process_only

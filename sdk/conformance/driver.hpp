@@ -83,7 +83,8 @@ struct CallOptions {
 struct LoadOptions {
   host::HostShape shape;
   int64_t memory_bytes = int64_t{512} << 20;
-  // Map the path itself instead of a sealed copy, so that a debugger finds symbols.
+  // Load the library from its own path, not from an in-memory copy, so that a debugger finds its
+  // symbols.
   bool debug = false;
 };
 
@@ -125,7 +126,8 @@ class Driver {
   const std::string& config_schema() const;
   const std::string& options_schema() const;
   pid_t pid() const;  // of the driver's process
-  // The configuration that the user gave (Plugin::config), or else the defaults from its schema.
+  // The configuration that the user gave (Plugin::config), or else the defaults from the driver's
+  // configuration schema.
   json default_config() const;
 
   // ---- operations

@@ -29,8 +29,8 @@ enum class Effect : uint8_t {
 
 inline constexpr int64_t kNoDeadline = -1;
 
-// The deadline of skep.runtime/1 create when a mount has populate set. It allows for copying a
-// large image's content within one slow disk.
+// The deadline for creating a container if a volume must first be filled from the image (a mount
+// with `populate`). It is long enough to copy a large image's files on a slow disk.
 inline constexpr int64_t kFillingCreateMs = 15 * 60'000;
 
 struct Operation {

@@ -45,7 +45,8 @@ class LogListener {
   virtual ~LogListener() = default;
   // `level` is SKEP_LOG_*. Lines below the driver's log level are filtered out before this call.
   virtual void logged(uint64_t number, int32_t level, std::string_view message) = 0;
-  // By default, logs the violation. A missing reason isn't logged: the call's error tells of it.
+  // Reports that the driver broke its contract. The default logs this, except for a call that
+  // failed without giving a reason: that call's error message already says so.
   virtual void misbehaved(uint64_t number, Violation kind, std::string_view how) {
     if (kind == Violation::no_reason) return;
     logged(number, SKEP_LOG_ERROR, "plugin misbehaving: " + std::string(how));

@@ -49,8 +49,9 @@ uint32_t table_of(const std::string& cidr) {
   return ntohl(inet_addr(cidr.substr(0, cidr.find('/')).c_str()));
 }
 
-// Routes the packets from spec.gateway_source through spec.gateway. A strict rp_filter follows the
-// same rule. The rule outlives the link, but has no effect without the link's route.
+// Adds a policy routing rule that sends packets from spec.gateway_source through spec.gateway.
+// Strict reverse-path filtering (rp_filter) uses this rule too. The rule stays when the interface
+// is deleted, but has no effect without that interface's route.
 void route_by_source(Netlink& netlink, int link, const LinkSpec& spec) {
   constexpr uint32_t kPriority = 32000;  // shortly before the main table
   const std::string& source = spec.gateway_source;

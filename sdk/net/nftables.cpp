@@ -37,9 +37,9 @@ void drop_cache(nft_ctx* context) {
 
 }  // namespace
 
-// libnftables waits for its socket with select(), which aborts the process for a descriptor above
-// 1023. So a context lives on a thread with its own, empty table of descriptors. A thread begins in
-// the network namespace of its creator.
+// Runs a libnftables context on a thread with its own, initially empty file descriptor table,
+// because libnftables waits for its socket with select(), which aborts the process for a descriptor
+// above 1023. That thread inherits the network namespace of the thread that creates it.
 class Nftables::Context {
  public:
   ~Context() {

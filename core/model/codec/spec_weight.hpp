@@ -12,7 +12,8 @@
 
 namespace skep::codec {
 
-// Returns the spec's weight, at least 1. Takes time linear in the spec's size. Pure; any thread.
+// Estimates the relative cost of processing one task of this spec (its weight), which is at least
+// 1. Takes time linear in the spec's size. Pure; any thread.
 size_t spec_weight(const model::ServiceSpec& spec);
 
 }  // namespace skep::codec

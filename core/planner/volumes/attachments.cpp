@@ -151,7 +151,8 @@ class VolumePass {
     } else if (driver->is_waiting) {
       one.wait_reason = "its driver isn't ready on " + one.hostname + "; see skep plugin ls there";
     } else if (!model::is_in_topology(*node, volume_)) {
-      // The users were placed before the storage had said where the new volume is.
+      // This node can't reach the volume. The tasks that use the volume were placed here before the
+      // storage system had reported the new volume's topology.
       one.wait_reason = one.hostname + " is outside its topology";
       for (const VolumeUser& user : one.users) displaced.insert(user.id);
     } else if (driver->fence == VolumeFence::node && is_fenced(one.node)) {
@@ -280,8 +281,9 @@ bool names_a_driver(const model::Mount& mount) {
   return mount.type == model::MountType::volume && mount.volume && mount.volume->driver;
 }
 
-// The cluster volume that `mount` names, if the leader never granted it to the task; else null.
-// That happens if the task mounted the volume before it became a cluster volume.
+// Returns the cluster volume that `mount` names if the leader never granted it to the task, and
+// otherwise null. A task lacks the grant if it mounted the volume before that became a cluster
+// volume.
 store::Row<ClusterVolume> mounted_without_grant(const store::View& view, const model::Task& task,
                                                 const model::ServiceSpec& spec,
                                                 const model::Mount& mount) {

@@ -61,8 +61,8 @@ struct ImageRemoval {
 using OnPullProgress = std::function<void(const PullProgress&)>;  // may be empty
 
 enum class StoredByManagers : uint8_t { no, yes, unknown };  // unknown: no manager can be asked
-// Pulls a stored image from the managers into the runtime, if they have it and this node may read
-// it. Errors: the runtime's; unavailable if no manager can supply it.
+// Pulls an image from the managers' image store into the runtime, if the managers have the image
+// and this node may read it. Errors: the runtime's; unavailable if no manager can supply it.
 using PullFromManagers =
     std::function<asio::awaitable<Result<StoredByManagers>>(model::ImageReference, OnPullProgress)>;
 

@@ -24,8 +24,9 @@ std::optional<RegistryAuth> registry_auth(const std::string& text);
 struct ImageNeed {
   std::string image;  // as in the spec
   std::optional<RegistryAuth> auth;
-  // Names the service and the version of its spec. Tasks of one deploy that wait at the same time
-  // share a pull. A later deploy doesn't: the tag may have moved since that pull began.
+  // Identifies the service and the version of its spec. Tasks with the same value that need the
+  // image at the same time share one pull. Tasks of a later version start their own pull, because
+  // the tag may point to another image by then.
   std::string deploy;
   bool is_restart = false;
 };

@@ -249,8 +249,8 @@ asio::awaitable<std::optional<ProcessExit>> ContainerController::watch_once() {
   const auto after = [&vanished](const Error& error) {
     return error.kind == ErrorKind::not_found ? std::optional(vanished) : std::nullopt;
   };
-  // If skepd died while a health probe started, the runtime waits for a reader of the probe's
-  // output, and answers no call about the container meanwhile. So open that FIFO.
+  // If skepd died while a health probe was starting, the runtime is blocked until someone opens the
+  // probe's output FIFO, and answers no call about the container. Open the FIFO to unblock it.
   const Descriptor probe_output(
       open(probe_fifo_path(node_.options, id_).c_str(), O_RDONLY | O_NONBLOCK | O_CLOEXEC));
   const Result<drivers::ContainerState> state = co_await node_.runtime.inspect(id_);

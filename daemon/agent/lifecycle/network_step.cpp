@@ -60,7 +60,7 @@ class NetworkStep final : public ContainerStep {
     co_await await_sent();
     SKEP_CO_TRY(co_await container_.node.sandboxes.release(container_.config.sandbox));
     container_.stored.endpoints.clear();
-    // If the save fails, the next skepd merely repeats the release.
+    // If the save fails, skepd merely releases the endpoints again after its next restart.
     warn_on_error(container_.owner.save_container(), container_.config.name);
     co_return Status();
   }

@@ -217,7 +217,8 @@ class NodeContainers final : public Containers {
   asio::awaitable<void> follow_exec(std::string exec_id, std::shared_ptr<ExecProgress> exec) {
     const std::string container = exec->state.config.container_id;
     Result<int64_t> end = co_await node_.runtime.exec_wait(container, exec_id);
-    // Retry if the driver was lost. It returns not_found for an exec it no longer knows.
+    // Retry while the runtime driver is unreachable. If the driver comes back and no longer knows
+    // this exec, it returns not_found, which ends the loop.
     while (!end && (end.error().kind == ErrorKind::plugin_lost ||
                     end.error().kind == ErrorKind::unavailable)) {
       co_await async::sleep_for(node_.options.retry_first);

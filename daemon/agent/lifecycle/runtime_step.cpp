@@ -40,7 +40,7 @@ class RuntimeStep final : public ContainerStep {
 
  private:
   // Creates the container. Populating its volumes can take minutes, so the call is cancelled if the
-  // container is no longer wanted.
+  // container is no longer meant to run.
   asio::awaitable<Result<drivers::CreatedContainer>> create() {
     NodeContext& node = container_.node;
     SKEP_CO_TRY_ASSIGN(const std::string netns, namespace_of(container_));

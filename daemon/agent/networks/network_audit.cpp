@@ -26,7 +26,7 @@ constexpr std::chrono::seconds kReportLimit{10};
 // checks grows by one `audit_period` for each this many entries.
 constexpr size_t kEntriesPerAuditPeriod = 1'000;
 // If this node knows of more tasks than this, `net check` doesn't compare them with the managers'
-// store, because hashing that many blocks for 250 ms.
+// store, because hashing so many tasks would block the caller for 250 ms.
 constexpr size_t kComparedTasksMax = 100'000;
 // Maximum log lines per audit.
 constexpr size_t kLoggedMax = 20;

@@ -42,12 +42,14 @@ std::set<drivers::NetworkDriver*> NodeNetworks::other_drivers() const {
   return all;
 }
 
-// Lists what one of other_drivers() must restore, and has its calls repeated afterwards. The ids
-// include other drivers' objects, which is harmless: they only say what not to remove.
+// Lists what `driver`, one of other_drivers(), must restore, and schedules its cluster networks to
+// be sent to it again. The listed ids include other drivers' objects. That is harmless, because the
+// ids only tell the driver what not to remove.
 drivers::RestorePlan NodeNetworks::plan_for(const drivers::NetworkDriver& driver) {
   drivers::RestorePlan plan{.ids = std::vector<std::string>()};
   const auto add = [&](const std::string& id, const auto& stored) {
-    // A handle without a maker belongs to the bridge driver or the overlay driver.
+    // `maker` identifies the driver that created the handle. If it is empty, the handle belongs to
+    // the bridge driver or the overlay driver, so don't pass it to this driver.
     driver.add_to(plan, id, stored.maker.empty() ? "" : stored.handle, stored.maker);
   };
   for (const auto& [id, one] : user_networks.all()) add(id, one);
@@ -129,7 +131,8 @@ asio::awaitable<Result<std::string>> NodeNetworks::create_local(model::NetworkSp
   }
   for (const auto* node : cluster.plane().directory().all<endpoints::NodeEntry>())
     used.routes.push_back({node->address, 32});
-  // Another driver's network may be one that the nodes are on, as with macvlan.
+  // With a driver other than "bridge", an explicit subnet may overlap the node's routes. A macvlan
+  // network, for example, may use the same subnet as the nodes themselves.
   if (spec.driver != model::kBridgeNetwork && spec.subnet) used.routes.clear();
   co_return co_await user_networks.create(std::move(spec), std::move(used));
 }

@@ -317,9 +317,10 @@ void AgentSession::State::end_attempt(const std::string& address, const LinkPtr&
     dial_leader(address);
     next_dial = base::mono_time();
   } else if (stood && spread.count() > 0) {
-    // An established session was lost. Count the delay `spread` from our last heartbeat, not from
-    // now. Nodes send heartbeats at different times, so if all lost their sessions, they don't all
-    // dial at once. If only this node did, it is back before its lease ends.
+    // An established session was lost. Redial `spread` (a large cluster's reconnect interval) after
+    // our last heartbeat, not counting from now. Nodes send heartbeats at different times, so if
+    // all lost their sessions, they don't all dial at once. If only this node did, it reconnects
+    // before the leader declares it down.
     dial_first(address);
     next_dial = link->renewed + spread;
   } else if (stood || (attempts.empty() && !hurry)) {

@@ -89,7 +89,8 @@ struct SessionEvents {
   std::function<void(const rpc::AssignmentsItem&)> on_item;
   // Receives each tunnel to this node's API that a manager asks for. If empty, none is opened.
   transport::TunnelHandler on_tunnel;
-  // Receives the node's row at the start of each session and when its role or availability changes.
+  // Receives the managers' record of this node at the start of each session, and when the node's
+  // role or availability changes.
   std::function<void(const model::Node&)> on_node;
   // Receives the list of managers when it changes. The callback should persist it.
   std::function<void(const std::vector<ManagerAddress>&)> on_managers;

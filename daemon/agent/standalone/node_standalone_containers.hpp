@@ -22,7 +22,7 @@ class NodeStandaloneContainers final : public StandaloneContainers {
   // Creates the StandaloneContainer object for `stored`, without running it. At startup, add all
   // stored containers before begin().
   StandaloneContainer& add(StoredStandalone stored);
-  // Starts managing the containers given to add(). Call once, after the driver restore.
+  // Starts managing the containers given to add(). Call once, after the drivers' state is restored.
   void begin();
   // Begins to stop all containers for the machine's shutdown. Returns how many haven't stopped yet.
   size_t interrupt();

@@ -137,7 +137,8 @@ asio::awaitable<void> StandaloneContainer::run() {
       if (gone_ && waiting_ == 0) co_return;
       if (done && !interrupted_ && record().stage == StandaloneStage::restarting &&
           base::mono_time() >= restart_at_) {
-        // A start that an earlier skepd has planned, as at a shutdown, doesn't count as a restart.
+        // Don't increase the restart count if this start was scheduled by a previous run of skepd,
+        // for example during the machine's shutdown.
         const bool counts = delay_.count() > 0;
         stored_.record.restarts += counts;
         const Status started = co_await launch();
@@ -479,8 +480,8 @@ Status StandaloneContainer::enter(StandaloneStage stage) {
   return {};
 }
 
-// Like enter(), but only logs a failure. For changes that have happened whether or not they can be
-// stored.
+// Like enter(), but a failure to save the new stage is only logged. Use it to record something that
+// has already happened.
 void StandaloneContainer::enter_or_warn(StandaloneStage stage) {
   const Status saved = enter(stage);
   if (!saved) base::log_error("agent", record().name + ": " + saved.error().message);

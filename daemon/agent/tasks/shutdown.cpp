@@ -15,14 +15,16 @@ namespace skep::agent {
 namespace {
 
 constexpr std::chrono::milliseconds kStopPollPause{50};
-// The time for the drivers' work in each stage, beyond the containers' grace periods.
+// The extra time that each stage of the shutdown allows for driver calls, on top of the containers'
+// stop grace periods.
 constexpr std::chrono::seconds kStopMargin{30};
 
 bool stops_last(const TaskController& task) {
   return model::label_value(task.stored().assigned.service_labels, model::kOnDrainLabel) == "stay";
 }
 
-// The longest drain time plus the longest grace period of what still runs.
+// How long stopping may take: the longest connection drain time of any task that hasn't ended, plus
+// the longest stop grace period of any running container.
 model::Nanoseconds longest_stop(const NodeContext& node, const TaskSet& tasks) {
   model::Nanoseconds drain{};
   for (const auto& [id, task] : tasks.all()) {
@@ -58,8 +60,9 @@ asio::awaitable<void> await_stops(const NodeContext& node, const TaskSet& tasks,
   }
 }
 
-// Lets the leader take the volumes back, so that their next node needs no fence. What is still
-// mounted then is unmounted anyway, while the network can carry its last writes.
+// Waits for the leader to unassign this node's cluster volumes, so that another node can use them
+// without first cutting off this node's storage access (fencing). Then unmounts any unused volumes
+// that remain, while the network is still up to carry their last writes.
 asio::awaitable<bool> give_up_volumes(ClusterVolumes& volumes) {
   const base::MonoTime end = base::mono_time() + kStopMargin;
   while (volumes.assigned().is_current() && !volumes.assigned().empty() && base::mono_time() < end)

@@ -614,8 +614,9 @@ asio::awaitable<Status> TaskController::erase_once() {
 
 void TaskController::advance(TaskState state, std::string_view message, std::string error) {
   if (state <= stored_.status.state) return;
-  // A backend's container has exited, but its network interfaces may still exist. Report that in
-  // `reserves_addresses`: while it is set, all nodes keep their connections to the task open.
+  // The container of a task that received traffic has exited, but its network interfaces may still
+  // exist. Report that in `reserves_addresses`: while that field is set, all nodes keep their
+  // connections to the task open.
   if (state > TaskState::running && container_.exit() &&
       node_.networks.cluster.is_backend(stored_.assigned.task))
     stored_.status.reserves_addresses = !stored_.container.endpoints.empty();

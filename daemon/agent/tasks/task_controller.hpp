@@ -91,9 +91,10 @@ class TaskController final : private ContainerOwner {
   void show_host_ports();
   asio::awaitable<Status> await_cluster_volumes();
   bool has_lost_a_volume() const;
-  // Whether this blocked task must not be set up yet, because the task that it replaces may still
-  // need its fixed address, or one of its volumes on another node. It then reports READY as soon as
-  // it has its image, and does the rest of its setup when told to run.
+  // Whether this task, whose desired state is READY, must postpone its setup. That is so if it has
+  // a fixed IP address or a volume that only one node may be able to mount, which the task that it
+  // replaces may still need. It then reports READY as soon as it has its image, and does the rest
+  // of its setup when told to run.
   bool must_yield_to_predecessor() const;
   // Waits until the task listens on its published ports. Returns a warning if it listens on none of
   // them in time.

@@ -84,7 +84,8 @@ asio::awaitable<void> TaskSet::adopt_existing() {
   std::vector<std::string> containers;
   for (const AssignedTask& task : first) containers.push_back(container_id_of(task.task.id));
   for (const auto& [id, container] : node_.owned) containers.push_back(id);
-  // End the driver restore. The drivers may now remove any object that we haven't told them about.
+  // Tell the drivers that their state is fully restored. They may now remove any object that we
+  // haven't told them about.
   const Status done = co_await node_.runtime.restore_done(std::move(containers));
   if (!done && done.error().kind != ErrorKind::unimplemented) {
     base::log_warning("agent",

@@ -50,8 +50,9 @@ VolumeQueues::Hooks ClusterVolumes::queue_hooks() {
 
 asio::awaitable<model::VolumeReport> ClusterVolumes::run_step(VolumeQueues::VolumeRow volume,
                                                               model::VolumeStep step) {
-  // Lifting this node's fence may also restore its access to volumes that are no longer assigned to
-  // it. Discard their leftover mounts first, so that they can't write stale data.
+  // `unfence` gives this node its access to the storage back, possibly also to volumes that are no
+  // longer assigned to it. Discard their leftover mounts first, so that they can't write stale
+  // data.
   if (step.action == VolumeAction::unfence) co_await unstage_orphans(VolumeAction::discard);
   const async::NameLocks::Guard lock = co_await table_.lock(volume->spec.name);
   const Result<model::VolumeReport> done = co_await perform(*volume, step);
@@ -118,8 +119,9 @@ asio::awaitable<Status> ClusterVolumes::confirm_attachment(const model::ClusterV
   co_return Status();
 }
 
-// The first confirmation keeps a node that has lost the volume from taking the disk back. The second
-// keeps containers off the disk if the node has lost the volume during the mount.
+// Asks a manager, before and after mounting, whether the volume is still attached to this node. The
+// first check keeps a node that has lost the volume from taking the disk back. The second keeps
+// containers off the disk if the node lost the volume during the mount.
 asio::awaitable<Result<model::VolumeReport>> ClusterVolumes::stage_and_confirm(
     Driver& driver, const model::ClusterVolume& volume, model::VolumeStep step) {
   SKEP_CO_TRY(co_await confirm_attachment(volume, step.node));

@@ -51,15 +51,16 @@ class NodeVolumes final : public Volumes {
   asio::awaitable<Result<int64_t>> usage(std::string name) override;
   std::vector<std::string> drivers() const override;
 
-  // Mounts a volume for `container`, which becomes a holder, and creates it if missing. Idempotent.
-  // Requires: `mount` is a volume mount. For a cluster volume, `container` is an approved task's
-  // container id or a volume lease's id. Errors name the volume and the driver.
+  // Mounts a volume for `container`, and records the container as a user of it. Creates the volume
+  // if it is missing. Idempotent. Requires: `mount` is a volume mount. For a cluster volume,
+  // `container` is the container id of a task that the managers allow to mount it, or a volume
+  // lease's id. Errors name the volume and the driver.
   asio::awaitable<Result<PublishedVolume>> publish(std::string container, model::Mount mount);
   // Whether a mount's volume may be a disk that only one node can have at a time. That is any named
   // volume but a plain folder of the local driver.
   bool may_be_exclusive(const model::Mount& mount) const;
-  // The sorted names of the plugins' volumes that are mounted for a container whose id passes
-  // `test`. Returns no more than fit into the node's description.
+  // The sorted names of the plugin volumes that are mounted for a container whose id passes `test`.
+  // Returns at most kIndexedNamesMax names, which is all that a NodeDescription may hold.
   std::vector<std::string> plugin_volumes_of(
       const std::function<bool(const std::string&)>& test) const;
   // Unmounts those of a stopped container's volumes that may be usable by only one node at a time,
@@ -72,7 +73,7 @@ class NodeVolumes final : public Volumes {
   // Reserves the volume for `holder`. Until unreserve(), mounting it for anyone else fails as busy.
   void reserve(const std::string& name, const std::string& holder) { reserved_[name] = holder; }
   void unreserve(const std::string& name) { reserved_.erase(name); }
-  // Replaces a volume's labels, and waits for the disk.
+  // Replaces a volume's labels, and waits until the change is synced to disk.
   asio::awaitable<Status> relabel(std::string name, model::Labels labels);
 
   // Finishes interrupted creations and removals of volumes. May take minutes.

@@ -156,9 +156,9 @@ asio::awaitable<Status> VolumeDrivers::restore_first(Driver& driver) {
   co_return co_await driver.named.driver->restore_from(std::move(source));
 }
 
-// Repeats the driver restore if it failed for some volumes, or sent outdated holders. Doesn't look
-// for unknown volumes to adopt: the driver is in use by now, so its list could include a volume
-// that is just being removed.
+// Sends the stored volumes to the driver again, if it failed to restore some or was given an
+// outdated list of the containers that use them. Doesn't import volumes that only the driver knows:
+// the driver is in use by now, so its list could include a volume that is just being removed.
 asio::awaitable<Status> VolumeDrivers::restore_again(Driver& driver) {
   std::erase_if(driver.withheld, [this](const auto& one) {
     const StoredVolume* stored = table_.find(one.first);

@@ -79,8 +79,8 @@ class VolumeDrivers {
   bool inventory_incomplete() const;
   // Records why begin_restore() is delayed. Callers that need a volume get this reason.
   void set_wait_reason(const std::string& why);
-  // Notes that a container was removed, so that a pending driver restore doesn't record it as a
-  // volume's holder again. Nothing would ever release that holder.
+  // Notes that a container was removed, so that restoring a driver's volumes later doesn't record
+  // it as a user of a volume again. Nothing would ever remove that record.
   void note_released(const std::string& container);
 
   const std::vector<std::unique_ptr<Driver>>& all() const { return drivers_; }

@@ -51,8 +51,8 @@ class VolumeQueues {
   // Whether `user` may mount the volume now. Errors: as model::check_grant().
   Status check_grant(std::string_view name, model::TaskId user) const;
   // Tells the leader that the storage refused to let this node mount the volume, so that the leader
-  // has the fence lifted. `volume` is the row that allowed the mount. Doesn't wait. If the report
-  // is lost, the next mount repeats it.
+  // has this node's access unblocked (unfenced). `volume` is the version of the volume's record
+  // that allowed the mount. Doesn't wait. If the report is lost, the next mount repeats it.
   void report_refusal(const model::ClusterVolume& volume);
 
  private:

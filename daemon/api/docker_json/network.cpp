@@ -57,7 +57,8 @@ Status parse_ipam(const Json& json, model::NetworkSpec& spec, const Path& path) 
   return {};
 }
 
-// Checks the request's Scope, as far as the driver's name alone decides.
+// Validates the request's Scope field. Only the drivers "overlay" and "bridge" are checked against
+// it here, because the name of any other driver doesn't tell which scopes it supports.
 Status check_network_scope(const NetworkCreate& request) {
   const std::string& scope = request.scope;
   if (scope.empty()) return {};

@@ -23,7 +23,8 @@ const Rows<NodeView> kEngineRows = {
     {"Plugins", SKEP_AT(node.description.plugins)},
 };
 
-// Lists the node's drivers that have a topology, where Docker lists its CSI plugins.
+// Prints the node's cluster volume drivers that report a topology. They appear in the field that
+// Docker uses for CSI plugins.
 void print_topologies(const NodeView& view, Writer& out) {
   std::vector<model::ClusterDriver> located = view.node.description.cluster_drivers;
   std::erase_if(located,

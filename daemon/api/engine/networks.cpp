@@ -222,8 +222,9 @@ Response network_created(const std::string& id, const std::string& warning) {
   return Response::json(docker_json::created_network_to_json(id, warning), 201);
 }
 
-// Whether the request is for a network of this node alone. Errors: not_found if that depends on a
-// driver that this node lacks; invalid if the driver has no local networks.
+// Whether the request is for a node-local network rather than a cluster network. Errors: not_found
+// if the answer depends on a driver that this node lacks; invalid if the request asks for local
+// scope and the driver doesn't support it.
 Result<bool> asks_for_local_network(const Context& context,
                                     const docker_json::NetworkCreate& asked) {
   const std::string& name = asked.spec.driver;

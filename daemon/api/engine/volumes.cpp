@@ -197,8 +197,8 @@ Answer create_volume(Context& context, const Request& request, Exchange&) {
   if (const store::View* view = asked.cluster ? nullptr : context.control.store()) {
     const std::optional<model::ClusterDriver> driver = store::cluster_driver(*view, asked.driver);
     if (const auto known = store::volume_named(*view, asked.name)) {
-      // Don't ignore other options: with `from=SNAPSHOT`, the user would think that the existing
-      // volume was reset to the snapshot.
+      // Refuse options that differ from the existing volume's. If `from=SNAPSHOT` were silently
+      // ignored, the user would think that the volume had been reset to the snapshot.
       if (!asked.options.empty() && asked.options != known->spec.options)
         co_return fail(ErrorKind::conflict,
                        "cluster volume " + asked.name + " exists with other options");

@@ -27,13 +27,14 @@ Result<std::optional<agent::RegistryAuth>> parse_registry_auth(const std::string
 std::optional<agent::RemoteImage> resolve_stored_image(const store::View* store,
                                                        const std::string& reference);
 
-// If `task` uses a stored image, pins it to its digest and platforms, unless the old template
-// `before` (null for a new service) names the same image. This needs no registry, so it is done
-// even if the client skipped its own digest lookup.
+// If `task` uses an image that the managers store, pins the task to that image's digest and
+// platforms. Does nothing if the old task template `before` (null for a new service) names the same
+// image. This needs no registry, so it is done even if the client skipped its own digest lookup.
 void pin_stored_image(const store::View& store, const model::TaskSpec* before,
                       model::TaskSpec& task);
 
-// Pins the task's image to the digest and platforms of `found`. A digest that it has stays.
+// Pins the task's image to the digest and platforms of `found`. If the task's image reference
+// already has a digest, only the platforms are set.
 void pin_image(model::TaskSpec& task, const agent::RemoteImage& found);
 // Copies the image's digest and platforms from the old template `before` (may be null) to `task`,
 // if `before` has a digest for the same image. Returns whether it did.

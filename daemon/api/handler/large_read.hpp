@@ -51,7 +51,8 @@ List list_of(std::vector<Row> rows, Print print) {
   return list;
 }
 
-// The threads and the permits that all large reads of one server share.
+// The worker threads that all LargeReads of one API server share, and the limit on how many of
+// those reads run at once.
 class ReadPool {
  public:
   static constexpr size_t kPermitsMax = 16;  // concurrent reads; each may keep an old snapshot

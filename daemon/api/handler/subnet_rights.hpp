@@ -24,8 +24,8 @@ struct SubnetBounds {
   std::vector<model::Cidr> routes;
 };
 
-// Returns the limits for an overlay's subnet: the cluster's address pools plus `bridge_pools`, and
-// the routes of all nodes. Takes time linear in the number of nodes.
+// Returns the limits for an overlay's subnet: it must lie in the cluster's address pools or in
+// `bridge_pools`, and not overlap a route of any node. Takes time linear in the number of nodes.
 SubnetBounds overlay_bounds(const store::View& store, std::vector<model::Cidr> bridge_pools);
 
 // Checks that the user may choose the subnets in `spec`. Only an administrator may choose one that

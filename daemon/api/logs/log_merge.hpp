@@ -71,9 +71,9 @@ class LogMerge {
   // stopped when this returns. Requires: begin_stream() was called, and this call isn't cancelled.
   static asio::awaitable<void> send(LogFeed& feed, Exchange& exchange);
 
-  // Starts reading the log `source`. If it fails, its error is queued as a line of Kind::problem
-  // for `task` and `node`. If the merge is already following live output, it doesn't hold back the
-  // other sources to sort this source's older lines in.
+  // Starts reading the log `source`. If reading fails, the error is queued as a line of
+  // Kind::problem for `task` and `node`. If the merge is already following live output, the other
+  // sources don't wait for this one, so its older lines may appear out of time order.
   void add(model::TaskId task, model::NodeId node, Source source);
 
  private:

@@ -14,8 +14,8 @@ namespace skep::api {
 namespace {
 
 constexpr std::chrono::seconds kBalancerWaitMax{3};
-// A balancer can't apply changes while it counts its flows. So its answer is cached for this
-// multiple of the time that the call took.
+// The load balancer can't apply changes while it counts its flows. So its traffic statistics are
+// cached for kBalancerRest times as long as it took to fetch them.
 constexpr int kBalancerRest = 50;
 
 asio::awaitable<void> refresh_traffic(Context& context) {

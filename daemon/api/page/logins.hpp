@@ -32,7 +32,8 @@ struct Login {
 
 enum class PassKind : uint8_t { code, token, ticket };
 
-// The record behind a code, token or ticket of the web UI: the login it grants, and its expiry.
+// What is stored for one secret of the web UI (a login code, a bearer token or a WebSocket ticket):
+// the login that the secret grants, and when the secret expires.
 struct Pass {
   PassKind kind;
   Login login;

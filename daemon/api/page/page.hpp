@@ -86,7 +86,8 @@ class Page {
 
   asio::awaitable<Status> restore();
   asio::awaitable<void> serve(asio::ip::tcp::socket socket, std::string source);
-  // `tls` is what `stream` wraps, or null.
+  // Serves one browser connection. `tls` is the TLS stream underlying `stream`, or null without
+  // TLS.
   asio::awaitable<void> serve_stream(std::unique_ptr<Stream> stream, transport::TlsStream* tls,
                                      std::string source);
   Result<const Route*> admit(Client& client, Request& request, std::string_view target);

@@ -136,8 +136,9 @@ asio::awaitable<void> copy_to_page(Stream& page, Exchange& exchange) {
   page.close();
 }
 
-// Turns this connection into one to the web UI's port, for `skep ui` on another machine. It is for
-// those who may make links, and passes on none of their rights: the browser must still log in.
+// Proxies this connection to the web UI's port, for `skep ui` on another machine. Only users who
+// may create login URLs may call this. The connection doesn't inherit their rights: the browser
+// must still log in.
 Answer connect_to_page(Context& context, const Request& request, Exchange& exchange) {
   SKEP_CO_TRY(login_for_link(context, request));
   SKEP_CO_TRY_ASSIGN(const std::unique_ptr<Stream> page,

@@ -189,8 +189,8 @@ Result<store::Row<model::Task>> find_container_task(const store::View& store,
   const bool is_whole_id = found && found->id.str() == reference;
   if (!is_whole_id && may_be_container_id(reference)) {
     store.each_task([&](const store::Row<model::Task>& task) {
-      // A node can report any container id, so a match is confirmed with the id computed from the
-      // task's. Computing that for every task would be too slow.
+      // A node can lie about a container's id, so confirm a match by deriving the container id from
+      // the task id. Deriving it for every task would be too slow.
       const auto& container = task->status.container;
       if (!container || !container->container_id.starts_with(reference)) return;
       if (!agent::container_id_of(task->id).starts_with(reference)) return;

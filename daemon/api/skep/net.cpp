@@ -142,8 +142,9 @@ asio::awaitable<void> repair_view(ClusterCheck& check, NodeCheck& node) {
   if (!done) note_unchecked(node.report, "it can't be repaired: " + done.error().message);
 }
 
-// Adds a finding for each topic of which the node's copy differs from the store. Checks only the
-// topics that the node needs: the directory, the ingress network, and the networks of its tasks.
+// Adds a finding wherever the node's copy of the network state differs from the store. Checks only
+// the parts ("topics") that the node needs: the list of nodes and networks, the ingress network,
+// and the networks of the node's tasks.
 void compare_views(const store::View& store, const netcheck::StoreDigests& digests,
                    NodeCheck& node) {
   const std::set<endpoints::Topic> own_now = topics_of_tasks(store, node.report.node);

@@ -34,8 +34,8 @@ struct Trace {
   Outcome outcome = Outcome::fails;
   netcheck::NodeChoice nodes;      // the nodes that the connection passes
   std::set<std::string> networks;  // the names of the networks that it passes
-  // The node at which the connection enters a network, and the nodes of the tasks that it may lead
-  // to.
+  // `entry` is the node at which the traced connection enters a network. `exits` are the nodes of
+  // the tasks that the connection may reach.
   model::NodeId entry{};
   std::set<model::NodeId> exits{};
   bool encrypted = false;  // whether the entered network is encrypted

@@ -160,7 +160,8 @@ Status settle_in_stack(const store::View& store, const docker_json::StackDeploy&
   return {};
 }
 
-// Applies `change` to a draft as a dry run, and describes the result. Fails like preview_deploy().
+// Applies `change` to an uncommitted view of the store (store::Draft) as a dry run, and describes
+// the result. Fails like preview_deploy().
 Result<StackPreview> preview_change(const store::View& store, const model::Principal& principal,
                                     model::StackChange change, std::vector<std::string> warnings) {
   change.user = principal.name;
@@ -259,9 +260,10 @@ asio::awaitable<void> look_up_tags(agent::Images& images, std::shared_ptr<TagLoo
   }
 }
 
-// Pins the task's image to the digest of `found`, and takes the image's platforms unless the user
-// chose some. If the previous spec, `before`, has the same digest, that spec's platforms are kept
-// instead, unless they leave one out: Docker's client may have listed them differently.
+// Pins the task's image to the digest of `found`, and uses the platforms of `found` unless the user
+// chose some. If the previous spec, `before`, has the same digest and allows every platform of
+// `found`, its platform list is kept instead, because Docker's client may have written the same
+// platforms differently.
 void pin_for_stack(model::TaskSpec& task, const agent::RemoteImage& found,
                    const model::ServiceSpec* before) {
   const auto was_allowed = [&](const agent::RemoteImage::Platform& one) {

@@ -50,7 +50,8 @@ model::PlatformManifest platform_manifest(const std::string& architecture,
   return {model::normal_architecture(architecture), blob.digest, blob.media_type, blob.size};
 }
 
-// The manifests of an archive's image called `name`, or else of its only image.
+// Returns the manifests of the image called `name` among those loaded from an archive. If none has
+// that name and the archive has only one image, returns that image's manifests.
 Result<Manifests> choose_image(const std::vector<drivers::LoadedImage>& loaded,
                                const std::string& name) {
   std::map<std::string, Manifests> by_name;

@@ -58,8 +58,9 @@ Answer create_lease(Context& context, const Request& request, Exchange&) {
       .about("volume", std::string(request.query_value("volume")));
 }
 
-// Renews the volume lease whenever the client sends something. An open connection alone doesn't
-// renew it: a suspended client would keep the tasks stopped for ever.
+// Renews the volume lease whenever the client sends something. The lease keeps the volume's tasks
+// stopped, so an open connection alone must not renew it: otherwise a suspended client would keep
+// them stopped for ever.
 Answer keep_lease(Context& context, const Request& request, Exchange& exchange) {
   manager::LeaseVolumes renewal;
   SKEP_CO_TRY_ASSIGN(renewal.lease, named_lease(context, request));

@@ -29,7 +29,7 @@ class ApiSocket {
 
   explicit ApiSocket(Settings settings) : settings_(std::move(settings)) {}
   // Removes the socket file, unless a container has it mounted. The helper process skep-socket
-  // checks that; this waits up to 2 s for it.
+  // checks for such mounts, and the destructor waits up to 2 s for the helper to finish.
   ~ApiSocket();
   ApiSocket(const ApiSocket&) = delete;
   ApiSocket& operator=(const ApiSocket&) = delete;

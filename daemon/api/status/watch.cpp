@@ -74,7 +74,7 @@ Answer own_node_health(Context& context, const Request&, Exchange&) {
     if (node_health.driver_error.empty() && driver.needed && !driver.is_up())
       node_health.driver_error = driver.state.name + " isn't ready; see `skep plugin ls` there";
   }
-  // The archive's installer sets this variable.
+  // SKEP_BUNDLED is set by the installer in skep's release archive.
   if (const char* bundled = std::getenv("SKEP_BUNDLED")) node_health.bundled = bundled;
   const Disks disks = co_await measure_disks(context);
   if (disks.empty()) co_return fail(ErrorKind::internal, "its disks can't be measured");
@@ -86,9 +86,10 @@ Answer own_node_health(Context& context, const Request&, Exchange&) {
   co_return Response::json(json_text(json));
 }
 
-// Asks the ready nodes for their health, for 20 s at most. In a large cluster it asks only the
-// managers; without a leader it asks nobody. `role` is the user's: some API tunnels are reserved
-// for roles above `read`. Fails if this node isn't a manager. The caller must not cancel it.
+// Asks the ready nodes for their health, for 20 s at most. Asks only the managers in a large
+// cluster, and nobody if there is no leader. `role` is the requesting user's role: some of the
+// connections to nodes (API tunnels) are reserved for roles above `read`. Fails if this node isn't
+// a manager. The caller must not cancel this call.
 asio::awaitable<Result<HealthByNode>> gather_node_health(Context& context, Role role) {
   HealthByNode all;
   std::vector<model::NodeId> nodes;

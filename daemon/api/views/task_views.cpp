@@ -52,7 +52,8 @@ std::map<model::Port, std::string> warnings_by_port(const store::View& store) {
   return warnings;
 }
 
-// Appends a warning to `error` for each local volume that stayed on the slot's previous node.
+// If `task` replaces a task that ran on another node, appends a warning to `error` for each local
+// volume that was left behind on that node.
 void add_move_warnings(const store::View& store, const model::Task& task, std::string& error) {
   for (const store::Row<model::VolumeClaim>& claim : store::slot_claims(store, task)) {
     // An unchanged host name means that the machine has rejoined as a new node, and probably still

@@ -48,7 +48,8 @@ constexpr milliseconds kPauseMax{500};
 // A member counts as reachable for this long after its last response. That spans many heartbeats,
 // which the leader sends every 100 ms.
 constexpr milliseconds kReachableFor{2'000};
-// Limits on addresses learnt from messages, whose senders choose both the id and the address.
+// Limits on the number and length of peer addresses learnt from incoming raft messages. They are
+// needed because a sender can claim any raft id and any address.
 constexpr size_t kLearntMax = 64;
 constexpr size_t kLearntAddressBytesMax = 512;
 

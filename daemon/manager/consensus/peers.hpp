@@ -26,7 +26,8 @@ struct PeersOptions {
   pki::NodeCredentials credentials;
   std::string own_address;  // host:port, sent with every batch
   uint64_t seed = 0;        // for the backoff jitter
-  // Called asynchronously with the raft group's generation, as each peer's response reports it.
+  // Called asynchronously with the generation in each peer's response. The generation changes when
+  // the raft group is recreated, as by `--force-new-cluster`.
   std::function<void(raft::Generation)> generation_seen;
   // Returns the cluster time and its log index (Queue::known_time()), to send with every batch.
   std::function<std::pair<model::WallTime, raft::Index>()> known_time;

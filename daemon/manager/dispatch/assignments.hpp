@@ -92,7 +92,8 @@ class AssignmentFeed {
   size_t add_task(rpc::AssignmentsItem& item, std::string& specs);
   size_t add_volume(rpc::AssignmentsItem& item);
   size_t add_file(rpc::AssignmentsItem& item);
-  // Adds network state to `item`, now `bytes` long, until it is full. Returns true if none remains.
+  // Adds unsent network state to `item` until the item is full. `bytes` is the item's size so far.
+  // Returns true if no network state remains to be sent.
   bool add_pages(rpc::AssignmentsItem& item, size_t bytes);
   void count(const model::Task& task, int by);
   void drop_spec(const model::SpecKey& key);
@@ -111,7 +112,8 @@ class AssignmentFeed {
   std::set<std::string> dirty_files_;
   std::set<model::VolumeId> dirty_volumes_;
   std::map<endpoints::Topic, Subscription> topics_;
-  // The topic whose full state is only partly sent, if any. Its rest is sent before other topics.
+  // The topic (one network, or the list of nodes and networks) whose full state is only partly
+  // sent, if any. The remainder is sent before any other topic.
   std::optional<endpoints::Topic> unfinished_;
   // Networks that the node subscribes to besides those of its tasks.
   endpoints::Topic ingress_;

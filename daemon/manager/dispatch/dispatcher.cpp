@@ -526,7 +526,7 @@ void Dispatcher::on_reloaded() {
 void Dispatcher::log(const store::RowChange& change) {
   std::optional<LogLine> line = log_line_of(change, queue_.store());
   if (!line) return;
-  // Rate-limit the lines about tasks, because a node can report any number of failures.
+  // Rate-limit log messages about tasks, because a node can report any number of task failures.
   if (std::holds_alternative<store::Replaced<model::Task>>(change)) {
     warnings_.write(std::move(line->text));
   } else {

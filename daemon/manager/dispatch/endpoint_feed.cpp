@@ -33,8 +33,9 @@ void EndpointFeed::put(Log& log, model::IdBits key, const endpoints::Entry* entr
   Record& record = at->second;
   std::string bytes = entry ? transport::encode_entry(*entry) : transport::encode_removal(key);
   if (bytes == record.bytes) return;
-  // The records' hashes add up to the topic's digest, by which a reconnecting node says what it
-  // has. If std::hash differs between managers, the node merely gets the whole topic again.
+  // A topic's digest is the sum of its records' hashes. A reconnecting node sends the digest to
+  // identify the state that it has cached. If std::hash differs between managers, the node merely
+  // gets the whole topic again.
   const auto hash = [&record] { return record.live ? std::hash<std::string>()(record.bytes) : 0; };
   const uint64_t position = log.end();
   last_position_ = std::max(last_position_, position + 1);

@@ -89,8 +89,8 @@ class EndpointFeed {
   endpoints::Index index_;
   std::map<endpoints::Topic, Log> logs_;
   Log empty_;  // the log of every topic without entries, such as a removed network's
-  // The highest position of any log. A new log begins after it, so that no old cursor points into
-  // the new log.
+  // The highest position in any topic's change log. A new log starts after this position, so that a
+  // cursor left from an earlier log can't point into the new one.
   uint64_t last_position_ = 1;
   std::map<endpoints::Topic, std::set<StreamId>> readers_;
 };

@@ -27,9 +27,10 @@ void FailureDetector::note_leader() {
   // can't tell. It assumes an outage only if it was elected itself, in an existing cluster.
   const bool was_outage =
       outage_from_ ? *outage_from_ <= now : queue_.leading() && queue_.store().cluster();
-  // Nodes can't announce their restarts while there is no leader. A voter that has just restarted
-  // and finds a leader can't know whether such an outage has only just ended, and that leader may
-  // hand over to it at once. So for a short time it assumes that any node may be restarting.
+  // Nodes can't announce their restarts while there is no leader. If this manager is a voter that
+  // has just restarted, it can't know whether the cluster was leaderless a moment ago, and the
+  // current leader may transfer the leadership to it at once. So assume for a short time that any
+  // node may be restarting.
   const raft::Raft& raft = queue_.member().raft();
   const bool has_restarted = !outage_from_ && raft.configuration().is_voter(raft.self());
   if (has_restarted && !queue_.leading()) restarts_until_ = now + dispatcher::kLeaderlessMax;

@@ -42,8 +42,8 @@ class FailureDetector {
   // Fails unless a majority confirms this leader, even if the request changes nothing: a deposed
   // leader would send the node stale assignments.
   asio::awaitable<Status> submit_for(model::NodeId node, Queue::Request request);
-  // Call when so many nodes dial at once that some may be turned away. It delays the expiry of
-  // leases, because a silent node may only be waiting for its turn.
+  // Call when so many nodes connect at once that the server may refuse some. This delays the expiry
+  // of leases, because a node that sends no heartbeats may just be waiting to connect.
   void note_crowd();
   void forget(model::NodeId node) { leases_.forget(node); }
   // Call when the cluster's row or the number of nodes may have changed.

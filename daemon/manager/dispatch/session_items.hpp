@@ -93,7 +93,8 @@ class SessionItems {
   const Queue& queue_;
   const Roster& roster_;
   LocalNode local_;
-  // Caches the signing root's issuer: parsing it per session would cost as much as a handshake.
+  // Caches the issuer parsed from the root certificate that signs node certificates. Parsing that
+  // root for each session would cost as much as a TLS handshake.
   std::string parsed_root_;
   Result<model::Issuer> issuer_;
 };

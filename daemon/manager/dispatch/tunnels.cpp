@@ -37,8 +37,8 @@ Status Tunnels::admit(model::NodeId node, model::Role role) {
     if (entry && entry->node == node) ++to_node;
     return !entry;
   });
-  // Refuse lower roles before the limits on API tunnels are reached (`deploy` at 7/8, `read` at
-  // 6/8), so that they can't lock out a higher role.
+  // Refuse users with less privileged roles early, so that they can't take all API tunnels and lock
+  // out a higher role. The role `deploy` is refused at 7/8 of each limit, and `read` at 6/8.
   const size_t eighths = role == model::Role::admin ? 8 : role == model::Role::deploy ? 7 : 6;
   if (to_node >= kPerNodeMax / 8 * eighths || entries_.size() >= kTunnelsMax / 8 * eighths) {
     return fail(ErrorKind::unavailable, "this manager has too many requests to nodes in progress");

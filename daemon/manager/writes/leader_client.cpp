@@ -142,9 +142,9 @@ asio::awaitable<Result<std::string>> LeaderClient::perform_there(const std::stri
                                                                  model::RequestId id,
                                                                  uint64_t not_through) {
   if (!readable_by_all(write, queue_.store())) {
-    // The write needs a higher feature level than this manager's store shows. The level may just
-    // have risen, with the upgrade of the last old manager, so catch up with the leader and check
-    // again.
+    // The write uses a feature that, according to the local store, not all managers support yet.
+    // The last old manager may just have been upgraded, so catch up with the leader and check the
+    // cluster's feature level again.
     const Alive alive = alive_;
     SKEP_CO_TRY(co_await fresh());
     if (alive.expired()) co_return manager_stopping();

@@ -47,8 +47,9 @@ constexpr model::Nanoseconds kClockTolerance = std::chrono::seconds(5);
 // 2026-01-01. An earlier clock counts as never set, as on a board that boots without a battery.
 constexpr model::WallTime kEarliestSetClock{1'767'225'600'000'000'000};
 
-// What a request adds to a batch's size besides its changes, in units of changed tasks. Each
-// request needs an answer, and one that changed nothing may still have read many rows.
+// A batch's size is an estimate of work, in which one changed task counts as 1. These constants add
+// a request's other costs: sending its answer, and reading rows, of which it may read many even if
+// it changes nothing.
 constexpr size_t kAnswerWeight = 1;
 constexpr size_t kUnchangedWeight = 8;
 constexpr size_t kReadsPerWeight = 2;
@@ -273,7 +274,8 @@ void Queue::enqueue(Waiting waiting) {
   schedule_pump();
 }
 
-// Processes the queue later, not now, so that all requests of one loop iteration share a draft.
+// Processes the queue later, not now, so that all requests from one iteration of the event loop are
+// batched into one transaction.
 void Queue::schedule_pump() {
   if (pump_scheduled_ || in_flight_ || stopped_) return;
   pump_scheduled_ = true;
@@ -358,9 +360,9 @@ void Queue::drop(std::vector<Waiting> batch, const Error& why) {
     planner_due_ = true;  // independently due work must still be planned
     schedule_pump();
   } else if (batch.empty()) {
-    // The planner failed on its own work, so there is no request to reject. Only log it: this
-    // manager stays the leader, and tasks keep running. The next request triggers planning again,
-    // and is refused if the failure repeats.
+    // The planner failed on a batch without requests, so there is no request to reject. Only log
+    // the error: this manager stays the leader, and tasks keep running. The next request triggers
+    // planning again, and is refused if the failure repeats.
     base::log_error("manager", why.message);
   } else {
     alone_ = batch.size();
@@ -397,7 +399,8 @@ Status Queue::apply(const raft::Committed& committed) {
   if (!own) {
     auto decoded = store::decode_transaction(*committed.entry.bytes);
     if (!decoded) {
-      // The checksum is valid and a leader wrote the entry, so it must come from a newer version.
+      // The entry can't be decoded, although its checksum is valid and a leader wrote it. So that
+      // leader must have run a newer version of skep.
       unreadable_ = Error{ErrorKind::unimplemented, decoded.error().message}.within(
           "entry " + std::to_string(committed.entry.index.value));
       return fail(*unreadable_);
@@ -494,7 +497,7 @@ void Queue::abandon_in_flight(const Error& why) {
   const InFlight lost = std::move(*in_flight_);
   in_flight_.reset();
   for (const Settled& one : lost.settled) one.answer(fail(why));
-  // The planner's state was based on the dropped draft.
+  // The planner's cached state assumes the changes of the dropped proposal, so discard that state.
   invalidate_planner();
   planner_due_ = true;
   schedule_pump();

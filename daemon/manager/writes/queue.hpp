@@ -116,8 +116,8 @@ class Queue {
   // committed to the raft log, and the index says up to which entry this time reflects them. Zero
   // until this manager has been the leader or has learnt the time from another manager.
   std::pair<model::WallTime, raft::Index> known_time();
-  // Adopts the cluster time (known_time()) that came with `message`, so that this manager knows it
-  // as the next leader even if its own clock is wrong.
+  // Adopts the cluster time (known_time()) that came with `message`. If this manager later becomes
+  // the leader, it then has the right time even if its own clock is wrong.
   void learn_time(const raft::Message& message, model::WallTime time, raft::Index index);
   bool leading() const { return leading_; }
   const store::Store& store() const { return store_; }

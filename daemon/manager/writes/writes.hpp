@@ -101,7 +101,8 @@ struct RemoveImage {
   std::string reference;
   bool force = false;  // even if a rollback needs it
 };
-// Takes a volume lease, or renews it if it has an id.
+// Reserves volumes for a backup, a restore or a move. If `lease` has an id, renews that existing
+// reservation instead.
 struct LeaseVolumes {
   model::VolumeLease lease;
 };
@@ -109,7 +110,8 @@ struct EndVolumeLease {
   model::VolumeLeaseId id;
   model::NodeId moved_to{};  // none: the data stays
 };
-// Records a slot's volume node before the slot has run there.
+// For `skep import`: records which machine holds the local volume of a service's replica (slot),
+// before that replica has run there.
 struct ClaimVolume {
   model::VolumeClaim claim;  // without id and node
 };

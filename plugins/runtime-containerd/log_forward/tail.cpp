@@ -36,8 +36,8 @@ bool Tail::is_at(int number) const {
   return stat(path(number).c_str(), &about) == 0 && about.st_ino == inode_;
 }
 
-// Opens the file that follows the current one. Returns no file during a rotation; skep-log wakes us
-// after it.
+// Opens the log file that follows the current one. Returns no file while skep-log is rotating the
+// logs; skep-log wakes this process when the rotation is done.
 Descriptor Tail::open_next() {
   struct stat about {};
   if (file_ && fstat(file_.get(), &about) == 0 && about.st_nlink > 0) {

@@ -65,8 +65,9 @@ Status full_replaces(Run& run) {
   return balancer.check_in_force(5, json::array());
 }
 
-// Tests a full state that is split over several `apply` calls (pages). A driver may apply a page at
-// once or wait for the last. So that both pass, only the last page changes any service.
+// Tests a complete service list that is split over several `apply` calls (pages). A driver may
+// apply each page at once, or wait for the last. Only the last page changes any service, so that
+// both kinds of driver pass.
 Status full_in_pages(Run& run) {
   SKEP_TRY_ASSIGN(Balancer balancer, Balancer::start(run));
   const auto page = [&](int64_t generation, const json& upsert) {

@@ -88,7 +88,8 @@ class TrafficRun {
     return check_held_flows();
   }
 
-  // Tests that `cut` ends a backend's flows. Like skepd, first removes it from the service.
+  // Tests that the `cut` operation ends a backend's connections. As skepd does, the test first
+  // removes the backend from the service.
   Status cut() {
     SKEP_TRY(hold_flows());
     run_.when("the first backend was removed and cut");

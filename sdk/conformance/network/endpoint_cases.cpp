@@ -163,7 +163,8 @@ Status drift(Run& run) {
   SKEP_TRY(run.ok(before));
   SKEP_TRY(run.that(before.field("drift").empty(), "no drift of what was just made", before));
   if (interfaces_here() == not_the_drivers) {
-    // As with macvlan, the driver's only link is the one in the container.
+    // The driver has created no interface on the node (macvlan doesn't, for example), so bring down
+    // the one in the container.
     SKEP_TRY(inside_netns(one.netns, [] {
       set_new_ones_down({"lo"});
       return Status();

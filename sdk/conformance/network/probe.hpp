@@ -13,7 +13,8 @@
 
 namespace skep::conformance {
 
-// The interface that the kit gives the node if the profile asks for it. made_here() leaves it out.
+// The interface that is added to the simulated node if the test profile (the user's JSON file about
+// the driver) asks for it. made_here() doesn't list this interface.
 inline constexpr const char* kLanInterface = "lan0";
 
 struct InterfaceSeen {

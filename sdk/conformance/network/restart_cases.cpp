@@ -62,8 +62,8 @@ Status forgotten_endpoint(Run& run, Driver& driver, const Net& net) {
   return take_away(run, driver, net, {one, two});
 }
 
-// Restarts the driver and leaves one network out of the driver restore. The driver must either keep
-// that network and list it, or forget it and remove its interfaces.
+// Restarts the driver, and sends `restore` for only one of two networks. The driver must either
+// keep the other network and list it, or forget it and remove its interfaces.
 Status forgotten_network(Run& run, Driver& driver, const Net& kept) {
   const size_t with_one = interfaces_here().size();
   SKEP_TRY_ASSIGN(const Net gone, make_network(run, driver, 1));
@@ -85,7 +85,8 @@ Status forgotten_network(Run& run, Driver& driver, const Net& kept) {
   return take_away(run, driver, kept, {one});
 }
 
-// Checks that removal works after a `restore` with null handles, as when the replies were lost.
+// Checks that a network and an endpoint can be removed after a `restore` with null handles. skepd
+// has no handles if the driver's replies to the create calls were lost.
 Status removes_unrestored(Run& run, Driver& driver, const Net& net) {
   SKEP_TRY_ASSIGN(const Endpoint one, attach(run, driver, net, "one"));
   driver.kill();

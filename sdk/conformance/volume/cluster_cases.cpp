@@ -139,7 +139,8 @@ bool write_lands(const std::string& folder) {
          syncfs(file.get()) == 0;
 }
 
-// Runs `checks` on a volume in use while this node is fenced. Lifts the fence whatever they find.
+// Runs `checks` on a volume in use while this node is fenced (cut off from the storage). Lifts the
+// fence afterwards, even if the checks fail.
 template <class Checks>
 Status while_fenced(Run& run, Checks checks) {
   SKEP_TRY_ASSIGN(VolumeUse use, VolumeUse::create_in_cluster(run, "unfence"));

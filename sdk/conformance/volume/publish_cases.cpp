@@ -67,7 +67,8 @@ Status second_holder(Run& run) {
   return use.check_data(first.text("path"), "of c2");
 }
 
-// Checks that the volume stays mounted when a second holder, such as a copy, comes and goes.
+// Checks that the volume stays mounted for a container while a second user, such as a copy
+// operation, publishes and unpublishes it.
 Status short_second_holder(Run& run) {
   SKEP_TRY_ASSIGN(VolumeUse use, VolumeUse::create(run));
   const Outcome first = use.publish("c1", {});
@@ -84,7 +85,8 @@ Status short_second_holder(Run& run) {
   return use.check_unmounted();
 }
 
-// Checks that the driver trusts the list of holders in the request over its own count.
+// Checks that the driver trusts the request's list of holders (the volume's users, such as
+// containers) over its own count of `publish` calls.
 Status holders_are_the_hosts(Run& run) {
   SKEP_TRY_ASSIGN(VolumeUse use, VolumeUse::create(run));
   SKEP_TRY(use.check_folder(use.publish("c1", {})));

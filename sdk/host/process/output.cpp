@@ -146,8 +146,9 @@ void Output::write_out(Lock& lock, std::string bytes) {
   free_.notify_all();
 }
 
-// Whether it is the turn of a thread blocked in send() to write, rather than the backlog's. It is
-// once the bytes queued before that thread have been sent, and no frame is half written.
+// Whether a thread blocked in send() should write next, ahead of the output queued in `backlog_`.
+// True once all bytes queued before that thread began to wait are sent, and no frame is half
+// written.
 bool Output::is_next_a_sender() const {
   return !torn_ && !senders_.empty() && *senders_.begin() <= flushed_;
 }

@@ -82,8 +82,9 @@ asio::awaitable<Status> Balancers::retire(Member& member) {
     SKEP_CO_TRY(co_await member.driver->release(scope));
     member.scopes.erase(scope);
   }
-  // The driver may still have scopes from before skepd restarted, which `member.scopes` lacks.
-  // restore_done() removes all but the listed ones, so an empty list removes them all.
+  // The driver may still have networks ("scopes") from before skepd restarted, which
+  // `member.scopes` lacks. restore_done() removes all but the listed ones, so an empty list removes
+  // them all.
   const Status swept = co_await member.driver->restore_done(std::vector<std::string>());
   if (!swept && swept.error().kind != ErrorKind::unimplemented) co_return swept;
   member.driver->forget_source();

@@ -94,9 +94,9 @@ void ClusterNetworks::store_directory() {
   if (model::is_remote_unicast(plane_.own_address())) {
     for (const auto* node : directory.all<NodeEntry>()) page += transport::encode_entry(*node);
     for (const auto* one : directory.all<NetworkEntry>()) {
-      // To keep the stored directory small, once `page` exceeds this size, further networks keep
-      // only the name and driver from their spec. Ingress keeps all: it alone is ever set up from the stored
-      // directory.
+      // Limits the size of the stored list of nodes and networks. Once `page` exceeds this size,
+      // further networks keep only the name and driver from their spec. The ingress network keeps
+      // its whole spec, because it is the only network that is ever set up from the stored list.
       constexpr size_t kDetailedBytesMax = 512 << 10;
       NetworkEntry brief = *one;
       if (!brief.ingress && page.size() > kDetailedBytesMax)
@@ -264,8 +264,9 @@ asio::awaitable<void> ClusterNetworks::run(model::NetworkId id) {
   const bool was_ingress = networks_.at(id).is_ingress();
   networks_.erase(id);
   if (ingress_ == id) ingress_ = {};
-  // All ingress networks use the same balancer scope. If the network just removed was replaced by a
-  // new ingress network, the removal has wiped the new network's services too, so resend them.
+  // The balancer knows all ingress networks by the same name. If the network just removed was
+  // replaced by a new ingress network, the removal has wiped the new network's services too, so
+  // resend them.
   if (was_ingress && ingress_) networks_.at(ingress_).resend();
   removed_.notify();
 }

@@ -65,8 +65,9 @@ asio::awaitable<Status> DataPlane::prepare() {
 
 asio::awaitable<Status> DataPlane::guard_tunnels() {
   const async::NameLocks::Guard lock = co_await locks_.hold("nodes");
-  // After skepd starts, the directory is empty until the managers send it. Don't pass that to the
-  // driver, or it would erase the list of nodes that is still in the kernel.
+  // After skepd starts, `directory_` (the cluster's nodes and networks) is empty until the managers
+  // send it. Don't pass an empty list to the driver, or the driver would erase the list of nodes
+  // that is still in the kernel.
   if (!configured() || directory_.empty()) co_return Status();
   if (std::exchange(key_due_, false)) co_await ask_for_key();
   SKEP_CO_TRY(co_await nodes_.send());
@@ -160,8 +161,9 @@ bool DataPlane::follow_address() {
   const model::Ipv4 listed = node ? node->address : model::Ipv4();
   model::Ipv4 local = listed && find_local_ ? find_local_(listed) : listed;
   if (!local) local = listed == listed_ ? local_ : listed;  // an interface is down for now
-  // The node is behind NAT if its address in the directory isn't a local one. It may advertise its
-  // private address, though, so also test the address from which the leader sees it connect.
+  // The node is behind NAT if the address that the managers list for it isn't a local one. It may
+  // advertise its private address, though, so also test the address from which the leader sees it
+  // connect.
   const bool behind_nat = local != listed || (find_local_ && model::is_remote_unicast(seen_) &&
                                               find_local_(seen_) != seen_);
   const bool changed = listed != listed_ || local != local_ || behind_nat != behind_nat_;

@@ -51,8 +51,9 @@ class DataPlane {
   Result<drivers::NetworkDriver*> driver(const std::string& name) const {
     return name.empty() ? drivers_.overlay : drivers_.other(name);
   }
-  // Sends the changes of the cluster's nodes to a global driver other than the overlay driver, if
-  // it has that call. With Nodes::all it sends the full set. Errors: the driver's.
+  // Sends changes in the list of cluster nodes to a multi-host network driver other than the
+  // overlay driver, if the driver implements nodes_apply(). With Nodes::all, sends the whole list.
+  // Errors: the driver's.
   enum class Nodes : uint8_t { changed, all };
   asio::awaitable<Status> send_nodes(drivers::NetworkDriver* driver, Nodes which);
   // The balancers of this node; null until prepare() has chosen one.

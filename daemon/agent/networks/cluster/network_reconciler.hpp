@@ -77,7 +77,7 @@ class NetworkReconciler {
   // Fails with `precondition` if the service has a virtual IP, and the driver can't serve one.
   Status check_virtual_ip(model::ServiceId id) const;
 
-  // Whether the managers have described the network since startup.
+  // Whether the managers have sent this network's settings since skepd started.
   bool described() const { return entry_.has_value(); }
   // Whether some changes passed to take() have yet to be applied to table().
   bool behind() const { return !backlog_.empty(); }
@@ -96,7 +96,8 @@ class NetworkReconciler {
   // until the opposite is known.
   bool is_overlay() const { return stored_.driver.empty(); }
   bool is_global() const { return !entry_ || entry_->scope == model::NetworkScope::global; }
-  // Whether the balancer serves the network. It needs the driver's ingress_tunnel for that.
+  // Whether the load balancer serves this network. That requires a multi-host network whose driver
+  // implements the ingress_tunnel call.
   bool is_balanced() const { return is_global() && !lacks_tunnel_; }
   // The network's driver. Errors: not_found, if this node doesn't have it.
   Result<drivers::NetworkDriver*> driver() const { return context_.plane.driver(stored_.driver); }

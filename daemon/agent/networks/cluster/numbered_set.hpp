@@ -65,7 +65,8 @@ class NumberedSet {
     change.generation = generation;
     SKEP_CO_TRY_ASSIGN(in_force_, co_await apply_(std::move(change)));
     if (in_force_ == generation) co_return Status();
-    // The driver's generation is above ours, as after a loss of agent.db, so it ignored the update.
+    // The driver ignored the update because it already has a higher version number (`generation`).
+    // That can happen after agent.db was lost.
     co_return fail(ErrorKind::precondition, "the driver stays at another generation");
   }
 

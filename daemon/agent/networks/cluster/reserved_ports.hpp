@@ -35,7 +35,8 @@ class ReservedPorts {
   // again.
   model::Labels to_store() const;
   // Reserves the published ports again after a reboot. `stored` is what to_store() returned before
-  // it. That doesn't say which IPv6 addresses may connect to a port, so none may for now.
+  // the reboot. It doesn't record which IPv6 clients may connect to a port, so all IPv6 clients are
+  // refused for now.
   boost::asio::awaitable<void> restore(model::Labels stored);
   // Forgets the ports saved before the reboot. Until this call, reserve() keeps them reserved too.
   void end_restore() { restored_.clear(); }
@@ -44,7 +45,8 @@ class ReservedPorts {
   // Whether the last reserve() left nothing to retry. If not, call it again after kLookPeriod.
   bool settled() const { return reserved_.settled; }
 
-  // The wanted ports that another process has already bound, on 0.0.0.0 or on `address`.
+  // The ports passed to reserve() that another process has already bound, on 0.0.0.0 or on
+  // `address`.
   std::set<model::Port> closed(model::Ipv4 address = {}) const;
   // If another process has bound one of the service's published ports on some addresses, adds these
   // to the port's `except` list, so that the balancer leaves that traffic alone.

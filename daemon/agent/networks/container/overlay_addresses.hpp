@@ -42,7 +42,7 @@ class OverlayAddresses {
   asio::awaitable<Result<model::Cidr>> claim(model::OverlayEndpoint endpoint);
   // Gives the address back. Doesn't wait; an unknown endpoint is fine.
   void drop(const std::string& container, model::NetworkId network);
-  // Records which overlay endpoints the leader currently has in this node's row.
+  // Records the list of overlay endpoints that the leader currently stores for this node.
   void seen(std::vector<model::OverlayEndpoint> stored);
 
  private:

@@ -16,7 +16,8 @@ namespace {
 // an unreported port may be placed here; it then fails and is restarted.
 constexpr size_t kStandalonePortsListedMax = 256;
 
-// A node outside a cluster serves ports as a cluster of one, under these ids.
+// A node outside a cluster publishes ports by acting as a single-node cluster. These are the ids of
+// that cluster's node and ingress network.
 constexpr model::NodeId kLoneNode{{1, 1}};
 constexpr model::NetworkId kLoneIngress{{1, 2}};
 

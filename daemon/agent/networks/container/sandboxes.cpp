@@ -20,7 +20,8 @@ namespace {
 constexpr size_t kShortContainerId = 12;
 // How long to wait for an overlay's settings, which the leader sends when it grants an address.
 constexpr std::chrono::seconds kDescriptionWaitMax{10};
-// How many addresses of a local network a container skips because other machines use them.
+// The most IP addresses that are skipped because other machines already use them, when a container
+// joins a node-local network.
 constexpr size_t kBusyAddressesMax = 32;
 
 StoredEndpoint planned_on(const std::string& network, SandboxId id) {
@@ -301,8 +302,8 @@ bool Sandboxes::has_other_driver(const StoredEndpoint& endpoint) const {
   return local != user_networks_.all().end() && !local->second.driver.empty();
 }
 
-// Marks the first endpoint that can take the default route from the bridge, unless one is marked.
-// Returns whether it has marked one.
+// Marks the first endpoint whose network can provide the default route in place of the node's
+// bridge. Returns false if there is no such endpoint, or if one was marked already.
 bool Sandboxes::choose_gateway(SandboxState& sandbox) {
   if (std::ranges::any_of(sandbox.endpoints, &StoredEndpoint::default_route)) return false;
   for (StoredEndpoint& endpoint : sandbox.endpoints) {
@@ -314,7 +315,8 @@ bool Sandboxes::choose_gateway(SandboxState& sandbox) {
   return false;
 }
 
-// Takes the default route from the bridge, for a network that was unknown when that was joined.
+// Moves the sandbox's default route from the node's bridge to another network that has a gateway.
+// This is needed if that network was still unknown when the sandbox joined the bridge.
 asio::awaitable<Status> Sandboxes::move_default_route(SandboxState& sandbox) {
   if (!choose_gateway(sandbox)) co_return Status();
   co_return co_await bridge_.replace_interface(sandbox.endpoints.front(), bridge_join(sandbox));
@@ -329,8 +331,8 @@ asio::awaitable<Status> Sandboxes::attach_networks(SandboxState& sandbox) {
     const Status joined = co_await (this->*join)(sandbox, number);
     if (joined) continue;
     if (!again || !has_other_driver(endpoint)) co_return joined;
-    // One broken driver must not keep a running container from its other networks, or from DNS.
-    // The audit reports and repairs this endpoint.
+    // One broken driver must not cut a running container off from its other networks, or from DNS.
+    // The periodic drift check (NetworkAudit) reports and repairs this endpoint.
     warn_on_error(joined, "task " + sandbox.id.str());
   }
   if (!uses_resolver(sandbox)) co_return Status();
@@ -346,7 +348,8 @@ asio::awaitable<Status> Sandboxes::join_cluster_network(SandboxState& sandbox, s
   if (sandbox.standalone) SKEP_CO_TRY(co_await claim_address(sandbox, number));
   SKEP_CO_TRY(co_await network.ready());
   if (!sandbox.attached) SKEP_CO_TRY(network.check_virtual_ip(sandbox.service));
-  // A task reports its end before it releases its endpoints, so its successor may be early.
+  // A task reports that it has ended before it releases its endpoints. So its replacement may get
+  // here while their fixed IP address is still in use.
   const model::Ipv4 fixed = sandbox.attachment_to(endpoint.network).address;
   if (fixed && !sandbox.standalone && endpoint.handle.empty() &&
       is_address_held(sandboxes_, endpoint))
@@ -361,7 +364,8 @@ asio::awaitable<Status> Sandboxes::join_cluster_network(SandboxState& sandbox, s
   endpoint = std::move(made);
   const drivers::JoinEndpoint join = network_join(sandbox, number);
   Result<std::string> interface = co_await driver->join(join);
-  // Only a fixed address is worth waiting for. Any other task fails, and the next gets another.
+  // A busy address is worth waiting for only if the spec asks for that exact address. Otherwise
+  // fail the task, because its replacement gets a different address.
   if (!interface && interface.error().kind == ErrorKind::busy && !network.is_global() && !fixed)
     interface.error().kind = ErrorKind::conflict;
   if (!interface) co_return fail(interface.error());
@@ -403,7 +407,8 @@ asio::awaitable<Status> Sandboxes::drop_endpoint(SandboxId id, size_t number) {
   drivers::BalancerDriver* balancer = cluster_.plane().balancer();
   if (overlay && balancer)
     SKEP_CO_TRY(co_await balancer->endpoint_detach(endpoint.network, endpoint.endpoint));
-  // If the driver is no longer configured, the interface goes with the namespace.
+  // If the network's driver is no longer configured, skip this call. The interface then disappears
+  // when the network namespace is deleted.
   if (const auto driver = driver_of(endpoint))
     SKEP_CO_TRY(co_await remove_endpoint(**driver, endpoint, sandbox.client.netns));
   if (!overlay) {

@@ -118,7 +118,7 @@ class Sandboxes {
   asio::awaitable<Status> join_cluster_network(SandboxState& sandbox, size_t number);
   // The driver of the endpoint's network. Errors: not_found, if this node doesn't have it.
   Result<drivers::NetworkDriver*> driver_of(const StoredEndpoint& endpoint);
-  // Whether that driver is neither "bridge" nor "overlay".
+  // Whether the endpoint's network uses a driver other than "bridge" and "overlay".
   bool has_other_driver(const StoredEndpoint& endpoint) const;
   bool choose_gateway(SandboxState& sandbox);
   asio::awaitable<Status> move_default_route(SandboxState& sandbox);

@@ -70,7 +70,8 @@ class Failure : public std::runtime_error {
 namespace detail {
 // Lets op<>, the C wrapper of a driver method, fail an operation with the message of an exception.
 // If the exception destroys the Call, ~Call sets `left_open` here instead of failing the operation.
-// Each running op<> has one on its stack. A Call that was handed to another thread doesn't see it.
+// Each running op<> has an Unwound on its stack. It is found through a thread-local pointer, so a
+// Call that was handed to another thread doesn't use it.
 struct Unwound {
   skep_op* operation;
   int exceptions;  // in flight when the method was entered

@@ -29,8 +29,9 @@ struct Apply {
     replace,  // remove everything that isn't in upsert
     change,   // upsert and remove, the rest stays
   };
-  // How to apply this update to a set at generation `present` (0: none yet). Throws
-  // SKEP_E_PRECONDITION for a delta based on another generation; skepd then sends the full state.
+  // Decides how to apply this update, given the generation (version number) `present` of the
+  // driver's current state, or 0 if it has none. Throws SKEP_E_PRECONDITION for a delta based on
+  // another generation; skepd then sends the full state.
   Step step(int64_t present) const {
     if (generation <= present) return Step::nothing;
     if (base_generation == 0) return Step::replace;

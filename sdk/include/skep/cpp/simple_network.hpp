@@ -42,7 +42,7 @@ inline std::vector<std::string> interfaces_down(std::vector<std::string> names) 
   return names;
 }
 
-// An endpoint's place in a container, as join has asked for it.
+// The network namespace and interface name of an endpoint, as given in the `join` request.
 struct JoinedEndpoint {
   std::string network = {};
   std::string endpoint = {};
@@ -50,25 +50,29 @@ struct JoinedEndpoint {
   std::string interface = {};
 };
 
-// Override the protected methods. The networks that they get have a subnet, a gateway and an MTU.
+// A base class for network drivers, which override its protected methods. The networks passed to
+// those methods have a subnet, a gateway and an MTU.
 class SimpleNetworkDriver : public NetworkDriver {
  protected:
   // Checks a request before anything changes, and may fill in its MTU or subnet. Throw
   // SKEP_E_INVALID to refuse it. The default accepts no options.
   virtual void validate(CreateNetwork& network) { only_known_options(network.options, {}); }
-  // Makes the network on this node, and returns the name of its device. It is called again after a
-  // restart or drift: add what is missing, and leave the rest alone.
+  // Creates the network on this node, and returns the name of its device. It is called again after
+  // a restart, or when drift() reports a problem. It must then add what is missing, and leave the
+  // rest alone.
   virtual std::string set_up(const CreateNetwork& network) = 0;
   // Removes whatever exists of the network with this id.
   virtual void tear_down(const std::string& network) = 0;
-  // Puts the interface request.interface into request.netns: up, with the endpoint's address and
-  // MAC. It is called again as set_up() is.
+  // Creates the interface request.interface in request.netns, gives it the endpoint's address and
+  // MAC, and brings it up. Like set_up(), it may be called again, and must then add only what is
+  // missing.
   virtual void plug(const CreateNetwork& network, const CreateEndpoint& endpoint,
                     const JoinEndpoint& request) = 0;
   // Removes whatever exists of the endpoint's interface. Its namespace may be gone.
   virtual void unplug(const JoinedEndpoint& joined) = 0;
-  // Says what is wrong with the network and these endpoints, and changes nothing. It is called every
-  // few seconds. Any message makes the host repeat set_up() and plug().
+  // Returns one message for each problem with the network or these endpoints, and changes nothing.
+  // It is called every few seconds. If it returns any message, set_up() and plug() are called
+  // again.
   virtual std::vector<std::string> drift(const CreateNetwork& network,
                                          const std::vector<JoinedEndpoint>& joined) = 0;
 
@@ -185,7 +189,8 @@ class SimpleNetworkDriver : public NetworkDriver {
     return all;
   }
 
-  // Restores only the books. The host then repeats create and join, which repair the kernel.
+  // Restores only the driver's in-memory state. skepd then repeats `create` and `join`, which
+  // repair the network interfaces.
   void restore(const RestoreNetworkObject& request) override {
     if (!request.handle.is_object()) throw Failure(SKEP_E_NOTFOUND, "there is no " + request.id);
     const Fields handle(request.handle, "handle");
@@ -254,7 +259,8 @@ class SimpleNetworkDriver : public NetworkDriver {
                   "\"" + member + "\" must be a host's address in " + subnet.text());
   }
 
-  // Fills in the lowest free address and a MAC that follows from it, unless the host has chosen.
+  // Gives the endpoint the lowest free IP address and a MAC derived from its address. An address or
+  // MAC that skepd has already chosen is kept.
   static CreateEndpoint with_addresses(const Network& network, CreateEndpoint endpoint) {
     const Ipv4Subnet subnet = Ipv4Subnet::read(network.spec.subnet, "subnet");
     std::set<uint32_t> taken = {host_in(subnet, network.spec.gateway, "gateway")};
@@ -274,7 +280,8 @@ class SimpleNetworkDriver : public NetworkDriver {
     return endpoint;
   }
 
-  // A record is a file with a JoinedEndpoint. That of a network has only the network's id.
+  // A record is a file that marks a network or endpoint as created, so that it can be cleaned up
+  // later. It stores a JoinedEndpoint; for a network, only the network's id is set.
   Path network_record(const std::string& id) const {
     return run_directory() + "/" + interface_name("net", id) + ".made";
   }
@@ -287,7 +294,8 @@ class SimpleNetworkDriver : public NetworkDriver {
     return JoinedEndpoint{fields[0], fields[1], fields[2], fields[3]};
   }
 
-  // Writes the record and runs `change`. If that fails for a new object, nothing of it stays.
+  // Writes the record file if it is missing, and runs `change`. If `change` fails for a new network
+  // or endpoint, whatever was created for it is removed again.
   template <class Change>
   void make(const Path& record, const JoinedEndpoint& what, Change change) {
     if (std::filesystem::exists(record)) return change();
@@ -311,7 +319,8 @@ class SimpleNetworkDriver : public NetworkDriver {
     std::filesystem::remove(record);
   }
 
-  // After a failure the record stays, so the host's removal or the next start tries again.
+  // Calls undo(), and only logs a failure. The record file then stays, so the cleanup is retried
+  // when skepd removes the network or endpoint, or when the driver next starts.
   void try_undo(const Path& record) {
     try {
       undo(record);

@@ -79,7 +79,8 @@ inline VolumeUsage folder_usage(const std::string& path) {
 }
 
 // The base class of volume drivers. Override create, remove, list and publish. remove() is called
-// only for a volume without holders, and a forced detach() only for a fenced node.
+// only for a volume that nothing uses, and a forced detach() only for a node that is fenced (cut
+// off from the storage).
 class VolumeDriver : public VolumeOperations {
  public:
   VolumeCapabilities capabilities() override { return {}; }
@@ -101,7 +102,8 @@ class VolumeDriver : public VolumeOperations {
     }
     throw Failure(SKEP_E_NOTFOUND, "there is no volume " + volume);
   }
-  // Removes a holder. If request.holders is empty, it was the last.
+  // Called when a holder, such as a container, stops using the volume. request.holders lists the
+  // remaining holders, so it is empty when the last one leaves.
   void unpublish(const UnpublishVolume& request) override { (void)request; }
   // The volume's used and free space. The default adds up the files under the path that get()
   // returns, and stops if the call is cancelled or times out.
@@ -117,7 +119,7 @@ class VolumeDriver : public VolumeOperations {
   virtual void restore(const RestoreVolume& request) { (void)get(request.volume); }
 
  protected:
-  // A volume's holders, as last reported by skepd. [any-thread]
+  // The volume's users, such as containers, as last reported by skepd. [any-thread]
   std::vector<std::string> holders_of(const std::string& volume) const {
     const std::scoped_lock lock(holders_lock_);
     const auto found = holders_.find(volume);
