@@ -50,8 +50,9 @@ bool has_other_driver(const Node& network) {
   return !driver.empty() && !model::is_default_network_driver(driver);
 }
 
-// Translates the fixed address and MAC in `use`, an entry of the service's `networks`. The service's
-// own mac_address goes with its first fixed address.
+// Translates the fixed IP address and MAC in `use`, an entry of the service's `networks`. A
+// service-level mac_address applies to the first entry that has a fixed IP address but no MAC of
+// its own.
 void translate_fixed_address(const Node& service, const Node& use, Json& attachment) {
   if (use["ipv4_address"].text.empty()) return;
   attachment["DriverOpts"][model::kAddressOption] = use.take("ipv4_address").text;

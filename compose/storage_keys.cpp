@@ -331,7 +331,8 @@ Status translate_mounts(ServiceDraft& service) {
       const Node& file = *service.stack.project.tree[section].find(use.take("source").text);
       Json& reference = add_reference(service, object_type, file.take("name").text, file.key);
       write_fields(kReferenceFields, use, reference);
-      // Docker's client sends a secret's default target as the bare name.
+      // If the secret has the default target /run/secrets/NAME, send only NAME, as Docker's client
+      // does.
       if (reference.contains("SecretName") && use["target"].text == "/run/secrets/" + file.key)
         reference["File"]["Name"] = file.key;
     }

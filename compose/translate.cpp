@@ -192,7 +192,7 @@ Status translate_dependencies(ServiceDraft& service) {
   for (const Node& dependency : service.node["depends_on"]) {
     const std::string& condition = dependency.take("condition").text;
     dependency.take("required");
-    // An optional dependency may be missing.
+    // Skip a dependency that isn't a service of this project. That is allowed for optional ones.
     if (!service.stack.project.tree["services"].find(dependency.key)) continue;
     for (const auto& [word, own] : kConditions) {
       if (condition == word)

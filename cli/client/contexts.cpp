@@ -36,7 +36,8 @@ Result<std::string> read_setting(const fs::path& path) {
   return or_error(ErrorKind::invalid, text);
 }
 
-// Only the owner can read the file. A symlink stays, since many keep their settings in a repository.
+// Writes a settings file that only its owner can read. If `path` is a symlink, replaces its target
+// and keeps the link, because many users link their settings to files in a repository.
 Status write_setting(const fs::path& path, const std::string& text) {
   std::error_code error;
   const fs::path real = fs::weakly_canonical(path, error);
@@ -163,7 +164,8 @@ Status remove_context(const std::string& name) {
 }
 
 Result<std::string> current_context() {
-  // After `su`, HOME may still be that of another account.
+  // Use the default context if the config file is missing or inaccessible. It can be inaccessible
+  // after `su`, when HOME may still point to another account's home.
   if (::access(docker_config_file().c_str(), F_OK) != 0) return kDefaultContext;
   SKEP_TRY_ASSIGN(const Json config, read_docker_config());
   const std::string name = text_at(config, "/currentContext");

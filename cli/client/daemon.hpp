@@ -32,16 +32,19 @@ struct Daemon {
 
   // The Docker daemon at `address`. Fails at once if the address is malformed. Doesn't connect.
   static Result<Daemon> docker_at(const std::string& address);
-  // The daemon of another node (an id or a name), reached through this daemon. Nullopt undoes that.
+  // Returns a client for the node `other` (an id or a name), which is reached through this daemon.
+  // With nullopt, the result addresses this daemon's own node again.
   Daemon on_node(const std::optional<std::string>& other) const {
     return {host, other, flags, shared};
   }
 
-  // The hosts that the flags and the environment choose. Errors: as choose_destination().
+  // Returns the context, with its daemon addresses, that the command-line flags and environment
+  // variables select. Errors: those of choose_destination().
   Result<Context> context() const;
   // Whether the daemon may be on another machine, which doesn't have our files.
   bool is_remote() const;
-  // How many requests to make side by side. sshd allows a login ten sessions by default.
+  // How many requests to make in parallel. A remote daemon gets fewer, because by default sshd
+  // allows only ten sessions per SSH connection.
   size_t requests_at_once() const { return is_remote() ? 8 : 16; }
   // Turns off failover, for a command that concerns the daemon's own machine. Later requests go to
   // the manager that got the last request, or else to the context's first manager, even if that

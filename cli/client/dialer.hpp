@@ -38,7 +38,8 @@ enum class DaemonKind : uint8_t {
   unsure,  // as skep, but the address wasn't given to skep, so any other daemon is refused
 };
 
-// Any thread. take() blocks, and makes one remote connection at a time.
+// Provides connections to the daemon, and may be used from any thread. take() blocks, and opens
+// only one remote connection at a time.
 class Dialer {
  public:
   struct Link {
@@ -46,7 +47,7 @@ class Dialer {
     const DaemonAddress* address;  // lives as long as the Dialer
   };
 
-  // Requires: at least one address. `cluster` is as in Context.
+  // `addresses` must not be empty. `cluster` has the same meaning as Context::cluster.
   Dialer(std::vector<DaemonAddress> addresses, DaemonKind kind, std::string cluster)
       : addresses_(std::move(addresses)),
         kind_(kind),

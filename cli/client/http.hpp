@@ -60,7 +60,8 @@ class HttpCall {
   Response& response();
   // Whether the connection can carry another request.
   bool is_reusable() const;
-  // Gives the connection up. It keeps the bytes that follow what was read.
+  // Hands the connection over to the caller. Bytes that were received but not yet consumed stay in
+  // the connection's buffer.
   Connection release() { return std::move(connection_); }
 
  private:

@@ -57,8 +57,9 @@ class SshLogin {
       const SshTarget& target, std::chrono::seconds timeout = std::chrono::seconds(30));
   ~SshLogin();
 
-  // The command that has the account's shell run `script`, for os::run() or os::spawn(). It exits
-  // with kSshFailed if the login has ended, or runs as many commands as sshd allows (10 by default).
+  // Returns a command, for os::run() or os::spawn(), that runs `script` in the remote account's
+  // shell. The command exits with kSshFailed if the ssh login has ended, or if the login is already
+  // running as many commands as sshd allows (10 by default).
   os::Command command(const std::string& script) const;
 
  private:

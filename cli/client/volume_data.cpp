@@ -178,8 +178,9 @@ Result<VolumeSite> find_volume(const Daemon& daemon, const std::optional<std::st
                             model::kNodesAskedMax, advice));
   SKEP_TRY_ASSIGN(const Json nodes, daemon.get("/nodes"));
   SKEP_TRY_ASSIGN(const VolumeSite found, search_nodes(own, nodes, advice));
-  // Any worker can falsely report that it has the volume. So a report alone is never enough to
-  // write data to that node, and it is rejected if the managers have recorded another node.
+  // Any worker can falsely report that it has the volume. So if the managers have no record of the
+  // volume on that node, never write data there. Refuse to read from there too, if the managers
+  // have recorded the volume on another node.
   const bool only_claimed = found.node != own.node && !former.contains(found.node);
   if (only_claimed && (access == VolumeAccess::write || !former.empty()))
     return fail(ErrorKind::conflict,

@@ -75,7 +75,8 @@ class VolumeLease {
   // restart on that node. Fails if the lease was already lost.
   Status end(const std::string& moved_to = "") const;
   // Calls `write`, which outputs backup data and may block, as on a full pipe. If it blocks for two
-  // minutes, the lease is left to expire, so that the volumes don't stay reserved forever.
+  // minutes, this lease on the volumes is no longer renewed, so that they don't stay reserved
+  // forever.
   Status during(const std::function<Status()>& write) const;
 
  private:

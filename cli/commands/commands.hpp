@@ -58,7 +58,7 @@ void add_stats_command(Command root, const Daemon& daemon);
 void add_status_command(Command root, const Daemon& daemon);
 void add_exec_command(Command parent, const Daemon& daemon);
 void add_run_command(Command parent, const Daemon& daemon);
-// Does what `snapshot save` does. Without a file, it asks for the passphrase.
+// Implements `snapshot save`. If `passphrase_file` is unset, it asks the user for the passphrase.
 Status save_snapshot(const Daemon& daemon, const std::string& path,
                      const std::optional<std::string>& passphrase_file);
 // Pulls the image named `text`, which the node lacks, and reports that on standard error.

@@ -34,7 +34,8 @@ struct ImagePushOptions {
 Result<Json> push_from_engine(const Daemon& daemon, const std::string& path,
                               const std::string& address, const std::string& name) {
   SKEP_TRY_ASSIGN(const Daemon engine, Daemon::docker_at(address));
-  // Log in to the manager first, so that two prompts of ssh can't come at once.
+  // Connect to the manager before connecting to the remote Docker engine. Both may use ssh, and
+  // their login prompts must not appear at the same time.
   if (engine.is_remote()) SKEP_TRY(daemon.call(Method::get, "/_ping"));
   SKEP_TRY_ASSIGN(os::SocketPair ends, os::socket_pair(SOCK_STREAM));
   Status saved;

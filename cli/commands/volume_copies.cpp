@@ -182,8 +182,8 @@ Status check_movable(const VolumeSite& site) {
               "volume " + site.name + " isn't a local volume, and only those are moved");
 }
 
-// Asks the manager which volumes must move together, and returns the lease to request. `from` is
-// the query parameter that names the source node.
+// Asks the manager which volumes must move together, and returns a request to reserve them on the
+// source node and stop their users. `from` is the URL query parameter that names that node.
 Result<VolumeLease::Wish> wish_to_move(const Daemon& daemon, const std::string& from,
                                        const VolumeSite& to) {
   SKEP_TRY_ASSIGN(const Json plan, daemon.get(to.path("move?" + from + "&to=" + to.node)));

@@ -463,7 +463,8 @@ void Command::list(std::string_view names, Strings& into, std::string_view kind,
   OptionRecord record = option_record(names, kind, about);
   const std::string shown = display_name(record);
   record_->options.push_back(std::move(record));
-  // One value per occurrence: more would swallow the positional arguments that follow.
+  // The option takes exactly one value each time it is given. If it took several, it would consume
+  // the positional arguments that follow it.
   record_->app
       ->add_option_function<Strings>(
           std::string(names),

@@ -140,8 +140,8 @@ class Import {
     return {};
   }
 
-  // Fails if the swarm's service has changed or moved since its import. Only the user can tell
-  // which machine then has the current data.
+  // Fails if the Docker Swarm service was updated, or has moved to other machines, since it was
+  // imported into skep. In that case only the user knows which machine has the current data.
   Status check_current(const Json& service, const Json& imported) const {
     Json before = import_state(imported);
     if (before.is_null() || flag_at(before, "/Started")) return {};

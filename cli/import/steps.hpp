@@ -21,9 +21,10 @@ struct Assurances {
   Strings lost;     // machines that will never run again
 };
 
-// Copies this machine's volumes from `docker` to skep, labels its node `left-swarm`, and starts the
-// imported services that wait for no other machine's take-over. `skep` is a manager. Safe to
-// repeat. Errors: precondition, if the machine is still in the swarm or isn't a node of skep.
+// Copies this machine's volumes from `docker` to skep, and labels its node `left-swarm`. Then
+// starts the imported services, except those that still wait for another machine to move to skep.
+// `skep` is a manager. Safe to repeat. Errors: precondition, if the machine is still in the swarm
+// or isn't a node of skep.
 Status take_over(const Daemon& docker, const Daemon& skep, const Assurances& assured);
 
 // Fetches the config whose labels list the swarm's nodes by host name. Null before any import.

@@ -196,8 +196,9 @@ class TakeOver {
     Json wanted;
     for (const char* key : {"Name", "Driver", "Labels"}) wanted[key] = volume.value(key, Json());
     wanted["DriverOpts"] = value_at(volume, "/Options");
-    // Creating a volume also succeeds if it exists. Label it with the node's id, so that the check
-    // below can detect an outdated copy that an earlier attempt to import left.
+    // The create request also succeeds if the volume already exists. So put the node's id in a
+    // label: if the returned volume lacks that id, the check below knows that it is an outdated
+    // copy left by an earlier import.
     wanted["Labels"][kImportName] = text_at(node_, "/ID");
     SKEP_TRY_ASSIGN(const Json made,
                     skep_.on_node(text_at(node_, "/ID")).post("/volumes/create", wanted));

@@ -256,7 +256,8 @@ class Addition {
     return {};
   }
 
-  // UDP can't be probed before the join, since nothing would answer.
+  // Checks that the nodes reach each other through their UDP tunnels. This can run only after the
+  // machines have joined the cluster, because until then nothing answers on those ports.
   Status probe_tunnels() const {
     SKEP_TRY_ASSIGN(const Json checked, manager_->post("/skep/v1/net/check"));
     for (const Json& node : array_at(checked, "/nodes")) {

@@ -21,7 +21,8 @@ Result<Health> read_health(const Daemon& manager);
 Status set_node_field(const Daemon& manager, const std::string& id, const char* field,
                       const std::string& value);
 
-// The nodes with these names or ids, or all if there are no names, in_safe_order().
+// Returns the nodes with these names or ids, or all nodes if `names` is empty. The result is sorted
+// by in_safe_order(), which puts workers before managers and the leader last.
 Result<Nodes> select_nodes(const Daemon& manager, const std::vector<std::string>& names);
 
 // Logs in to each node's machine, reads its Facts, and checks that the machine really is that node.

@@ -48,7 +48,7 @@ struct Facts {
 
 // The values of all lines "KEY=VALUE" in `text` that have this key.
 std::vector<std::string> values_of(std::string_view text, const std::string& key);
-// The last of those values, or "".
+// The value of the last line "KEY=VALUE" in `text` that has this key, or "" if there is none.
 std::string value_of(std::string_view text, const std::string& key);
 
 // Parses what survey.sh has just printed. Errors: invalid if it is incomplete.

@@ -30,7 +30,8 @@ using Steady = std::chrono::steady_clock;
 #include "machine_scripts.inc"
 
 constexpr std::string_view kMarker = "--- skep machine ---\n";
-// The signals are ignored so that a script isn't cut short when the link dies.
+// The start of every remote script. It ignores SIGHUP and SIGPIPE so that the script keeps running
+// if the ssh connection drops.
 constexpr char kPreamble[] = R"(exec 2>&1; trap '' HUP PIPE; umask 022; cd /; connection=$0
 export LC_ALL=C SKEP_HOST=unix:///run/skep/skep.sock PATH=/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
 )";

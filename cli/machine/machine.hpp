@@ -13,7 +13,7 @@
 
 namespace skep::cli::machine {
 
-// One thread at a time.
+// A machine on which scripts are run over ssh. Only one thread at a time may use this object.
 class Machine {
  public:
   // `name` is the prefix of this machine's progress messages. `timeout` limits each script and each
@@ -35,7 +35,7 @@ class Machine {
   // line, if it fails.
   Result<std::string> run(const std::string& script, std::string_view input = {});
 
-  // Reads the facts anew.
+  // Runs the survey script on the machine, and replaces the stored Facts about it with the result.
   Status survey();
   // Errors: precondition if the system can't run skep (packaging/check).
   Status check();
@@ -75,7 +75,7 @@ Status on_each(Machines& machines, const std::function<Status(Machine&, size_t)>
 // calls `check` as on_each() does. One error names all machines that have failed at any point.
 Status survey_all(Machines& machines, const std::function<Status(Machine&, size_t)>& check);
 
-// The IPv4 address that ssh calls for this target, or none if this computer can't tell.
+// The IPv4 address that ssh connects to for this target. Unset if this computer can't resolve it.
 model::Ipv4 dialled_address(const SshTarget& target);
 
 }  // namespace skep::cli::machine

@@ -14,7 +14,8 @@ inline constexpr char kManagerPort[] = "2377";
 // How far clocks may differ. Certificates allow an hour, but logs and delays suffer long before.
 inline constexpr std::chrono::minutes kClockSkewMax{5};
 
-// The cluster that machines enter. It has no nodes if it is yet to be formed.
+// Describes the cluster that machines are being added to. `nodes` is empty if the cluster doesn't
+// exist yet.
 struct ClusterFacts {
   Nodes nodes;
   bool is_encrypted = false;

@@ -139,8 +139,9 @@ struct Removal {
   }
 
   Status await_replacements(Machine& machine, const Node& node, const Health& before) const {
-    // If an earlier run of this command has drained the node, the drain may have caused the
-    // problems that the cluster already had when this run began. So don't ignore those problems.
+    // Problems that the cluster had before this command began are normally ignored. Count them if
+    // the node is already drained, because an earlier run of this command may have caused them by
+    // draining it.
     const OldProblems old = node.is_drained ? OldProblems::count : OldProblems::ignore;
     const auto have_moved = [&]() -> Status {
       SKEP_TRY_ASSIGN(const Health health, read_health(manager));

@@ -15,13 +15,15 @@
 namespace skep::cli::machine {
 namespace {
 
-// The cluster must be healthy in this many checks in a row, a second apart. That outlasts a lease
-// and a round of probes, and finds a daemon or task that fails right after its start.
+// The cluster must be healthy in this many checks in a row, a second apart. Together they take
+// longer than a node's heartbeat timeout and a round of network probes, and so catch a daemon or
+// task that fails right after its start.
 constexpr int kHealthyChecks = 7;
 
 // What differs between an upgrade and a reboot.
 struct Restart {
-  // Returns whether the machine needs the restart, or why it can't have it. Changes nothing.
+  // Returns whether the machine needs the restart, or an error that says why it can't be restarted.
+  // Changes nothing.
   std::function<Result<bool>(Machine&)> is_needed;
   std::function<Status()> prepare;  // if set, it runs once, before the first restart
   std::function<Status(Machine&)> run;
@@ -134,7 +136,7 @@ class Rolling {
     const Error away{ErrorKind::unavailable,
                      "it isn't back in the cluster: see `journalctl -u skepd` on it"};
     if (machine.facts().state != "active") return fail(away);
-    // A manager answers this only when it has caught up with the leader.
+    // On a manager, this command succeeds only once the manager has caught up with the leader.
     if (node.is_manager && !machine.run("skep node inspect self")) return fail(away);
     SKEP_TRY_ASSIGN(const Node seen, read_node(manager_, node.id));
     return is_up(seen) ? Status() : fail(away);

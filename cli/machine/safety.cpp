@@ -14,7 +14,8 @@
 namespace skep::cli::machine {
 namespace {
 
-// With a restart delay this long, a service runs periodically. `skep status` has the same rule.
+// A service whose restart delay is at least this long is treated as one that runs periodically.
+// `skep status` uses the same rule.
 constexpr model::Nanoseconds kPeriodicDelayMin = std::chrono::minutes(1);
 
 int64_t count_members(const Nodes& nodes) {
@@ -51,7 +52,8 @@ Status keeps_quorum(const Nodes& nodes, const std::string& id) {
 }
 
 Status is_same_node(const Node& node, const Facts& machine) {
-  // A node that is stopped or locked doesn't tell its id, but its certificate names it.
+  // A stopped or locked daemon doesn't report its node id, so also look for the id in the machine's
+  // certificate.
   if (machine.node == node.id || machine.certificate.find(node.id) != std::string::npos) return {};
   if (node.is_absent && !machine.is_member()) return {};
   return fail(

@@ -8,8 +8,9 @@
 
 namespace skep::cli::machine {
 
-// Sorts nodes by how little their absence costs: those that are down, workers, followers, and the
-// leader. So a bad version shows on a worker first, and there is only one election.
+// Sorts nodes so that those the cluster can best spare come first: nodes that are down, then
+// workers, followers, and the leader. An upgrade in this order tries the new version on workers
+// before managers, and causes only one leader election.
 Nodes in_safe_order(Nodes nodes);
 
 // Whether the cluster has fewer than three managers, so that it can spare none.

@@ -18,7 +18,8 @@ namespace {
 namespace fs = std::filesystem;
 
 constexpr size_t kSocketPathBytesMax = 107;  // sockaddr_un::sun_path less its final zero
-// The longest socket name under a node's folder, which is a plugin's in run/plugins/.
+// The length of the longest socket name under a node's folder. The longest names are those of the
+// plugin sockets in run/plugins/.
 constexpr size_t kSocketNameBytes = 40;
 constexpr size_t kPrefixBytesMax = 10;  // also used in an interface name: 15 bytes at most
 

@@ -132,8 +132,9 @@ Status signal_all(const Layout& layout, const Node& node, int signal, bool wante
     std::map<pid_t, Process> remaining;
     for (const LabelledProcess& one : node_processes(layout, node)) {
       const bool blocked = layout.settings.ceph && one.process.state == 'D';
-      // Signal a blocked process here, as it isn't waited for below. When continuing, signal every
-      // process: one that isn't stopped may still have a SIGSTOP pending, which SIGCONT cancels.
+      // A process in uninterruptible sleep (`blocked`) isn't waited for below, so signal it here.
+      // When resuming the node, send SIGCONT even to running processes, to cancel any SIGSTOP that
+      // is still pending.
       if ((blocked || !wanted_stopped) && !send_signal(one.process, signal)) return false;
       if (blocked || (one.process.state == 'T') == wanted_stopped) continue;
       remaining[one.process.pid] = one.process;

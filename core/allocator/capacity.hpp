@@ -19,15 +19,17 @@ inline constexpr uint64_t kManagerBytesPerSlot = 8 << 10;
 // mount, the leader may have to read all of them in one batch.
 inline constexpr uint64_t kSharedMountsMax = 50'000;
 
-// Checks that the cluster stays within its limits (on slots, global services and shared mounts) if
-// a service's spec changes from `before` to `after`. `before` is null for a new service. A total
-// that is over its limit already passes if it doesn't grow. Errors: invalid.
+// Checks that the cluster stays within its limits (on slots, global services and mounts of shared
+// local volumes) if a service's spec changes from `before` to `after`. `before` is null for a new
+// service. A total that already exceeds its limit is accepted as long as it doesn't grow. Errors:
+// invalid.
 Status check_capacity(const store::View& view, const model::ServiceSpec* before,
                       const model::ServiceSpec& after);
 
-// Whether a request stores more data or replaces a spec. A replacement adds bytes too, because
-// tasks and revisions keep the old spec. But replacements may fill the store to twice its byte
-// limit, so that a service in a full cluster can still change its image or roll back.
+// Whether a request adds new data or replaces a spec. Replacing a spec also grows the store,
+// because tasks and revisions keep the old spec. Even so, replacements are allowed until the store
+// reaches twice its byte limit, so that a service can still change its image or roll back when the
+// store is full.
 enum class Storing : uint8_t { more, replacement };
 
 // Fails if Totals::stored_bytes is over its limit. Errors: invalid, with the limit.

@@ -32,17 +32,20 @@ namespace skep::dispatcher {
 // A point on the monotonic clock, supplied by the daemon.
 using Instant = std::chrono::nanoseconds;
 
-// How often per heartbeat the leader checks whether it has stalled. Shorter stalls go unnoticed.
+// How many times per heartbeat period the leader checks whether its own process has stalled. A
+// stall that is shorter than the interval between two checks goes unnoticed.
 inline constexpr int kChecksPerBeat = 10;
-// If most nodes fall silent together, the leader's own network is the likelier cause, so their
-// leases are extended by this many heartbeats. With the normal lease, that is 13 s, as in Docker.
+// If most nodes stop sending heartbeats at once, the fault is probably in the leader's own network.
+// The leader then waits this many extra heartbeat periods before it marks them down. Together with
+// the normal timeout, that makes 13 s, as in Docker.
 inline constexpr int kBeatsOfSuspicion = 10;
 // A heartbeat counts as late once this percentage of the heartbeat period has passed.
 inline constexpr int kLateBeatPercent = 125;
 // If most nodes' heartbeats are late at once, the expiry of leases is put off by this many
 // heartbeat periods, so that the nodes can reconnect.
 inline constexpr int kBeatsToReconnect = 2;
-// An outage is *wide* if at least this many nodes, and more than this share of all, are silent.
+// An outage counts as *wide* if at least kWideOutageNodesMin nodes, and more than
+// kWideOutagePercent percent of all nodes, have stopped sending heartbeats.
 inline constexpr size_t kWideOutageNodesMin = 10;
 inline constexpr size_t kWideOutagePercent = 75;
 // How long eviction is put off when nearly all nodes fail together. Machines can boot in that time.
@@ -53,12 +56,13 @@ inline constexpr std::chrono::milliseconds kCrowdGap{50};
 // The longest that a node waits to redial after a busy manager has refused it. The unit is
 // Timing::spread, the period over which the nodes of a large cluster stagger their connections.
 inline constexpr int kSpreadsPerPauseMax = 3;
-// When many nodes connect at once, a busy manager refuses some, so lease expiry is put off. It
-// resumes at most this many times Timing::spread after the last session of such a burst began. By
-// then, every refused node has dialled again.
+// When many nodes connect at once, a busy manager refuses some, so it temporarily stops marking
+// silent nodes as down. That pause ends at most kSpreadsAfterCrowd * Timing::spread after the last
+// node of the burst connected. By then, every refused node has tried again.
 inline constexpr int kSpreadsAfterCrowd = kSpreadsPerPauseMax + 1;
-// The longest that bursts of new sessions can delay a lease's expiry, in multiples of
-// Timing::spread. Without it, nodes that keep reconnecting could hide another node's failure.
+// A burst of new node sessions postpones the expiry of heartbeat leases. This limits that delay, in
+// multiples of Timing::spread, so that nodes that keep reconnecting can't hide another node's
+// failure.
 inline constexpr int kSpreadsOverdueMax = 20;
 // The most leases that expire in one check. If more are due, the next check is due at once.
 inline constexpr size_t kExpiriesMax = 128;

@@ -48,9 +48,10 @@ inline constexpr std::chrono::milliseconds kRestartLease{30'000};
 inline constexpr std::chrono::nanoseconds kAwayMax = std::chrono::minutes(10);
 // A daemon that stops tries this long to announce its restart.
 inline constexpr std::chrono::milliseconds kAnnounceMax{5'000};
-// If a manager has known no leader for longer than this, a skepd may have restarted without being
-// able to announce it. This is less than kAnnounceMax, because the manager needs an election
-// timeout to notice the loss of a leader, and the stopping skepd needs time to find the new one.
+// If a manager has known no leader for longer than this, some node's skepd may have given up
+// announcing its restart to the leader. A skepd tries that for kAnnounceMax. This limit is shorter,
+// because the manager needs an election timeout to notice the loss of a leader, and the stopping
+// skepd needs time to find the new one.
 inline constexpr std::chrono::milliseconds kLeaderlessMax{2'000};
 
 struct Timing {

@@ -30,8 +30,8 @@ struct NodeEntry {
   // The node's WireGuard key and its generation. Set only in entries of the topic kDirectory.
   std::string public_key = {};
   uint64_t key_generation = 0;  // from the cluster's spec; the node makes a new key when it changes
-  // Whether the node is up and answers probes through the unencrypted or the encrypted tunnel. Set
-  // only in entries of the topic kDirectory.
+  // Whether the node is up and answers probes through the unencrypted or the encrypted tunnel,
+  // respectively. Set only in the list of all networks and nodes (the topic kDirectory).
   bool probed_clear = false;
   bool probed_encrypted = false;
   std::string name = {};  // its host name, if it is probed
@@ -67,8 +67,8 @@ struct TaskEntry {
   NodeEntry node;
   model::Ipv4 address;  // on this network; in `ingress`, on its node's bridge
   bool serves = false;  // it takes new connections
-  // The task was started, has no health check, and isn't known to listen yet. It gets connections
-  // only while no task of its service has `serves` set.
+  // The task has started and has no health check, and it isn't yet known to be listening for
+  // connections. It gets connections only while no task of its service has `serves` set.
   bool starting = false;
   std::string hostname = {};  // from its spec, expanded; not in `ingress`
   // For a task that predates a service update: the service's DNS names on this network that are in

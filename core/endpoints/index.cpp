@@ -291,9 +291,9 @@ void Index::refresh_tasks() {
   }
 }
 
-// Decides whether the service's backends on down nodes keep their entries. They do if it has no
-// others: withdrawing them would only turn a short network outage into refused connections and
-// failed DNS lookups.
+// Decides whether the service's backends on down nodes stay in the index. They stay if the service
+// has no other backends, because removing them would only turn a short network outage into refused
+// connections and failed DNS lookups.
 void Index::settle(model::ServiceId service) {
   Tally& tally = tallies_.at(service);
   const bool serve = !tally.silent.empty() && tally.backends <= tally.silent.size();
@@ -410,7 +410,8 @@ Index::Entries Index::entries_of(const model::Service& service) const {
 }
 
 Index::Entries Index::entries_of(const model::Task& task) const {
-  // An ended task keeps its entries while it reserves addresses: its sockets may still be sending.
+  // An ended task stays in the index until its IP addresses are released, because its sockets may
+  // still be sending data.
   if (!task.node || (task.ended() && !task.status.reserves_addresses)) return {};
   if (!task.status.local_address && task.addresses.empty()) return {};
   const store::Row<model::Service> service = view_.service(task.service);

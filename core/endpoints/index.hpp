@@ -38,13 +38,15 @@ class Index {
   bool busy() const;
   // Whether follow() has read all rows that were in the store when this index was created.
   bool loaded() const { return loaded_; }
-  // The topic for published ports; none before the cluster is created.
+  // The topic to which nodes subscribe for the entries of published ports. It is unset before the
+  // cluster is created.
   Topic ingress() const { return ingress_; }
 
  private:
   using Entries = std::map<Topic, Entry>;  // of one row
 
-  // A summary of one service's tasks, so that deriving an entry doesn't have to read them all.
+  // A summary of one service's tasks, so that an entry of the endpoint index can be computed
+  // without reading all of those tasks.
   struct Tally {
     size_t backends = 0;
     std::set<model::TaskId> silent;  // backends on a node that is down, during their grace period
@@ -83,8 +85,9 @@ class Index {
   Topic ingress_;
   bool stands_in_ = false;  // ingress_ is a placeholder for a network that has no row
   bool loaded_ = false;
-  // The topics in which each row has an entry. Tasks aren't listed: their rows say which topics
-  // they may be in.
+  // Maps a store row's id to the topics in which the row has an entry. A topic is one network, or
+  // the list of all nodes and networks. Tasks aren't listed, because their possible topics can be
+  // read from the task itself.
   std::map<model::IdBits, std::vector<Topic>> topics_of_;
   std::map<model::ServiceId, Tally> tallies_;
 
@@ -102,7 +105,8 @@ class Index {
   std::map<Topic, std::map<model::IdBits, std::unique_ptr<Entry>>> changes_;  // null: removed
 };
 
-// The network state for nodes (entries.hpp) at one moment. The constructor reads all rows at once.
+// A snapshot of the network state that the managers send to nodes (see entries.hpp). The
+// constructor reads all rows of the store at once.
 class Snapshot {
  public:
   explicit Snapshot(const store::View& view);

@@ -30,18 +30,20 @@ struct SubsetMember {
 };
 using Subset = std::map<model::TaskId, SubsetMember>;
 
-// A hash that ranks `other` for the node `self`. The orders of different nodes are unrelated.
+// Hashes both ids into a sort key, by which the node `self` orders ids such as `other`. Each node
+// thus gets its own pseudo-random order.
 uint64_t rank_for(model::NodeId self, model::IdBits other);
 
 class Subsets {
  public:
-  // Records changed entries; call it with the result of each Table::apply(). Each changed task
-  // costs a few lookups.
+  // Notes which services have a changed task in `touched`, so that settle() chooses their backends
+  // again. Call it with the result of each Table::apply(). Each changed task costs a few lookups.
   void follow(const Table& table, const std::vector<Entry>& touched, model::NodeId self);
   // Updates which tasks of each service this node uses as backends (the service's *subset*), and
   // returns the services whose backends may have changed. Changes to other tasks cause no work.
   std::set<model::ServiceId> settle(const Table& table);
-  // The service's subset as of the last settle(). Empty for a service without tasks.
+  // The subset of the service's tasks that the last settle() chose as backends. Empty for a service
+  // without tasks.
   const Subset& of(model::ServiceId service) const;
 
  private:

@@ -20,12 +20,14 @@ namespace skep::endpoints {
 struct ServiceTasks {
   std::set<model::TaskId> ids;
   int serving = 0;
-  // The DNS names and ports that tasks keep from older specs, each with the count of such tasks.
+  // The DNS names and ports that some tasks still have from older specs of the service. Each is
+  // mapped to the number of tasks that have it.
   std::map<std::string, int> former_names;  // of the serving tasks
   std::map<model::PortConfig, int> own_ports;
 };
 
-// A node's copy of the entries of one topic. Returned pointers are valid until the next apply().
+// A node's copy of the managers' entries for one topic, which is either one network or the list of
+// all nodes and networks. Returned pointers are valid until the next apply().
 class Table {
  public:
   // Applies `change`. Returns the entries that it added or changed, with their new values, and

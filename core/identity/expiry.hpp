@@ -37,7 +37,8 @@ struct ExpiredCaller {
 // how to recover; unavailable while the node has a session.
 Result<model::Node> readmit(model::Node node, const ExpiredCaller& caller);
 
-// What an administrator can do about a node whose certificate expired this long ago, as one clause.
+// Returns advice for the administrator about a node whose certificate expired `expired_for` ago.
+// The text is a clause, for use inside a longer message.
 std::string expiry_advice(const model::Node& node, model::Nanoseconds expired_for);
 
 }  // namespace skep::identity

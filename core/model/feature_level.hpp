@@ -38,7 +38,8 @@ struct NewSetting {
 
 // The highest level that this binary supports, and a new cluster's initial level.
 extern const FeatureLevel kNewestFeatureLevel;
-// Every NewSetting that needs more than the base level. New fields are marked in codec/tables.cpp.
+// Lists the settings that require a feature level above the base level. The levels that new fields
+// require are declared in codec/tables.cpp instead.
 extern const std::span<const NewSetting> kNewSettings;
 
 // The oldest release of skep that supports the feature level. The string is never freed.

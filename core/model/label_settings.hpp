@@ -24,8 +24,9 @@ inline constexpr Nanoseconds kDrainDefault = std::chrono::milliseconds(250);
 // The drain time for a service behind the Traefik proxy. Traefik polls the list of tasks every 15
 // s, and may take 2 s more to stop sending connections to a task.
 inline constexpr Nanoseconds kDrainBehindTraefik = std::chrono::seconds(20);
-// Service label: how long after its node is declared down a task is replaced. The default applies
-// to tasks that keep data on the node; others are replaced at once.
+// The service label that sets how long to wait before replacing a task whose node was declared
+// down. Without the label, tasks that keep data on the node wait kNodeLossGraceDefault, and other
+// tasks are replaced at once.
 inline constexpr std::string_view kNodeLossGraceLabel = "skep.node-loss-grace";
 inline constexpr Nanoseconds kNodeLossGraceDefault = std::chrono::seconds(30);
 // Replaces kNodeLossGraceDefault if the node has shut down cleanly. It allows for a reboot, in
@@ -34,7 +35,8 @@ inline constexpr Nanoseconds kRebootGraceDefault = std::chrono::minutes(10);
 // Service label: the services that must be up before a new version starts, as in
 // "db:healthy,migrate:completed". core/update/conditions.hpp says when a condition is met.
 inline constexpr const char* kDependsOnLabel = "skep.depends-on";
-// Service label: what a slot does when it can't run on the node that has its local volumes.
+// The service label that says what happens if a replica can't run on the node that has its local
+// volumes.
 inline constexpr std::string_view kVolumesLabel = "skep.volumes";
 // Label of a global service: with the value "stay", it also runs on drained and paused nodes. A
 // storage plugin needs that, because it unmounts the volumes of the tasks that leave.

@@ -74,7 +74,8 @@ struct TaskVolume {
   bool operator==(const TaskVolume&) const = default;
 };
 
-// Which volumes a node loses access to when the driver fences it. The numeric values are persisted.
+// Which volumes a node can no longer use after the driver has fenced the node, that is, cut off its
+// access to the storage. The numeric values are persisted.
 enum class VolumeFence : uint32_t {
   none,    // the driver can't fence
   volume,  // that one volume

@@ -43,16 +43,16 @@ std::string label_value(const Labels& labels, std::string_view name);
 
 struct Meta {
   uint64_t version = 0;  // raft index of the last change
-  // The version that set the current spec; later versions changed only status. 0: same as
-  // `version`.
+  // The value that `version` had when the spec last changed; later changes affected only the
+  // status. Zero stands for the current `version`.
   uint64_t same_spec_since = 0;
   WallTime created_at;
   WallTime updated_at;
   bool operator==(const Meta&) const = default;
 
   uint64_t spec_since() const { return same_spec_since != 0 ? same_spec_since : version; }
-  // Whether a client that read the row at version `read` has seen its current spec. Version 0 is
-  // not committed yet, so no client has seen it.
+  // Whether a client that read the row at version `read` has seen the row's current spec. A row
+  // whose own `version` is 0 isn't committed yet, so no client has seen it.
   bool has_spec_of(uint64_t read) const {
     return version != 0 && spec_since() <= read && read <= version;
   }
@@ -158,8 +158,9 @@ struct NodeSpec {
   Labels labels;
   NodeRole role = NodeRole::worker;
   NodeAvailability availability = NodeAvailability::active;
-  // Where `skep machine` logs in: [USER@]HOST[:PORT]. Empty in an update: unchanged, because
-  // Docker's client drops the fields that it doesn't know.
+  // The SSH address at which `skep machine` logs in to the node: [USER@]HOST[:PORT]. An update that
+  // leaves it empty keeps the old value, because Docker's client drops the fields that it doesn't
+  // know.
   std::string ssh_target{};
   bool operator==(const NodeSpec&) const = default;
 };
@@ -406,15 +407,16 @@ struct TaskSpec {
   std::optional<RestartPolicy> restart;  // absent: defaults
   std::optional<Placement> placement;
   std::optional<LogDriver> log_driver;
-  // The cluster's default log driver when this template was stored, if the template names none. Set
-  // by the API, never shown.
+  // If this task template names no log driver, this holds the cluster's default log driver from the
+  // time the template was stored. The API sets it, but never shows it to clients.
   std::optional<LogDriver> cluster_log_driver{};
   std::vector<NetworkAttachment> networks;
   uint64_t force_update = 0;
   std::string runtime;        // "" or "container"
   std::string registry_auth;  // base64url JSON as the client sent it; never shown
-  // If set, binds of Docker's socket and data folder mount those very paths, instead of skep's
-  // equivalents (docker_paths.hpp). Set by the API, never shown to clients.
+  // If set, a bind mount of Docker's socket or data folder mounts that host path as written.
+  // Otherwise it is redirected to skep's own socket or folder (docker_paths.hpp). Set by the API,
+  // never shown to clients.
   bool binds_host_paths = false;
   bool reads_api_only = false;  // a bound API socket has the role `read`; also set by the API
   // A copy of the service's host-mode ports, since they are part of a task's definition. Set by the
@@ -503,8 +505,8 @@ struct Service {
   std::string name;                    // copied from the spec, so name lookups need no spec row
   uint64_t spec_version = 1;           // incremented on each spec change
   uint64_t previous_spec_version = 0;  // what a rollback returns to; 0: none
-  // The current or most recent rollout. A spec change that replaces no task clears it, unless there
-  // is an earlier rollout to continue.
+  // The current or most recent rollout (an update or rollback, for example). This field is cleared
+  // by a spec change that replaces no task, unless an earlier rollout still has to be continued.
   std::optional<Rollout> rollout;
   // What the leader has allocated: a port number for each ingress port, and a virtual IP on each
   // overlay unless the endpoint mode is dnsrr.
@@ -515,7 +517,7 @@ struct Service {
   bool operator==(const Service&) const = default;
 };
 
-// The key of a spec row.
+// Identifies one stored version of a service's spec.
 struct SpecKey {
   ServiceId service;
   uint64_t version = 0;
@@ -626,19 +628,20 @@ struct Slot {
 struct MadeFor {
   // A rollout created or adopted the task, so its failure counts against that rollout.
   bool rollout = false;
-  // The task runs a spec that has started before. So it waits for no dependency, and starts from an
-  // image that the node already has, without asking the registry.
+  // The task runs a spec that has been started before. Such a task doesn't wait for the services
+  // that it depends on, and uses an image that the node already has without asking the registry.
   bool restart = false;
   bool operator==(const MadeFor&) const = default;
 };
 
 // Why the managers are stopping a task, or are about to. Each flag can be cleared independently.
 struct StopsFor {
-  // A rebalance will move the task, so it counts as outdated. Cleared if the rebalance ends first.
+  // Set if a rebalance will move the task to another node. The task then counts as outdated, as in
+  // a rolling update. Cleared if the rebalance ends before it has moved the task.
   bool rebalance = false;
-  // The task stops once its replacement is ready to take over. It keeps its reservation until it
-  // terminates, but doesn't count towards its node's load. Cleared if the service reverts to the
-  // task's spec.
+  // The task stops once its replacement is ready to take over. Its resources stay reserved until it
+  // terminates, but it doesn't count towards its node's load. This flag is cleared if the service
+  // goes back to the spec that this task runs.
   bool successor = false;
   // The task was told to stop because its node is down. If the node returns before a replacement
   // has taken over, the stop is withdrawn.
@@ -670,13 +673,14 @@ struct Task {
   std::vector<GenericResource> generic_resources{};  // its node's units, assigned at placement
   std::vector<TaskVolume> volumes{};                 // its cluster volumes; set at placement
   bool gave_up = false;                              // its restart policy allowed no successor
-  // The task's local volumes whose current data the managers expect on its node; set at placement.
+  // The task's local volumes whose current data should already be on the task's node, as far as the
+  // managers know. Set when the task is placed on a node.
   std::vector<std::string> expected_volumes{};
   // Whether the task waits if one of `expected_volumes` is missing. Set if the task was placed on a
   // replacement machine: a new node with the host name of the node that had the volumes.
   bool awaits_expected_volumes = false;
-  // The node on which a shutdown interrupted the slot's last task, if that task kept data there.
-  // This task waits for that node to boot.
+  // Set if the slot's previous task was interrupted by its node's shutdown and kept data on that
+  // node. This task then waits for that node to boot again.
   NodeId returns_to{};
   bool operator==(const Task&) const = default;
 
@@ -701,8 +705,9 @@ struct VolumeClaim {
   std::string volume;
   NodeId node;           // none: the machine has yet to join
   std::string hostname;  // of `node`, which may have been removed since
-  // The slot's last move: the host name of the node that it left, and its first task on `node`.
-  // Both are unset if it never moved. `moved_task` is also unset if the data was moved too.
+  // If the slot has moved between nodes: the host name of the node that it last left, and the
+  // slot's first task on `node`. Both are unset if the slot never moved. `moved_task` is also unset
+  // if the volume's data was moved along with the slot.
   std::string former_hostname{};
   TaskId moved_task{};
   bool operator==(const VolumeClaim&) const = default;
@@ -722,7 +727,8 @@ struct Subnet {
 // The default driver of a cluster's networks. Each node's configuration says which plugin it is.
 inline constexpr const char* kOverlayDriver = "overlay";
 
-// What a cluster network's driver knows about the other nodes (sdk/include/skep/network.h).
+// Whether a cluster network's driver is told about the endpoints on other nodes
+// (sdk/include/skep/network.h).
 enum class NetworkScope : uint8_t {
   global,  // it is told their endpoints, as an overlay is; services have virtual IPs
   swarm,   // nothing, as with macvlan; a service's name resolves to its tasks

@@ -39,7 +39,8 @@ struct Rollout {
   // The rollout's spec is a valid rollback target. Either it ran for the monitoring period with no
   // old task left, or it had run before this rollback or rebalance.
   bool reached = false;
-  // The rollout stops after this many slots, until it is promoted; 0: no limit.
+  // In a canary update, the rollout pauses after updating this many slots, until the user runs
+  // `skep service promote`. 0 means no limit.
   uint64_t canary = 0;
   // How many slots should run a new task, and how many of them don't. Set once the rollout is
   // completed or awaits promotion.
@@ -76,7 +77,8 @@ bool is_rebalancing(const Service& service);
 bool is_paused(const Service& service);
 // Whether the service's update is limited to a few slots.
 bool has_canary(const Service& service);
-// Whether new tasks may get an old spec, because of a canary or an unmet dependency
+// Whether new tasks may still be created from an old spec, because the update is limited to a few
+// slots (a canary) or waits for a service that this one depends on
 // (core/orchestrator/versions.hpp).
 bool keeps_old_version(const Service& service);
 // Whether the service has converged on its current spec. Only then may the next update use that

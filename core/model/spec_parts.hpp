@@ -100,8 +100,9 @@ struct RestartPolicy {
   bool operator==(const RestartPolicy&) const = default;
 };
 
-// A max_attempts above this is treated as unlimited. Restarts are counted by keeping a slot's ended
-// tasks, so 1 000 000, which users write to mean "for ever", would fill the managers' memory.
+// A max_attempts above this is treated as unlimited. The managers count a replica's restarts by
+// keeping its ended tasks, so a value such as 1 000 000, which users write to mean "for ever",
+// would fill their memory.
 inline constexpr uint64_t kCountedAttemptsMax = 256;
 
 // The limit on restarts that is in force, or 0 for none. Pure; any thread.

@@ -22,7 +22,8 @@ struct PlatformManifest {
 // An image that the managers store for the nodes (core/requests/image_requests.hpp).
 struct StoredImage {
   std::string name;  // in full, with a tag
-  // These three describe its only manifest, or else the index of its manifests.
+  // The next three fields describe the image's manifest or, if the image has several manifests,
+  // their index.
   std::string digest{};  // "sha256:..."
   std::string media_type{};
   int64_t manifest_size = 0;                  // bytes

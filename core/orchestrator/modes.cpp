@@ -102,7 +102,8 @@ std::optional<Slot> Census::next_to_fill(const model::Mode& mode) {
 std::optional<Slot> Census::next_to_remove(const model::Mode& mode) {
   const auto* service = std::get_if<model::Replicated>(&mode);
   if (!service || size() <= service->replicas) return std::nullopt;
-  // With local volumes, remove the highest slot: scaling up and down must keep the original data.
+  // If the service has local volumes, remove the slot with the highest number. Scaling up and back
+  // down then keeps the original slots, and thus their data.
   if (has_data_ || service->replicas == 0) return slots_.rbegin()->first;
   if (excess_.empty()) choose_excess(service->replicas);
   const Slot slot = excess_.back();

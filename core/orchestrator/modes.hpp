@@ -49,8 +49,9 @@ class Census {
   // Records a slot's state in the census. Call it for each slot, and again when the slot changes.
   void record(const store::View& view, model::Slot slot, const SlotRows& rows);
 
-  // The slot that should get a task next, or be removed next; nullopt if the mode asks for none.
-  // The first next_to_remove() sorts all slots to choose the excess ones.
+  // These return the next slot to create a task in, and the next slot to remove; nullopt if the
+  // service's `mode` (such as its replica count) requires no such change. The first call of
+  // next_to_remove() sorts all slots to choose the excess ones.
   std::optional<model::Slot> next_to_fill(const model::Mode& mode);
   std::optional<model::Slot> next_to_remove(const model::Mode& mode);
 

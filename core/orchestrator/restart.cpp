@@ -93,8 +93,9 @@ model::Nanoseconds longest_stop(const store::View& view, const Task& task) {
       spec ? spec->task.container.stop_grace_period.value_or(model::Nanoseconds(0))
            : model::Nanoseconds(0);
   const model::Nanoseconds drain = spec ? spec->settings.drain_time : model::kDrainDefault;
-  // Allow the stop grace period, any drain time beyond the default, and a margin of half of
-  // kOldTaskWaitMax. The margin already covers the default drain time.
+  // The wait for the old task is the sum of its stop grace period, its drain time, and a margin of
+  // kOldTaskWaitMax / 2. The default drain time is subtracted, because the margin already covers
+  // it.
   return std::max(kOldTaskWaitMax, drain - model::kDrainDefault + grace + kOldTaskWaitMax / 2);
 }
 
@@ -122,9 +123,9 @@ Task make_next_task(const store::View& view, const model::Service& service, mode
   const std::optional<uint64_t> version = version_for(view, service, slot, before);
   if (!version) return next;
   next.spec_version = *version;
-  // A task marked as a restart waits for no dependency, and uses the node's image without asking
-  // the registry. So mark a task of the current spec only if an earlier task of that spec got its
-  // image.
+  // A task with made_for.restart set doesn't wait for the services that it depends on, and uses the
+  // node's copy of the image without asking the registry. For the current spec, that is safe only
+  // if an earlier task of the same spec has already obtained the image.
   const bool had_image = before && (before->made_for.restart || before->status.container);
   next.made_for.restart = model::keeps_old_version(service) ||
                           (had_image && view.spec_of(*before)->task == view.spec_of(service)->task);
@@ -261,7 +262,8 @@ void restart(store::Draft& draft, const Task& task, RestartCause cause, model::W
   }
   // If the old task's own restart delay hasn't passed yet, its replacement waits for that too.
   const model::WallTime start_at = std::max(now + delay, task.start_at);
-  // A task waiting in READY never ran, so its successor waits for the same task that it waited for.
+  // The new task must wait for any predecessor that may still be running. If the replaced task was
+  // held in READY, it never ran, so wait for that task's own predecessor instead.
   const model::TaskId maybe_running = task.desired == TaskState::ready ? task.start_after : old->id;
   const store::Row<Task> before = maybe_running ? draft.task(maybe_running) : nullptr;
   const bool must_wait = before && !presumed_stopped(draft, *before);

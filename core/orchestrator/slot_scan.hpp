@@ -18,8 +18,9 @@ class SlotScan {
     if (reached_end_ || (last_ && slot <= *last_)) changed_.insert(slot);
   }
 
-  // Calls `read(slot)` for each slot that is unread or has changed, even if it has no task left.
-  // Returns false if the budget ran out first.
+  // Calls `read(slot)` for each slot of the service that this scan hasn't visited yet or that has
+  // changed since, even if the slot has no task left. Returns false if the work limit `budget` was
+  // reached first.
   template <class Read>
   bool catch_up(const store::View& view, model::ServiceId service, store::Budget& budget,
                 const Read& read) {

@@ -31,9 +31,10 @@ std::optional<uint64_t> version_for(const store::View& view, const model::Servic
   }
   const uint64_t previous = service.previous_spec_version;
   if (model::has_canary(service)) return previous;  // the current version would add a canary
-  // The current version is waiting for a dependency. An added replica waits too, but a task that
-  // replaces another runs the previous version meanwhile. So does a global service's task, whose
-  // slot may be vacant only because its node was down.
+  // The current spec version is waiting for a service that it depends on. A newly added replica
+  // waits too, but a task that replaces another runs the previous version meanwhile. A global
+  // service's task also runs the previous version, because its node may lack a task merely from
+  // having been down.
   if ((before || slot.node) && can_start(view, {service.id, previous})) return previous;
   return std::nullopt;
 }

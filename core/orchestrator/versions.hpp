@@ -19,7 +19,8 @@ namespace skep::orchestrator {
 std::optional<uint64_t> version_for(const store::View& view, const model::Service& service,
                                     model::Slot slot, const model::Task* before);
 
-// Whether the task gets no node until the service's dependencies are met.
+// Whether the task can't be scheduled yet, because its service is waiting for the services that it
+// depends on.
 bool is_blocked(const model::Service& service, const model::Task& task);
 
 // Whether the task is a canary: the service awaits a promotion, and the task's spec version is

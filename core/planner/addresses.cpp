@@ -214,7 +214,7 @@ class Addresses final : public Module {
     model::Ipv4 last;
     std::set<Claim> waiting;
     std::map<model::ServiceId, size_t> tasks;  // tasks with an address here, per service
-    // The ended tasks that still have an address here, oldest first.
+    // For each node, the ended tasks that still hold an address in this network, oldest first.
     std::map<model::NodeId, std::set<std::pair<model::WallTime, model::TaskId>>> ended;
     size_t ended_max = 0;  // the limit on `ended` for one worker, once the network is full
   };
@@ -481,7 +481,8 @@ class Addresses final : public Module {
     return found == pools_.end() ? nullptr : &found->second;
   }
 
-  // Returns null unless the network exists and has NetworkScope::swarm, as a macvlan network does.
+  // Returns the address allocation state of a network with NetworkScope::swarm, such as a macvlan
+  // network. Returns null for any other network, and for one that doesn't exist.
   Lan* lan_of(model::NetworkId network) {
     const auto found = lans_.find(network);
     return found == lans_.end() ? nullptr : &found->second;

@@ -47,8 +47,9 @@ class DueSet {
     if (deferred_.insert(key).second) backlog_.push_back(key);
   }
 
-  // Calls `check(key, budget)` for the new keys in order, and then for the backlog round-robin.
-  // `check` returns whether it is done with the key, and must make progress if any budget is left.
+  // Calls `check(key, budget)` for each newly added key in order, and then round-robin for the keys
+  // that were deferred. `check` returns true if it has finished the key; otherwise the key is
+  // deferred. `check` must make progress if any budget is left.
   template <class Check>
   void work_off(const store::Draft& draft, Batch& batch, const Check& check) {
     const auto attempt = [&](Key key, size_t share, size_t& allowance) {

@@ -22,7 +22,8 @@ class Deadlines {
   void set(model::TaskId task, std::optional<model::WallTime> when, model::TaskId other = {});
   void erase(model::TaskId task);
 
-  // Call it when the task `other` ends or is told to stop. Makes the tasks that wait for it due.
+  // Call this when the task `other` ends or is told to stop. The tasks that were waiting for
+  // `other` become due immediately.
   void over(model::TaskId other);
   // Returns the due tasks in id order. A task whose deadline has passed is returned by every call
   // until erase() or set(). Each such task's estimated cost (View::weight_of()) is subtracted from

@@ -59,7 +59,8 @@ model::WallTime end_of_grace(const store::View& view, const Task& task,
   const store::Row<model::Service> service = view.service(task.service);
   if (!service) return {};
   const auto label = view.spec_of(*service)->settings.node_loss_grace;
-  // A job's task gets the grace period even without data: a migration, say, must not run twice.
+  // A job's task gets the grace period before it is replaced even if it stores no data. It may
+  // still be running, and work such as a database migration must not run twice.
   return scheduler::end_of_grace(node, label,
                                  service->job || keeps_data(task, *view.spec_of(task)));
 }
@@ -184,8 +185,9 @@ class Evictions final : public Module {
         before->status.down_since != after->status.down_since) {
       view.each_task_of_node(id, [&](const store::Row<Task>& task) { due_.insert(task->id); });
     }
-    // Check the constraints of the node's tasks again if the node's properties have changed. Do so
-    // too if it was down: its evicted tasks may run again, and weren't checked in the meantime.
+    // Recheck the placement constraints of the node's tasks if the node's properties have changed.
+    // Also recheck them if the node was down, because the tasks evicted from it may now run again,
+    // and their constraints weren't checked while it was down.
     const bool changed =
         after && (!before || before->description != after->description ||
                   before->spec.availability != after->spec.availability || before->is_down() ||
@@ -198,10 +200,10 @@ class Evictions final : public Module {
     const model::VolumeClaim& claim = *change.after;
     if (const auto user = view.service_by_name(claim.service))
       due_.merge(wake(user->id, claim.slot));
-    // When a new machine joins under the host name of a node that has left, node_of() maps the old
-    // node's claims to that machine, and tasks there may wait for the volume's data. If the claim
-    // now points elsewhere, recheck all those tasks. They need not be of the claim's slot: the
-    // volume may be shared, or the service renamed.
+    // If a new machine joins under the host name of a node that has left, node_of() maps the old
+    // node's volume claims to the new machine, where tasks may then wait for the volume's data. If
+    // this claim has now moved to another node, recheck all those waiting tasks. They may belong to
+    // other slots than the claim does, because the volume may be shared or the service renamed.
     const auto former = change.before ? scheduler::node_of(view, *change.before) : nullptr;
     if (!former || former->id == change.before->node || former == scheduler::node_of(view, claim))
       return;
@@ -277,8 +279,9 @@ class Evictions final : public Module {
     } else if (live && orchestrator::must_leave_node(draft, task)) {
       check_leaving(draft, task, now);
     } else if (may_await_volumes(task)) {
-      // The task waits for a missing volume. Replace it once the operator gives up the data (policy
-      // `move`), or points the slot to a copy on another node.
+      // The task is waiting for a missing volume. Replace the task once the operator either accepts
+      // the loss of the data by setting the volume policy `move`, or assigns the task's slot to
+      // another node that has a copy.
       const std::optional<scheduler::VolumeNode> volume_node =
           scheduler::volume_node_of(draft, task);
       const bool has_moved =

@@ -56,8 +56,9 @@ class Module {
 // How long a freed IP address stays unused. Any positive delay puts its release and its reuse into
 // separate planner runs; this one also gives the nodes time to learn of the release.
 inline constexpr model::Nanoseconds kAddressReuseDelay = std::chrono::milliseconds(100);
-// How many unused volume claims are kept: a few megabytes. Older unused claims are deleted each
-// time that this many new claims have been added.
+// How many unused VolumeClaims (records of which node has a slot's volume) are kept. They take a
+// few megabytes. Older unused claims are deleted each time that this many new claims have been
+// added.
 inline constexpr size_t kUnusedClaimsKept = 10'000;
 
 // These create the planner modules (see each one's source file). `ids` must outlive the module.

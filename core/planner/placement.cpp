@@ -101,7 +101,8 @@ class Placement final : public Module {
     retry_all_ |= indexes_.shared.on_service(view, change);
     const auto& [before, after] = change;
     if (!before || !after) return;
-    // Without ports the service's tasks no longer need a node with a balancer.
+    // If the service has stopped publishing ports, retry placing the pending tasks: its tasks can
+    // now also run on nodes that have no load balancer.
     retry_all_ |= !before->ports.empty() && after->ports.empty();
     // Try to place the service's pending tasks again after any change of its spec. Even a label or
     // the replica count can decide whether a task must keep waiting for the node that has its local
@@ -170,8 +171,9 @@ class Placement final : public Module {
     bool retry = false;             // all tasks are to be tried again
     std::optional<store::TasksBySlot::key_type> retry_from;  // a retry is under way
 
-    // The next tasks for the scheduler to place: up to `count` that it hasn't tried yet, and during
-    // a retry of the whole group, up to `count` more.
+    // Returns the next tasks for the scheduler to place: up to `count` that it hasn't tried yet.
+    // While all of this group's waiting tasks are being retried, also returns up to `count` of
+    // those.
     store::TasksBySlot take_batch(size_t count) {
       if (!retry_from && std::exchange(retry, false)) retry_from.emplace();
       store::TasksBySlot batch;

@@ -33,14 +33,15 @@ Modules standard_modules(model::IdSource& ids);
 
 class Planner {
  public:
-  // `batch_reads` is each module's work budget. Tests lower it to split small changes into batches.
+  // `batch_reads` limits how much work, counted in row reads, each of the planner's modules does in
+  // one batch. Tests lower it so that even small changes take several batches.
   explicit Planner(model::IdSource& ids, size_t batch_reads = kBatchReads)
       : Planner([&ids] { return standard_modules(ids); }, batch_reads) {}
   explicit Planner(std::function<Modules()> make_modules, size_t batch_reads = kBatchReads)
       : make_modules_(std::move(make_modules)), batch_reads_(batch_reads), loading_(Loading()) {}
 
-  // Discards all state and rebuilds it from `view`; the next run() checks everything. Required
-  // before the first run(), and after a draft is dropped.
+  // Discards all state and rebuilds it from `view`; the next run() checks everything. Call it
+  // before the first run(), and whenever the changes of a run() are discarded instead of committed.
   void reset(const store::View& view);
   // Like reset(), but in steps: after invalidate(), call load() until it returns true. `view` must
   // not change between those calls. Freeing the planner's old modules is slow, so invalidate()
@@ -53,7 +54,7 @@ class Planner {
   // the draft and call reset().
   Status run(store::Draft& draft, model::WallTime now);
 
-  // Whether the last batch has left work for the next.
+  // Whether the last run() has left work undone, so that run() must be called again.
   bool unfinished() const { return unfinished_; }
 
   // When run() must be called again even if nothing changes; nullopt: never.

@@ -93,9 +93,9 @@ class Updates final : public Module {
       requests::forget_empty_stack(draft, stack);
     for (; !by_time_.empty() && by_time_.begin()->first <= now; by_time_.erase(by_time_.begin()))
       due_.insert(by_time_.begin()->second);
-    // Offer the capacity freed on these nodes to updates that lack room. Spend at most half of the
-    // batch's backlog budget on that, so that the updates below advance even if there are many
-    // nodes.
+    // Offer the resources freed on nodes to rolling updates that are waiting for resources. Spend
+    // at most half of this batch's work budget (`backlog`) on that, so that enough is left to
+    // advance the updates below, even if there are many nodes.
     const size_t kept = batch.backlog / 2;
     batch.backlog -= kept;
     freed_.work_off(draft, batch, [&](model::NodeId node, store::Budget& budget) {

@@ -15,8 +15,8 @@ namespace {
 // These two limits keep the text in the answer to a probe (Survey::note()) below 4096 bytes.
 constexpr size_t kLostTasksMax = 120;
 constexpr size_t kRumoursMax = 24;
-// For how many probe rounds this node gossips that a node's state has changed. In a third of that
-// time, the change reaches 10 000 nodes.
+// When a node's state changes, this node passes the news on with its probes for this many rounds. A
+// third as many rounds are enough for such gossip to reach 10 000 nodes.
 constexpr uint64_t kRoundsOfChanges = 15;
 // Normally the leader decides which tasks get traffic. After this many probe rounds without a
 // manager, a node decides for itself to stop routing to tasks that its probes show to be dead. A
@@ -25,8 +25,8 @@ constexpr uint64_t kRoundsBeforeWithdrawing = 3;
 // In each probe round, a node with a confirmed fault is probed again by about this many nodes.
 constexpr size_t kRechecksPerRound = 30;
 
-// Returns the sort key for the order in which node `self` probes the other nodes. Each node uses a
-// different order, so that the gossip that the probes carry spreads fast.
+// Returns the sort key for the order in which node `self` probes the other nodes. Probes also pass
+// news from node to node, which spreads faster because each node uses a different order.
 auto place_in_sweep(model::NodeId self) {
   return [self](model::NodeId other) { return endpoints::rank_for(self, other.bits); };
 }

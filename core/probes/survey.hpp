@@ -65,10 +65,11 @@ struct Fault {
 struct Losses {
   std::set<model::NodeId> silent{};
   std::map<model::NodeId, std::set<model::TaskId>> tasks{};  // by the node that has listed them
-  // The nodes in `silent` or `tasks` whose loss counts as certain, because it has lasted 15 probe
-  // rounds. Their lost tasks are removed from the balancer; other lost tasks keep their open
-  // connections. If this node reaches no other node and no manager, a silent node isn't listed: the
-  // whole network may be down, and open connections can survive that.
+  // The nodes that have been in `silent` or `tasks` for 15 probe rounds, after which the failure
+  // counts as certain. Their failed tasks are removed from the balancer, whereas those of other
+  // nodes keep their open connections. If this node reaches no other node and no manager, nodes
+  // that don't answer aren't listed here: the whole network may be down, and open connections can
+  // survive that.
   std::set<model::NodeId> settled{};
   bool operator==(const Losses&) const = default;
 };

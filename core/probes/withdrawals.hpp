@@ -25,7 +25,8 @@ class Withdrawals {
   // what the managers sent. Scans the table unless `losses` is empty.
   std::vector<endpoints::Entry> apply(endpoints::Table& table, const endpoints::Change& change,
                                       const Losses& losses);
-  // Returns `table` as the managers sent it, with the withdrawn tasks restored.
+  // Returns `table` as the managers sent it, by restoring the tasks that apply() has taken out of
+  // service.
   endpoints::Table as_sent(endpoints::Table table) const;
 
  private:

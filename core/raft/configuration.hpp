@@ -46,9 +46,10 @@ struct Configuration {
   std::vector<RaftId> voters;    // sorted, unique
   std::vector<RaftId> learners;  // sorted, unique, and disjoint from the voters
   std::vector<RaftId> outgoing;  // the old voters, sorted and unique; may overlap the other lists
-  // Each voter's disk, sorted by member, at most one each. A member is listed from the entry that
-  // makes it a voter until it leaves. Its votes and acknowledgements count only if they come from
-  // that disk, across leader changes and restarts (docs/decisions/0009).
+  // The id of each voter's disk, sorted by member, with at most one id per member. A member is
+  // listed from the log entry that makes it a voter until it leaves the group. Its votes and
+  // acknowledgements count only if they carry that disk id, even after leader changes and restarts
+  // (docs/decisions/0009).
   std::vector<MemberDisk> disks = {};
   bool operator==(const Configuration&) const = default;
 

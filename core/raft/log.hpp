@@ -79,8 +79,9 @@ class Log {
   // Requires: no batch is in flight, and `at` has a higher index than the log's current snapshot.
   void take_installation(Epoch epoch, const SnapshotPointer& at);
   bool installing() const { return in_flight_ && in_flight_->install; }
-  // Marks the batch of `epoch` durable. Returns false and does nothing if another batch is in
-  // flight. After an installation the log is empty and starts at its snapshot.
+  // Marks the batch of writes identified by `epoch` as durable. Returns false and does nothing if
+  // that isn't the batch being written. If the batch installed a snapshot, the log is then empty
+  // and starts at that snapshot.
   bool complete_batch(Epoch epoch);
 
   // Call when a snapshot through `index` is durable. Drops the entries that it covers, except for

@@ -119,7 +119,8 @@ void Raft::replicate_to(RaftId id, Progress& member, Tick now, Output& out) {
     member.sent(last, bytes);
     told = true;
   }
-  // Followers serve reads too, so notify them of a commit even without entries.
+  // Followers serve reads too, so send them the new commit index even if there are no log entries
+  // to send.
   if (!told && member.state() == ProgressState::replicate &&
       member.commit_sent < std::min(commit_, member.next().previous())) {
     send_append(id, member, member.next().previous(), {}, out, true);

@@ -51,7 +51,8 @@ inline constexpr size_t kAppendEntriesMax = 1024;
 // Limits on unacknowledged append messages per member.
 inline constexpr size_t kInFlightMessagesMax = 64;
 inline constexpr size_t kInFlightBytesMax = 8 << 20;
-// A leader whose disk stalls for this long yields to a member with a better disk.
+// If a leader's disk write stalls for this long, the leader transfers its leadership to a member
+// whose disk works better.
 inline constexpr uint64_t kPersistStallTicks = kElectionTicksMax;
 // A learner may become a voter once it is at most this many entries behind.
 inline constexpr uint64_t kCaughtUpEntries = 1000;
@@ -315,7 +316,8 @@ struct Output {
   std::vector<Message> messages;
   std::vector<ReadChunk> read_chunks;
   std::optional<StoreChunk> store_chunk;
-  // The installed snapshot is durable: the state machine is loaded from it before `committed`.
+  // Set once an installed snapshot is durable. The caller must load the state machine from that
+  // snapshot before it applies the entries in `committed`.
   std::optional<SnapshotPointer> load_snapshot;
   std::vector<Committed> committed;
   std::vector<Dropped> dropped;

@@ -55,8 +55,9 @@ bool uses_file(const store::View& view, const model::Service& service, const mod
   if (named_in(service.spec_version)) return true;
   if (std::ranges::none_of(view.specs_of(service.id), has_file)) return false;
   const bool is_changing = service.rollout && !service.rollout->completed_at;
-  // Only an older spec refers to the file. That matters during a rollout, and for a global service,
-  // which may keep old tasks on paused or unreachable nodes even after its update.
+  // Only an older version of the service's spec refers to this config or secret. It may still be in
+  // use if a rollout is unfinished, or if the service is global: a global service may keep old
+  // tasks on paused or unreachable nodes even after its update.
   if (!is_changing && !model::is_global(view.spec_of(service)->mode)) return false;
   const std::optional<model::UpdateConfig>& update = view.spec_of(service)->update;
   const bool may_roll_back = is_changing && service.rollout->is_active() &&

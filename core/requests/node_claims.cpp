@@ -109,8 +109,9 @@ std::string granted_hostname(const store::View& view, const model::Node& node,
   return hostname_owner(view, node, suffixed) ? node.id.str() : suffixed;
 }
 
-// Another node that the storage system knows as `name`, and that fencing `name` would lock out.
-// Null if there is none, or if the name belongs to `node`.
+// Returns the node, other than `node`, that the storage system knows as `name`. That node would
+// lose its access to the storage if `name` were fenced. Returns null if there is no such node, or
+// if the name belongs to `node`.
 store::Row<model::Node> storage_name_owner(const store::View& view, const model::Node& node,
                                            const std::string& name) {
   if (name.empty() || name == node.status.address || name == node.id.str()) return nullptr;
@@ -126,8 +127,9 @@ store::Row<model::Node> storage_name_owner(const store::View& view, const model:
   return nullptr;
 }
 
-// Sets the node's host name. Also resets its status message, which may say that a name it asked for
-// was refused. A refusal that still applies returns with the node's next description.
+// Sets the node's host name. Also resets its status message, which may say that a requested name
+// was refused. If that name is still refused, the message is set again when the node next reports
+// its description.
 void give_hostname(model::Node& node, const std::string& name) {
   node.description.hostname = name;
   if (node.is_ready()) node.status.message = node.description.error;

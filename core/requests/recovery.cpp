@@ -22,8 +22,9 @@ Status recover_as_sole_manager(store::Draft& draft, model::Node survivor) {
     const bool was_manager =
         node->manager || node->spec.role == NodeRole::manager || node->role == NodeRole::manager;
     // A node may have renewed its certificate since this row was written. Managers reject a
-    // certificate that expires before the recorded one. So if the recorded expiry is too late (a
-    // wrong clock, or a lifetime shortened since), forget the recorded key to let the node back in.
+    // certificate that expires before the one in the row. If the row's expiry is too late (because
+    // a clock was wrong, or the certificate lifetime was shortened since), they would reject the
+    // renewed certificate. Clear the row's key digest in that case, so that the node can reconnect.
     const bool hides_renewals =
         node->certificate_expires_at > node->meta.updated_at + cluster.spec.node_cert_expiry;
     if (node->id == survivor.id || !(was_manager || hides_renewals)) return;

@@ -147,8 +147,9 @@ std::set<std::string> dependency_names(const model::ServiceSpec& spec) {
   return names;
 }
 
-// Blocks the new spec's tasks until the services that it depends on are ready. That isn't checked
-// here: if they are ready already, the planner clears `service.wait` before the draft is committed.
+// Blocks the new spec's tasks until the services that the spec depends on are ready. The wait is
+// set even if they are ready already; in that case the planner clears `service.wait` before the
+// change is committed.
 void begin_wait(model::Service& service, const model::ServiceSpec& spec) {
   const std::vector<model::Dependency>& dependencies = spec.settings.dependencies;
   if (!dependencies.empty()) service.wait = model::DependencyWait{dependencies.front()};
@@ -212,8 +213,8 @@ class ReportAllowance {
   std::optional<size_t> used_;  // counted at the first large report
 };
 
-// Limits how many ended tasks of a slot keep their overlay addresses on one node: `reported`, and
-// the two newest others. Otherwise a node that never releases them would use up the subnet.
+// Among a slot's ended tasks on one node, lets only `reported` and the two newest others keep their
+// overlay addresses. Otherwise a node that never releases addresses would use up the subnet.
 void limit_reserved_addresses(store::Draft& draft, const model::Task& reported) {
   constexpr size_t kOtherHoldersMax = 2;
   std::vector<store::Row<model::Task>> holders;
@@ -303,9 +304,9 @@ void begin_update(model::Service& service, const model::ServiceSpec& before,
   }
 }
 
-// Fails if the service has a canary and `task` is neither its current nor its previous task
-// template. A third template would start an ordinary update, which would take the canary's changes
-// to all slots without a promotion.
+// Fails if the service is in a canary update, and `task` is neither its current nor its previous
+// task template. Any other template would start an ordinary update, which would spread the changes
+// under test to all replicas without `skep service promote`.
 Status canary_allows(const store::View& view, const model::Service& service,
                      const model::TaskSpec& task) {
   if (!model::has_canary(service)) return {};
@@ -556,9 +557,10 @@ void report_status(store::Draft& draft, model::NodeId node,
     }
     model::TaskStatus status = report.status;
     if (status.state < task->status.state) {
-      // A task's state never goes backwards, so such a report is ignored, with one exception. If
-      // the managers have rejected the task, its node may report a lower final state, along with
-      // the release of the task's addresses. Record only that release.
+      // A task's state never goes backwards, so a report of an earlier state is ignored, with one
+      // exception. If the managers have rejected the task, its node may report a final state that
+      // precedes `rejected` in TaskState, and that it has released the task's addresses. Record
+      // only that release.
       if (status.state <= TaskState::running || status.reserves_addresses) continue;
       status = task->status;
       status.reserves_addresses = false;

@@ -47,7 +47,8 @@ Result<model::ServiceId> create_service(store::Draft& draft, model::ServiceSpec 
 // unimplemented if the name or the kind of mode would change.
 Status update_service(store::Draft& draft, model::ServiceId id, uint64_t version,
                       model::ServiceSpec spec);
-// Whether all managers understand everything that the spec sets. Errors: those of needs_level().
+// Checks that all managers run a version of skep that supports every setting in `spec`. Errors:
+// those of needs_level().
 Status spec_is_readable(const store::View& view, const model::ServiceSpec& spec);
 // Swaps the current and previous specs. Errors: invalid (a job), and those of update::roll_back().
 Status rollback_service(store::Draft& draft, model::ServiceId id, uint64_t version);
@@ -82,8 +83,9 @@ inline constexpr size_t kTrustBytesMax = 64 * 1024;
 void admit_node(store::Draft& draft, model::NodeId id, model::NodeRole role,
                 model::NodeAvailability availability, model::WallTime certificate_expires_at,
                 model::Issuer issuer = {}, std::string key_digest = {});
-// Marks the node READY when its session opens, and stores its description. A `trust` without roots
-// counts as not reported and leaves the stored one unchanged. not_found for a removed node.
+// Marks the node READY when its session opens, and stores its description. If `trust` has no root
+// certificates, it counts as not reported, and the node's stored NodeTrust stays unchanged. Fails
+// with not_found if the node was removed.
 Status node_ready(store::Draft& draft, model::NodeId id, const model::NodeDescription& description,
                   std::string address, const model::NodeTrust& trust = {});
 // Records a change in the description during a session. The node's state stays as it is.

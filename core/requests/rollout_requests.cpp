@@ -21,7 +21,8 @@ tl::unexpected<Error> not_now(const model::Service& service, const std::string& 
   return fail(ErrorKind::precondition, "service " + service.name + " " + why);
 }
 
-// A canary or a rebalance may begin only while all slots have the same version.
+// Checks that the service's last change is complete. A canary update or a rebalance may begin only
+// while all replicas have the same version of the spec.
 Status check_settled(const model::Service& service) {
   if (service.wait) return not_now(service, "is still " + model::wait_message(*service.wait));
   if (!service.rollout || (service.rollout->completed_at && service.rollout->reached)) return {};
@@ -52,7 +53,8 @@ Status begin_canary(store::Draft& draft, model::ServiceId id, uint64_t version,
   const bool had_canary = model::has_canary(service);
   SKEP_TRY(update_service(draft, id, version, std::move(spec)));
   service = *draft.service(id);
-  // An update back to the old task template ends the canary in progress. Don't start a new one.
+  // If this update went back to the old task template, it has ended the canary (a trial of a new
+  // spec on a few slots) that was in progress. Don't start a new canary in that case.
   if (had_canary && !model::has_canary(service)) return {};
   service.rollout->canary = slots;
   draft.put(std::move(service));
@@ -84,9 +86,9 @@ Result<size_t> rebalance_service(store::Draft& draft, model::ServiceId id, model
     task.stops_for.rebalance = true;
     draft.put(std::move(task));
   }
-  // After a rollback, the previous spec is the one that was rejected, and only `rollout` says so.
-  // The rebalance overwrites `rollout`, so forget that spec, or a later rollback could return to
-  // it.
+  // If the last rollout was a rollback, the previous spec is the rejected one, and only
+  // `service.rollout` records that. The rebalance overwrites that field, so forget the previous
+  // spec. Otherwise a later rollback could return to the rejected spec.
   if (model::is_rollback(service)) service.previous_spec_version = service.spec_version;
   service.rollout = model::Rollout{.kind = model::Rollout::Kind::rebalance,
                                    .started_at = now,

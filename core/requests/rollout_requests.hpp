@@ -13,8 +13,8 @@ namespace skep::requests {
 // Further errors: invalid (such as for a job), precondition (such as if no task would be replaced).
 Status begin_canary(store::Draft& draft, model::ServiceId id, uint64_t version,
                     model::ServiceSpec spec, uint64_t slots);
-// Lets a canary's update go on to all slots. Errors: not_found; precondition (the service has no
-// canary).
+// Lets a canary update continue to all of the service's slots. Errors: not_found; precondition (the
+// service has no canary).
 Status promote_canary(store::Draft& draft, model::ServiceId id);
 // Starts spreading the service's tasks evenly over the nodes, and returns how many will move.
 // Errors: not_found, invalid, precondition.

@@ -95,8 +95,8 @@ class StackSwitch {
   }
 
  private:
-  // The draft's row for the stack's service `name`. Null if the stack had no such service before
-  // this request, or the request has erased it.
+  // Returns the stack's service `name`, including this request's uncommitted changes. Null if the
+  // stack had no such service before this request, or if the request has erased it.
   store::Row<model::Service> own(const std::string& name) const {
     const auto found = before_.services.find(name);
     return found == before_.services.end() ? nullptr : draft_.service(found->second->id);
@@ -111,9 +111,9 @@ class StackSwitch {
     return {};
   }
 
-  // Prepares the existing service for the deploy of `spec`. If the mode changes, erases the
-  // service, to be created anew. Otherwise frees the ports that it gives up, so that two services
-  // can swap ports.
+  // Prepares the existing service for the deploy of `spec`. If the service mode changes, erases the
+  // service so that the deploy recreates it. Otherwise frees the published ports that the service
+  // gives up, so that two services can swap ports in one deploy.
   void make_way_for(const model::ServiceSpec& spec) {
     const store::Row<model::Service> service = own(spec.name);
     if (!service) return;

@@ -150,8 +150,9 @@ std::string bystander_on(const store::View& view, model::NodeId node) {
   return service;
 }
 
-// Takes the volume from its nodes at the operator's request. A node loses it without being fenced
-// only if the driver can't fence, if fencing has failed, or if the volume is already detaching.
+// Takes the volume away from the nodes it is attached to, at the operator's request. A node loses
+// the volume without being fenced (cut off from the storage) only if the driver can't fence, if
+// fencing has failed, or if the volume is already detaching.
 Status release_volume(const store::View& view, ClusterVolume& volume, model::WallTime now) {
   const uint64_t before = volume.epoch;
   std::string refusal = "no node has it";

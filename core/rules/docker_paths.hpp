@@ -35,8 +35,9 @@ bool wants_read_api(const ServiceSpec& spec);
 // The task's mounts, with binds of Docker's paths redirected to `paths`.
 std::vector<Mount> node_mounts(const TaskSpec& task, const NodePaths& paths);
 
-// Finds a bind of the node's /run or /var/run inside which another of `mounts` puts skep's API
-// socket as docker.sock. Returns a pointer into `mounts` (from node_mounts()), or null.
+// Finds a bind mount of the node's /run or /var/run whose docker.sock is covered by a second mount,
+// that of skep's API socket. Returns a pointer into `mounts`, which comes from node_mounts(), or
+// null if there is no such bind mount.
 const Mount* bind_around_socket(const std::vector<Mount>& mounts, const NodePaths& paths);
 
 // Mounting the API socket inside `folder`, a bind of the node's /run, would create a file

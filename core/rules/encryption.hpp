@@ -15,8 +15,8 @@ inline constexpr uint16_t kEncryptionPort = 7946;
 // 241.0.0.0/16, for the nodes' addresses inside WireGuard. It is reserved (RFC 1112), so unused.
 inline constexpr Cidr kInnerSubnet{{0xf1000000}, 16};
 
-// Whether the network uses the tunnels that skep probes and encrypts. The placeholder for a removed
-// ingress network does, though it names no driver.
+// Whether the network uses the overlay tunnels that skep probes and encrypts. An empty driver name
+// counts too: it marks the placeholder for a removed ingress network.
 inline bool uses_overlay_tunnels(const NetworkSpec& network) {
   return network.driver == kOverlayDriver || network.driver.empty();
 }

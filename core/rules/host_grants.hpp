@@ -39,7 +39,8 @@ Status apply_host_labels(const Labels& service_labels, ContainerSpec& container)
 // Sets only `container.router`, from the label skep.router. Errors: invalid.
 Status apply_router_label(const Labels& labels, ContainerSpec& container);
 
-// The entries of kHostGrants that a task with this container needs.
+// Returns the kinds of host access that this container needs (devices, privileged mode, the host's
+// PID namespace), by their names in kHostGrants.
 std::vector<std::string> grants_needed(const ContainerSpec& container);
 
 // Validates a container's device mappings. Errors: invalid; the message starts with `field`.

@@ -143,8 +143,9 @@ std::vector<std::string> anonymous_volumes_among(const Task& task, const Service
                                                  std::vector<std::string> names) {
   if (!keeps_anonymous_volumes(spec.labels)) return {};
   const std::string prefix = anonymous_volume_prefix(task);
-  // Keep only this slot's anonymous volumes. Their names have no dot after the prefix, unlike those
-  // of another service whose own name happens to begin with the prefix, such as "web.1.anon-x".
+  // Keep only this slot's anonymous volumes. Matching the prefix isn't enough: the volumes of a
+  // service named "web.1.anon-x" also begin with the prefix for slot 1 of "web". Their names have
+  // another dot after the prefix, which this slot's volume names never do.
   std::erase_if(names, [&](const std::string& name) {
     return !name.starts_with(prefix + "-") || name.find('.', prefix.size()) != name.npos;
   });

@@ -30,8 +30,9 @@ bool may_be_local(const Mount& mount);
 
 // Whether a writable bind of this path may hold a service's data, unlike /run or a socket.
 bool is_data_path(const std::string& path);
-// The paths of the writable binds that may hold data, if the service has skep.written-for=machine.
-// Each counts as a local volume whose name is its path (docs/decisions/0098).
+// Returns the source paths of the writable bind mounts that may hold data. Empty unless the service
+// has the label skep.written-for=machine. Each such mount is treated as a local volume whose name
+// is its path (docs/decisions/0098).
 std::vector<std::string> data_binds(const TaskSpec& task, const Labels& service_labels);
 inline bool names_a_bind(std::string_view volume) {
   return volume.starts_with('/');
@@ -50,8 +51,9 @@ std::string mount_text(const std::string& text, const Task& task, const ServiceS
 // earlier tasks, use store::slot_volumes().
 std::vector<std::string> slot_volumes(const Task& task, const ServiceSpec& spec);
 
-// The id of the claim that the slot of `task` has, or would have, on `volume`. All claims of a slot
-// share the high word, so they are neighbours in the store. Ids are stored: never change this.
+// Computes the id of the VolumeClaim for `volume` and the slot of `task`, whether or not that claim
+// exists. The ids of one slot's claims have the same upper half, so they are adjacent in the store.
+// Never change this computation, because the ids are persisted.
 VolumeClaimId claim_id(const Task& task, std::string_view volume);
 
 // A warning that the claim's slot has moved to another node. Requires: it has moved.

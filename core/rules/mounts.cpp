@@ -34,7 +34,8 @@ Status validate_bind(const Mount& mount) {
   }
   if (!mount.bind) return {};
   const std::string& propagation = mount.bind->propagation;
-  // With propagation, mounts that appear later are writable, so read-only can't be guaranteed.
+  // With mount propagation, submounts may appear under the bind mount later. Those would be
+  // writable, so a recursively read-only mount can't be guaranteed.
   const bool may_gain_mounts = !propagation.empty() && propagation != "rprivate";
   if (mount.bind->read_only_force_recursive &&
       (mount.bind->read_only_non_recursive || may_gain_mounts)) {

@@ -53,8 +53,9 @@ bool is_confined(const TaskSpec& task);
 // means no network. Each other entry stores its interface's name as an option, so that the names
 // stay the same when another network is removed.
 
-// The name of a container's interface on the node's bridge. It replaces "eth0" if the container
-// doesn't list the bridge among its networks, or if another interface is named eth0.
+// The name of the interface that connects a container to the node's bridge. It is used instead of
+// "eth0" if the container doesn't list the bridge among its networks, or if another interface is
+// named eth0.
 inline constexpr const char* kGatewayInterface = "gw0";
 
 // The attachment option that stores `docker run --link`, as "NAME:ALIAS,NAME:ALIAS". The aliases

@@ -57,7 +57,8 @@ Ipv4 seen_address(const Node& node);
 Ipv4 advertised_address(const Node& node);
 // Where other nodes send the node's tunnel packets (decision 0065). None if it has no IPv4 address.
 Ipv4 tunnel_address(const Node& node);
-// The IPv4 addresses by which the managers know the node. Some may be equal, or none.
+// The node's IPv4 addresses: the one that the managers observe, the advertised one, and the data
+// path address. Entries may be equal to each other, or unset.
 std::array<Ipv4, 3> known_addresses(const Node& node);
 // Whether another machine can have this address: it isn't loopback, multicast or reserved.
 bool is_remote_unicast(Ipv4 address);

@@ -13,7 +13,8 @@
 
 namespace skep::model {
 
-// OCI's name for an architecture that is given by either name, in any case: "amd64" for "x86_64".
+// Converts an architecture's kernel name or OCI name to its OCI name, ignoring letter case. For
+// example, "x86_64" becomes "amd64".
 std::string normal_architecture(std::string_view name);
 
 // Whether `node` matches one of a spec's `platforms`. An empty list or field matches anything, with

@@ -27,7 +27,8 @@ bool has_templates(const ContainerSpec& container);
 // templates can take on any node. The host name's template isn't counted.
 size_t template_steps_max(const ContainerSpec& container);
 
-// The templates that the leader may expand for each task: the host name's, and those of volumes.
+// Returns the template strings that the leader may expand for each task: those in the host name,
+// and in the volumes' names, labels and driver options.
 std::vector<std::string_view> templates_of_leader(const ContainerSpec& container);
 
 // Expands all templates, within one budget, and validates the result. Errors: invalid, starting

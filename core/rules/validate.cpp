@@ -236,7 +236,7 @@ Status validate_names(const ContainerSpec& container) {
 
 Status validate_health_check(const HealthCheck& check) {
   const std::string field = "TaskTemplate.ContainerSpec.Healthcheck.";
-  // Without a test, the image's is used.
+  // An empty `test` is valid: the image's health check command is then used.
   if (!check.test.empty() && check.test.front() != "NONE" && !is_health_command(check.test)) {
     return refuse(field + "Test", "must be NONE, or CMD or CMD-SHELL followed by a command");
   }
@@ -475,8 +475,9 @@ Status validate_standalone_task(const TaskSpec& task) {
   // This copy is validated like a service's task, after `--link` and `--mac-address` have been
   // removed from it below. add_standalone_network() checks those two options.
   TaskSpec as_service = task;
-  // A standalone container may have these two labels. Drop them from the copy, because the checks
-  // below are written for services, where they are valid only as service labels.
+  // A standalone container may have these two labels. Remove them from the copy `as_service`: the
+  // checks below are written for services, and accept these labels only on the service itself, not
+  // on its containers.
   for (const std::string_view own : {kRouterLabel, kAllowLabel})
     as_service.container.labels.erase(std::string(own));
   SKEP_TRY(validate_allowed_clients(container.labels, task));
@@ -487,8 +488,8 @@ Status validate_standalone_task(const TaskSpec& task) {
   }
   if (valid) valid = validate_task(as_service);
   if (!valid) {
-    // Drop these prefixes from the field's name: the request for a standalone container has no such
-    // objects.
+    // The error message names the field by its path in a service spec. Drop these prefixes from the
+    // path, because the request for a standalone container has no such JSON objects.
     std::string_view text = valid.error().message;
     for (const std::string_view part :
          {"TaskTemplate.", "ContainerSpec.", "Resources.", "Limits."}) {

@@ -45,9 +45,10 @@ void note_failure(VolumeFailure& failure, const VolumeReport& report) {
 void report_to_attachment(ClusterVolume& volume, const VolumeReport& report, WallTime now) {
   const VolumeStep& step = report.step;
   VolumeAttachment& attachment = *attachment_of(volume, step.node);
-  // The storage refused the node's `stage` call, so the node is still fenced: a fence call arrived
-  // late, or a fence remains from before the node rejoined the cluster. The only safe way to lift
-  // the fence is to take the attachment through all states of fencing again.
+  // The storage refused the node's `stage` (mount) call, so the node is still fenced, that is,
+  // blocked from the volume. Either a fence call arrived late, or a fence remains from before the
+  // node rejoined the cluster. The only safe way to lift the fence is to repeat the whole fencing
+  // procedure for this attachment.
   if (report.outcome == StepOutcome::refused && step.action == VolumeAction::stage &&
       attachment.driver.fence != VolumeFence::none) {
     ++attachment.refusals;
@@ -58,8 +59,9 @@ void report_to_attachment(ClusterVolume& volume, const VolumeReport& report, Wal
     return user.id == step.user ||
            (step.action == VolumeAction::discard && user.state != UserState::waiting);
   });
-  // A delayed `stage` call on the volume's previous node may have taken the disk away from its
-  // current node. Fence the current node, so that it drops its dead mount and mounts again.
+  // A delayed `stage` (mount) call on the volume's previous node may have taken the disk away from
+  // the node that uses it now. Fence that node (revoke its access to the volume), which makes it
+  // drop its broken mount and mount the volume again.
   if (step.action == VolumeAction::discard && report.staged_late) {
     for (VolumeAttachment& next : volume.attachments) {
       if (next.driver.single_node && next.driver.fence == VolumeFence::volume &&
@@ -147,9 +149,10 @@ std::vector<DueStep> due_steps(const ClusterVolume& volume) {
 std::optional<ClusterVolume> after_report(ClusterVolume volume, NodeId worker,
                                           const VolumeReport& report, WallTime now) {
   std::vector<DueStep> all = due_steps(volume);
-  // Reports normally count only for a step that is due. But an attached node repeats `stage` before
-  // each mount, and the storage refuses that if an old fence has taken effect late. Treat `stage`
-  // as due in that case, so that the refusal is handled below.
+  // A report is normally ignored unless its operation is pending. But an attached node repeats
+  // `stage` before each mount, and the storage refuses that call if an old fence (a request to
+  // block the node) has taken effect late. Treat `stage` as pending in that case, so that the
+  // refusal is handled below.
   const VolumeAttachment* own = attachment_of(volume, worker);
   if (report.outcome == StepOutcome::refused && own && own->state == AttachmentState::attached &&
       own->driver.fence != VolumeFence::none)
@@ -197,8 +200,9 @@ void enter(ClusterVolume& volume, VolumeAttachment& attachment, AttachmentState 
   attachment.epoch = volume.epoch;
   attachment.state = state;
   attachment.failure = {};
-  // `refusals` counts how often `stage` found the node unexpectedly fenced. If that recurs, the
-  // fence apparently can't be lifted. Count the refusals as failures, so that retries back off.
+  // `refusals` counts how often staging the volume found the node unexpectedly fenced (cut off from
+  // the storage). If that happens more than once, the fence apparently can't be lifted. Count the
+  // refusals as failures, so that retries back off.
   if (state == AttachmentState::staging && attachment.refusals > 1)
     attachment.failure = {"the storage refuses this node", attachment.refusals};
 }

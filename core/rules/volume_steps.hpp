@@ -38,8 +38,8 @@ void enter(ClusterVolume& volume, VolumeAttachment& attachment, AttachmentState 
 // listed.
 void add_user(ClusterVolume& volume, const Node& node, VolumeUser user);
 
-// Checks that `node` may now mount the volume for the task or lease `user`. Errors: busy, with the
-// reason for the wait; the message is empty during a normal attach.
+// Checks that `node` may now mount the volume for `user`, the id of a task or of a volume lease.
+// Errors: busy, with the reason for the wait; the message is empty during a normal attach.
 Status check_grant(const ClusterVolume& volume, NodeId node, TaskId user);
 
 // Whether the sharing mode forbids these two uses at the same time.

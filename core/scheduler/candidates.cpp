@@ -125,7 +125,7 @@ model::NodeId Candidates::pop(Branch& branch) {
   return node;
 }
 
-// The lowest number of the service's tasks on a node of the pool.
+// Returns how many active tasks of the service are on the candidate node that has the fewest.
 size_t Candidates::fewest_of_service() const {
   std::map<int32_t, size_t> nodes = loads_.footprint(demand_.key.service).nodes_by_active;
   size_t without = pool_.members.size();

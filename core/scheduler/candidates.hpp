@@ -50,7 +50,8 @@ struct NodePool {
   size_t changes_seen = 0;           // how many of NodeLoads::changes() are applied
 };
 
-// Caches the eligible nodes for each set of constraints. Placement is the same without the cache.
+// Caches the eligible nodes for each set of constraints. The cache only saves time, and doesn't
+// affect where tasks are placed.
 class NodePools {
  public:
   // Returns the nodes that now meet the constraints of `demand`. Valid until the next call.
@@ -81,7 +82,7 @@ class Candidates {
   size_t looked_at() const { return looked_at_; }
 
  private:
-  // Lower is better.
+  // How suitable a node is for the next task. The node with the lowest Rank is preferred.
   struct Rank {
     size_t failures = 0;    // recent failures, once they are many; a nearly full disk counts as one
     size_t of_service = 0;  // tasks of the service there

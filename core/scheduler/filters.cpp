@@ -136,7 +136,8 @@ bool has_tunnels(const Demand& demand, const Offer& offer) {
   return !demand.cut_off.contains(offer.load.node->id);
 }
 
-// Adds the drivers and the encryption that the task's networks and published ports need.
+// Adds to `demand` the network drivers and the encryption support that a node must have for the
+// task's networks and published ports.
 void demand_networks(const store::View& view, Demand& demand) {
   const store::Row<model::Cluster> cluster = view.cluster();
   const auto is_encrypted = [&](const model::NetworkSpec& network) {

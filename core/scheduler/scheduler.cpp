@@ -45,9 +45,10 @@ struct ExpectedVolumes {
   std::vector<std::string> names;
   bool are_awaited = false;
 
-  // Adds the claim's volume to `names`. Requires: `volume_node.node` is `claim.node`, or has taken
-  // over its host name after it left. Such a replacement machine may lack the data, so with the
-  // policy `pin` the task waits for the volume instead of starting with an empty one.
+  // Adds `claim.volume` to `names`. Requires: `volume_node.node` is either `claim.node`, where the
+  // volume was recorded, or a replacement machine that took over the host name after that node
+  // left. A replacement may lack the data, so with the volume policy `pin` the task waits for the
+  // volume instead of starting with an empty one.
   void add(const model::VolumeClaim& claim, const VolumeNode& volume_node) {
     if (std::ranges::count(names, claim.volume) == 0) names.push_back(claim.volume);
     are_awaited |= volume_node.policy == model::VolumePolicy::pin && claim.node &&
@@ -162,8 +163,9 @@ class GroupPass {
       }
     }
     demand_.volumes = {};
-    // If a task found no node, no other task of this spec will: set `full`. That doesn't follow for
-    // tasks with volumes or data in binds, because each may need a different node.
+    // Set `full` if a task fitted on no node, because then no other task of this spec will fit
+    // either. The exception is a spec with volumes or with bind mounts that hold data, because each
+    // of its tasks may need a different node.
     placed_.full =
         !spread(free) && model::data_binds(demand_.spec->task, demand_.spec->labels).empty() &&
         std::ranges::none_of(demand_.spec->task.container.mounts, &model::Mount::is_volume);
@@ -328,7 +330,8 @@ class GroupPass {
     return refused.explain();
   }
 
-  // Sets the task's error to `reason`. `refused` tells which filters rejected the nodes tried.
+  // Leaves the task without a node, and sets its error to `reason`. `refused` tells which of the
+  // scheduler's filters rejected the candidate nodes.
   void leave_pending(const store::Row<Task>& before, std::string_view reason,
                      const Refusals& refused = {}, bool fits_no_node = false) {
     // Limit the message's size: it may quote the spec, and every pending task stores a copy.

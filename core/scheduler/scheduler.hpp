@@ -34,7 +34,8 @@ struct Indexes {
 
 struct Placed {
   std::vector<store::Row<model::Task>> changed;
-  // The earliest time at which a task's wait for its volume node times out; zero if there is none.
+  // The earliest time at which a task stops waiting for the node that has its local volumes; zero
+  // if no task has such a deadline.
   model::WallTime retry_at;
   store::TasksBySlot skipped;  // the budget ran out before they were tried
   bool full = false;           // no node takes any further task of this spec

@@ -28,12 +28,14 @@ struct VolumeGroup {
   // The node that has the data of the volumes passed to group_of(). If they have no node yet, the
   // node of another volume in the group. This VolumeNode's claims have an empty `service` field.
   std::optional<VolumeNode> volume_node;
-  // By volume name: a volume claim, of any slot, which shows that the volume has data on
-  // `volume_node`. Covers only the volumes that were passed to SharedVolumes::group_of().
+  // Maps a volume's name to a VolumeClaim which records that the volume has data on `volume_node`.
+  // The claim may belong to any slot. Covers only the volumes that were passed to
+  // SharedVolumes::group_of().
   std::map<std::string, store::Row<model::VolumeClaim>> claims_at_volume_node;
 };
 
-// Maps each local volume to the services that share it and to its claims. Derived from the rows.
+// An index from each local volume to the services that share it and to its VolumeClaim rows. It is
+// computed from the store's rows.
 class SharedVolumes {
  public:
   SharedVolumes() = default;
@@ -49,8 +51,9 @@ class SharedVolumes {
   // linear in the size of the result.
   VolumeGroup group_of(const store::View& view, std::vector<std::string> volumes) const;
 
-  // The claim of the task's slot on `volume`, or else the newest claim on it by another service's
-  // slot with the same slot number. Null if there is none.
+  // Returns the VolumeClaim that records which node has `volume` for the task's slot. If the slot
+  // has none, returns the newest claim on `volume` by another service's slot with the same slot
+  // number, or else null.
   store::Row<model::VolumeClaim> nearest_claim(const store::View& view, const model::Task& task,
                                                const std::string& volume,
                                                store::Budget& budget) const;
@@ -61,10 +64,12 @@ class SharedVolumes {
     std::set<std::pair<uint64_t, model::VolumeClaimId>> claims;  // by slot
   };
   using Claims = std::vector<store::Row<model::VolumeClaim>>;
-  // A cache: for each service that shares a volume, its tasks that have a node or a claim.
+  // A cache that maps each service that shares a volume to those of its tasks that are assigned to
+  // a node or have a VolumeClaim (a record of which node has the volume).
   using TasksRead = std::map<model::ServiceId, std::vector<store::Row<model::Task>>>;
 
-  // Returns claims that say on which nodes the shared volume is. Nullopt if it isn't local.
+  // Returns the volume claims that record which nodes have the shared volume's data. Returns
+  // nullopt if the volume isn't a node-local volume.
   static std::optional<Claims> locate(const store::View& view, const std::string& volume,
                                       const Users& users, TasksRead& read);
   // Returns a volume claim in `users` that puts the volume on `node`, or null. Prefers a claim with
@@ -88,12 +93,14 @@ bool may_await_volume(const model::Task& task, const std::string& volume);
 // all is read from its current spec. The volumes are read from the task's spec, which may be older.
 std::vector<std::string> volumes_shared_by(const store::View& view, const model::Task& task);
 
-// The task's volume node: the node of its shared volumes, or else of its slot's own volumes. If the
-// two differ, VolumeNode::apart is set.
+// Returns the node to which the task's volumes tie it: the node that has the volumes it shares with
+// other services, or else the node that has its slot's own volumes. If these two nodes differ,
+// VolumeNode::apart is set.
 std::optional<VolumeNode> volume_node_in(const store::View& view, const VolumeGroup& group,
                                          const model::Task& task);
 
-// Whether every service of the group could run on the node if the node were empty.
+// `group` holds services that share volumes. Returns whether each of them could run on the node if
+// the node had no other tasks.
 bool suits_group(const store::View& view, const VolumeGroup& group,
                  const store::Row<model::Node>& node);
 

@@ -9,7 +9,8 @@
 namespace skep::scheduler {
 namespace {
 
-// Whether the mount may keep data on the task's node. Any volume may, except on NFS or CIFS.
+// Whether the mount may store data on the task's node. This is assumed for every volume except NFS
+// and CIFS volumes.
 bool may_have_data_there(const model::Task& task, const model::Mount& mount) {
   if (mount.type == model::MountType::bind)
     return !mount.read_only && !task.status.binds_files_only;

@@ -21,7 +21,8 @@ using model::VolumeAttachment;
 using model::VolumeUse;
 
 constexpr size_t kOwnersMax = 256;  // of a shared volume; the oldest is forgotten
-// A volume's users are listed in the volume's row, which must fit into a raft entry.
+// The most tasks that may use one volume. They are all listed in the volume's row in the store, and
+// that row must fit into one raft entry.
 constexpr size_t kVolumeUsersMax = 2000;
 
 tl::unexpected<Error> wait_because(const std::string& volume, const std::string& why) {

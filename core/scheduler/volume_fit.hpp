@@ -59,8 +59,9 @@ bool is_due_to_leave(const store::View& view, const model::Task& task);
 // Whether the volume that a placed task got from a volume group has since gone to another slot.
 // This can happen while the task's node is down.
 bool has_lost_volume(const store::View& view, const model::Task& task);
-// Whether the volume user must stop: the volume is drained, is being removed or couldn't be
-// created, or the access of the user's node was revoked.
+// Whether `user` must stop using the volume. It must if the volume's availability is `drain`, if
+// the volume is being removed or couldn't be created, or if its node's access to the volume was
+// revoked.
 bool is_displaced(const model::ClusterVolume& volume, const model::VolumeAttachment& attachment,
                   const model::VolumeUser& user);
 // Whether a placed task is about to be stopped because a cluster volume that it uses was deleted,

@@ -46,8 +46,9 @@ std::string same_hostname_advice(const store::View& view, const VolumeNode& volu
   return {};
 }
 
-// Fills in the rest of `volume_node`, whose claims are already set: the node's row, and the
-// service's policy and grace period. Returns nullopt if there is no claim or the service is gone.
+// Fills in the node's row and the service's volume policy and grace period in `volume_node`. The
+// caller has already set its claims, which record where the volumes are. Returns nullopt if there
+// is no claim or the service is gone.
 std::optional<VolumeNode> completed(const store::View& view, const model::Task& task,
                                     VolumeNode volume_node) {
   const store::Row<model::Service> service =
@@ -103,9 +104,10 @@ model::WallTime end_of_grace(const model::NodeStatus& node, std::optional<model:
   return std::max(node.away_until, node.down_since + model::kNodeLossGraceDefault);
 }
 
-// The time until which a task waits for the node with its local volumes, which can't take the task
-// now. Unset (no wait) if that node has left, isn't active or violates the constraints. Other
-// obstacles may be temporary: for a short time after booting, a node lacks drivers and tunnels.
+// Returns how long a task waits (as a deadline) when the node that has its local volumes can't take
+// it now. Unset (no wait) if that node has left, isn't active or violates the task's constraints.
+// Any other obstacle may be temporary: for example, a node that has just booted has no drivers or
+// tunnels yet.
 model::WallTime end_of_wait(const VolumeNode& volume_node, const Demand& demand,
                             const model::Task& task, model::WallTime now) {
   if (has_left(volume_node.node) ||
@@ -142,7 +144,8 @@ std::string wait_reason(const store::View& view, const VolumeNode& volume_node,
   } else {
     text += "; to start from a backup: skep volume restore, then move --no-copy";
   }
-  // For a shared volume, don't suggest skep.volumes=move: it would split up the sharing services.
+  // If several services share the volume, don't suggest the label skep.volumes=move: one service
+  // would move to another node and stop sharing data with the others.
   if (volume_node.claim->service.empty()) return text;
   return text +
          "; to start without that data: docker service update --label-add skep.volumes=move " +

@@ -37,14 +37,16 @@ store::Row<model::Node> node_of(const store::View& view, const model::VolumeClai
 // them.
 std::optional<VolumeNode> volume_node_of(const store::View& view, const model::Task& task);
 
-// Lets a slot without a volume node inherit the node of `claim`, if the claim's service was
-// removed: it may be the same service under a new name. It may also be unrelated, so this returns
-// nullopt if the claim's node has left, or if the task's constraints rule that node out.
+// For a slot whose volumes aren't on any node yet, returns the node recorded in `claim` if the
+// claim's service was removed, because the task's service may be that service under a new name. The
+// two may also be unrelated, so this returns nullopt if that node has left the cluster, or if the
+// task's constraints rule it out.
 std::optional<VolumeNode> inherited_volume_node(const store::View& view, const model::Task& task,
                                                 const Demand& demand, model::VolumeClaim claim);
 
-// A task with the volume policy `move` may wait a while for a volume node that can't take it.
-// Returns the time at which it stops waiting and may go to another node; zero if it doesn't wait.
+// If the node that has a task's volumes can't run the task now, a task with the volume policy
+// `move` may wait a while for that node. Returns the time at which the task stops waiting and may
+// go to another node; zero if it doesn't wait.
 model::WallTime end_of_wait(const VolumeNode& volume_node, const Demand& demand,
                             const model::Task& task, model::WallTime now);
 

@@ -20,7 +20,8 @@ namespace {
 using model::Task;
 using model::TaskState;
 
-// A task may take this long for one step of its start, such as a pull, before that is a problem.
+// If one step of a task's startup, such as the image pull, takes longer than this, it is reported
+// as a problem.
 constexpr std::chrono::minutes kStepTimeout{1};
 // A slot with this many failures within this time is reported as failing, even while its task runs.
 constexpr size_t kFailuresOfALoop = 2;
@@ -174,7 +175,8 @@ std::optional<Reason> reason_of(const store::View& view, const model::Service& s
     return failure_of(view, *story.failed);
   if (story.has_completed && (!task || task->start_at > now)) return std::nullopt;
   if (!task) return Reason{"a task was stopped, and the restart policy allows no new one"};
-  // A restart delay shows that a task has ended, even if the cluster keeps no task history.
+  // A task that waits out a restart delay implies that its predecessor has ended. This test works
+  // even if the cluster keeps no history of ended tasks.
   if (task->start_at > now && !task->made_for.rollout && !task->start_after)
     return Reason{"a task has ended, and waits for its restart"};
   if (!node || now - std::max(changed_at(*task), task->start_at) < kStepTimeout)

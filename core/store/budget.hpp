@@ -29,14 +29,16 @@ class Budget {
         writes_before_(draft.writes()),
         visits_before_(draft.visits()) {}
 
-  // Multiplies later charges by `weight`, the relative cost of the tasks at hand (View::weight()).
+  // Makes later calls of charge() count each read `weight` times. `weight` is the cost of the tasks
+  // being processed, relative to a typical task (View::weight()).
   void set_weight(size_t weight) { weight_ = weight; }
   void charge(size_t reads) { reads_ += reads * weight_; }
   size_t used() const { return reads_ + kReadsPerWrite * (draft_.writes() - writes_before_); }
   size_t left() const { return allowed_ - std::min(allowed_, used()); }
   bool spent() const { return left() == 0; }
-  // Like used() and spent(), but rows that were only scanned count too. Stop on overrun() only
-  // after finishing at least one item, or work that begins with a large scan would never advance.
+  // cost() and overrun() are like used() and spent(), but also count rows that were only scanned. A
+  // caller should finish at least one item before it stops because of overrun(). Otherwise work
+  // that begins with a large scan would never advance.
   size_t cost() const {
     return std::max(used(), (draft_.visits() - visits_before_) / kVisitsPerRead);
   }

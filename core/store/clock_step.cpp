@@ -9,15 +9,16 @@
 namespace skep::store {
 namespace {
 
-// When the leader's clock jumps, stored timestamps up to this old shift by the same amount, so that
-// delays measured from them keep their length. Nearly all such delays are shorter than this.
+// When the leader's clock jumps, stored timestamps that are no older than this are shifted by the
+// size of the jump, so that delays measured from them keep their length. Nearly all such delays are
+// shorter than this.
 constexpr model::Nanoseconds kMovingSpan = std::chrono::hours(1);
 
-// Adjusts `time` for a jump of the clock. If it lies in the future or within the last `span`, it
-// shifts with the clock. An older time stays, unless it would then come after shifted times: in
-// that case it is placed just before them, at a distance of the square root of its old distance.
-// That keeps the order and fits 30 years into a second. IEEE 754 defines sqrt exactly, so all
-// managers get the same result.
+// Adjusts `time` for a jump of the clock. A time in the future or within the last `span` shifts
+// with the clock. An older time is unchanged, unless it would then come after the shifted times. In
+// that case, a time that was N nanoseconds before the start of the span is placed sqrt(N)
+// nanoseconds before the span's shifted start. This keeps the times in order and compresses 30
+// years into a second. IEEE 754 defines sqrt exactly, so all managers get the same result.
 model::WallTime after_step(const ClockStep& step, model::WallTime time, model::Nanoseconds span) {
   if (!time) return time;
   const model::Nanoseconds before_span = step.from - time - span;

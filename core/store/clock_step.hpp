@@ -25,7 +25,8 @@ struct ClockStep {
   // Returns `time` adjusted for this jump of the clock. Use it for timestamps that start or end a
   // wait, or that are compared with other timestamps. Zero (unset) stays zero.
   model::WallTime timer(model::WallTime time) const;
-  // Adjusts a timestamp that no wait depends on, such as a creation date. Zero stays zero.
+  // Adjusts a timestamp for the clock's jump. Use it for timestamps from which no timeout or delay
+  // is computed, such as a creation date. Zero (unset) stays zero.
   model::WallTime date(model::WallTime time) const;
 
   // Adjusts the timestamps in every row of a table for the clock's jump. Row versions don't change.

@@ -155,7 +155,7 @@ class Draft final : public View, private DraftOfObjectTypes {
   std::map<TagKey, bool> tags_;  // of the rows changed here; false: it has lost that tag
   std::map<model::SpecKey, Row<model::ServiceSpec>> specs_;
   std::map<model::SpecKey, size_t> weights_;  // of the specs in specs_
-  // The draft's own tasks, excluding erased ones.
+  // Indexes of the tasks that were created or changed in this draft. Erased tasks are left out.
   std::map<model::ServiceId, TasksBySlot> tasks_by_service_;
   std::set<std::pair<model::NodeId, model::TaskId>> tasks_by_node_;
   std::vector<RowChange> journal_;

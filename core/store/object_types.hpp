@@ -195,7 +195,8 @@ struct OfEach<All, Each, ObjectTypeList<T...>, More...> {
 };
 }  // namespace detail
 
-// All<Each<A>, Each<B>, ..., More...> for the object types A, B, ...
+// Wraps every stored object type in `Each`, and passes the results and `More` to `All`. For the
+// object types A and B, this gives All<Each<A>, Each<B>, More...>.
 template <template <class...> class All, template <class> class Each, class... More>
 using OfEachObjectType = typename detail::OfEach<All, Each, ObjectTypes, More...>::Type;
 

@@ -52,8 +52,9 @@ std::vector<Unit> units_of(const Draft& draft, std::vector<Change> changes) {
   return units;
 }
 
-// A request's recorded outcome, in a draft that is split into several transactions. The request's
-// rows are in the first `after` Units (groups of changes), so the outcome must not precede those.
+// A request's outcome that must be recorded in one of the transactions into which a draft is split.
+// `after` is the number of leading Units (groups of changes) that contain all of the request's
+// rows. The outcome must not be committed before those Units.
 struct DueAnswer {
   size_t after = 0;
   Row<AnsweredRequest> request;

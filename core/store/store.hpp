@@ -58,8 +58,8 @@ class Store final : public View, private OfEachObjectType<Tables, StoredRows> {
   // `index` is the last applied index.
   State dump() const;
   void load(uint64_t index, State state);
-  // An immutable copy of the rows and indexes, without the answered requests. Any thread may read
-  // and release it. Costs one pointer for about a hundred rows.
+  // Returns an immutable copy of the rows and indexes, without the record of answered requests. Any
+  // thread may read and release the copy. Making it copies only about one pointer per hundred rows.
   std::shared_ptr<const View> snapshot() const;
 
   uint64_t applied_index() const { return applied_index_; }
@@ -128,8 +128,8 @@ class Store final : public View, private OfEachObjectType<Tables, StoredRows> {
   Table<model::SpecKey, size_t> weights_;  // of the specs that weigh more than 1
   Table<uint64_t, Row<AnsweredRequest>> answered_;
 
-  // Indexes, derived from the rows. Those that a View needs are Tables, so snapshot() can share
-  // them.
+  // Indexes, derived from the rows. The indexes that the View interface needs have the type Table,
+  // so that snapshot() can share their data instead of copying it.
   template <class... Parts>
   using Keys = Table<std::tuple<Parts...>, std::monostate>;
   Table<TagKey, std::monostate> tags_;

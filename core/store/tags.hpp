@@ -44,12 +44,14 @@ std::string hostname_suffix(model::NodeId id);
 // The tag of the nodes that asked for `hostname` while another node had it, and so were named
 // `hostname` plus hostname_suffix().
 std::string suffixed_tag(std::string_view hostname);
-// The tag of the services with a constraint that compares node.hostname with this name.
+// Returns the index key for finding the services that have a placement constraint that compares
+// node.hostname with `hostname`.
 std::string constrained_host_tag(std::string_view hostname);
-// The tag of the nodes that a storage system may know by this name: it is their address, or one of
-// their volume drivers reports it.
+// Returns the index key for finding the nodes that a storage system may know as `name`. A node
+// matches if `name` is its address, or if one of its volume drivers reports that name for it.
 std::string storage_name_tag(std::string_view name);
-// The tag of the nodes where a standalone container has mounted a plugin's volume of this name.
+// The index tag for finding the nodes on which a standalone container has mounted the volume `name`
+// through a volume plugin.
 std::string standalone_volume_tag(std::string_view name);
 
 using Tags = std::vector<std::string>;

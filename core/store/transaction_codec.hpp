@@ -18,7 +18,8 @@ namespace skep::store {
 std::string encode(const Transaction& transaction);
 Result<Transaction> decode_transaction(std::string_view bytes);
 
-// The number of bytes that a change or an answer adds to its encoded transaction.
+// The number of bytes that a row change, or the recorded outcome of a request, adds to an encoded
+// transaction.
 size_t encoded_bytes(const Change& change);
 size_t encoded_bytes(const AnsweredRequest& request);
 

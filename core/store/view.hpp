@@ -67,7 +67,8 @@ struct Totals {
   // Adds a service to the totals `by` times; a negative `by` subtracts it. Ignores null.
   void count(const model::ServiceSpec* spec, int by);
   void count(const model::Network* network, int by);
-  // How many slots the services can have together.
+  // The most task slots that all services can have in total: one per replica, plus one per node for
+  // each global service.
   uint64_t slots() const { return replicas + global_services * nodes; }
 };
 
@@ -158,9 +159,11 @@ class View : public OfEachObjectType<AllTables, RowsOf> {
   // All spec versions that the service or any of its tasks refers to. A Draft may also return
   // versions that are no longer referred to.
   virtual std::vector<Row<model::ServiceSpec>> specs_of(model::ServiceId id) const = 0;
-  // What a task of this spec costs the managers; a typical task is 1 (codec/spec_weight.hpp).
+  // The relative cost for the managers of handling one task of this spec. A typical task has the
+  // cost 1 (codec/spec_weight.hpp).
   virtual size_t weight(const model::SpecKey& key) const = 0;
-  // The highest weight() among the spec versions that the service or its tasks refer to.
+  // The highest cost per task, as weight() estimates it, among the spec versions that the service
+  // or its tasks refer to.
   virtual size_t weight_max(model::ServiceId id) const = 0;
   // The recorded answer to a client request, if there is one and it has not expired.
   virtual Row<AnsweredRequest> answered(model::RequestId id) const = 0;
@@ -172,8 +175,9 @@ class View : public OfEachObjectType<AllTables, RowsOf> {
   virtual Totals totals() const = 0;
   // Visits the service's tasks in order of slot.
   virtual void each_task_of_service(model::ServiceId id, const Visit<model::Task>& visit) const = 0;
-  // The service's next slot that has tasks; its first one if `after` is empty. A draft may also
-  // name a slot whose tasks it has erased.
+  // Returns the service's first slot after `after` that has tasks, starting from the beginning if
+  // `after` is empty. A Draft (a view with uncommitted changes) may also return a slot whose tasks
+  // it has erased.
   virtual std::optional<model::Slot> next_slot(model::ServiceId id,
                                                std::optional<model::Slot> after) const = 0;
   // Visits the slot's tasks. The cost is linear in the slot's tasks, not the service's.

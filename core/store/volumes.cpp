@@ -75,8 +75,8 @@ std::vector<std::string> slot_volumes(const View& view, const model::Task& task)
   for (std::string& name : model::anonymous_volumes_among(task, *spec, std::move(claimed))) {
     if (std::ranges::count(names, name) == 0) names.push_back(std::move(name));
   }
-  // Sort bind mounts after volumes. Messages about a slot's volume node mention only the first
-  // name, and a volume is more useful there, because the user can move it.
+  // Sort bind mounts after volumes. Messages about the node that holds a slot's data mention only
+  // the first name. A volume's name is more useful there, because the user can move a volume.
   std::ranges::stable_sort(names, {}, &model::names_a_bind);
   return names;
 }

@@ -29,8 +29,9 @@ Row<model::Task> live_task(const View& view, const model::VolumeUser& user);
 // cheap: it reads no other slot's claims.
 std::vector<Row<model::VolumeClaim>> slot_claims(const View& view, const model::Task& task);
 
-// The names of the local volumes that tie the task to a node: model::slot_volumes(), and the
-// anonymous volumes that earlier tasks of its slot have left to it. Walks the slot's claims.
+// The names of the local volumes that tie the task to a node: those from model::slot_volumes(), and
+// the anonymous volumes that it inherits from earlier tasks of its slot. Scans the slot's
+// VolumeClaim rows.
 std::vector<std::string> slot_volumes(const View& view, const model::Task& task);
 
 // Whether the task's spec, or the volumes chosen for the task so far, include the volume `name`.

@@ -222,7 +222,8 @@ Result<std::string> expand(std::string_view text, const Value& data, const Funct
                            Budget& budget) {
   if (!is_template(text)) return std::string(text);
   SKEP_TRY_ASSIGN(const std::vector<Piece> pieces, parse_pieces(text, functions));
-  // Charge for parsing too: it is repeated for each expansion, and includes parts that never run.
+  // Count parsing against the step limit `budget` too. The text is parsed again for each expansion,
+  // including the parts that are never executed.
   const Status paid = spend_steps(budget, text.size() + count_terms(pieces) * kBytesPerStep);
   if (!paid) return fail(error_at(1, paid.error()));
   return Printer(data, budget).all(pieces);

@@ -25,8 +25,8 @@ namespace skep::templates {
 // How much work and output templates may still use. Running a template subtracts what it used, so
 // one Budget can limit several templates together.
 struct Budget {
-  // One step for each piece of text, operand, call and iteration of a loop, and one for every 64
-  // bytes of the values that they yield.
+  // The evaluation steps allowed. Each piece of text, operand, function call and loop iteration
+  // costs one step, plus one for every 64 bytes of the value that it yields.
   size_t steps = 100'000;
   size_t output_bytes = 2 * 1024 * 1024;  // twice the largest config
 };

@@ -45,7 +45,8 @@ class Value {
   std::optional<double> number() const;
   // The bytes of a text, the items of a list, the members of an object; otherwise 0.
   size_t size() const;
-  // False for no value, false, 0 and whatever is empty.
+  // Whether a template condition treats this value as true. It doesn't if the value is missing,
+  // `false`, 0, or an empty string, list or object.
   bool is_true() const;
 
   std::string shown() const;

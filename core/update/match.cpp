@@ -18,7 +18,8 @@ using model::TaskState;
 TaskSpec without_constraints_and_credentials(TaskSpec task) {
   task.registry_auth.clear();
   if (task.placement) task.placement->constraints.clear();
-  // A placement that held nothing but constraints is the same as none.
+  // If the placement is empty now that its constraints are removed, reset it, so that the spec
+  // compares equal to one without a placement.
   if (task.placement == model::Placement{}) task.placement.reset();
   return task;
 }

@@ -21,8 +21,9 @@ using Phase = Rollout::Phase;
 // The cost, in row reads of the batch's budget, of checking whether a new task fits on the node of
 // the task that it replaces. That check reads all tasks of the node.
 constexpr size_t kReadsForRoom = 64;
-// What each begin_slots() call is charged against the batch's work budget. If the new tasks fit on
-// no node, the update moves straight on to further slots; the charge bounds that loop.
+// Each begin_slots() call counts as this many row reads against the limit on work per batch. If the
+// new tasks fit on no node, the update immediately tries further slots, and this cost bounds how
+// often it can do so in one batch.
 constexpr size_t kReadsForRound = 64;
 // Each advance() retries at most this many of the slots whose new task found no node with room.
 constexpr size_t kRoomRetries = 16;
@@ -172,8 +173,9 @@ bool Updater::Pass::adopt_slots() {
     budget_.charge(1);
     if (budget_.spent()) return false;
   }
-  // Set the slot count that the failure ratio refers to: normally the slots that need updating. If
-  // this update continues an earlier one, which has updated some slots already, count all slots.
+  // Set the number of slots that is the denominator of the update's failure ratio. Normally that is
+  // the slots that need updating. If this update continues an earlier one, which has updated some
+  // slots already, count all slots.
   Rollout& rollout = *pass_.rollout;
   rollout.slots = !last && !due_slots().empty() ? due_slots().size() : slots_.count;
   if (rollout.canary != 0) rollout.slots = std::min(rollout.slots, rollout.canary);
@@ -227,7 +229,8 @@ bool Updater::Pass::counts_as_failure(const Failure& failure) {
 // its progress deadline counts as failed only for as long as it isn't running.
 bool Updater::Pass::failed_too_often() {
   const std::vector<Failure> failures = std::exchange(updater_.failures_, {});
-  // A rebalance stops at its first failure.
+  // A rebalance (a rollout that moves tasks between nodes) stops at its first failed task, even if
+  // the service's failure action is to continue.
   const bool moves = model::is_rebalancing(*pass_.service);
   if (pass_.config.failure_action == UpdateFailureAction::proceed && !moves) return false;
   for (const Failure& failure : failures) {
@@ -383,7 +386,8 @@ bool needs_updater(const store::View& view, const model::Service& service, model
   size_t wanted = 0;
   bool outdated = false;
   view.each_task_of_slot(service.id, slot, [&](const store::Row<model::Task>& task) {
-    // An evicted task counts too: it runs again if its node returns.
+    // Count the tasks that are meant to run. Also count a task that was evicted because its node
+    // was lost, since that task runs again if the node returns.
     if (!task->wanted() && !task->stops_for.lost_node) return;
     ++wanted;
     outdated |= task->stops_for.successor || match.judge(*task) != Match::Verdict::current;

@@ -91,8 +91,8 @@ void SlotUpdate::change(TaskRow& task, const auto& edit) {
 void SlotUpdate::update_in_place(TaskRow& task) {
   const Match::Verdict verdict = pass_.match.judge(*task);
   const bool nowhere = !task->node && task->status.state <= TaskState::pending;
-  // An unplaced task can adopt the current spec immediately, even if the update is paused. The old
-  // spec may be why it found no node.
+  // A task that has no node yet can switch to the current spec immediately, even if the update is
+  // paused. Its old spec may be the reason why the scheduler found no node for it.
   const bool follows = nowhere && verdict != Match::Verdict::current &&
                        orchestrator::may_adopt_spec(*pass_.service, *task);
   if (follows || verdict == Match::Verdict::takes_over) {
@@ -111,7 +111,8 @@ void SlotUpdate::update_in_place(TaskRow& task) {
     change(task, [](Task& stays) { stays.stops_for.rebalance = false; });
 }
 
-// Records a task of the slot, and classifies it as `next_`, as one of `old_`, or as history.
+// Records a task of the slot, and classifies it as the up-to-date task (`next_`), as an outdated
+// task (`old_`), or as a past task that is no longer meant to run.
 void SlotUpdate::add(const TaskRow& task) {
   all_.push_back(task);
   const bool outdated = pass_.match.outdated(*task);
@@ -143,7 +144,8 @@ Swap SlotUpdate::judge_swap(const Task& old, const Task& next, bool may_go_down)
   if (!serves(old)) return Swap::stop;
   if (next.start_at > pass_.now || next.ended()) return Swap::keep;
   if (model::is_paused(*pass_.service)) {
-    // While paused, stop a serving task only after its successor has run for the monitoring period.
+    // While the update is paused, stop a task that serves traffic only after its replacement has
+    // run for the update's monitoring period.
     const bool is_proven =
         serves(next) && next.status.applied_at + pass_.config.monitor <= pass_.now;
     return is_proven ? Swap::stop : Swap::keep;
@@ -183,8 +185,9 @@ void SlotUpdate::dismiss(const Task& old) {
 // until the update replaces it.
 void SlotUpdate::keep_one() {
   if (old_.size() < 2) return;
-  // While the service stays on its old spec (as during a canary), a node drain may be replacing one
-  // outdated task with another. Keep both: the drain stops the first one when it is time.
+  // While new tasks still get the old spec (as during a canary), a node drain may give this slot
+  // two outdated tasks: the one on the drained node, and its replacement. Keep both, because the
+  // drain itself stops the first one later.
   const auto leaves = [this](const TaskRow& task) {
     return orchestrator::must_leave_node(draft_, *task);
   };
@@ -209,8 +212,9 @@ void SlotUpdate::hold_back() {
 }
 
 Swap SlotUpdate::swap(bool may_go_down) {
-  // Remove the new task if it is blocked by the service's unmet dependencies. As long as the slot
-  // has a new task, the old task wouldn't be restarted if it failed.
+  // Remove the new task if it is blocked by the service's unmet dependencies. If it stayed, a
+  // failure of the old task would leave the slot down, because an old task isn't restarted while
+  // its slot has a new task.
   if (next_ && !old_.empty() && orchestrator::is_blocked(*pass_.service, *next_))
     orchestrator::remove_task(draft_, *std::exchange(next_, nullptr));
   keep_one();
@@ -225,7 +229,7 @@ Swap SlotUpdate::swap(bool may_go_down) {
   return verdict;
 }
 
-// Whether an earlier update started this slot but didn't finish it.
+// Whether an earlier update began to replace this slot's task, but didn't finish.
 bool SlotUpdate::is_unfinished() const {
   if (!next_) return false;
   const bool older = next_->spec_version != pass_.service->spec_version;
@@ -249,8 +253,8 @@ bool SlotUpdate::may_try_again() {
   return orchestrator::may_restart(draft_, orchestrator::newest(tries), pass_.now);
 }
 
-// When the task's progress deadline began to run: time spent waiting for its predecessor to stop
-// doesn't count. Zero if it is still waiting.
+// Returns the time from which the task's progress deadline is measured, which excludes any wait for
+// its predecessor to stop. Returns zero if the task is still waiting.
 model::WallTime SlotUpdate::free_since(const Task& task) const {
   const model::WallTime made = task.meta.created_at ? task.meta.created_at : pass_.now;
   model::WallTime since = std::max(made, pass_.rollout->started_at);
@@ -291,13 +295,15 @@ void SlotUpdate::mark_down() {
   const bool adopted = pass_.is_adopting() && is_unfinished();  // adoption ends a restart delay
   if ((!has_passed(next_->start_at) && !adopted) || old_serves()) return;
   const auto is_old = [this](const TaskRow& task) { return pass_.match.outdated(*task); };
-  // A slot that never had an outdated task is new, so the update hasn't taken it down. If the
-  // cluster keeps no task history we can't tell, and assume that it had one.
+  // A slot that never had an outdated task was newly added, so don't count it as made unavailable
+  // by the update. If the cluster keeps no task history we can't tell, and assume that the slot had
+  // an outdated task.
   if (draft_.cluster()->spec.task_history_limit != 0 && std::ranges::none_of(all_, is_old)) return;
   if (next_->status.state >= TaskState::ready) return facts_.set(Mark::down);
   // The old task has stopped and the new one isn't ready, as when a second update has replaced the
-  // first update's ready task. That counts as down too. But if the new task has no node, it counts
-  // only while some task of the service is stopping, since that may make room for the new one.
+  // first update's ready task. Count this slot as down too. But if the new task has no node yet,
+  // the slot counts as down only while some task of the service is stopping, because the stopping
+  // task may free the resources that the new one needs.
   if (pass_.is_active() && (next_->made_for.rollout || adopted) && !is_overdue(*next_))
     facts_.set(waits_for_a_node(*next_) ? Mark::down_if_stopping : Mark::down);
 }
@@ -376,12 +382,14 @@ void SlotUpdate::begin() {
   }
   const bool start_first = pass_.config.order == UpdateOrder::start_first;
   if (runs && !(runs->wanted() && start_first)) orchestrator::wait_for(&next, *runs, pass_.now);
-  // An old task flagged `stops_for.successor` doesn't count towards its node's load. With
-  // start-first it runs beside the new task, so it must count if there is a replica limit per node.
+  // The scheduler leaves an old task out of its node's load if the task is flagged as about to be
+  // replaced (`stops_for.successor`). With start-first, the old and the new task run at the same
+  // time, so both must be counted if the service limits its replicas per node.
   const bool both_count = start_first && pass_.spec->task.placement &&
                           pass_.spec->task.placement->max_replicas_per_node > 0;
-  // Set `stops_for.successor` on the old task (`runs`), to leave it out of its node's load. If both
-  // the old and the new task must count, clear the flag: an earlier update may have set it.
+  // Set `stops_for.successor` on the old task (`runs`), so that it doesn't count toward its node's
+  // load. But in a start-first update with max_replicas_per_node, both the old and the new task
+  // must count. Then clear the flag, because an earlier update may have set it.
   if (runs && runs->wanted() && runs->stops_for.successor == both_count)
     change(runs, [&](Task& old) { old.stops_for.successor = !both_count; });
   draft_.put(std::move(next));

@@ -65,7 +65,7 @@ struct SlotFacts {
   model::TaskId overdue_task;
 };
 
-// What becomes of an old task that has a successor.
+// What a rolling update does with an old task once its replacement has been created.
 enum class Swap : uint8_t {
   stop,     // the old task is stopped now
   keep,     // the old task serves until its slot changes
@@ -76,7 +76,8 @@ enum class Swap : uint8_t {
 // Updates one slot. It reads the tasks once, so construct a new one after a call that changes them.
 class SlotUpdate {
  public:
-  // Reads the slot's tasks, and moves those that need no replacement to the current spec version.
+  // Reads the slot's tasks. Those that can adopt the service's current spec without being replaced
+  // are updated in place to its version.
   SlotUpdate(PassContext& pass, model::Slot slot);
 
   SlotFacts facts();
@@ -85,8 +86,8 @@ class SlotUpdate {
   bool may_swap() const {
     return old_.size() > 1 || (next_ && (!old_.empty() || next_->stops_for.successor));
   }
-  // Stops the old task if the new one is ready to take over. `may_go_down`: the parallelism allows
-  // one more slot to stop serving.
+  // Stops the old task if the new one is ready to take over. `may_go_down` is true if the update's
+  // parallelism setting allows one more slot to stop serving.
   Swap swap(bool may_go_down);
   // Takes over a slot whose task an earlier update began to replace. If the new task has failed, it
   // is retried without the restart delay. Further failures count against the current update.

@@ -65,7 +65,8 @@ class Agent {
   // to a sample of all nodes if it is empty. Takes at most 10 s. Requires: start() has succeeded.
   virtual asio::awaitable<netcheck::NodeReport> check_networks(
       netcheck::NodeChoice peers = netcheck::NodeChoice()) = 0;
-  // Sends test packets to a sample of the other nodes to update tunnel_error(). No check for drift.
+  // Sends test packets to a sample of the other nodes to update tunnel_error(). Unlike
+  // check_networks(), it doesn't verify this node's network configuration.
   virtual asio::awaitable<void> probe_nodes() = 0;
   // Metrics: the counts of open and repaired drift, and the balancer's current connection counts.
   virtual netcheck::DriftCounts drift() const = 0;

@@ -356,8 +356,9 @@ Status AgentDb::put(const StoredStandalone& standalone) {
   const std::string more = row_text(fields);
   SKEP_TRY(write("INSERT OR REPLACE INTO standalone VALUES(?, ?, ?)", Text{standalone.record.id},
                  spec, Text{more}));
-  // Also save the row to a backup file, but not in the stage `creating`. A full disk could prevent
-  // later updates of the file, and restoring a row in that stage would get the container removed.
+  // Also save the row to a backup file, unless the container is still in the stage `creating`. If a
+  // full disk prevented later updates, the file would keep that stage, and restoring the row from
+  // the file would cause the container to be removed.
   if (standalone.record.stage != StandaloneStage::creating)
     standalone_copies_.put(standalone.record.id, more + "\n" + spec);
   return {};

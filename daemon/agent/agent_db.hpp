@@ -176,8 +176,9 @@ class AgentDb {
   Status put(const StoredNetwork& network);
   Status remove_network(const std::string& id);
   // Returns a new generation (version number) for state that is sent to a driver. It exceeds
-  // `above` and all generations that this database has issued. Rarely writes. A failed write is
-  // logged and counting continues in memory: traffic must not depend on the disk.
+  // `above` and all generations that this database has issued. Numbers are reserved in blocks, so
+  // few calls write to disk. If a write fails, that is logged and counting continues in memory,
+  // because a disk failure must not stop network traffic.
   int64_t next_generation(int64_t above);
 
   Result<std::vector<StoredVolume>> volumes();

@@ -123,7 +123,8 @@ Status ProcessLink::begin(Descriptor link) {
 }
 
 Status ProcessLink::launch(const std::string& program, const std::string& path) {
-  // Check first, so that a running skep-dns keeps its socket if no new one can be started.
+  // Check that the program is executable before replacing the socket, so that a running skep-dns
+  // keeps its socket if no new process can be started.
   if (access(program.c_str(), X_OK) != 0) return fail_errno("starting " + program);
   SKEP_TRY_ASSIGN(auto started, base::replace_companion({program, path}, SOCK_STREAM));
   launcher_.emplace(std::move(started.launcher));

@@ -25,11 +25,12 @@ class Resolver {
   // Update or remove a network's DNS records, atomically and in call order. Neither call waits.
   virtual void change(ZoneChange change) = 0;
   virtual void remove_zone(const std::string& zone) = 0;
-  // Returns once the client's queries are being served, with all earlier changes in effect.
-  // Idempotent. Errors: unavailable if the process can't be reached; otherwise the system's reason.
+  // Returns once skep-dns serves the client's queries, with all earlier zone changes in effect.
+  // Idempotent. Errors: unavailable if skep-dns can't be reached; otherwise the operating system's
+  // error.
   virtual boost::asio::awaitable<Status> attach(Client client) = 0;
-  // Closes the task's sockets, which keep its namespace alive. Never waits; an unknown task is
-  // fine.
+  // Closes the task's DNS sockets, which would otherwise keep its network namespace alive. Never
+  // waits. An unknown task is not an error.
   virtual void detach(const std::string& task) = 0;
   // skep-dns keeps its zones and tasks while skepd restarts. This removes those that skepd hasn't
   // sent again since its restart.

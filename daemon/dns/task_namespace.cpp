@@ -68,7 +68,8 @@ Result<std::string> dump_rules(int netlink) {
   if (send(netlink, &request, sizeof request, 0) < 0) return fail_errno("nftables");
   std::string rules;
   alignas(nlmsghdr) char buffer[8192];
-  // Stop after one buffer's worth: our rules fit in it, so a longer chain has drifted anyway.
+  // Stop reading after one buffer of data. Our rules fit in one buffer, so a longer chain is
+  // already known to differ from what we installed.
   while (rules.size() < sizeof buffer) {
     ssize_t size = recv(netlink, buffer, sizeof buffer, MSG_DONTWAIT);
     if (size < 0) return fail_errno("reading the rules");

@@ -20,7 +20,8 @@ struct LbChoice {
   // Why each other balancer isn't used, as (name, reason). Those in the configured list come first.
   std::vector<std::pair<std::string, std::string>> passed_over;
 
-  // Succeeds if a balancer was chosen. Errors: unavailable, with the reason against each balancer.
+  // Succeeds if a load balancer was chosen. Errors: unavailable, with a message that says why each
+  // balancer was rejected.
   Status made() const;
 };
 

@@ -41,8 +41,9 @@ Result<std::string> restore_request(const RestorePlan::Object& object) {
   return to_text(request);
 }
 
-// Whether a call started at `begun` hit the default deadline. A driver may return the same error
-// for a timeout of its own, which counts as a response.
+// Whether a call started at `begun` got no reply within the default deadline. The elapsed time is
+// checked because a driver may itself reply with ErrorKind::deadline, and such a driver is still
+// responsive.
 bool timed_out(const Error& error, base::MonoTime begun) {
   return error.kind == ErrorKind::deadline &&
          base::mono_time() - begun >= std::chrono::milliseconds(kCallDeadlineMsDefault);

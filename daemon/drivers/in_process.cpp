@@ -118,7 +118,8 @@ asio::awaitable<Status> InProcess::await_first_start(std::optional<base::MonoTim
 }
 
 void InProcess::start(std::shared_ptr<PendingCall> call) {
-  // A driver that does its own locking needs no ordering.
+  // Calls with the same key run in order. A driver that does its own locking doesn't need that, so
+  // its calls get an empty key.
   std::string key = (facts_.flags & SKEP_PLUGIN_CONCURRENT) != 0 ? std::string() : call->key;
   const uint64_t number = call->number;
   auto job = [table = table_, instance = instance_.get(), call] {
@@ -154,7 +155,8 @@ asio::awaitable<Status> InProcess::restore_from(RestoreSource source) {
   return restore_objects(shared_from_this(), table_, source());
 }
 
-// Only the configuration can be reloaded. A changed file is reported rather than ignored.
+// A driver that runs inside skepd can reload only its configuration. If its library file has
+// changed, the reload fails, so that the change isn't silently ignored.
 asio::awaitable<Status> InProcess::reload(PluginConfig fresh) {
   SKEP_CO_TRY_ASSIGN(const host::CheckedFile file, open_file(fresh));
   SKEP_CO_TRY_ASSIGN(const std::string content, host::sha256_of(file.descriptor()));

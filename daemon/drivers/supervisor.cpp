@@ -149,8 +149,9 @@ asio::awaitable<void> Supervisor::keep_trying(milliseconds wait) {
   }
   trying_ = false;
   settle({});
-  // A reload of the driver ends the attempts above, because it starts a process itself. If that
-  // reload has failed by now, there is still no process, so schedule another attempt.
+  // The attempts above to start the driver's process stop when a reload begins, because the reload
+  // starts a process itself. If that reload has failed by now, there is still no process, so
+  // schedule another attempt.
   if (!process_ && !reloading_ && !refusal_) try_in(next_wait_);
 }
 

@@ -57,8 +57,9 @@ class Supervisor final : public DriverHost, public std::enable_shared_from_this<
   void set_log_level(int32_t level) override;
   boost::asio::awaitable<Status> restore_from(RestoreSource source) override;
   void forget_source() override;
-  // Starts a second process, restores the driver's objects in it, and stops the first. Calls wait
-  // during the restore. Returns ErrorKind::busy if another reload is in progress.
+  // Starts a new driver process, restores the driver's objects in it, and stops the old process.
+  // Calls to the driver are delayed during the restore. Returns ErrorKind::busy if another reload
+  // is in progress.
   boost::asio::awaitable<Status> reload(PluginConfig fresh) override;
   boost::asio::awaitable<void> end() override;
   void stop() override;

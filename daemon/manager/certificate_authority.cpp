@@ -127,7 +127,8 @@ asio::awaitable<Result<std::string>> CertificateAuthority::certificate_status(tr
   SKEP_CO_TRY_ASSIGN(const auto request, parse_request<rpc::CertificateStatusRequest>(payload));
   SKEP_CO_TRY_ASSIGN(const auto node, codec::decode_id<model::NodeId>(request.node(), "node"));
   rpc::CertificateStatusReply reply;
-  // A certificate isn't secret. It is useless without the key, which never left the joining node.
+  // The certificate may be returned to any caller: it is useless without its private key, which
+  // never left the joining node.
   const auto it = issued_.find(node);
   if (it == issued_.end()) {
     reply.set_refused("no certificate was asked for under this node id");

@@ -49,7 +49,8 @@ auto while_alive(const Alive& alive, Object& object,
   };
 }
 
-// Registers all methods. Once `alive` has expired, calls fail without touching these objects.
+// Registers the manager's RPC handlers. Once the manager has stopped, and `alive` has thus expired,
+// calls fail without touching the objects passed here.
 void add_routes(transport::RpcServer& server, CertificateAuthority& authority,
                 Dispatcher& dispatcher, GroupHandlers& group, Tunnels& tunnels,
                 const Alive& alive) {
@@ -412,7 +413,8 @@ void Manager::on_leading() {
   leader_->note_leader();
 }
 
-// Only the leader holds sessions, so tell the nodes to find it.
+// Called when this manager becomes a follower. Nodes may have sessions only with the leader, so
+// tell the connected nodes to look for the new leader.
 void Manager::on_following() {
   dispatcher_->stop("this manager is no longer the leader");
   members_->recheck();

@@ -55,9 +55,9 @@ class Keyring {
   // Whether raft.key exists, and whether it needs an unlock key.
   bool has_log_key() const { return std::filesystem::exists(log_key_path_); }
   bool log_is_locked() const;
-  // Decrypts the stored credentials. If they were lost, which `stored` shows by being an empty
-  // SealedCredentials, issues and saves new ones. Errors: invalid, unless `key` opens both the raft
-  // log and the TLS key.
+  // Decrypts the stored credentials. If `stored` is an empty SealedCredentials, the credentials
+  // were lost, and new ones are issued and saved. Errors: invalid, unless `key` decrypts both the
+  // raft log and the TLS key.
   Result<pki::NodeCredentials> unseal(const StoredCredentials& stored,
                                       const storage::UnlockKey& key) const;
 

@@ -39,7 +39,8 @@ class Lifecycle {
   // Runs `steps`, which make this node the only manager of a cluster, and undoes them if they fail.
   // Requires: State::may_enter() succeeded.
   asio::awaitable<Result<model::NodeId>> bootstrap(asio::awaitable<Result<model::NodeId>> steps);
-  // Makes the membership durable. The certificate is written last: it is the commit point.
+  // Saves this node's cluster addresses and credentials to disk. The certificate is written last,
+  // because the node counts as a member once that file exists.
   Status persist(const pki::NodeCredentials& credentials);
   // Ends the membership in memory: closes the session and the Manager.
   void close();

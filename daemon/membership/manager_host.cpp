@@ -33,9 +33,10 @@ Status check_latest_writes(const std::string& log_path) {
   };
   const std::string wal = log_path + "-wal";
   const uintmax_t bytes = size_of(wal);
-  // `whole` is the WAL's size without a partial last frame; the error tells the operator to
-  // truncate to it. If even the header is incomplete, it is 1: SQLite ignores a one-byte WAL, and
-  // damage doesn't produce one, so that size shows that the operator has accepted the loss.
+  // `whole` is the WAL's size without a partial last frame. The error tells the operator to
+  // truncate the WAL to this size. If even the header is incomplete, `whole` is 1. SQLite ignores a
+  // one-byte WAL, and damage never leaves one, so such a file shows that the operator has accepted
+  // the loss.
   const uintmax_t whole =
       bytes < kWalHeaderBytes ? 1 : bytes - (bytes - kWalHeaderBytes) % kWalFrameBytes;
   if (size_of(log_path) == 0 || bytes >= kPaddedBytesMin || bytes == whole) return {};

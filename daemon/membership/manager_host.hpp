@@ -60,8 +60,9 @@ class ManagerHost {
   // Waits until the store has everything that was committed before this call.
   asio::awaitable<Status> fresh();
 
-  // Starts a Manager on the existing log, or on a new one whose first transaction is `founding`.
-  // A log that can't be read is also recorded in log_health().
+  // Starts a Manager on the existing raft log. If `founding` is given, creates a new log instead,
+  // with that request as its first transaction. If the log can't be read, the error is returned and
+  // also recorded in log_health().
   Status start(const pki::NodeCredentials& credentials, manager::Queue::Request founding = nullptr);
   // Like start(), but publishes no events for the entries that it replays.
   Status start_without_events(const pki::NodeCredentials& credentials);

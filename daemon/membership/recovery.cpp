@@ -86,8 +86,8 @@ asio::awaitable<Result<model::NodeId>> Recovery::force_new_cluster(manager::Init
   SKEP_CO_TRY(force_group_of_one(addresses));
   addresses_.note();
   if (claims_anew) session_.start(state_.credentials());
-  // Wait for the session, which proves that this manager leads. Waiting on the Manager itself is
-  // unsafe: a concurrent leave may destroy it.
+  // Wait until this node has a session with its own manager, which proves that the manager is the
+  // leader. Waiting on the Manager object is unsafe: a concurrent `swarm leave` may destroy it.
   SKEP_CO_TRY(co_await wait_for_own_session(kOwnSessionWait));
   co_return state_.identity().node;
 }

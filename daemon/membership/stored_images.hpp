@@ -67,8 +67,8 @@ class StoredImages {
                             std::string payload, std::chrono::milliseconds deadline);
 
   void reserve(const model::StoredImage& image);
-  // Completes the image's folder, for all platforms, and returns the bytes of its blobs. Requires:
-  // the image is locked.
+  // Copies the missing blobs of all platforms into the image's folder, and returns the total size
+  // of the image's blobs in bytes. Requires: the image is locked.
   asio::awaitable<Result<int64_t>> fill_folder(model::StoredImage image,
                                                image_store::ImageFolders::Check check,
                                                CopyBlob copy);

@@ -118,7 +118,8 @@ Result<std::vector<Certificate>> read_certificates(std::string_view pem) {
   if (all.size() > kCertificatesMax) {
     return fail(ErrorKind::too_large, "more than 8 certificates in one text");
   }
-  // "no start line" means the end of the text. Any other error is a corrupt certificate.
+  // OpenSSL reports the error "no start line" when the text has no more certificates. Any other
+  // error means that a certificate is corrupt.
   const unsigned long code = ERR_peek_last_error();
   if (!all.empty() && ERR_GET_LIB(code) == ERR_LIB_PEM &&
       ERR_GET_REASON(code) == PEM_R_NO_START_LINE) {

@@ -103,7 +103,7 @@ class LogStore {
   // Makes future starts require `key` (nullopt: no key), and encrypts new writes with a new data
   // key. Existing data keeps the old key until a snapshot replaces it.
   virtual Status set_unlock_key(const std::optional<UnlockKey>& key) = 0;
-  // Whether `key` is the one that the next start requires.
+  // Whether `key` is the unlock key that will be needed to open the log at the next start.
   virtual bool has_unlock_key(const std::optional<UnlockKey>& key) const = 0;
   // Whether data on disk may still be encrypted with a data key that set_unlock_key() has replaced.
   virtual bool has_old_keys() const = 0;

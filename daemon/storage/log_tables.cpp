@@ -92,8 +92,8 @@ Result<LogTables> LogTables::open(const std::string& path, const std::string& vf
   LogTables tables;
   SKEP_TRY_ASSIGN(tables.connection_, Connection::open(path, vfs));
   Connection& connection = tables.connection_;
-  // Do this first, so that SQLite doesn't delete the write-ahead log on close if a step below
-  // fails. The next start would treat its absence as damage.
+  // Take over checkpointing first, or SQLite would delete the write-ahead log on close if a step
+  // below fails. The next start would treat a missing write-ahead log as corruption.
   SKEP_TRY(connection.take_over_checkpoints());
   // Exclusive locking also makes SQLite keep the WAL index on the heap. Otherwise the index is a
   // memory-mapped file, and writing to it on a full disk raises SIGBUS.

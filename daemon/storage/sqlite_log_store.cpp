@@ -438,7 +438,8 @@ Status SqliteLogStore::set_unlock_key(const std::optional<UnlockKey>& key) {
   return {};
 }
 
-// Drops the keys that no stored data needs. On failure it is retried after the next compaction.
+// Drops the encryption keys that no stored data uses any more. If that fails, it is retried after
+// the next compaction of the raft log.
 void SqliteLogStore::forget_old_keys() {
   if (!std::exchange(old_keys_, false)) return;
   uint32_t oldest = keys_->number();
@@ -527,7 +528,8 @@ Result<std::string> SqliteLogStore::read_state() {
   return state;
 }
 
-// Checks that no entry is missing at either end of the log. Other managers rely on durable entries.
+// Checks that no entry is missing at either end of the log. The other managers assume that this one
+// still has every entry that it once made durable.
 Status SqliteLogStore::check_ends(const Loaded& loaded, raft::Index durable) const {
   const raft::Index snapshot = loaded.snapshot.at.index;
   const raft::Index last = loaded.entries.empty() ? snapshot : loaded.entries.back().index;

@@ -56,7 +56,8 @@ class PermitBucket {
 // lines. Lines over the limit are counted, and the next line that passes reports the count.
 class LimitedLog {
  public:
-  // A burst of 100 lines shows an incident in full; a lasting flood writes one line per second.
+  // Allows a burst of 100 log lines, enough to show an incident in full. If messages keep coming
+  // after that, only one line per second is written.
   static constexpr Rate kLines = {1, 100};
   // Longer lines are truncated. Our own messages fit, but text from a peer can be much longer.
   static constexpr size_t kLineBytesMax = 512;

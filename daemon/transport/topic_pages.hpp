@@ -14,7 +14,8 @@
 
 namespace skep::transport {
 
-// Each returns a fragment of a serialised rpc::TopicPage. Concatenate fragments to build a page.
+// Each of these functions returns part of a serialised rpc::TopicPage protobuf message.
+// Concatenating the parts gives the whole message.
 std::string encode_entry(const endpoints::Entry& entry);
 std::string encode_removal(model::IdBits key);
 // Encodes a page's fields other than its entries and removals. The page is a delta from generation

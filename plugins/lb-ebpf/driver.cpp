@@ -264,8 +264,9 @@ class EbpfBalancer final : public sdk::BalancerDriver {
     }
   }
 
-  // Attaches the eBPF programs for an endpoint. Does nothing while the scope's services or a needed
-  // ingress tunnel are still unknown; attach_all() runs when they arrive.
+  // Attaches the eBPF programs for an endpoint. Does nothing until the driver has been sent the
+  // services of the endpoint's network and, if one is needed, the ingress tunnel. attach_all() runs
+  // when they arrive.
   void attach(Scope& scope, const sdk::LbEndpoint& endpoint) {
     if (!scope.services) return;
     if (is_task(endpoint)) {

@@ -101,7 +101,8 @@ class RangeTrie {
  public:
   explicit RangeTrie(const std::string& name) : map_(name, BPF_MAP_TYPE_LPM_TRIE, kRangesMax) {}
 
-  // Replaces the ranges of `owner`. Adds first, so an address in both sets is never missing.
+  // Changes the address ranges stored for `owner` from `before` to `after`. It adds the new ranges
+  // before it erases the old ones, so lookups of an address that both cover never fail.
   void replace(uint64_t owner, const Ranges& before, const Ranges& after);
   bool holds(uint64_t owner, const Ranges& ranges) const;
   int descriptor() const { return map_.descriptor(); }

@@ -38,8 +38,9 @@ class Mesh {
   // Requires: no Mesh exists.
   static void detach(const std::filesystem::path& run_dir);
 
-  // The highest port that may be published. Without conntrack, it is below the ephemeral ports: the
-  // replies to containers' outgoing connections arrive on those, and would be taken for requests.
+  // The highest port that may be published. Without conntrack, ephemeral ports are excluded: the
+  // replies to containers' outgoing connections arrive on those ports, and would be mistaken for
+  // requests to a published port.
   int64_t port_max() const;
   // One message for each missing program, changed map and changed sysctl.
   std::vector<std::string> drift();

@@ -115,7 +115,8 @@ void Overlay::compare(const std::optional<sdk::IngressTunnel>& ingress_tunnel,
     Hooks hooks;
     const auto expect = [&](uint32_t device, const char* program) {
       if (hooks.runs(device, Direction::ingress, programs_.descriptor(program))) return;
-      // A missing device is no drift: a bridge port disappears with its task's namespace.
+      // Don't report a device that no longer exists: it is normal for a bridge port to disappear
+      // along with its task's network namespace.
       if (const auto name = device_name(device))
         drift.push_back("device " + *name + " lacks the program " + program);
     };

@@ -19,8 +19,8 @@ namespace {
 
 static_assert(kSmallTableSlots == page_slots, "a small table changes in one atomic step");
 
-// The most removed backends that are remembered until the `cut` operation ends their flows. The
-// plugin host normally calls it at once; this bounds the memory if it never does.
+// The maximum number of removed backends to remember until the `cut` operation ends their flows.
+// The plugin host normally calls `cut` at once; this limit bounds the memory if it never does.
 constexpr size_t kAwaitingCutMax = 4'096;
 // The connection count given to a backend whose real count is unknown, as when flows survive a
 // driver restart. It is so large that it never drops to 0, so the backend never looks idle.

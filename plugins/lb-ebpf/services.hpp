@@ -43,12 +43,14 @@ class Services {
   std::vector<sdk::LbFailedService> apply(const sdk::LbApply& request, const Node& node);
   // Removes all of this scope's services from the eBPF maps.
   void clear();
-  // Returns a task's backends that may have flows: current backends, and removed ones that still
-  // had open connections. A removed backend is returned only once.
+  // Returns the task's backends that may still have connections: its current backends, and those
+  // that were removed while they had open connections. Each removed backend is returned by only one
+  // call.
   std::vector<backend_key> take_backends(const std::string& task);
 
   int64_t generation() const { return generation_; }
-  // The services whose kernel entries match what was applied.
+  // Returns the services whose entries in the eBPF maps still match their last applied
+  // configuration.
   std::vector<sdk::LbService> in_force() const;
   // Returns a message for each service whose eBPF map entries are missing or wrong, and for each
   // frontend entry that belongs to no service. Applying the full state again repairs both.
@@ -75,8 +77,9 @@ class Services {
   Entries entries_of(const sdk::LbService& service, const Node& node) const;
   // Adds the pages of a Maglev table for these backends, and returns a frontend that uses it.
   static frontend add_table(Entries& entries, uint64_t table, std::vector<uint32_t> backends);
-  // Returns a frontend for each port of the service; the keys still lack scope and address. Adds
-  // any extra Maglev tables and per-backend target ports to `entries`.
+  // Returns the frontend map's key and value for each port of the service. Only the port and
+  // protocol are set in each key; its scope and address are left to the caller. Adds any extra
+  // Maglev tables and per-backend target ports to `entries`.
   static std::vector<std::pair<frontend_key, frontend>> add_ports(
       Entries& entries, const std::vector<uint32_t>& active, const frontend& shared);
   // Fills `entries.targets` with the address and target ports of each backend that runs on this
@@ -90,8 +93,9 @@ class Services {
   void remove(const std::string& service);
   // The name of a map in which some of these entries are missing or wrong, if any.
   std::optional<std::string> damaged_map(const Entries& entries) const;
-  // The frontends (published ports or virtual IPs) in the kernel that belong to no service of this
-  // scope. Orphans in the other maps are harmless, because no packet looks them up.
+  // Returns the frontends (published ports or virtual IPs) that the eBPF map has for this network,
+  // but that belong to none of its services. Leftover entries in the other maps are harmless,
+  // because no packet looks them up.
   std::vector<frontend_key> orphan_frontends() const;
 
   const std::string scope_;

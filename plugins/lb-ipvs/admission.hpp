@@ -20,8 +20,9 @@ namespace skep::lb_ipvs {
 // send every client packet of a balanced flow to the chain `admit`, which accepts or drops it.
 std::string admission_rules();
 
-// Returns how full the nftables set `half_open`, IPVS and conntrack are, under names that begin
-// with `owner`. Call it in the namespace where `rules` are installed. Throws sdk::Failure.
+// Returns usage statistics for three tables: the nftables set `half_open`, IPVS's flow table and
+// the conntrack table. Each result's name begins with `owner`. Call it in the network namespace
+// where `rules` are installed. Throws sdk::Failure.
 std::vector<sdk::LbTableStats> admission_stats(Rules& rules, int64_t ipvs_flows,
                                                const std::string& owner);
 

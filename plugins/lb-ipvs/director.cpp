@@ -50,7 +50,8 @@ const fs::path& prepared_file(const Director::Place& place) {
   if (place.is_ingress() || !place.ingress_tunnel) {
     if (net::is_namespace(place.file)) return place.file;
     fs::remove(place.file);
-    // Loopback must be up: without any route, IPVS takes each backend's address for a broadcast.
+    // Bring up the loopback interface, so that the namespace has a route. Without any route, IPVS
+    // mistakes each backend's address for a broadcast address.
     net::create_namespace(place.file,
                           [] { net::Netlink(net::LinkGroup()).set_up(kLoopbackIndex); });
   } else if (!fs::is_symlink(place.file) ||

@@ -380,8 +380,9 @@ class IpvsBalancer final : public sdk::BalancerDriver {
     return scopes_.try_emplace(id, file_of(id), scheduler_).first->second;
   }
 
-  // Tells the ingress scope, if it exists, which overlay subnets each task reaches. A new ingress
-  // scope misses nothing: it serves no traffic until its endpoint is attached, which calls this.
+  // Tells the ingress network's balancer, if there is one, which overlay subnets each task can
+  // reach. One that is created later gets this list in time: it serves no traffic until its
+  // endpoint is attached, and attaching calls this function.
   void share_networks() {
     if (!scopes_.contains(kIngressScope)) return;
     TaskNetworks networks;

@@ -152,8 +152,9 @@ void Translator::add_frontend(Entries& entries, const sdk::LbService& service,
   for (const sdk::LbBackend& backend : service.backends) {
     refuse_if(backend.weight > kWeightMax, "weights above 65535");
     const int64_t target = target_of(backend, port);
-    // Target 0 means that the backend takes no new flows for this port, so treat it as draining.
-    // But if `port.target` is 0 too, it only means that the frontend forwards all ports.
+    // A backend whose target port is 0 takes no new flows for this port, so treat it as draining.
+    // The exception is when `port.target` is 0 too, which only means that the frontend forwards all
+    // ports.
     const bool draining = backend.draining || (target == 0 && port.target != 0);
     RealServer server = {ipv4(backend.address),
                          static_cast<uint16_t>(target != 0 ? target : port.target)};

@@ -55,7 +55,8 @@ Tables ingress_tables(const sdk::IngressTunnel& ingress_tunnel, const sdk::LbEnd
 
 // Creates or corrects the veth and routes to the IPVS namespace (`director`, a borrowed fd).
 void connect_director(int director, const sdk::IngressTunnel& ingress_tunnel);
-// One message for each difference that connect_director() would correct.
+// Checks the veth and routes that connect_director() sets up, and returns one message for each
+// deviation.
 std::vector<std::string> director_drift(int director, const sdk::IngressTunnel& ingress_tunnel);
 // Undoes connect_director(), without any saved state. Succeeds if already disconnected.
 void disconnect_director();

@@ -21,8 +21,9 @@ namespace skep::lb_ipvs {
 // network namespace, which `ingress_tunnel` describes. Throws sdk::Failure.
 Tables overlay_tables(const sdk::IngressTunnel& ingress_tunnel);
 
-// The ranges, as CIDRs, that a task reaches through this endpoint: an overlay may have several
-// subnets. None if the task is gone. Throws sdk::Failure.
+// Returns the address ranges, as CIDRs, that a task reaches through this endpoint. There may be
+// several, because an overlay may have several subnets. The result is empty if the task is gone.
+// Throws sdk::Failure.
 std::set<std::string> ranges_behind(const sdk::LbEndpoint& endpoint);
 
 }  // namespace skep::lb_ipvs

@@ -102,7 +102,8 @@ net::LinkSpec bridge_spec(const NetworkEntry& network) {
   return spec;
 }
 
-// An endpoint's veth pair. The task's end is left empty, because only join knows it.
+// Describes an endpoint's veth pair. The settings of the container's end are left empty, because
+// they are known only in the `join` operation.
 net::VethPair pair_of(const NetworkEntry& network, const std::string& endpoint) {
   return {network.id,
           endpoint,
@@ -292,7 +293,8 @@ NetworkEntry BridgeDriver::network_entry(const Fields& in) {
   return entry;
 }
 
-// The bridge's own forwarding sysctl. It follows ip_forward, but can be turned off alone.
+// The sysctl that enables IPv4 forwarding on this bridge. It changes along with the global
+// ip_forward, but can also be turned off separately.
 net::Sysctls bridge_forwarding(const NetworkEntry& network) {
   return {{"ipv4/conf/" + network.device + "/forwarding", network.internal ? 0 : 1}};
 }
@@ -405,7 +407,8 @@ json BridgeDriver::remove(const json& request) {
     const std::optional<LinkInfo> bridge = node().netlink.link(gone->device);
     if (bridge) remove_bridge(*bridge);
   }
-  // A network that was never restored isn't in `networks_`, so also search by interface alias.
+  // After a restart of the driver, `networks_` lacks any network that skepd hasn't restored. So
+  // also look for the network's bridge by its interface alias, which is derived from the id.
   for (const LinkInfo& bridge : node().netlink.own_bridges()) {
     if (bridge.alias == alias_of(id)) remove_bridge(bridge);
   }
@@ -471,7 +474,8 @@ json BridgeDriver::join(const json& request) {
   pair.netns = in.at("netns").text(1);
   pair.interface = {interface, network.mtu, endpoint.mac, with_prefix(network, endpoint.address)};
   if (default_route || !network.internal) pair.interface.gateway = to_text(network.gateway);
-  // Published ports must answer through the bridge, even if another network has the default route.
+  // Replies from the container's published ports must leave through this bridge, even if the
+  // container's default route is on another network.
   if (!default_route && !network.internal) pair.interface.gateway_source = pair.interface.address;
   restrict_pair(network, in, pair);
   net::connect_pair(node().netlink, pair);
@@ -524,8 +528,8 @@ json BridgeDriver::check(const json& request) {
   }
   if (!node().firewall.intact())
     drift.push_back("nftables " + node().firewall.table() + " is missing or was changed");
-  // Our rules in other programs' firewalls serve all networks, so only the default network's check
-  // looks at them.
+  // The rules that we add to other programs' firewalls are shared by all networks. Check them for
+  // drift only once, as part of the default network's check.
   if (network.device == node().config.bridge && endpoint.empty()) {
     node().firewall.settle_disputes();
     for (std::string& sentence : node().host_firewalls.visit(HostFirewalls::Goal::check))
@@ -581,7 +585,8 @@ json BridgeDriver::restore(const json& request) {
     plug_in(endpoint);
     return json::object();
   }
-  // The handle describes a network. create() rebuilds its bridge and rules after a reboot.
+  // Here `handle` holds the saved settings of a network. Pass them to create(), which rebuilds the
+  // network's bridge and firewall rules if a reboot has removed them.
   create(handle);
   return json::object();
 }
@@ -597,8 +602,8 @@ json BridgeDriver::restore_done(const json& request) {
     joined_.forget(endpoint.id);
     networks_.remove_endpoint(endpoint.network, endpoint.id);
   }
-  // Keep the bridge port of every id in the request, even of an endpoint that wasn't restored: its
-  // handle may have been lost before the plugin host saved it.
+  // Keep the bridge port of every endpoint in `ids`, even one that wasn't restored. The data needed
+  // to restore it (its handle) may have been lost before the plugin host could save that data.
   for (const std::string& id : ids) ports.insert(port_name(id));
   std::set<std::string> known;
   for (const NetworkEntry& network : networks_.networks()) known.insert(network.device);

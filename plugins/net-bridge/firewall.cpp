@@ -215,8 +215,9 @@ std::string forgers_chain(const std::vector<Firewall::Rule>& rules) {
 }
 
 // Returns the nftables chains that filter packets addressed to the node itself. They use the input
-// hook. With bridge-nf-call-iptables, the prerouting hook would also see replies to requests that
-// lb-ebpf forwarded. Conntrack never saw those requests, so it wouldn't recognize the replies.
+// hook rather than prerouting, because with bridge-nf-call-iptables, prerouting also sees replies
+// to requests that the eBPF balancer forwarded. Conntrack never saw those requests, so it wouldn't
+// recognize the replies.
 std::string input_chains(const std::vector<Firewall::Rule>& rules) {
   return "chain replies_only {\n ct direction reply return\n drop\n}\n"
          "chain input {\n type filter hook input priority 0\n ip saddr $subnets jump forgers\n" +
@@ -263,9 +264,10 @@ std::string forward_chain(const std::vector<Firewall::Rule>& rules, const std::s
   // already enabled, and expects its containers' packets to be forwarded.
   for (const char* const name : {"docker*", "br-*"})
     chain += std::string("iifname \"") + name + "\" meta iifkind \"bridge\" accept\n";
-  // Accept frames that another driver's bridge only switches, which bridge-nf-call-iptables brings
-  // here. They leave by the bridge that they came from, although no route leads there. nftables
-  // can compare two interfaces only through a set.
+  // With bridge-nf-call-iptables, frames that another driver's bridge merely switches also reach
+  // this chain. Accept them: they enter and leave by the same bridge, although no route to their
+  // destination uses it. The rule needs a set, because nftables has no other way to compare two
+  // interfaces.
   chain +=
       "meta iifkind \"bridge\" fib daddr . iif oif missing update @same_bridge { iif . iif } "
       "iif . oif @same_bridge accept\n";

@@ -34,7 +34,8 @@ class Forwarding {
 
   // Whether forwarding is on in the calling thread's namespace.
   static bool enabled();
-  // Takes ownership of the ip_forward sysctl if it is off. Returns whether the driver owns it.
+  // If the ip_forward sysctl is off, records that this driver is the one that turns it on, so that
+  // release() will turn it off again. Returns whether that is recorded, by this or an earlier call.
   bool claim();
   // Marks the ip_forward sysctl as turned on by this driver, so that release() will turn it off.
   // Unlike claim(), it does so even if the sysctl is already on.
@@ -51,8 +52,9 @@ class Forwarding {
   const std::string marker_;
 };
 
-// The names of internal networks' bridges begin with this. Their rules name only the prefix, so
-// they also apply while a restarted driver hasn't restored those networks yet.
+// The name prefix for the bridges of internal networks. The firewall rules match this prefix
+// instead of individual bridges, so they also cover networks that a restarted driver hasn't
+// restored yet.
 inline constexpr const char* kInternalBridgePrefix = "ski";
 
 // The MAC prefix of endpoints that may only answer connections (`confined` in skep/network.h).

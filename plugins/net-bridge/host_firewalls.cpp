@@ -240,7 +240,8 @@ std::vector<std::string> HostFirewalls::visit(Goal goal) {
     }
   }
   for (const auto& [chain, drops] : forward) {
-    // Match by prefix: firewalld has a second table, which drops everything during a reload.
+    // Recognize firewalld's chains by a prefix, to include its second table. That table drops all
+    // packets while firewalld reloads, and must not be reported as an unknown firewall.
     const bool known = chain.starts_with("inet firewalld") || chain.starts_with("ip skep_");
     if (chain == "inet firewalld filter_FORWARD") {
       sentences.push_back(

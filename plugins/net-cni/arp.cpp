@@ -57,7 +57,8 @@ class ArpSocket {
 
   const sockaddr* destination() const { return reinterpret_cast<const sockaddr*>(&everyone_); }
 
-  // ENOBUFS means that the link has dropped the packet, as it does without a cable.
+  // Broadcasts an ARP packet. ENOBUFS is ignored: it means that the interface dropped the packet,
+  // for example because its cable is unplugged.
   void broadcast(const ether_arp& packet) const {
     if (sendto(socket_.get(), &packet, sizeof packet, 0, destination(), sizeof everyone_) < 0 &&
         errno != ENOBUFS)
@@ -114,8 +115,8 @@ void claim_address(const net::LinkInfo& link, const std::string& address,
                    const std::function<void()>& take) {
   refuse_own_address(address);
   const ArpSocket arp(link, address);
-  // Listen before probing. If two nodes want the same address, the later one then gives up without
-  // sending a probe, which would make the earlier one give up too.
+  // Listen before sending ARP probes. If two nodes want the same address, the later one then hears
+  // the earlier one and gives up silently. If it sent a probe first, both nodes would give up.
   arp.expect_silence(2 * kProbeInterval);
   for (int sent = 0; sent < kProbes; ++sent) {
     arp.probe();

@@ -414,8 +414,9 @@ class CniDriver final : public sdk::NetworkDriver {
     throw;
   }
 
-  // Removes the endpoint's interface, if any. A failed DEL is only logged, because a broken plugin
-  // must not keep the address on the LAN. The macvlan plugin also fails if the parent is gone.
+  // Removes the endpoint's interface, if any. If a CNI plugin's DEL command fails, that is only
+  // logged and the interface is removed anyway, so that its address doesn't stay in use on the LAN.
+  // Even a working macvlan plugin fails DEL if the parent interface is gone.
   void detach(const std::string& endpoint, std::chrono::seconds time) {
     std::unique_lock lock(mutex_);
     if (!attachments_.contains(endpoint)) return;

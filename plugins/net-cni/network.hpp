@@ -28,7 +28,8 @@ struct Network {
   std::string type() const { return plugins.at(0).at("type"); }
   // Whether containers have the MAC of the parent.
   bool shares_mac() const { return type() == "ipvlan" || mode == "passthru"; }
-  // The node's link to this network, or "" if the configuration names none.
+  // The name of the node's interface for this network: the configured bridge, or else the parent
+  // interface. Empty if the configuration names neither.
   std::string device() const { return plugins.at(0).value("bridge", parent); }
 };
 

@@ -136,7 +136,8 @@ class VxlanDriver final : public sdk::NetworkDriver {
     for (const SubnetSettings& one : network.settings.subnets()) {
       if (one.gateway != gateway) pair.interface.more_subnets.push_back(one.subnet.text());
     }
-    // Inbound frames are filtered at the task's end, since a balancer may bypass the bridge port.
+    // Frames sent to the task are filtered at the task's end of the veth pair, because a load
+    // balancer may deliver them without passing the bridge port.
     const net::PortRules rules = {joining.mac, joining.address, request.router};
     pair.port.ingress = net::filter_from_task(rules);
     pair.interface.ingress = net::filter_to_task(rules);
@@ -404,7 +405,8 @@ class VxlanDriver final : public sdk::NetworkDriver {
     });
   }
 
-  // Adds the drift of the probe namespace `id`. Returns false if `id` names none.
+  // Adds to `drift` how the network namespace used for probing network `id` differs from its
+  // desired state. Returns false if no such namespace is configured.
   bool compare_probe_namespace(const std::string& id, net::Drift& drift) {
     const std::scoped_lock lock(shape_);
     const auto found = probe_namespaces_.find(id);

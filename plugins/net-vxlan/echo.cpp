@@ -222,7 +222,8 @@ void NoteServer::serve() {
     auto* const place = reinterpret_cast<sockaddr*>(&asker);
     socklen_t length = sizeof asker;
     const ssize_t bytes = recvfrom(socket_.get(), &nonce, sizeof nonce, MSG_TRUNC, place, &length);
-    // A request from kNotePort itself would make two servers answer each other for ever.
+    // Ignore a request whose source port is kNotePort, the port of these servers. Another server
+    // would take our answer for a request, and the two would answer each other for ever.
     if (bytes != ssize_t{sizeof nonce} || asker.sin_port == htons(kNotePort)) continue;
     const std::scoped_lock lock(mutex_);
     if (answer_.empty()) continue;

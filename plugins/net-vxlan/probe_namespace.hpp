@@ -20,7 +20,8 @@ class ProbeNamespace {
  public:
   using Nodes = std::map<std::string, sdk::ClusterNode>;
 
-  // The name of the probe namespace's VXLAN and of its file.
+  // Returns the name used for both the probe namespace's file and the VXLAN device in that
+  // namespace.
   static std::string name_of(const std::string& id) { return sdk::interface_name("skp", id); }
 
   // Opens an existing namespace. Destroying the object only stops the answers to UDP probes.
@@ -33,8 +34,9 @@ class ProbeNamespace {
   bool want(const NetworkSettings& network, const std::string& address);
   // The settings from the last want(); empty before the first.
   const std::optional<NetworkSettings>& network() const { return network_; }
-  // Creates or corrects the VXLAN, with its socket in `underlay`, and static entries for `nodes`.
-  // This, compare() and addresses_of() require an earlier call of want().
+  // Creates or corrects the VXLAN device and its static entries for `nodes`. The device's UDP
+  // socket is in the namespace of `underlay`. Call want() to supply the network's settings before
+  // build(), compare() or addresses_of().
   void build(net::Netlink& underlay, const Nodes& nodes);
   void compare(const Nodes& nodes, net::Drift& drift);
   // Maps each of these node ids to the node's address inside the probe namespace.

@@ -32,8 +32,9 @@ class Sandbox {
   // Opens an overlay's existing namespace. Destroying the object changes nothing in the kernel.
   explicit Sandbox(const std::string& path) : file_(path), netlink_(file_.descriptor()) {}
 
-  // Creates or corrects bridge and VXLAN. If one is replaced, the next update of peers and virtual
-  // IPs must be a full set, not a delta. The VXLAN's socket is in the namespace of `underlay`.
+  // Creates or repairs the network's bridge and VXLAN device. If either is replaced, the next
+  // update of peers and virtual IPs must be a full set, not a delta. The VXLAN device's UDP socket
+  // is in the network namespace of `underlay`.
   void build(net::Netlink& underlay, const NetworkSettings& network);
   // Removes the VXLAN device and all veths from this namespace.
   void remove_links();

@@ -42,7 +42,8 @@ std::map<int64_t, std::string> PortReservations::reserve(const std::map<int64_t,
                     .netns = file.descriptor(),
                     .external = kind == Kind::ingress_tunnel});
     } catch (const sdk::Failure& failure) {
-      // EXISTS is no failure: another VXLAN has this port and id, so the kernel has the port bound.
+      // SKEP_E_EXISTS counts as success: another VXLAN device has this UDP port and VXLAN id, so
+      // the port is already bound.
       if (failure.code() != SKEP_E_EXISTS) failures[port] = failure.what();
     }
   }
@@ -102,8 +103,9 @@ std::string not_from_bridge() {
          " != " + std::to_string(net::kGroupFamily);
 }
 
-// The nftables commands that drop all packets for `ports`. Ingress tunnel packets may arrive on the
-// overlays' port, so the chain runs after SharedPort's rules have restored their real port.
+// Returns the nftables commands that drop all packets for the UDP ports `ports`. A packet of the
+// ingress tunnel may arrive on the overlay networks' port, and SharedPort's rules then rewrite it
+// to its real port. This chain runs after those rules, so that it sees the real port.
 std::string closing_commands(const std::string& table, const std::string& ports) {
   return "table " + table + " {\nchain closed {\ntype filter hook input priority 410\nudp dport " +
          ports + " drop\n}\n}\n";

@@ -41,7 +41,7 @@ namespace skep::net_vxlan {
 // live in a namespace of their own, and outlast the process. Not thread-safe.
 class PortReservations {
  public:
-  // The two kinds of VXLAN, which can't share a socket.
+  // The two kinds of VXLAN device. Devices of different kinds can't share a UDP socket.
   enum class Kind { overlay, ingress_tunnel };
 
   // `path` is where the network namespace of the placeholder VXLANs is mounted.
@@ -73,8 +73,8 @@ class SharedPort {
  public:
   // Computes port() and addresses() from the cluster's nodes, which are keyed by id.
   void set_nodes(const std::map<std::string, sdk::ClusterNode>& nodes);
-  // The overlays' UDP port, on which the ingress tunnel's packets are also sent to nodes that
-  // accept them there. 0 if no node does.
+  // The UDP port of the overlay networks. Ingress traffic is also sent to this port if the
+  // receiving node accepts ingress traffic on it. Returns 0 if no node does.
   int64_t port() const { return port_; }
   // The addresses of the nodes that accept the ingress tunnel's packets on the overlays' UDP port.
   // The caller adds them to the nftables set `sharing`, which rules() uses.

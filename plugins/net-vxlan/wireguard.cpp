@@ -116,7 +116,8 @@ nlattr* child_of(nlattr* nest, int attribute) {
   return nla_find(static_cast<nlattr*>(nla_data(nest)), nla_len(nest), attribute);
 }
 
-// Copies an attribute to `value` unless it is null: a dump may repeat an entry without settings.
+// Copies a netlink attribute to `value`. Does nothing if `attribute` is null, which happens when a
+// netlink dump repeats an entry without its settings.
 template <class Value>
 void take_value(const nlattr* attribute, Value& value) {
   nla_memcpy(&value, attribute, sizeof value);

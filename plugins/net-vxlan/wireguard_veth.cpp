@@ -141,8 +141,8 @@ std::string WireguardVeth::name_of(net::LinkGroup owner) {
   return sdk::interface_name("skw", std::to_string(owner.number));
 }
 
-// The veth gets a link group (the kernel's tag on an interface) of its own. In the driver's group,
-// `owner`, the driver would mistake it for the device of a network.
+// The veth gets its own link group (the kernel's numeric tag on an interface). If it were in the
+// driver's group, `owner`, the driver would mistake it for one of its networks' devices.
 WireguardVeth::WireguardVeth(net::LinkGroup owner, std::string wireguard_namespace)
     : name_(name_of(owner)),
       table_("table inet skep_veth_" + std::to_string(owner.number)),

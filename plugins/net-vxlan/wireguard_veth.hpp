@@ -47,7 +47,8 @@ class WireguardVeth {
   const std::string table_;  // in both namespaces
   const std::string wireguard_namespace_;
   net::Netlink node_;
-  // The nftables listings right after this process wrote the tables, for drift checks; else empty.
+  // The contents of the nftables tables, as listed right after this process wrote them. They are
+  // used to detect later changes, and are empty if this process hasn't written the tables.
   std::string written_in_node_;
   std::string written_in_wireguard_namespace_;
 };

@@ -105,7 +105,8 @@ void keep_tmpfs_modes(const json& request, const fs::path& folders, json& spec) 
   }
 }
 
-// Replaces the file atomically: after a repeated create, a logger may be reading it.
+// Replaces the file atomically, because if `create` is repeated for a container, a skep-log process
+// from the earlier call may be reading the file.
 void write_log_settings(const std::string& path, const json& settings) {
   constexpr size_t kBytesMax = (128 << 10) - 1;  // what skep-log reads
   const std::string text = settings.dump();

@@ -227,7 +227,8 @@ void Containers::wait(PendingCallPtr held) {
           return held->reply(saved.at("exit"));
         if (status.ok()) return held->reply(ended(cgroup, reply.exit_status(), reply.exited_at()));
         if (status.code != RpcCode::not_found) return held->fail(status);
-        // The task is gone: either the container was removed meanwhile, or its shim has died.
+        // containerd has no task for this container: either the container was removed meanwhile, or
+        // its shim has died. Look up the container to tell which.
         containers::GetContainerRequest get;
         get.set_id(id);
         rpc_.async<containers::GetContainerResponse>(
@@ -398,7 +399,8 @@ void Containers::end_process(const std::string& id, const json& request) {
 void Containers::delete_task(const std::string& id) {
   const TaskState state = task_state(id);
   if (state == TaskState::paused) set_paused(id, false);
-  // Kill even a process that hasn't started. Skip stopped ones, because each kill runs runc.
+  // Kill the container's process even if it was only created and never started. If it has already
+  // stopped, skip the kill, which would run runc for nothing.
   if (state != TaskState::stopped && state != TaskState::none) {
     const RpcStatus sent = rpc_.begin<Empty>("Tasks/Kill", kill_all(id)).status();
     if (sent.code == RpcCode::unavailable) throw_if_failed(sent);

@@ -63,9 +63,9 @@ class Containers {
   void copy(PendingCallPtr held, const char* action);
   // Takes over a container after a driver restart. Throws Failure(SKEP_E_NOTFOUND) if it is gone.
   void restore(const std::string& id);
-  // Deletes snapshots and leases of this node that no container and no create in flight needs.
-  // It may have to wait 20 s for containerd to undo an interrupted create. Without `may_wait` it
-  // throws Failure(SKEP_E_UNAVAILABLE) instead.
+  // Deletes this node's containerd snapshots and leases, except those needed by a container that
+  // exists or is being created. This may require waiting 20 s for containerd to undo an interrupted
+  // creation. If `may_wait` is false, throws Failure(SKEP_E_UNAVAILABLE) instead of waiting.
   void clean_up(bool may_wait);
 
   // The record of one of our containers. Throws Failure(SKEP_E_NOTFOUND) "No such container: ID".
@@ -96,7 +96,8 @@ class Containers {
   std::optional<sdk::json> existing(const sdk::json& request);
   // One attempt of create(). Returns nullopt if it found and removed an earlier one's leftovers.
   std::optional<sdk::json> try_create_container(const sdk::json& request);
-  // Recreates a stopped "keep_files" container on its old files. nullopt if there is no such one.
+  // Recreates a stopped container that has the option "keep_files", reusing its existing files.
+  // Returns nullopt if there is no such container.
   std::optional<sdk::json> create_again(const sdk::json& request);
   void prepare_snapshot(Draft& draft);
   void populate_mounts(const Draft& draft);

@@ -159,7 +159,8 @@ void Leases::end_all(const std::vector<std::string>& names) {
   std::vector<Started<Empty>> started;
   {
     const std::lock_guard lock(mutex_);
-    // Skip leases that are in use again: a new create may have taken over a crashed one's lease.
+    // Skip containerd leases that are in use again: a new call that creates a container may have
+    // taken over the lease that a crashed call left behind.
     for (const std::string& name : names) {
       if (!held_.contains(name))
         started.push_back(rpc_.begin<Empty>(kDeleteMethod, deletion(name)));

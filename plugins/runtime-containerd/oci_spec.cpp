@@ -422,7 +422,8 @@ json linux_field(const json& request) {
   // These sysctls affect only the container: any user in it may bind any port and use ping.
   json sysctl = {{"net.ipv4.ip_unprivileged_port_start", "0"},
                  {"net.ipv4.ping_group_range", "0 2147483647"}};
-  // In the node's own network namespace, these defaults would change the node, so drop them.
+  // If the container uses the host's network namespace, omit these default sysctls, because they
+  // would change the host's settings.
   if (is_own_network(network.value("path", std::string()))) sysctl.clear();
   sysctl.update(request.value("sysctls", json::object()));
 
@@ -433,7 +434,8 @@ json linux_field(const json& request) {
                                     request.at("id").get<std::string>()}};
   field["resources"]["devices"] = device_rules(request.value("privileged", false));
   add_devices(request, field);
-  // A shared mount needs a shared root: by default runc makes all mounts slaves of the node's.
+  // A mount with shared propagation requires shared propagation on the container's root too. By
+  // default, runc makes all of a container's mounts slaves of the host's mounts.
   for (const json& mount : request.value("mounts", json::array())) {
     if (mount.value("propagation", std::string()).ends_with("shared"))
       field["rootfsPropagation"] = "shared";

@@ -49,8 +49,9 @@ bool is_same_request(const sdk::json& one, const sdk::json& other);
 sdk::json request_of(const ContainerRecord& record);
 // Whether this node's driver created the container.
 bool is_ours(const ContainerRecord& record, const std::string& node);
-// If systemd manages a container's cgroup, its stored request has this extra field: the NAME in
-// skep-NAME.scope. That is the id and a suffix, which differs for each run.
+// If systemd manages a container's cgroup, the container's stored create request has this extra
+// field. It holds the NAME of the systemd unit skep-NAME.scope: the container's id, plus a suffix
+// that differs for each run.
 inline constexpr const char* kScopeField = "systemd_scope";
 
 // The cgroup path of the container with this stored create request: "/skep/NODE/ID", or the cgroup

@@ -98,7 +98,8 @@ void Registries::resolve(PendingCallPtr held) {
     });
     return ask_in_order(hosts, *held, "repository:" + repository + ":pull", kRequestMs,
                         [&](RegistryClient& client, const RegistryHost& host) {
-                          // A mirror of several registries learns from "ns" which one is meant.
+                          // A mirror may serve several registries. The query parameter "ns" tells
+                          // it which one we want.
                           return describe_manifest(
                               client, repository, reference.substr(end + 1),
                               host.is_mirror ? "?ns=" + url_encoded(registry) : "");

@@ -319,8 +319,8 @@ void Rpc::stop() {
     std::unique_lock lock(impl_->mutex);
     if (std::exchange(impl_->closing, true)) return;
     for (Operation* operation : impl_->live) operation->cancel();
-    // A cancelled stream still needs the queue to get its status, so shut the queue down
-    // afterwards.
+    // Wait for the cancelled calls to end before shutting down the completion queue, because a
+    // cancelled stream still receives its final status through that queue.
     impl_->none_live.wait(lock, [this] { return impl_->live.empty(); });
     impl_->queue.Shutdown();
   }
@@ -385,7 +385,8 @@ void Rpc::after(int delay_ms, std::function<void()> action) {
   timer.release()->begin(&impl_->queue, delay_ms);
 }
 
-// A Dialogue has its own completion queue, with one operation at a time.
+// The state of a bidirectional gRPC stream. Each stream has its own completion queue, on which only
+// one operation is pending at a time.
 struct Rpc::Dialogue::State {
   Unwanted unwanted;
   grpc::CompletionQueue queue;

@@ -39,7 +39,8 @@ bool says_missing_program(std::string_view runtime_error);
 bool says_not_executable(std::string_view runtime_error);
 // True when the text says that runc or the kernel refuses one of the container's settings.
 bool says_bad_setting(std::string_view runtime_error);
-// True when the text says that an earlier task's folder or container of the same id is in the way.
+// Whether the error says that a folder or container with the same id still exists, left over from
+// an earlier task.
 bool mentions_leftovers(std::string_view runtime_error);
 
 // Percent-encoding of a URL's query value.

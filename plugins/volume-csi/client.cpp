@@ -20,7 +20,8 @@ constexpr int64_t kSpareMs = 500;  // a call ends this long before skep's deadli
 constexpr int kSingleNodeWriter = 1;
 constexpr int kMultiNodeMultiWriter = 5;
 
-// Any other error is worth a retry: plugins report an outage of their storage as INTERNAL.
+// The gRPC errors that aren't retried, each with its skep status. All others are worth a retry,
+// even INTERNAL, which CSI plugins return during an outage of their storage.
 constexpr std::pair<grpc_status_code, skep_status> kFinalErrors[] = {
     {GRPC_STATUS_INVALID_ARGUMENT, SKEP_E_INVALID},
     {GRPC_STATUS_OUT_OF_RANGE, SKEP_E_INVALID},

@@ -180,7 +180,8 @@ class CsiVolumes final : public sdk::VolumeDriver {
 
   void remove_snapshot(const sdk::SnapshotVolume& request) override {
     csi::DeleteRequest out;
-    // The only way to learn the id of an unfinished snapshot is to ask for the snapshot again.
+    // An unfinished snapshot has no recorded id. The only way to learn the id is to repeat the CSI
+    // request that creates the snapshot.
     out.set_id(request.source.is_null() ? take_snapshot(request).snapshot_id()
                                         : sdk::Fields(request.source, "source").text("id"));
     controller_.call("Controller/DeleteSnapshot", out, request.secrets);

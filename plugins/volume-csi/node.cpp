@@ -9,7 +9,8 @@
 namespace skep::volume_csi {
 namespace {
 
-// Doesn't wait for the mounted file system. One that gives errors counts as mounted.
+// Whether `path` is a mount point. The check doesn't wait for the mounted file system to respond.
+// If it fails with any error other than ENOENT, the path counts as mounted.
 bool is_mount_point(const std::string& path) {
   struct statx status {};
   if (statx(AT_FDCWD, path.c_str(), AT_STATX_DONT_SYNC | AT_SYMLINK_NOFOLLOW, 0, &status) != 0)
@@ -60,7 +61,8 @@ void NodeVolume::mount(const sdk::StageVolume& request) const {
   auto publish = mount_request<csi::NodePublishVolumeRequest>(request, staged_at);
   publish.set_target_path(target().string());
   plugin_.call("Node/NodePublishVolume", publish, request.secrets);
-  // Without this check, tasks would write into an empty folder in the node's memory.
+  // Check that the CSI plugin's mount is visible on the node. If it isn't, tasks would write into
+  // the empty mount point, which is in the node's memory, instead of into the volume.
   if (!is_mount_point(target())) {
     throw Failure(SKEP_E_UNAVAILABLE,
                   "the node doesn't see the CSI plugin's mount; bind " +

@@ -18,7 +18,8 @@ class NodeVolume {
 
   // The root of the volume's file system.
   std::filesystem::path target() const { return folder_ / "target"; }
-  // The folder that tasks get. The root may have lost+found, which databases refuse.
+  // The subfolder that is mounted into tasks. They don't get the file system's root, because it may
+  // contain lost+found, and databases refuse such a data directory.
   std::filesystem::path data() const { return target() / "data"; }
   // Whether tasks can use data(). Needs neither the plugin nor the storage.
   bool is_ready() const;

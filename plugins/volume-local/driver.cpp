@@ -114,7 +114,8 @@ class LocalVolumes final : public sdk::VolumeDriver {
     } catch (const Failure&) {
       if (!request.force) throw;
     }
-    // Never delete through a mount: the data bound here isn't ours.
+    // Unmount first, so that deleting the volume's folder can't delete data that is only mounted
+    // there and doesn't belong to this driver.
     unmount_below(folders_->folder(request.volume), request.force);
     if (std::optional<std::string> old = folders_->take_away(request.volume)) {
       sweeper_.sweep(std::move(*old));
@@ -169,8 +170,8 @@ class LocalVolumes final : public sdk::VolumeDriver {
     if (request.handle == handle(Record())) folders_->repair_plain_record(request.volume);
   }
 
-  // Removes mounts without a holder, and leftovers from a crash. Keeps even the volumes that skepd
-  // didn't list, because deleting data is the user's decision.
+  // Unmounts the volumes that nothing uses, and removes leftovers from a crash. No volume is
+  // deleted, even if skepd didn't list it, because deleting data is the user's decision.
   void restore_done(const std::vector<std::string>&) override {
     for (const sdk::VolumeMount& mount : mounts()) {
       if (!holders_of(mount.volume).empty()) continue;
@@ -189,9 +190,10 @@ class LocalVolumes final : public sdk::VolumeDriver {
 
  private:
   static json handle() { return {{"version", 1}}; }
-  // The handle that skepd saves for a volume. "plain" marks a volume without options or capacity.
-  // If a volume.json is lost, restore() rewrites it only for such a volume. Any other volume may
-  // need a mount, and would turn into an empty folder.
+  // Builds the data that skepd saves for a volume and passes back to restore(). "plain" marks a
+  // volume without options or capacity. restore() recreates a lost volume.json only for such a
+  // volume. Any other volume may need a mount, and without its settings it would become an empty
+  // folder.
   static json handle(const Record& record) {
     json known = handle();
     if (record.options.empty() && !record.capacity_bytes) known["plain"] = true;

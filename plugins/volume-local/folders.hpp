@@ -51,8 +51,9 @@ class Folders {
   // Moves the volume aside and returns the path to delete; nullopt if there is no such volume.
   // Requires that nothing is mounted under it.
   std::optional<std::string> take_away(const std::string& volume) const;
-  // Finds volumes that a crash left unfinished, and removed ones that aren't deleted yet. Returns
-  // paths to delete, like take_away(). Must not overlap a call for any volume.
+  // Finds volumes that a crash left half-created, and removed volumes whose files still exist.
+  // Returns the paths that the caller must delete, like take_away(). Must not run concurrently with
+  // an operation on any volume.
   std::vector<std::string> unfinished() const;
 
  private:

@@ -201,7 +201,8 @@ void unmount_below(const std::string& path, bool force) {
     const int number = has_server(last) ? with_timeout(call) : call() == 0 ? 0 : errno;
     // A timeout is fine if the mount is gone: the kernel unmounts first, then waits for the server.
     if (number == 0 || (number == ETIMEDOUT && mounts_below(last).empty())) continue;
-    // With `force`, EINVAL means that an earlier MNT_DETACH has already taken this mount with it.
+    // With `force`, EINVAL means that this mount is already gone: an earlier unmount with
+    // MNT_DETACH removed it too.
     if (number == EINVAL && force) continue;
     throw Failure(sdk::detail::code_of_errno(number),
                   "unmounting " + last + ": " + std::strerror(number));

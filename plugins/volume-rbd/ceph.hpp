@@ -33,7 +33,7 @@ std::string clients_at(const std::string& address);
 
 class Ceph {
  public:
-  // The timeout of a command whose work doesn't grow with the image.
+  // The timeout for Ceph commands whose duration doesn't depend on the size of the RBD image.
   static constexpr std::chrono::seconds kTimeout{25};
 
   // Takes pool, user, conf, keyring and address from the driver's configuration. Runs nothing.

@@ -185,8 +185,9 @@ class RbdVolumes final : public sdk::VolumeDriver {
     return {{"address", request.node}};
   }
 
-  // detach() and fence() may be called on the very node that is fenced. Ceph then refuses access to
-  // the image, which throws Fenced. Treat that as success, or skep would never get to unfence().
+  // detach() and fence() may run on the very node that is fenced (blocklisted in Ceph). Any access
+  // to the RBD image then throws Fenced. Treat that as success, because skep calls unfence() only
+  // after these calls have succeeded.
   void detach(const sdk::DetachVolume& request) override try {
     const std::string holder =
         holder_unless_late({request.volume, request.handle, request.node, request.epoch});
@@ -258,9 +259,9 @@ class RbdVolumes final : public sdk::VolumeDriver {
       if (("\n" + ceph_->blocklist({"ls"})).find("\n" + clients + " ") == std::string::npos) return;
       throw Failure(SKEP_E_BUSY, "volume " + volume + " is still mapped on this node");
     }
-    // Before lifting the node's fence, blocklist the individual Ceph clients of the mappings that
-    // it has discarded: TCP may still be retransmitting their stale writes. These entries expire
-    // after Ceph's default of one hour.
+    // Before removing this node from Ceph's blocklist, add an entry for each Ceph client of the RBD
+    // mappings that the node has discarded, because TCP may still be retransmitting those clients'
+    // stale writes. The new entries expire after Ceph's default of one hour.
     for (const fs::path& file : fs::directory_iterator(discarded_)) {
       std::istringstream names(read_line(file));
       for (std::string name; names >> name;) ceph_->blocklist({"add", name});

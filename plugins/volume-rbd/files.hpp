@@ -28,7 +28,8 @@ inline void write_line(const std::filesystem::path& path, const std::string& lin
   os::must(os::write_file(path, line + "\n"));
 }
 
-// "MAJOR:MINOR" of what is mounted at `path`, or empty. Doesn't wait for that file system.
+// Returns the device number, "MAJOR:MINOR", of the file system mounted at `path`, or "" if there is
+// none. Doesn't block even if that file system is unresponsive.
 inline std::string mounted_at(const std::filesystem::path& path) {
   struct statx status {};
   if (statx(AT_FDCWD, path.c_str(), AT_STATX_DONT_SYNC, 0, &status) != 0 ||

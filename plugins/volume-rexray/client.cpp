@@ -121,7 +121,8 @@ std::optional<std::string> Client::look_up(const std::string& volume) {
   activate(timeout_);
   const Answer got = query("VolumeDriver.Get", {{"Name", volume}}, timeout_);
   if (got.ok() && !got.text("/Volume/Name").empty()) return got.text("/Volume/Mountpoint");
-  // Get's errors have no codes. Only List distinguishes "no such volume" from "storage is down".
+  // The plugin's Get call returns errors without a code, so a missing volume looks the same as a
+  // storage outage. Call List to tell the two apart.
   Answer all = query("VolumeDriver.List", json::object(), timeout_);
   if (!all.ok()) throw Failure(SKEP_E_UNAVAILABLE, all.refusal);
   for (const json& one : all.document["Volumes"]) {

@@ -32,7 +32,7 @@ class Client {
   // Whether the plugin's volumes are cluster-wide (scope "global"), as of the last good probe().
   bool is_global() const { return global_; }
 
-  // Whether the plugin is reached over TCP, and so may not be a program of this machine.
+  // Whether the plugin is reached over TCP, in which case it might run on another machine.
   bool is_remote() const { return endpoint().socket.empty(); }
 
   // Sends Create, Remove, Mount or Unmount. `arguments` are the fields besides "Name".

@@ -74,8 +74,8 @@ using Input = std::function<Result<std::string_view>()>;
 using Output = std::function<Status(std::string_view)>;
 // Reads `input` to its end, and drops the bytes.
 Status drain(const Input& input);
-// Parses a tar, and leaves the rest of `input` unread. For Detail::basic it may be compressed or
-// empty. Errors: invalid for a bad archive.
+// Parses a tar archive, and leaves whatever follows it in `input` unread. With Detail::basic, the
+// archive may be compressed or empty. Errors: invalid for a bad archive.
 Status read_tar(const Input& input, Detail detail, const Sink& sink);
 // Writes the entries of `source` as a tar. After an error the end-of-archive marker is left out.
 Status write_tar(const Output& output, Detail detail, const Source& source);

@@ -76,8 +76,8 @@ struct Tree {
   Result<bool> stores(const Descriptor& file) const;
 
   Descriptor root;
-  // Whether this is a container's file system. If so, symlinks in a path are followed, but can't
-  // lead out of `root`. Otherwise they are refused.
+  // Whether this is a container's file system. If true, symlinks in a path are followed, but can't
+  // lead out of `root`. If false, symlinks in a path are refused.
   bool is_container = false;
   std::optional<dev_t> placeholders;  // the device of the folders that stand in for absent mounts
 };

@@ -95,8 +95,8 @@ Result<timespec> copy_owner_and_mode(const std::string& from, const std::string&
   return about.st_mtim;
 }
 
-// Locks the staging folder, in which a process of an earlier skepd may still be working. Returns no
-// descriptor if there is no such folder.
+// Locks the staging folder, because a process started before skepd restarted may still be working
+// in it. Returns an empty Descriptor if the folder doesn't exist.
 Result<Descriptor> lock_folder(const std::string& staging) {
   Descriptor folder = open_folder(staging);
   if (folder || errno != ENOENT)

@@ -309,8 +309,8 @@ Status volume_job(const std::string& action, const std::string& folder, const st
     SKEP_TRY_ASSIGN(interrupted, interrupted_copies(folder));
     if (interrupted.empty()) return {};  // the usual case, which must work before Linux 5.12 too
   }
-  // Without this locale, libarchive marks UTF-8 names as binary. It is set only for packing,
-  // because libarchive would normalise the names that it reads.
+  // Without this locale, libarchive marks UTF-8 file names as binary. Set it only for packing: when
+  // unpacking with this locale, libarchive would apply Unicode normalisation to the names.
   if (action == "pack") std::setlocale(LC_CTYPE, "C.UTF-8");
   const bool reads = action == "measure" || action == "pack";
   Tree volume;

@@ -95,8 +95,8 @@ class TreeWriter {
     const auto keep_old = [&](const char* why) {
       return fail(ErrorKind::invalid, "cannot overwrite " + path.string() + ": " + why);
     };
-    // Refuse to replace a container's mount point. The kernel protects only the mount points of our
-    // own namespace, and would unmount this one.
+    // Refuse to replace a path that is a mount point in the container. The kernel refuses that only
+    // for mount points in our own mount namespace; here it would detach the container's mount.
     if (exists && (old.stx_attributes & STATX_ATTR_MOUNT_ROOT) != 0 && (differs || !is_folder))
       return keep_old("it is a mount point");
     if (differs) {

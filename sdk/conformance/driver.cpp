@@ -231,7 +231,8 @@ uint64_t Driver::begin_text(const host::Operation& operation, std::string_view r
     plugin_.crumb->write(fmt::format("{} with {}", operation.name, shortened(request)));
   }
 
-  // Calls with the same key are serialized. Only calls that change an object get one (skep/abi.h).
+  // Calls with the same key run one at a time. Only calls that change an object have a key (see
+  // skep/abi.h).
   std::string key;
   if (operation.effect == host::Effect::changes && !operation.key.empty()) {
     const json document = json::parse(request, nullptr, false);
@@ -248,7 +249,8 @@ Outcome Driver::wait(uint64_t number, std::optional<int64_t> timeout_ms) {
   const Clock::time_point until =
       timeout_ms ? Clock::now() + at_most(plugin_, *timeout_ms)
                  : ledger_->with([&](Ledger& book) { return book.entries.at(number).give_up_at; });
-  // After kill() or drop() there is nothing to wait for: `ledger_` already has all outcomes.
+  // After kill() or drop() there is no driver to wait for, and the result of every call is already
+  // recorded in `ledger_`.
   if (engine_) {
     engine_->wait_until([&] { return ledger_->entries.at(number).ended; }, until);
   }

@@ -73,7 +73,7 @@ struct LogLine {
   std::string text;
 };
 
-// The deadline passed to the driver, and how long the kit waits.
+// The deadline that the driver is given for a call, and how long the test waits for its result.
 struct CallOptions {
   std::optional<int64_t> deadline_ms;  // from now; absent: the operation's own
   std::optional<int64_t> timeout_ms;   // absent: deadline plus a margin

@@ -55,7 +55,8 @@ void Ledger::completed(uint64_t number, skep_status status, std::string_view rep
   }
   Entry& entry = found->second;
   if (entry.ended) {
-    // A helper may still reply while it is being killed. That isn't a second completion.
+    // The driver's process may still reply while it is being killed, after the call has already
+    // failed with PLUGIN_LOST. Don't report that as completing the call twice.
     if (entry.status == SKEP_E_PLUGIN_LOST) return;
     note(11, fmt::format("{} with {} was completed {} with {} \"{}\"", entry.operation->name,
                          shortened(entry.request, kTextKept),

@@ -52,7 +52,8 @@ bool chosen(const std::string& filter, const std::string& name) {
   return false;
 }
 
-// The kinds of driver to test: `wanted`, or if that is empty, all that the ELF note declares.
+// Returns the kinds of driver to test: the kind named `wanted` or, if `wanted` is empty, every kind
+// that the plugin file declares in its ELF note.
 Result<std::vector<const Kind*>> kinds_of(const Plugin& plugin, const std::string& wanted) {
   std::vector<const Kind*> found;
   const std::set<std::string_view> named = kind_names(plugin.identity);

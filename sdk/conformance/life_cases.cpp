@@ -153,7 +153,8 @@ std::vector<json> Walk::restore_requests() const {
 }
 
 Status Walk::restart() {
-  // Accept NOTFOUND: the object's creation may not have taken effect, or its removal already has.
+  // The restarted driver may answer NOTFOUND when asked to restore the object: the call that
+  // creates the object may not have taken effect, or the call that removes it may already have.
   SKEP_TRY(run_.restart(driver_, restore_requests(), {SKEP_OK, SKEP_E_NOTFOUND}));
   if (!run_.kind().replayed_after_restart()) return {};
   const std::vector<std::string> told = done_;
@@ -240,7 +241,8 @@ Status fuzz(Run& run, Driver& driver, const host::Operation& operation, const js
   for (const std::string& text : std::vector<std::string>{"", "[]", "null", std::string(3, '\0'),
                                                           unclosed, whole + whole, deep}) {
     const Outcome outcome = driver.call_text(operation, text);
-    // An operation that needs nothing from its request doesn't have to parse it.
+    // If the valid request is empty, the driver doesn't have to parse it. So require only that the
+    // driver survives the malformed text, not that it rejects it.
     SKEP_TRY(good.empty() ? survives(outcome) : run.fails(outcome, {SKEP_E_INVALID}));
   }
   if (const std::string key(operation.key); good.contains(key)) {
@@ -342,8 +344,9 @@ Status host_forgot(Run& run, Driver& driver, Walk& walk) {
   SKEP_TRY_ASSIGN(const std::vector<std::string> ids, run.kind().existing(run, driver));
   SKEP_TRY(run.that(std::ranges::count(ids, walk.object().id) <= 1,
                     "the forgotten object at most once", "it is listed more than once"));
-  // The driver may have deleted or kept the forgotten object. Either way it must regard the object
-  // as unused, so the whole lifecycle, from creation to removal, must work again with the same id.
+  // The driver may have deleted or kept the object that the plugin host no longer knows. Either way
+  // the driver must regard it as unused, so the whole lifecycle, from creation to removal, must
+  // work again with the same id.
   return walk.finish(0);
 }
 

@@ -37,8 +37,9 @@ struct Operation {
   std::string_view interface;  // "skep.volume/1"; NUL-terminated
   std::string_view name;       // "publish", the name of the field
   uint32_t offset = 0;         // of the skep_call in the table, bytes
-  // The request field that names the affected object, such as "volume". Calls with effect `changes`
-  // are serialized by it. Empty if there is none, or if calls are unordered on purpose (`signal`).
+  // The request field that names the affected object, such as "volume". Calls with Effect::changes
+  // that name the same object run one at a time. Empty if there is no such field, or if the calls
+  // may deliberately run in any order, as for the operation `signal`.
   std::string_view key;
   Effect effect = Effect::reads;
   bool required = true;          // a driver of the kind must have it

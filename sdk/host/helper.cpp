@@ -263,8 +263,8 @@ void Helper::Parts::read_printed(size_t bytes_max) {
   }
 }
 
-// Validates and dispatches a frame. The helper's own checks aren't enough, because the driver
-// shares its memory and socket.
+// Validates and dispatches a frame from the helper process. That process's own checks aren't
+// enough, because the driver runs inside it and can write to its memory and its socket.
 void Helper::Parts::handle(const Frame& frame) {
   const FrameHead& head = frame.head;
   bool sound = false;

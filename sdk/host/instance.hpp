@@ -98,8 +98,8 @@ class Instance {
   // field.
   const skep_plugin& descriptor() const;
 
-  // Whether the driver implements this operation: the interface exists, the table is long enough,
-  // and the pointer is set. [any-thread]
+  // Whether the driver implements this operation: it has the operation's interface, and that
+  // interface's function table is long enough and has a non-null pointer for it. [any-thread]
   bool has(const Operation& operation) const;
 
   // Calls the operation on this thread and may block. `number` (1 to 2^63 - 1, never reused) is the

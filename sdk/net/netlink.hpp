@@ -57,7 +57,8 @@ struct VethRequest {
 
 class Netlink {
  public:
-  // Opens a socket in the calling thread's namespace. New interfaces get the group `own`.
+  // Opens a netlink socket in the calling thread's network namespace. Interfaces created through it
+  // are tagged with the link group `own`.
   explicit Netlink(LinkGroup own);
   // Opens a socket in the namespace that `netns` (a descriptor, borrowed) refers to.
   explicit Netlink(int netns);

@@ -131,8 +131,9 @@ class FilterRules {
   }
 
   // Drops IPv4 packets whose header is malformed or has a wrong checksum. A task can abuse checksum
-  // offload to alter a header after this filter, but a checksum that was right here is then wrong
-  // at the receiver. Classic BPF has no loops, so the sum (in register X) is unrolled.
+  // offload to alter a header after it has passed this filter. Requiring a correct checksum here
+  // ensures that the altered header fails the receiver's check. Classic BPF has no loops, so the
+  // sum (in register X) is unrolled.
   void require_ip_checksum() {
     std::vector<size_t> to_sum;  // the jumps that are taken at the header's end
     const size_t other_type = jump_if(kIsIp);

@@ -27,7 +27,8 @@ class TruncationCheck {
     const std::string_view start(bytes, static_cast<size_t>(count));
     const std::hash<std::string_view> hash_of;
     const bool changed = size_ > 0 && hash_of(start.substr(0, size_)) != hash_;
-    // Ignore an unfinished last line: on a full disk the writer removes it, which is no truncation.
+    // Leave an unfinished last line out of the hash. The writer removes such a line when the disk
+    // is full, and that must not be mistaken for a truncation of the file.
     size_ = start.size() == sizeof bytes ? start.size() : start.rfind('\n') + 1;
     hash_ = hash_of(start.substr(0, size_));
     return changed || about.st_size < position;

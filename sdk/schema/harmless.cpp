@@ -31,8 +31,8 @@ class InPlace {
  public:
   explicit InPlace(const json& root) : root_(root) {}
 
-  // How many schemas are applied to a value that is checked against `schema`. Fails if that is
-  // unbounded.
+  // Counts the JSON schemas that apply to a single value when it is validated against `schema`,
+  // following references. Fails if that number is unbounded, as in a cycle of references.
   Result<size_t> steps(const json& schema, size_t ref_depth = 0) {
     if (ref_depth > kDepthMax) {
       return fail(ErrorKind::invalid, "one value would be led on more than " +

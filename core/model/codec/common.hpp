@@ -41,7 +41,7 @@ Result<I> decode_id(const std::string& from, std::string_view field) {
   SKEP_TRY_ASSIGN(const model::IdBits bits, decode_id_bits(from, field));
   return I{bits};
 }
-// For optional ids: an empty string decodes to "none".
+// Decodes an optional id. An empty string gives an unset id.
 template <class I>
 Result<I> decode_id_or_none(const std::string& from, std::string_view field) {
   if (from.empty()) return I{};

@@ -252,8 +252,8 @@ struct HeapCounter {
 
 // --- finding the required feature level
 
-// Finds the highest feature level among the fields that are set, at any depth, and the first field
-// that has it.
+// Visits the fields that are set, including nested ones. Finds the highest feature level that any
+// of them requires, and the first field that requires that level.
 struct LevelFinder {
   model::FeatureLevel level = model::FeatureLevel::base;
   std::string_view what{};

@@ -23,13 +23,16 @@ size_t spec_weight(const model::ServiceSpec& spec) {
     weight += network.aliases.size() / 16;
   if (spec.endpoint) weight += spec.endpoint->ports.size() / 64 + task.host_ports.size() / 16;
   // With a high limit on restart attempts, a slot keeps more than the usual five ended tasks. The
-  // node holds a copy of the spec for each of them, so add weight by the spec's size.
+  // node holds a copy of the spec for each of them, so raise the estimated cost (`weight`) in
+  // proportion to the spec's size.
   if (task.restart) weight += (1 + of_size) * (model::attempts_limit(*task.restart) / 32);
   if (task.placement) weight += task.placement->constraints.size() / 8;
-  // Templates add weight, because a node expands the templates of all its new tasks at once.
+  // Templates raise a task's estimated cost (`weight`), because a node expands the templates of all
+  // its new tasks at once.
   weight += model::template_steps_max(container) / 128;
-  // For each task, the leader parses these templates and copies the labels. A `range` loop weighs
-  // extra, since it can run until the template's step limit.
+  // Add to the spec's weight (its estimated cost per task), because the leader parses these
+  // templates and copies the labels for each task. A template with a `range` loop adds more, since
+  // the loop can run until the template's step limit.
   for (const std::string_view text : model::templates_of_leader(container)) {
     const size_t of_loop = text.find("range") == text.npos ? 0 : 32;
     weight += 2 + text.size() / 16 + of_loop + of_size + spec.labels.size() / 8;

@@ -164,9 +164,9 @@ class VolumePass {
     }
   }
 
-  // `user` wants to mount the volume through its node's attachment, `own`. Starts to take the
-  // volume from users that can't share it with `user`. Returns why `user` must wait; empty if it
-  // needn't.
+  // `user` is a task or volume lease that wants to mount the volume, and `own` is the volume's
+  // attachment to its node. Starts to take the volume away from other users that can't share it
+  // with `user`. Returns why `user` must wait, or "" if it needn't.
   std::string clear_the_way(const VolumeAttachment& own, const VolumeUser& user) {
     const auto conflicts = [&](model::VolumeUse use) {
       return model::uses_conflict(volume_.spec.sharing, user.use, use);
@@ -184,9 +184,9 @@ class VolumePass {
         blocks = true;
         const store::Row<model::Task> task = store::live_task(view_, rival);
         if (!task || other.is_revoked()) continue;
-        // `user` conflicts with a live task, `rival`. That happens if the rival's node was down and
-        // has come back, or if both were placed at about the same time. The rival keeps the volume,
-        // unless an update is about to move the rival off its node.
+        // `user` can't share the volume with the live task `rival`. This happens if the rival's
+        // node was down and has come back, or if both were scheduled at about the same time. The
+        // rival keeps the volume, unless an update is about to move the rival off its node.
         const bool gives_way =
             excludes && !user.is_lease() && scheduler::is_due_to_leave(view_, *task);
         displaced.insert(gives_way ? rival.id : user.id);
@@ -196,8 +196,9 @@ class VolumePass {
     return reason;
   }
 
-  // Tries to free the volume from the node of `holder`: starts to fence that node if it is down and
-  // the fence would hit no live task. Returns a message that says why the volume isn't free yet.
+  // Tries to take the volume away from the node of the attachment `holder`. If that node is down,
+  // starts to fence it (cut it off from the storage), unless that would affect a live task. Returns
+  // a message that says why the volume isn't free yet.
   std::string take_from(VolumeAttachment& holder) {
     const auto is_wanted = [&](const VolumeAttachment& one) {
       return std::ranges::any_of(one.users, [&](const VolumeUser& user) {
@@ -246,8 +247,9 @@ class VolumePass {
     return is_fenced(node->id) ? 2 : node->role == model::NodeRole::manager ? 0 : 1;
   }
 
-  // Chooses the node that makes the volume's pending calls to the storage. Each failure moves on to
-  // the next node. Workers are tried too, since the storage may refuse all managers.
+  // Chooses the node that makes the volume's pending calls to the storage system. After each failed
+  // call, the next node is chosen. Workers are candidates too, because the storage system may
+  // refuse all managers.
   void choose_controller() {
     size_t failures = 0;
     for (const model::DueStep& due : model::due_steps(volume_)) {
@@ -368,8 +370,8 @@ class VolumeAttachments final : public Module {
     if (task.volumes.empty()) return;
     for (const model::TaskVolume& volume : task.volumes) due_.insert(volume.id);
     if (task.wanted() && (!change.before || !change.before->wanted())) returned_.insert(task.id);
-    // If the task's node is down, recheck that node's volumes. Fencing the node may be waiting for
-    // this task's grace period to end, and the change to the task may have ended that period.
+    // If the task's node is down, recheck that node's volumes. Before the node is cut off from them
+    // (fenced), this task's grace period may have to end, and this change may have ended it.
     if (store::is_silent(view, task.node)) wake(task.node);
   }
 

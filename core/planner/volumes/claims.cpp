@@ -28,8 +28,9 @@ using model::Task;
 using model::TaskState;
 using model::VolumeClaim;
 
-// The claims of a slot with more volumes than this may be written in a later batch. Otherwise a
-// thousand tasks that start with 256 volumes each would make a transaction too large to commit.
+// If a slot has more volumes than this, writing its VolumeClaim rows may be put off to a later
+// batch. Otherwise, starting a thousand tasks with 256 volumes each would make a transaction too
+// large to commit.
 constexpr size_t kUrgentVolumesMax = 16;
 
 // Completed and failed tasks count too: a node may report a short task's end but never its start.
@@ -37,8 +38,9 @@ bool has_started(const Task& task) {
   return task.status.state >= TaskState::starting && task.status.state <= TaskState::failed;
 }
 
-// Creates or moves a slot's claim on `volume`. `users` are the slot's started tasks that mount it:
-// at least one, and those that are meant to keep running come first.
+// Creates or updates the VolumeClaim that records which node has `volume` for a slot. `users` are
+// the slot's started tasks that mount the volume. There must be at least one, and those that are
+// meant to keep running come first.
 void update_claim(store::Draft& draft, const std::string& volume,
                   const std::vector<store::Row<Task>>& users) {
   const model::VolumeClaimId id = model::claim_id(*users.front(), volume);
@@ -47,7 +49,8 @@ void update_claim(store::Draft& draft, const std::string& volume,
       std::ranges::find(users, before ? before->node : model::NodeId(), &Task::node);
   const Task& task = at_volume_node == users.end() ? *users.front() : **at_volume_node;
   if (std::ranges::count(task.status.nonlocal_volumes, volume) > 0) return draft.erase(id);
-  // Limit a slot's claims: a hostile node could report new anonymous volumes for every task.
+  // Limit the number of volume claims (records of which node has a volume) per slot. Otherwise a
+  // hostile node could add claims without end, by reporting new anonymous volumes for every task.
   if (!before && std::ranges::count(task.status.anonymous_volumes, volume) > 0 &&
       store::slot_volumes(draft, task).size() >
           draft.spec_of(task)->task.container.mounts.size() + 2 * model::kImageVolumesMax)
@@ -67,7 +70,8 @@ void update_claim(store::Draft& draft, const std::string& volume,
   draft.put(std::move(claim));
 }
 
-// Updates one slot's claims. Returns the number of volumes that it has looked at.
+// Updates one slot's volume claims, which record the node on which the slot last used each local
+// volume. Returns the number of volumes examined.
 size_t update_claims(store::Draft& draft, model::ServiceId service, model::Slot slot) {
   std::map<std::string, std::vector<store::Row<Task>>> users;
   draft.each_task_of_slot(service, slot, [&](const store::Row<Task>& task) {
@@ -88,7 +92,8 @@ size_t update_claims(store::Draft& draft, model::ServiceId service, model::Slot 
 bool is_used(const store::View& view, const VolumeClaim& claim) {
   const store::Row<model::Service> service = view.service_by_name(claim.service);
   if (!service) return false;
-  // A slot with no task yet still uses its claim: a large service gets its tasks over many batches.
+  // A slot's VolumeClaim counts as used even if the slot has no task yet. The task may be about to
+  // be created, because the tasks of a large service are created in many batches.
   const auto* mode = std::get_if<model::Replicated>(&view.spec_of(*service)->mode);
   bool used = mode && claim.slot <= mode->replicas && !view.next_slot(service->id, claim.slot - 1);
   view.each_task_of_slot(service->id, claim.slot, [&](const store::Row<Task>& task) {
@@ -153,7 +158,8 @@ class VolumeClaims final : public Module {
   }
 
  private:
-  // Erases the oldest unused claims beyond the limit. Returns false if the budget ran out first.
+  // If there are more unused VolumeClaim rows than the limit allows, erases the oldest. Returns
+  // false if `budget`, the work allowed for this batch, ran out first.
   bool drop_unused(store::Draft& draft, store::Budget& budget) {
     draft.walk(*std::exchange(next_claim_, std::nullopt),
                [&](const store::Row<VolumeClaim>& claim) {
@@ -178,8 +184,9 @@ class VolumeClaims final : public Module {
   size_t unused_kept_;
   size_t added_ = 0;  // claims since drop_unused()
   std::set<std::pair<model::ServiceId, model::Slot>> due_;
-  // Slots whose volume claims are updated over several batches, not at once as for `due_`: slots
-  // with many volumes, and those that a new leader finds when it reads the store.
+  // Slots whose volume claims (the records of which node has a slot's local volumes) are updated
+  // over several batches, whereas those in `due_` are updated at once. These are slots with many
+  // volumes, and slots that a new leader finds when it reads the store.
   DueSet<std::pair<model::ServiceId, model::Slot>> budgeted_;
   // The state of drop_unused() between batches: the next claim to read, and the unused claims found
   // so far, oldest row version first.

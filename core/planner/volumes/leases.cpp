@@ -183,7 +183,8 @@ class VolumeLeases final : public Module {
   std::string_view name() const override { return "volume leases"; }
   std::optional<model::WallTime> next_deadline() const override { return first_end_; }
 
-  // Recheck the leases: a node that returns may bring back a task that uses a leased volume.
+  // Recheck the volume leases when a node changes. A node that comes back up may still have a task
+  // that uses a leased volume.
   void on_node(const store::View&, const Change<model::Node>&) override { due_ = true; }
 
   void on_volume_lease(const store::View&, const Change<model::VolumeLease>&) override {

@@ -22,10 +22,12 @@ inline constexpr model::Nanoseconds kVolumeLeaseDuration = std::chrono::seconds(
 Result<model::VolumeLeaseId> lease_volumes(store::Draft& draft, model::VolumeLease lease,
                                            model::IdSource& ids, model::WallTime now);
 
-// Ends the lease. If `moved_to` is set, its volumes' claims move to that node. Errors: not_found.
+// Ends a reservation of volumes. If `moved_to` is set, updates the volumes' VolumeClaim rows to
+// record that their data is now on that node. Errors: not_found.
 Status end_volume_lease(store::Draft& draft, model::VolumeLeaseId id, model::NodeId moved_to);
 
-// What the volume lease's client must still wait for; empty if it can begin.
+// Returns why the holder of `lease` can't use the volume yet, for example because a task must stop
+// first. Empty if the volume is ready for it.
 std::string lease_wait_reason(const store::View& view, const model::VolumeLease& lease);
 
 // Returns the local volumes that must move together from node `from` to node `to`: `name`, and the

@@ -373,7 +373,8 @@ bool matches(const LogLine& line, const LogQuery& query) {
   return !query.until || line.time <= query.until;
 }
 
-// A filter that accepts the log lines that match `query`, except for the first `passed_over`.
+// A filter that accepts the log lines that match `query`, after skipping the first `passed_over`
+// matching lines.
 class Choice {
  public:
   explicit Choice(const LogQuery& query, uint64_t passed_over = 0)

@@ -41,7 +41,8 @@ bool excludes_users(VolumeUsers users) {
   return users != VolumeUsers::warn && users != VolumeUsers::refuse_standalone;
 }
 
-// Why the running container `user` prevents a backup or restore, as an error's suffix; or null.
+// Returns why the running container `user` prevents a backup or restore of its volume, as text to
+// append to an error message. Returns null if the container is no obstacle.
 const char* objection(VolumeUsers rule, const Container& user) {
   switch (rule) {
     case VolumeUsers::warn:
@@ -323,8 +324,9 @@ asio::awaitable<Status> NodeCopies::recover(CopyRecord& record) {
 
 asio::awaitable<Status> NodeCopies::recover_files(CopyRecord& record) {
   const Result<Volume> volume = node_.volumes.find(record.volume);
-  // A cluster volume can be cleaned up only if it is still mounted for this copy: once the copy's
-  // volume lease has ended, it can't be mounted again. A local volume is simply remounted.
+  // A cluster volume can be cleaned up only if it is still mounted for this backup or restore. It
+  // can't be mounted again, once the lease that gave the operation access to it has ended. A local
+  // volume is simply remounted.
   const bool reachable = volume && (!record.of_cluster || volume->holders.contains(record.holder));
   if ((record.staging || record.created) && reachable) {
     std::string path = volume->path;

@@ -29,8 +29,8 @@ struct ImageConfig {
   bool too_large = false;  // the configuration exceeds the limit, and the other fields are empty
 };
 
-// The size is limited because each container parses its image's configuration on the loop, and
-// keeps copies of it.
+// The size limit for an image's configuration. It is needed because the configuration is parsed on
+// the event loop for each container, and each container keeps copies of it.
 inline constexpr size_t kImageConfigBytesMax = 256 * 1024;
 
 // Parses Image::config_json. Malformed input gives an empty configuration.

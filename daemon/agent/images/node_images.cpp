@@ -197,7 +197,8 @@ asio::awaitable<Result<ImageRemoval>> NodeImages::remove(std::string reference, 
   if (!named.digest.empty()) named.tag.clear();  // it is stored under the digest alone
   const bool by_name = std::ranges::count(target.tags, named.familiar()) > 0 ||
                        std::ranges::count(target.digests, named.familiar()) > 0;
-  // find() ignores the NAME in NAME@DIGEST, but a removal requires that the image has that name.
+  // For a reference NAME@DIGEST, find() matches on the digest alone. Remove the image only if NAME
+  // matches too.
   if (!by_name && !named.digest.empty()) co_return no_such_image(reference);
   const std::string wanted = by_name ? named.full() : target.id;
   SKEP_CO_TRY_ASSIGN(drivers::RemovedImage removed, co_await runtime_.image_remove(wanted, force));

@@ -81,8 +81,9 @@ class ContainerController {
   bool is_hidden() const;
   // The ways in which the container differs from what was asked for. Usually empty.
   std::string warnings() const;
-  // Whether the latest warnings() included a problem of the log driver. A task that shows the
-  // warnings as its error stores this, so that it can clear the error when logging recovers.
+  // Returns log_driver if the latest warnings() included a problem of the log driver. A task that
+  // reports the warnings as its error stores this value with the error, so that the error can be
+  // cleared when logging recovers.
   ErrorSource warnings_source() const {
     return shared_.has_log_problem ? ErrorSource::log_driver : ErrorSource::other;
   }

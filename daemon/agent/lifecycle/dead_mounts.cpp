@@ -79,7 +79,8 @@ asio::awaitable<void> stop_for_dead_volume(NodeContext& node, Containers& contai
 }  // namespace
 
 asio::awaitable<void> watch_for_dead_mounts(NodeContext& node, Containers& containers) {
-  // Separate from node.paths, so that a hung FUSE server doesn't delay the checks of bind mounts.
+  // Use a separate path checker instead of node.paths, which checks bind mounts. Otherwise a hung
+  // FUSE server could delay those checks.
   PathProbes paths(node.loop);
   std::map<int64_t, int> dead_rounds;  // in a row, by the container's PID
   while (true) {

@@ -125,8 +125,9 @@ class Prober {
     if (!made && made.error().kind == ErrorKind::not_found) co_return fail(made.error());
     Result<int64_t> pid = made.map([] { return int64_t{0}; });
     if (made) pid = co_await runtime_.exec_start(request_.id, request_.exec_id);
-    // Note whether starting a process in the container hangs. Once exec_start has timed out, the
-    // next probe times out already in exec_create, which counts as the same hang.
+    // Record whether starting a process in the container hangs, that is, whether exec_start timed
+    // out. After such a timeout, the next health probe times out one call earlier, in exec_create.
+    // Count that as the same hang.
     start_hangs_ = !pid && pid.error().kind == ErrorKind::deadline && (made || start_hangs_);
     if (pid) co_return Reason();
     if (start_hangs_) {

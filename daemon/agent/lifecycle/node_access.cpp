@@ -43,8 +43,8 @@ class NodeAccess final : public ContainerAccess {
     std::shared_ptr<void> guard(nullptr, at_the_end);
     const Status done = co_await copy_as(holder, std::move(id), std::move(wanted));
     guard.reset();
-    // Wait until the copy's volumes are released: the client may remove them as soon as it has the
-    // reply.
+    // Wait until the volumes used for this `docker cp` are released, because the client may remove
+    // them as soon as it has the reply.
     while (node_.file_copies.contains(holder)) co_await given_back_.changed();
     co_return done;
   }

@@ -54,8 +54,9 @@ class RuntimeStep final : public ContainerStep {
     co_return co_await while_wanted(container_, node.runtime.create(std::move(request)));
   }
 
-  // The runtime sets these sysctls to defaults unless the spec has them. In another container's
-  // network namespace, that would overwrite the values which that container has asked for.
+  // If this container joins another container's network namespace, copies two network sysctls from
+  // that container's spec into `spec`. Otherwise the runtime would set them to its defaults, and
+  // overwrite the values that the other container asked for.
   void inherit_sysctls(model::ContainerSpec& spec) const {
     const auto other = container_.node.owned.find(container_.config.network_of);
     if (other == container_.node.owned.end()) return;

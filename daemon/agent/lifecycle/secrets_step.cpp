@@ -89,9 +89,9 @@ class SecretsStep final : public ContainerStep {
   }
 
  private:
-  // Expands the templates in the secrets and configs. That can be slow, and no limit on the spec
-  // bounds it. So a slow expansion is followed by an equally long pause before the node's next one,
-  // which leaves the event loop time for other work.
+  // Expands the templates in the secrets and configs. That can be slow even for a spec that is
+  // within all limits. So after a slow expansion, this node pauses for an equally long time before
+  // it starts another, which leaves the event loop time for other work.
   asio::awaitable<Result<std::vector<SecretFile>>> expand_files() {
     constexpr std::chrono::milliseconds kCostly{1};
     base::MonoTime& next = container_.node.next_expansion;

@@ -27,7 +27,7 @@ struct NetworkDrivers {
   // The drivers besides "bridge" and "overlay", by name. One driver may have several names.
   std::map<std::string, drivers::NetworkDriver*> others;
 
-  // One of `others`. Errors: not_found.
+  // Returns the network driver called `name` from `others`. Errors: not_found.
   Result<drivers::NetworkDriver*> other(const std::string& name) const {
     if (others.contains(name)) return others.at(name);
     return fail(ErrorKind::not_found,

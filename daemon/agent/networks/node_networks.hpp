@@ -19,8 +19,8 @@ class NodeNetworks final : public Networks {
   // Restores the network drivers' state after skepd has started. `stored` are the sandboxes in
   // agent.db; `all_known` is false if that database may have lost some. Fails on a database error.
   asio::awaitable<Status> start(const std::vector<StoredSandbox>& stored, bool all_known);
-  // Takes over the sandboxes that agent.db has lost (Sandboxes::adopt_existing()), and then lets all
-  // drivers remove what no sandbox uses.
+  // Takes over the containers' network sandboxes that exist but are missing from agent.db
+  // (Sandboxes::adopt_existing()). Then lets all drivers remove the objects that no sandbox uses.
   asio::awaitable<void> adopt_existing(std::vector<StoredSandbox> lost);
   // Applies the changes to the cluster's networks that the managers have sent.
   void take(const NetworkChanges& changes);

@@ -48,8 +48,9 @@ constexpr milliseconds kFirstItem{5'000};     // until the manager has accepted 
 constexpr milliseconds kCallDeadline{5'000};  // leave, renew
 constexpr milliseconds kAwayDeadline{2'000};  // never commits without a quorum
 constexpr milliseconds kStatusDeadline{10'000};
-// A status report's deadline grows by this many times `spread` (a large cluster's reconnect
-// interval): it may queue behind all other nodes' reports. Heartbeats still detect a dead leader.
+// A status report's timeout is extended by this multiple of `spread`, the period over which a large
+// cluster's nodes reconnect, because the report may queue behind those of all other nodes.
+// Heartbeats still detect a dead leader in the meantime.
 constexpr int kSpreadsPerStatus = 12;
 constexpr int kSpreadsPerFirstItem = 3;
 constexpr int kLeaderRetries = 2;              // dials of a busy leader, in a large cluster
@@ -215,8 +216,9 @@ asio::awaitable<void> AgentSession::State::run() {
   }
 }
 
-// The longest pause between dials that still finds the leader within kSearchMax. A majority of the
-// N managers knows the leader, so dialling N/2 + 1 of them is enough.
+// Returns the longest pause between connection attempts with which the agent still finds the leader
+// within kSearchMax. A majority of the N managers knows the leader, so trying N/2 + 1 of them is
+// enough.
 milliseconds AgentSession::State::longest_pause() const {
   const auto dials = static_cast<int64_t>(options.managers.size() / 2 + 1);
   return std::min(options.pause_max, dispatcher::kSearchMax / dials);
@@ -317,10 +319,10 @@ void AgentSession::State::end_attempt(const std::string& address, const LinkPtr&
     dial_leader(address);
     next_dial = base::mono_time();
   } else if (stood && spread.count() > 0) {
-    // An established session was lost. Redial `spread` (a large cluster's reconnect interval) after
-    // our last heartbeat, not counting from now. Nodes send heartbeats at different times, so if
-    // all lost their sessions, they don't all dial at once. If only this node did, it reconnects
-    // before the leader declares it down.
+    // An established session was lost. Dial again at the time of our last heartbeat plus `spread`,
+    // a large cluster's reconnect interval. Nodes send heartbeats at different times, so if all
+    // lost their sessions, they don't all dial at once. If only this node did, it reconnects before
+    // the leader declares it down.
     dial_first(address);
     next_dial = link->renewed + spread;
   } else if (stood || (attempts.empty() && !hurry)) {

@@ -84,8 +84,9 @@ struct SessionOptions {
 struct SessionEvents {
   std::function<void(const AssignmentSet&)> on_assignments;
   std::function<void(const NetworkChanges&)> on_networks;
-  // If set, it replaces on_assignments and on_networks: it receives the stream's items as they are,
-  // and the session keeps nothing of them. For the light agents of tests/bench/scale.
+  // If set, this is called instead of on_assignments and on_networks, with each raw message of the
+  // leader's assignment stream. The session then stores nothing from those messages. Used by the
+  // lightweight agents of the benchmark in tests/bench/scale.
   std::function<void(const rpc::AssignmentsItem&)> on_item;
   // Receives each tunnel to this node's API that a manager asks for. If empty, none is opened.
   transport::TunnelHandler on_tunnel;
@@ -129,7 +130,7 @@ class AgentSession {
   void report(std::vector<TaskReport> reports);
   // Sends this node's description to the leader if it has changed. Doesn't wait for the reply.
   void describe(model::NodeDescription description);
-  // Opens a new session, which begins with the full state.
+  // Replaces the session with a new one, in which the leader first sends this node's full state.
   void reconnect(const std::string& why);
 
   bool connected() const;

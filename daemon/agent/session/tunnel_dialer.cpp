@@ -12,8 +12,9 @@
 namespace skep::agent {
 namespace {
 
-// How long a connection to a manager stays open after its last API tunnel. Short, because after
-// `net check` the manager has a connection from every node.
+// How long a connection to a manager stays open after its last API tunnel has closed. The time is
+// short because `skep net check` makes every node connect to one manager, which would otherwise be
+// left with many idle connections.
 constexpr std::chrono::seconds kLineIdleMax{5};
 
 asio::awaitable<void> send_messages(transport::RpcClient& client,

@@ -36,19 +36,22 @@ model::Nanoseconds longest_stop(const NodeContext& node, const TaskSet& tasks) {
   for (const std::shared_ptr<const Container>& container : node.table.list()) {
     if (container->pid != 0) grace_ms = std::max(grace_ms, stop_grace_ms(container->spec));
   }
-  // `docker run --stop-timeout -1` asks for no limit.
+  // Cap the wait at 24 hours, because `docker run --stop-timeout -1` asks for an unlimited stop
+  // timeout.
   return drain + std::min<std::chrono::milliseconds>(std::chrono::milliseconds(grace_ms),
                                                      std::chrono::hours(24));
 }
 
-// Calls `interrupt` until it returns that no container is left, or the time is up.
+// Waits for the containers to stop. Calls `interrupt`, which returns how many are left, until it
+// returns 0 or the wait times out.
 asio::awaitable<void> await_stops(const NodeContext& node, const TaskSet& tasks,
                                   std::function<size_t()> interrupt) {
   const base::MonoTime begun = base::mono_time();
   model::Nanoseconds longest{};
   while (const size_t left = interrupt()) {
     co_await async::sleep_for(kStopPollPause);
-    // Right after skepd's start, the runtime may not have said yet which containers run.
+    // Recompute the longest stop time in each round: if skepd has just started, the runtime may not
+    // have reported all running containers yet.
     longest = std::max(longest, longest_stop(node, tasks));
     const std::string& outage = node.runtime_status.error;
     if (base::mono_time() - begun > kStopMargin + (outage.empty() ? longest : longest.zero())) {

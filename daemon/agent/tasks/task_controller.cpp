@@ -138,9 +138,9 @@ asio::awaitable<Result<Listens>> listens_on_ports(NodeContext& node, const Assig
   for (const model::PortConfig& port : ports) {
     if (port.protocol == model::PortProtocol::tcp) targets.insert({port.target, port.protocol});
   }
-  // After a restart of skepd, the published ports are unknown until a manager sends them. Return
-  // `on_some` then, so that the caller keeps waiting. That delays nothing: without a manager, the
-  // task's status can't be reported anyway.
+  // After a restart of skepd, the published ports are unknown until a manager sends them. Until
+  // then, report that the task listens on only some of its ports, so that the caller keeps waiting.
+  // The wait delays nothing: without a manager, the task's status can't be reported anyway.
   if (targets.empty())
     co_return node.networks.cluster.awaits_ports() ? Listens::on_some : Listens::enough;
   SKEP_CO_TRY_ASSIGN(const auto open, co_await node.sandboxes.listening(sandbox, targets));
@@ -184,8 +184,9 @@ TaskController::TaskController(NodeContext& node, Report report, StoredTask stor
   }
   const TaskState state = stored_.status.state;
   stored_.container.intended = state >= TaskState::preparing && state <= TaskState::running;
-  // With only the managers' status to go by, we can't tell whether the container has already run.
-  // Mark it as prepared, so that it isn't treated as half-created.
+  // We have only the task status from the managers, which doesn't tell whether the container has
+  // already run. Record the container as fully created, so that it isn't mistaken for one whose
+  // creation was interrupted.
   if (stored_.container.intended && !was_prepared())
     stored_.status.container = model::ContainerStatus{container_.config().id, 0, 0};
   if (stored_.container.intended && stored_.status.health_checked) {
@@ -535,8 +536,9 @@ asio::awaitable<Status> TaskController::drain_and_stop() {
     const Result<model::Nanoseconds> time = model::drain_time(stored_.assigned.service_labels);
     if (!time) warn(time.error());
     model::Nanoseconds wait = time.value_or(model::Nanoseconds(0));
-    // Don't drain an unhealthy task for longer than the default. A longer time is meant for proxies
-    // that poll the API. They see this task as running until it stops, so waiting wouldn't help.
+    // Limit an unhealthy task's drain time (the wait before it is stopped) to the default. A longer
+    // time lets proxies that poll the API notice that a task is stopping. But the API shows an
+    // unhealthy task as running until it has stopped, so waiting longer wouldn't help.
     if (stored_.status.unhealthy) wait = std::min(wait, model::kDrainDefault);
     const auto end = base::mono_time() + wait;
     // Stop waiting if the service is removed, since no other task could take over the requests.
@@ -577,8 +579,9 @@ asio::awaitable<void> TaskController::ended_step() {
   const TaskState desired = stored_.assigned.task.desired;
   const bool releases = base::mono_time() >= release_at_;
   Status done = co_await container_.undo(releases ? Undo::release : Undo::disconnect);
-  // An ended task usually keeps its container. Remove it if `docker ps` doesn't list it, or if the
-  // task was rejected: it would keep volumes in use, and users couldn't see why.
+  // An ended task usually keeps its container. Remove the container if `docker ps` doesn't list it,
+  // or if the task was rejected. Otherwise the container would keep its volumes in use, and users
+  // couldn't see what is using them.
   const bool rejected = stored_.status.state == TaskState::rejected;
   if (container_.is_hidden() || (rejected && stored_.container.intended)) {
     done = co_await container_.undo(Undo::remove);

@@ -27,9 +27,11 @@ class ClusterVolumes {
 
   // The cluster volumes that the managers have assigned to this node.
   VolumeQueues& assigned() { return queues_; }
-  // Unstages the unused cluster volumes that aren't assigned any more. `how` is unstage or discard.
+  // Unmounts (unstages) the unused cluster volumes that the managers no longer assign to this node.
+  // `how` is VolumeAction::unstage or VolumeAction::discard.
   asio::awaitable<void> unstage_orphans(model::VolumeAction how);
-  // Unstages all unused cluster volumes, also the assigned ones. For the machine's shutdown.
+  // Unmounts (unstages) all unused cluster volumes, even those that the managers still assign to
+  // this node. Called when the machine shuts down.
   asio::awaitable<void> unstage_unused();
   // Makes sure that the cluster volume is mounted on this node, and returns its row. Always repeats
   // the driver's `stage` call, because a reboot may have undone it. Requires: the caller holds the
@@ -41,7 +43,7 @@ class ClusterVolumes {
   using Driver = VolumeDrivers::Driver;
 
   VolumeQueues::Hooks queue_hooks();
-  // Unstages the unused cluster volumes whose names pass `test`.
+  // Unmounts from this node each cluster volume that is not in use and whose name passes `test`.
   asio::awaitable<void> unstage_if(model::VolumeAction how,
                                    std::function<bool(const std::string&)> test);
   asio::awaitable<model::VolumeReport> run_step(VolumeQueues::VolumeRow volume,
@@ -54,8 +56,9 @@ class ClusterVolumes {
   // Has a manager confirm that the volume is still attached to this node. Errors: busy.
   asio::awaitable<Status> confirm_attachment(const model::ClusterVolume& volume,
                                              model::NodeId self);
-  // Mounts the volume, with confirm_attachment() before and after. For drivers whose mount may take
-  // the disk from another node. Errors: busy without a confirmation; the driver's.
+  // Mounts the volume, and has a manager confirm both before and after that it is attached to this
+  // node. This is for drivers whose mount may take the disk away from another node. Errors: busy if
+  // a confirmation fails; any error of the driver.
   asio::awaitable<Result<model::VolumeReport>> stage_and_confirm(Driver& driver,
                                                                  const model::ClusterVolume& volume,
                                                                  model::VolumeStep step);

@@ -331,8 +331,8 @@ asio::awaitable<Result<PublishedVolume>> NodeVolumes::publish(std::string contai
   if (row.cluster) {
     const Status whole = co_await recover_files(*path, container);
     // If an interrupted restore can't be completed or undone, the volume's data is inconsistent.
-    // Refuse the mount unless it is for a new restore (writable, no target), which repairs the
-    // data.
+    // Allow only a mount for a new restore, because that repairs the data. Such a mount is
+    // recognised by being writable and having no target path.
     if (!whole && (mount.read_only || !mount.target.empty()))
       co_return fail(whole.error().within("volume " + name));
     if (!whole) base::log_warning("agent", "volume " + name + ": " + whole.error().message);

@@ -168,8 +168,8 @@ asio::awaitable<Status> VolumeDrivers::restore_again(Driver& driver) {
   const VolumeHolders before = holders_at(driver);
   drivers::RestoreSource source = [this, &driver] { return plan(driver); };
   SKEP_CO_TRY(co_await driver.named.driver->restore_from(std::move(source)));
-  // If a container released a volume during the restore, the driver was sent a stale list of
-  // holders, and the restore must be repeated.
+  // If a container released a volume while the driver's state was being restored, the driver got a
+  // stale list of the volume's users, and the restore must be repeated.
   driver.outdated = before != holders_at(driver);
   co_return Status();
 }

@@ -65,22 +65,23 @@ class VolumeDrivers {
   // Reads from agent.db the names of the drivers whose existing volumes have already been imported
   // into it. Fails if the database can't be read.
   Status load();
-  // Restores every driver's volumes in the background, retrying until that succeeds, and again
-  // after each driver restart. `found` lists existing containers that use volumes. They are added
-  // to the holders in the database, unless they released their volumes since load(). Call once,
-  // after load().
+  // Tells every driver in the background which volumes exist, retrying until that succeeds, and
+  // again after each driver restart. `found` lists existing containers that use volumes. They are
+  // recorded in the database as users (holders) of those volumes, unless they have released them
+  // since load(). Call once, after load().
   void begin_restore(VolumeHolders found);
   // Adds a driver, and tells it which volumes exist, as begin_restore() does for the initial
   // drivers.
   void add(NamedVolumeDriver driver);
   // Whether agent.db may be missing volumes, because some driver hasn't listed its existing volumes
-  // since the database was created. The holders of such volumes can only be learned from the
-  // containers.
+  // since the database was created. The only way to learn which containers use such volumes is to
+  // inspect the containers.
   bool inventory_incomplete() const;
   // Records why begin_restore() is delayed. Callers that need a volume get this reason.
   void set_wait_reason(const std::string& why);
-  // Notes that a container was removed, so that restoring a driver's volumes later doesn't record
-  // it as a user of a volume again. Nothing would ever remove that record.
+  // Notes that a container was removed. Otherwise, when a driver's volumes are restored later, the
+  // container could be recorded as a volume's user again, and nothing would ever remove that
+  // record.
   void note_released(const std::string& container);
 
   const std::vector<std::unique_ptr<Driver>>& all() const { return drivers_; }

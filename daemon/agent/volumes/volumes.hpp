@@ -44,7 +44,8 @@ struct VolumeSpec {
 
 // Docker's label for anonymous volumes. By default `volume prune` removes only these.
 inline constexpr const char* kAnonymousVolumeLabel = "com.docker.volume.anonymous";
-// Labels the old copy that `volume move` leaves on the source node, until a container mounts it.
+// The label on the old copy of a volume that `volume move` leaves on the source node. The label is
+// removed when a container mounts that copy.
 inline constexpr const char* kSpareVolumeLabel = "skep.spare-copy";
 
 class Volumes {

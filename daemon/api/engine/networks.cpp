@@ -142,7 +142,8 @@ Answer list_networks(Context& context, const Request& request, Exchange& exchang
 Result<NetworkView> pick_view(const NetworkSources& sources, const std::string& reference,
                               std::string_view scope) {
   // Docker's CLI looks up a service's --network with scope=swarm, and puts the returned id into the
-  // service's spec. So the networks that every node has, such as "host", use their name as id.
+  // service's spec, which all nodes use. For a network that every node has locally, such as "host",
+  // return its name as the id, because the name is valid on every node.
   if (scope == "swarm") SKEP_TRY(model::refuse_local_network(reference));
   if (scope == "swarm" && model::is_node_network(reference)) {
     NetworkView view;
@@ -230,7 +231,8 @@ Result<bool> asks_for_local_network(const Context& context,
   const std::string& name = asked.spec.driver;
   if (model::is_default_network_driver(name)) return name == model::kBridgeNetwork;
   if (!asked.scope.empty() && asked.scope != "local") return false;
-  // `docker stack deploy` names no scope, and its services can use only a network of the cluster.
+  // Treat a stack's network as cluster-wide if the request has no Scope. `docker stack deploy`
+  // doesn't set that field, and a stack's services can't use a node-local network.
   if (asked.scope.empty() && asked.spec.labels.contains(model::kStackLabel)) return false;
   std::string names;
   for (const agent::Networks::Driver& driver : context.networks.drivers()) {

@@ -135,8 +135,9 @@ struct AlikeSlots {
   uint64_t count = 0;
 };
 
-// Implements `fold=1`. Groups each service's slots, except the first few, by their tasks' states.
-// Returns the tasks of one slot per group, each paired with the number of slots in the group.
+// Implements `fold=1`, which shortens a task list. Slots of a service whose tasks are in the same
+// states form one group, but the first few slots each get their own. Returns the tasks of one slot
+// per group, each paired with the number of slots in the group.
 std::vector<std::pair<store::Row<model::Task>, uint64_t>> fold_slots(const store::View& store,
                                                                      const TaskRows& tasks) {
   using States = std::multiset<std::tuple<model::TaskState, model::TaskState, bool, bool>>;

@@ -24,7 +24,8 @@ constexpr size_t kFilterValuesMax = 1024;
 // short because RE2's parser has no memory limit, and expands the three bytes \pL to 5 KiB.
 constexpr size_t kExpressionBytesMax = 2048;
 constexpr int64_t kExpressionMemoryBytesMax = 4 << 20;  // programs and their caches
-// The most compiled RE2 instructions per request. Each may run for every byte of a matched name.
+// The limit on the size of a request's compiled regexes, in RE2 instructions. Matching a name may
+// run every instruction once for each byte of that name.
 constexpr int kExpressionStepsMax = 10'000;
 // The memory limit for one compiled regular expression; enough for kExpressionStepsMax
 // instructions. Compiling a larger expression can take quadratic time.

@@ -72,7 +72,8 @@ std::optional<agent::RemoteImage> resolve_stored_image(const store::View* store,
 void pin_stored_image(const store::View& store, const model::TaskSpec* before,
                       model::TaskSpec& task) {
   if (before && before->container.image == task.container.image) return;
-  // A client that made no lookup sends no platforms, or those of the old image.
+  // Check whether the client sent the new image's platforms. A client that didn't look the image up
+  // in a registry sends either no platforms or those of the old image.
   const bool has_platforms =
       !platforms_of(task).empty() && (!before || platforms_of(task) != platforms_of(*before));
   if (is_pinned(task) && has_platforms) return;

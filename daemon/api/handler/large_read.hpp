@@ -97,7 +97,8 @@ class LargeRead {
 
  private:
   explicit LargeRead(Context& context);
-  // The timeout for sending one chunk of a list: returns once the client has stalled for too long.
+  // Acts as the timeout while one chunk of a list response is being sent. It returns when the
+  // client has taken too long to read.
   asio::awaitable<void> wait_out_stall();
   // Awaits `write`. Returns false if the client has left or stalled.
   asio::awaitable<bool> deliver(asio::awaitable<bool> write);

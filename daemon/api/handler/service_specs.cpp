@@ -23,8 +23,8 @@
 namespace skep::api {
 namespace {
 
-// Keeps the stored template if the new one is equivalent, so that the way a client spells a default
-// never makes tasks look outdated.
+// Keeps the stored TaskTemplate if the new one is equivalent. Otherwise a client that merely writes
+// a default value differently would make the service's tasks look outdated.
 void keep_template(const model::TaskSpec& before, model::ServiceSpec& spec) {
   if (docker_json::first_template_difference(before, spec.task)) return;
   docker_json::reorder_mounts(spec, before.container.mounts);

@@ -226,7 +226,8 @@ void add_traffic_metrics(Exposition& out, const netcheck::Traffic& traffic) {
     out.add(labels, {{"skep_flows", table.used, "Entries in a table of the balancer."}});
     if (table.capacity)
       out.add(labels, {{"skep_flows_capacity", *table.capacity, "Room for entries."}});
-    // Not a counter: a driver's estimate can go down, which rate() would take for a restart.
+    // This metric isn't a Prometheus counter, because it is the driver's estimate and can go down.
+    // Prometheus's rate() would mistake a decrease for a restart.
     if (table.evicted)
       out.add(labels,
               {{"skep_flows_evicted", *table.evicted, "Entries dropped for lack of room."}});

@@ -58,7 +58,8 @@ class Logins {
   // Returns the login with this id, or null if it has ended. Valid until this object is modified.
   const Login* login(const std::string& id, model::WallTime now) const;
   void end(const std::string& id) { passes_.erase(id); }
-  // Whether any unexpired code, token or ticket is tied to a user account of the cluster.
+  // Whether any unexpired login code, token or WebSocket ticket belongs to one of the cluster's
+  // user accounts.
   bool names_users(model::WallTime now) const;
 
   // Serializes the logins as JSON. Omits the single-use secrets (login codes and WebSocket

@@ -54,7 +54,8 @@ Result<transport::TlsContext> load_page_certificate(const base::UiSection& setti
 
 }  // namespace
 
-// The Router of one browser connection. It has the Page authenticate and route each request.
+// The Router of one browser connection. It delegates the authentication and routing of each request
+// to the Page.
 class Page::Gate final : public Router {
  public:
   Gate(Page& page, Client& client) : page_(page), client_(client) {}
@@ -253,8 +254,9 @@ Result<const Route*> Page::admit(Client& client, Request& request, std::string_v
   SKEP_TRY_ASSIGN(const Pass pass,
                   open ? logins_.find(PassKind::ticket, request.query_value("ticket"), now)
                        : logins_.find(PassKind::token, request.bearer_token, now));
-  // A logout skips check_login(), which may need a leader. Its connection counts as anonymous, so
-  // that ending the login doesn't close it before the response is sent.
+  // A logout skips check_login(), which may need a leader. The logout's connection is treated as
+  // anonymous, because ending a login closes that login's connections, and this one has yet to send
+  // its response.
   const bool leaves = target == kPageLogoutPath;
   if (!leaves) SKEP_TRY(check_login(pass.login));
   SKEP_TRY(assign(client, leaves ? nullptr : &pass.login));
@@ -327,7 +329,8 @@ asio::awaitable<void> Page::keep_closing() {
 
 asio::awaitable<void> Page::keep_confirming() {
   while (server_) {
-    // Catch up with the leader to learn of removed users. check_login() reports lasting failures.
+    // Catch up with the leader, to learn which users were removed. An error is ignored here: if it
+    // persists, check_login() reports it.
     if (logins_.names_users(options_.now())) std::ignore = co_await confirm_users();
     co_await async::sleep_for(kUsersConfirmPeriod);
   }

@@ -20,8 +20,8 @@ namespace skep::api {
 namespace {
 
 constexpr size_t kIdPrefixMin = 6;
-// The most JSON values that a manager parses in an untrusted node's `inspect` response. It is twice
-// what a task's assignment may contain, so an honest response fits.
+// The most JSON values that a manager parses in an untrusted node's `inspect` response. This is
+// twice the limit for a task that a manager sends to a node, so an honest response fits.
 constexpr JsonBounds kInspectBounds{.values = 400'000};
 
 bool may_be_container_id(std::string_view reference) {

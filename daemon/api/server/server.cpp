@@ -50,7 +50,8 @@ class TunnelStream final : public Stream {
     co_return written.has_value();
   }
   asio::awaitable<void> wait_until_gone() override { return tunnel_->wait_until_gone(); }
-  // Input isn't drained: unlike a socket, an API tunnel closed with unread input loses no output.
+  // There is no need to read the remaining input first. Closing a socket with unread input can lose
+  // output, but closing an API tunnel can't.
   asio::awaitable<void> linger() override {
     tunnel_->end_output();
     co_return;

@@ -259,7 +259,8 @@ NLOHMANN_JSON_SERIALIZE_ENUM(Trace::Outcome, {{Trace::Outcome::arrives, "arrives
 
 namespace {
 
-// The most tasks for `skep net check` and `trace`: they compute all endpoints, at ~1 KB per task.
+// `skep net check` and `skep net trace` refuse a cluster with more tasks than this, because they
+// compute the network endpoints of all tasks, which takes about 1 KB per task.
 constexpr size_t kTasksDerivedMax = 200'000;
 
 // Refuses `skep net check` or `trace` if there are too many tasks, or too many `nodes` to ask.

@@ -39,8 +39,9 @@ namespace {
 //       [[AGE, NANO_CPUS, MEMORY_BYTES]..] of this node; without a service, of all its tasks
 
 constexpr size_t kHistoryBytesMax = 64 * UsageHistory::kSteps;
-// With up to this many nodes, all are asked for a service's usage history. The service's tasks
-// don't reveal every node on which it ran, because scaling down deletes tasks.
+// In a cluster of up to this many nodes, every node is asked for a service's usage history. Asking
+// only the nodes of the service's tasks can miss nodes on which the service ran earlier, because
+// scaling down deletes tasks.
 constexpr size_t kAllAskedMax = 16;
 
 using HistoryRows = std::vector<std::array<uint64_t, 3>>;

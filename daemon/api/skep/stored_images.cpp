@@ -69,8 +69,9 @@ Result<Manifests> choose_image(const std::vector<drivers::LoadedImage>& loaded,
               "the archive has no image named " + model::familiar_image_name(name));
 }
 
-// Loads the archive in the request's body, and returns the manifests to push as `name`. The names
-// in the archive aren't applied, because the user asked only for `name`.
+// Loads the image archive in the request's body, and returns the manifests to push as `name`. The
+// loaded images aren't tagged with the names in the archive, because the user asked only for
+// `name`.
 asio::awaitable<Result<Manifests>> load_pushed_image(Context& context, Exchange& exchange,
                                                      std::string name) {
   drivers::ContentDriver& content = context.images.content();

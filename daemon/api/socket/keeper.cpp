@@ -116,9 +116,9 @@ Descriptor stand_in() {
   return link;
 }
 
-// Holds the socket open until skepd is down and `file` is mounted nowhere. `link`, the connection
-// to skepd, is closed only after the file is removed, because an exiting skepd waits for that
-// close.
+// Holds the API socket open until skepd is down and the socket file `file` is no longer mounted
+// anywhere. An exiting skepd waits for its connection to this process (`link`) to close, so the
+// file is removed before that connection is closed.
 void keep(const fs::path& file, const std::string& identity) {
   Descriptor link(base::kCompanionLink);
   while (true) {

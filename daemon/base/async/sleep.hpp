@@ -16,7 +16,8 @@ inline boost::asio::awaitable<void> sleep_for(std::chrono::nanoseconds time) {
   co_await timer.async_wait(boost::asio::use_awaitable);
 }
 
-// Resumes after the loop has polled its sockets, which it does before it runs any timer.
+// Suspends the caller until the event loop has polled its sockets. A very short sleep is enough,
+// because the loop polls the sockets before it runs any timer.
 inline boost::asio::awaitable<void> yield_to_sockets() {
   return sleep_for(std::chrono::microseconds(50));
 }

@@ -206,7 +206,8 @@ bool Members::Loop::ready_to_vote(RaftId member) const {
 
 asio::awaitable<bool> Members::Loop::promote_learners() {
   raft::Configuration wanted = queue_.member().raft().configuration();
-  // This runs at every tick while a learner catches up, so scan the nodes only once one is ready.
+  // This function runs at every tick while a learner (a non-voting raft member) catches up. To keep
+  // it cheap, skip the scan of all nodes below until some learner is ready to vote.
   const auto is_ready = [this](RaftId learner) { return ready_to_vote(learner); };
   if (std::ranges::none_of(wanted.learners, is_ready) || wanted.is_joint()) {
     ready_since_.reset();

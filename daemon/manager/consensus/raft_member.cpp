@@ -404,7 +404,8 @@ void RaftMember::tell_reads() {
   }
 }
 
-// A sole voter needs no ticks once it is the leader.
+// Whether raft's periodic timer must run. It needn't once this manager is the leader and the only
+// member of the raft group.
 bool RaftMember::needs_ticks() const {
   return !raft_.leader_is_ready() || raft_.configuration().members().size() > 1;
 }

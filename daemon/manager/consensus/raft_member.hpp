@@ -112,7 +112,8 @@ class RaftMember {
   std::string disk_warning() const;
   const storage::Identity& identity() const { return identity_; }
   bool saving_snapshot() const { return saving_; }
-  // Whether a received snapshot is loading. Later entries are committed but not yet delivered.
+  // Whether a received snapshot is being loaded. Meanwhile, committed entries that follow the
+  // snapshot aren't passed to Events::committed yet.
   bool loading_snapshot() const { return loading_.has_value(); }
   // Whether every committed entry that raft has output has been passed to Events::committed.
   bool delivered_all() const { return told_ == raft_.handed_out(); }

@@ -115,7 +115,7 @@ class AssignmentFeed {
   // The topic (one network, or the list of nodes and networks) whose full state is only partly
   // sent, if any. The remainder is sent before any other topic.
   std::optional<endpoints::Topic> unfinished_;
-  // Networks that the node subscribes to besides those of its tasks.
+  // The node receives updates for these networks in addition to the networks that its tasks use.
   endpoints::Topic ingress_;
   std::set<endpoints::Topic> standalone_networks_;
   bool topics_stale_ = true;

@@ -51,7 +51,8 @@ class Dispatcher {
   // Commits the node's list of standalone containers on overlays, and answers with their addresses.
   asio::awaitable<Result<std::string>> overlay_endpoints(transport::Caller caller,
                                                          std::string payload);
-  // Extends the lease of a node whose daemon restarts.
+  // Handles a node's announcement that its daemon is restarting, by extending the time that the
+  // node may go without heartbeats before it is marked down.
   asio::awaitable<Result<std::string>> away(transport::Caller caller, std::string payload);
   // Handles a node's announcement that it is leaving the cluster, by marking the node down.
   asio::awaitable<Result<std::string>> leave(transport::Caller caller, std::string payload);

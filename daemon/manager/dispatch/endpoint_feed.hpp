@@ -28,11 +28,11 @@ using StreamId = uint64_t;
 
 class EndpointFeed {
  public:
-  // A topic's change log is limited to the topic's entry count plus this. For a node that is
-  // further behind, the full state is smaller than the changes.
+  // A topic's change log holds at most this many more changes than the topic has entries. If a node
+  // has missed more changes than that, sending it all entries is cheaper than sending the changes.
   static constexpr size_t kLogSlack = 256;
 
-  // How far a node has read a topic.
+  // A node's position in the change log of one topic (one part of the cluster's network state).
   struct Cursor {
     uint64_t position = 0;              // of the first change that the node lacks; 0: it lacks all
     uint64_t generation = 0;            // numbers the pages, so that the node can detect a gap

@@ -38,9 +38,10 @@ void FailureDetector::note_leader() {
   outage_from_ = std::chrono::nanoseconds::max();
 }
 
-// Whether a node may be restarting without this leader having heard its announcement. That holds
-// shortly after a time without a leader, and while a manager is restarting: that manager may have
-// extended leases without this leader's knowledge, and other nodes tend to restart along with it.
+// Whether this leader may have missed a node's announcement that it is restarting. That is possible
+// shortly after the cluster had no leader. It is also possible while a manager is restarting: that
+// manager may have extended nodes' heartbeat deadlines without this leader's knowledge, and other
+// nodes tend to restart along with it.
 bool FailureDetector::may_have_missed_restarts() const {
   bool missed = base::mono_now() < restarts_until_;
   queue_.store().each_manager([&](const store::Row<model::Node>& node) {

@@ -42,8 +42,9 @@ class FailureDetector {
   // Fails unless a majority confirms this leader, even if the request changes nothing: a deposed
   // leader would send the node stale assignments.
   asio::awaitable<Status> submit_for(model::NodeId node, Queue::Request request);
-  // Call when so many nodes connect at once that the server may refuse some. This delays the expiry
-  // of leases, because a node that sends no heartbeats may just be waiting to connect.
+  // Call when so many nodes connect at once that the server may refuse some. The leader then waits
+  // longer before it marks nodes as down, because a node that sends no heartbeats may just be
+  // waiting to connect.
   void note_crowd();
   void forget(model::NodeId node) { leases_.forget(node); }
   // Call when the cluster's row or the number of nodes may have changed.

@@ -15,8 +15,9 @@ constexpr transport::Rate kNodeRenewalRate{.per_second = 0.5, .burst = 10};
 // each kStatusPermitBytes of its size, so a node can send about 800 KiB a second.
 constexpr transport::Rate kStatusRate{.per_second = 100, .burst = 600};
 constexpr size_t kStatusPermitBytes = 8 * 1024;
-// A status call over the rate limit is delayed by up to this long, and otherwise refused. That lets
-// a call of 4 MiB pass at kStatusRate, and is below the agent's deadline of 10 s.
+// A status call that exceeds the rate limit is delayed, or refused if it would have to wait longer
+// than this. The value is long enough for a call of 4 MiB at kStatusRate, and shorter than the
+// agent's deadline of 10 s.
 constexpr std::chrono::seconds kStatusDelayMax{6};
 
 tl::unexpected<Error> over_rate_limit() {

@@ -28,7 +28,8 @@ bool is_directory_change(const store::RowChange& change) {
   return std::holds_alternative<store::Replaced<model::Cluster>>(change);
 }
 
-// Whether `change` stops a running task that may be a backend in one of the networks `topics`.
+// Whether `change` tells a running task to stop, and that task may be a load balancer backend on
+// one of the networks listed in `topics`.
 bool stops_backend(const store::Replaced<model::Task>& change,
                    const std::set<endpoints::Topic>& topics, endpoints::Topic ingress) {
   const auto& [before, after] = change;
@@ -153,7 +154,8 @@ std::optional<std::chrono::milliseconds> Pacer::run_batch(base::MonoTime now) {
   const endpoints::Index& index = sources_.endpoints.index();
   closed_.resize(closed_.size() - std::min(closed_.size(), kBatchItems));
   if (index.busy()) note_topics(sources_.endpoints.follow({}), directory_);
-  // Send nothing before the index is complete: nodes would remove the entries that are missing.
+  // Send nothing until the endpoint index is fully loaded. Nodes would take a partial list as
+  // complete, and remove the endpoints that it lacks.
   if (!index.loaded()) return kAtOnce;
   bool ready = index.busy() || !closed_.empty();
   const auto lanes = {&continued_, &endpoints_, &tasks_, &opened_, &directory_, &deaths_};

@@ -83,7 +83,8 @@ class SessionItems {
   // Builds the session's next message. With a higher `session_count`, it tells the node to spread
   // its certificate renewal over a longer time.
   std::string next(Session& session, size_t session_count);
-  // The only item that a follower sends: it points `node` to the leader.
+  // Builds the message that redirects `node` to the leader. It is the only session message that a
+  // raft follower sends.
   std::string redirect(model::NodeId node) const;
 
  private:

@@ -179,8 +179,9 @@ void Queue::learn_time(const raft::Message& message, model::WallTime time, raft:
   time_index_ = index.value;
 }
 
-// Sets the cluster's clock to the timestamp of the last applied entry, taken to be the time at the
-// monotonic instant `mono`. Does nothing if learn_time() has a reading that is at least as recent.
+// Sets the cluster's clock so that, at the monotonic time `mono`, it reads the timestamp of the
+// last applied raft entry. Does nothing if learn_time() has already supplied a time that is at
+// least as recent as that entry.
 void Queue::continue_from_store(std::chrono::nanoseconds mono) {
   if (time_index_ >= store_.applied_index()) return;
   last_time_ = store_.last_time();
@@ -214,7 +215,8 @@ asio::awaitable<Result<std::string>> Queue::submit_once(model::RequestId id, Ask
 asio::awaitable<Result<std::string>> Queue::wait_for(Asked request, model::RequestId id, Lane lane,
                                                      size_t reads) {
   const auto start = [this, lane, reads](auto handler, Asked asked, model::RequestId request_id) {
-    // Answer must be copyable, but a coroutine's handler isn't.
+    // The callback type `Answer` must be copyable, but a coroutine's completion handler is
+    // move-only, so hold the handler in a shared_ptr.
     auto shared = std::make_shared<decltype(handler)>(std::move(handler));
     Answer answer = [this, shared](Result<std::string> result) {
       asio::post(loop_, [shared, result = std::move(result)]() mutable {
@@ -350,8 +352,8 @@ std::vector<Queue::Waiting> Queue::run_batch(store::Draft& draft) {
   return batch;
 }
 
-// Handles a batch whose planning doesn't converge or whose result is too large to store. Each
-// request is retried alone to find and reject the one responsible.
+// Handles a batch of requests for which the planner never stops making changes, or whose result is
+// too large to store. Each request is retried alone, to find and reject the one responsible.
 void Queue::drop(std::vector<Waiting> batch, const Error& why) {
   invalidate_planner();
   if (batch.size() == 1) {

@@ -48,8 +48,8 @@ namespace asio = boost::asio;
 
 // The most requests that may wait in the queue. More are rejected, as commits must be stuck then.
 inline constexpr size_t kWaitingMax = 50'000;
-// Limits the changes that each source of requests (Queue::Lane) may add to one batch. A typical
-// changed task counts as 1; other rows count for more.
+// The most row changes that each source of requests (Queue::Lane) may add to one batch. The count
+// is weighted: changing a typical task's row counts as 1, and other rows count for more.
 inline constexpr size_t kLaneWeightMax = 1000;
 
 class Queue {
@@ -73,9 +73,9 @@ class Queue {
     std::function<void()> reloaded;
     // Called to send a raft message to another manager.
     std::function<void(const raft::Message&)> send;
-    // Reports that the disk has failed or, if the error is `unimplemented`, that a log entry needs
-    // a newer skep. Nothing is acknowledged until the log is reloaded. Called once, in its own loop
-    // iteration.
+    // Reports that the disk has failed or, if the error is `unimplemented`, that only a newer skep
+    // can read an entry of the raft log. No write is acknowledged until the log is reloaded. Called
+    // once, in a separate iteration of the event loop.
     std::function<void(const Error&)> broken;
   };
 
@@ -85,8 +85,8 @@ class Queue {
                                              std::unique_ptr<storage::LogStore> log,
                                              const storage::Loaded& loaded, model::IdSource& ids,
                                              planner::Planner planner, Events events);
-  // Applies the stored log's entries. Their Events callbacks run before this returns, so a callback
-  // that uses the queue must already have a pointer to it. Call once.
+  // Applies the entries of the stored raft log. Call once. The callbacks in Events run for those
+  // entries before this returns, so first store any pointer to this queue that the callbacks use.
   void start();
   ~Queue();
   Queue(const Queue&) = delete;

@@ -123,7 +123,7 @@ struct AdmitNode {
   model::Issuer issuer;      // of its certificate
   std::string key_digest{};  // of the public key in its certificate
 };
-// A node with a manager certificate asks to join the group.
+// A request from a node that has a manager certificate to join the raft group.
 struct JoinGroup {
   model::NodeId node;
   std::string address;  // host:port
@@ -152,9 +152,9 @@ struct GroupFacts {
   std::function<bool(raft::RaftId)> reachable;
 };
 
-// Whether the write creates an object or adds replicas. A leader with a full disk refuses only
-// these, since any other write may help to free space. A new job is allowed for the same reason
-// (decision 0091).
+// Whether the write creates an object or adds replicas. A leader with a full disk refuses only such
+// writes, since any other write may help to free space. Creating a job is exempt, because a job may
+// free space too (decision 0091).
 bool needs_disk_space(const Write& write, const store::View& view);
 
 // Applies `write` to the draft, or returns an error and leaves the draft unchanged. Returns the id

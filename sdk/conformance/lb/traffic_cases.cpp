@@ -20,7 +20,8 @@
 namespace skep::conformance {
 namespace {
 
-// For the test of even balancing. The tolerance is six standard deviations of a random choice.
+// For the test that flows are spread evenly over the backends. The tolerance is six standard
+// deviations of a backend's flow count if backends are chosen at random.
 constexpr int kSpreadFlows = 300;
 constexpr int kSpreadTolerance = 50;
 // Enough flows to reach each of three backends: random balancing misses a given backend only once

@@ -63,8 +63,8 @@ class VolumeUse {
   Outcome unpublish(const std::string& holder, const std::vector<std::string>& remaining);
   Outcome remove();
 
-  // Stops the driver (kills it if `kill`), restarts it on the same directories, and restores the
-  // volume with these holders.
+  // Stops the driver (kills it if `kill`) and restarts it on the same directories. Then sends it a
+  // `restore` request for the volume, naming `holders` as the containers that use the volume.
   Status restart(bool kill, const std::vector<std::string>& holders);
 
   // Checks that publish succeeded and that its path is an existing directory.

@@ -36,7 +36,8 @@ int64_t used_bytes(int status) {
 }  // namespace
 
 bool watch_memory(int64_t bytes_max) {
-  // The file stays open, so that the watch also works when the driver has no descriptor left.
+  // Keep the file open, so that memory use can still be read after the driver has used up the
+  // process's file descriptors.
   const int status = open("/proc/self/status", O_RDONLY | O_CLOEXEC);
   if (status < 0) return false;
   return start_thread([status, bytes_max] {

@@ -117,8 +117,9 @@ asio::awaitable<Status> Balancers::endpoint_detach(std::string scope, std::strin
   return call_all<void>([=](Member& one) { return one.driver->endpoint_detach(scope, endpoint); });
 }
 
-// Fails for a balancer that hasn't received ingress_tunnel_set() for `scope` yet. That happens if
-// the balancer was swapped while a network was being reconciled.
+// `scope` is a network's id, or "ingress". Fails if a balancer hasn't received ingress_tunnel_set()
+// for that network yet, which happens if the balancer was swapped while the network was being
+// reconciled.
 asio::awaitable<Result<int64_t>> Balancers::apply(
     std::string scope, drivers::NumberedChange<drivers::LbService> change) {
   return call_all<int64_t>([scope, change = std::move(change)](Member& one) -> Reply<int64_t> {

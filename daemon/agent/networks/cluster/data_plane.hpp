@@ -61,7 +61,8 @@ class DataPlane {
 
   // Applies a change to the list of the cluster's nodes and networks. `self` is this node.
   void take(const endpoints::Change& change, model::NodeId self);
-  // Makes the next guard_tunnels() send all nodes, which the overlay driver may have forgotten.
+  // Makes the next guard_tunnels() send the overlay driver the full list of nodes, because the
+  // driver may have lost that list.
   void resend_nodes() {
     nodes_.mark_all();
     mark_key();

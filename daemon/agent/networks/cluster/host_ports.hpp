@@ -28,7 +28,7 @@ class HostPorts {
  public:
   using List = std::vector<model::PortConfig>;
 
-  // The ports that claim() might give for `wanted`.
+  // Returns every host port that claim() might allocate for the port configurations in `wanted`.
   static std::set<model::Port> candidates(const List& wanted);
 
   // Registers a sandbox that is about to claim() ports, so that empty() stays false. Otherwise the

@@ -158,8 +158,9 @@ bool NetworkReconciler::follow_directory() {
   return entry && std::exchange(entry_->encrypted, entry->encrypted) != entry->encrypted;
 }
 
-// Marks the peer, virtual IP or service of a changed entry as dirty, for the next send(). Call it
-// before subsets_.settle(), while subsets_ still shows whether a removed task was a backend here.
+// Marks the peer, virtual IP or service of a changed entry as dirty, for the next send().
+// `subsets_` holds the tasks that this node uses as backends. Call this before subsets_.settle(),
+// because afterwards `subsets_` no longer shows whether a removed task was one of them.
 void NetworkReconciler::mark(const endpoints::Entry& entry) {
   if (!is_global()) return;
   const model::IdBits key = endpoints::key_of(entry);
@@ -177,8 +178,9 @@ void NetworkReconciler::mark(const endpoints::Entry& entry) {
   }
 }
 
-// Marks as dirty the services whose old tasks still serve a port that an update has removed. They
-// lose that port while another service publishes it, and get it back afterwards.
+// Marks a service as dirty if an update has removed one of its published ports, but its old tasks
+// still serve that port. Those tasks lose the port while another service publishes it, and get it
+// back afterwards.
 void NetworkReconciler::mark_former_owners() {
   for (const model::ServiceId id : std::exchange(former_owners_, {})) services_.mark(id.bits);
   for (const auto& [id, tasks] : table_.by_service()) {
@@ -431,8 +433,9 @@ asio::awaitable<Status> NetworkReconciler::send() {
   if (!balanced && balanced.error().kind != ErrorKind::internal) co_return balanced;
   for (const model::TaskId task : gone) {
     if (!gone_.contains(task)) continue;
-    // cut() ends all connections to the task, even those to its host-mode ports, so skip it while
-    // the task has such ports. The task is added to gone_ again when they are removed.
+    // cut() ends all connections to the task, even those to its host-mode ports. So on the ingress
+    // network, don't call it while the task has such ports. The task is added to gone_ again when
+    // those ports are removed.
     if (!is_ingress() || !context_.host_ports.knows(SandboxId{task.bits}))
       SKEP_CO_TRY(co_await context_.plane.balancer()->cut(scope(), task.str()));
     gone_.erase(task);

@@ -92,8 +92,8 @@ class NetworkReconciler {
 
   bool encrypted() const { return entry_ && entry_->encrypted; }
   bool is_ingress() const;
-  // Whether the network's driver is "overlay", and whether its scope is global. Both are assumed
-  // until the opposite is known.
+  // Whether the network's driver is "overlay", and whether the network spans several hosts (global
+  // scope). Each returns true until this node learns otherwise.
   bool is_overlay() const { return stored_.driver.empty(); }
   bool is_global() const { return !entry_ || entry_->scope == model::NetworkScope::global; }
   // Whether the load balancer serves this network. That requires a multi-host network whose driver

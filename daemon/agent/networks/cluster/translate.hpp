@@ -36,10 +36,11 @@ std::vector<model::PortConfig> published_ports(const endpoints::ServiceEntry& se
 // The published ports of all services, each with the IPv6 client ranges that it allows.
 ports::WantedPorts wanted_ports(const endpoints::Table& table);
 
-// Builds the balancer's entry for a service, without the `ports_in_use` by other processes here.
-// The backends are the tasks of `subset`, or all if it is null. A task that isn't serving is
-// draining: it keeps its connections and gets no new ones. While no task serves, starting tasks get
-// the traffic. Each backend uses the target ports of its own version of the spec.
+// Builds the balancer's entry for a service. The ports in `ports_in_use`, which other processes on
+// this node occupy, are marked as closed. The backends are the tasks of `subset`, or all tasks if
+// it is null. A task that isn't serving is draining: it keeps its connections and gets no new ones.
+// While no task serves, starting tasks get the traffic. Each backend uses the target ports of its
+// own version of the spec.
 std::optional<drivers::LbService> balanced_service(const endpoints::ServiceEntry& service,
                                                    const endpoints::Table& table,
                                                    const std::set<model::Port>& ports_in_use,

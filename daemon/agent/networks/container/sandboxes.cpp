@@ -28,8 +28,9 @@ StoredEndpoint planned_on(const std::string& network, SandboxId id) {
   return {network, sha256_hex("endpoint " + network + " of " + id.str())};
 }
 
-// Builds the request to join the node's bridge. So that the bridge doesn't connect different
-// overlays, tasks with an overlay are isolated there, unless they ask for the network "bridge".
+// Builds the request to join the node's bridge network. A task that is on an overlay is isolated
+// from the bridge's other containers, unless it asks for the network "bridge". Otherwise tasks of
+// different overlays could reach each other through the bridge.
 drivers::JoinEndpoint bridge_join(const SandboxState& sandbox) {
   const bool default_route =
       std::ranges::none_of(sandbox.endpoints, &StoredEndpoint::default_route);
@@ -50,7 +51,8 @@ drivers::JoinEndpoint bridge_join(const SandboxState& sandbox) {
           .confined = sandbox.client.confined};
 }
 
-// Builds the request to join the network of the sandbox's endpoint at index `number`, above 0.
+// Builds the driver request that joins `sandbox.endpoints[number]` to its network. Requires:
+// `number` is above 0.
 drivers::JoinEndpoint network_join(const SandboxState& sandbox, size_t number) {
   const StoredEndpoint& endpoint = sandbox.endpoints[number];
   return {.network = endpoint.network,

@@ -50,8 +50,8 @@ class Sandboxes {
   // Moves traffic to the newly chosen balancer, and releases the old one. Errors: conflict if only
   // the release failed; any other error means that the new balancer isn't fully set up.
   asio::awaitable<Status> swap_balancer();
-  // Repairs drift by recreating the bridge and rejoining all sandboxes. Errors: the last driver
-  // error.
+  // Repairs the node's bridge network by recreating the bridge and reconnecting all attached
+  // sandboxes to it. Errors: the last driver error.
   asio::awaitable<Status> repair_bridge();
   // Repairs drift by reattaching the sandboxes on the given networks. `overlays` has the ids of
   // both overlays and user-defined bridges. Errors: the last driver error.
@@ -93,8 +93,8 @@ class Sandboxes {
                                                            std::set<model::Port> ports) {
     return namespaces_.listening(id.str(), std::move(ports));
   }
-  // Whether a TCP socket of the sandbox has data left for a peer that answers. The kernel goes on
-  // sending it after the process has exited. Errors: internal.
+  // Whether a TCP socket in the sandbox still has data to send to a peer that is responding. The
+  // kernel keeps sending such data after the container's process has exited. Errors: internal.
   asio::awaitable<Result<bool>> is_sending(SandboxId id);
   // Returns the name of the user-defined bridge or overlay with the id `network`. Returns any other
   // `network` unchanged.

@@ -32,9 +32,10 @@ struct SubnetsInUse {
 Result<model::Cidr> choose_bridge_subnet(model::Cidr asked, const SubnetsInUse& used,
                                          const std::vector<model::Cidr>& pools);
 
-// The address of a new endpoint, as a CIDR: `fixed` if it is set, or else the lowest of the
-// network's range that is neither auxiliary nor `taken`. Empty if the driver may choose any. Pure.
-// Errors: conflict; exhausted.
+// Chooses a new endpoint's address, as a CIDR. It is `fixed` if that is set, or else the lowest
+// address in the network's range that is neither one of the network's auxiliary addresses nor in
+// `taken`. Returns "" if the driver may choose any address. Has no side effects. Errors: conflict;
+// exhausted.
 Result<std::string> choose_bridge_address(const StoredNetwork& network, model::Ipv4 fixed,
                                           const std::vector<model::Ipv4>& taken);
 
