@@ -104,8 +104,8 @@ struct SshSession {
 Result<DaemonAddress> DaemonAddress::parse(std::string_view text,
                                            const std::optional<TlsSettings>& tls) {
   const auto malformed =
-      fail(ErrorKind::invalid, fmt::format("the daemon's address \"{}\" is none of unix:///PATH, "
-                                           "ssh://[USER@]HOST[:PORT] and tcp://HOST:PORT",
+      fail(ErrorKind::invalid, fmt::format("the daemon's address \"{}\" must be unix:///PATH, "
+                                           "ssh://[USER@]HOST[:PORT] or tcp://HOST:PORT",
                                            text));
   std::string scheme = text.starts_with('/') ? "unix" : text.find(':') != text.npos ? "tcp" : "";
   if (const size_t end = text.find("://"); end != text.npos) {
@@ -228,7 +228,8 @@ Result<Connection> Dialer::dial(const DaemonAddress& address, seconds timeout) {
   SKEP_TRY(call.read_all());
   const std::string found = text_at(parse_json<Json>(call.response().body), "/Swarm/Cluster/ID");
   if (found.empty() || found == cluster_) return call.release();
-  return fail(ErrorKind::precondition, "it now manages another cluster; create the context anew");
+  return fail(ErrorKind::precondition,
+              "it now manages another cluster; run `skep context rm`, then `skep context create`");
 }
 
 Result<Connection> Dialer::dial_any(const DaemonAddress& address, seconds timeout) {
