@@ -20,10 +20,12 @@
 #include "core/requests/node_claims.hpp"
 #include "core/requests/stack_requests.hpp"
 #include "core/rules/allowed_clients.hpp"
+#include "core/rules/image_reference.hpp"
 #include "core/rules/local_volumes.hpp"
 #include "core/rules/modes.hpp"
 #include "core/rules/mounts.hpp"
 #include "core/rules/networks.hpp"
+#include "core/rules/system_objects.hpp"
 #include "core/rules/validate.hpp"
 #include "core/store/files.hpp"
 #include "core/store/transaction_codec.hpp"
@@ -234,6 +236,24 @@ void limit_reserved_addresses(store::Draft& draft, const model::Task& reported) 
   }
 }
 
+// Refuses a user's service that uses a system object. A file's name can be trusted,
+// because files_exist() compares it with the id. Requires: resolve_networks() has accepted `spec`.
+Status refuse_system_objects(const store::View& view, const model::ServiceSpec& spec) {
+  if (model::is_system_name(spec.name)) return {};
+  // A task could pull a registry's image of that name, which would take the tag on its node.
+  SKEP_TRY(model::refuse_system_name(model::familiar_image_name(spec.task.container.image)));
+  for (const model::FileKind* kind : model::kFileKinds) {
+    for (const model::FileReference& reference : spec.task.container.*kind->references)
+      SKEP_TRY(model::refuse_system_name(reference.name));
+  }
+  for (const model::NetworkAttachment& attachment : spec.task.networks) {
+    const auto id = model::NetworkId::parse(attachment.target);
+    if (const auto network = id ? view.network(*id) : nullptr)
+      SKEP_TRY(model::refuse_system_name(network->spec.name));
+  }
+  return {};
+}
+
 }  // namespace
 
 void bootstrap_cluster(store::Draft& draft, model::Cluster cluster, model::Node first_manager,
@@ -259,6 +279,7 @@ Result<model::ServiceId> create_service(store::Draft& draft, model::ServiceSpec 
   }
   SKEP_TRY(spec_is_readable(draft, spec));
   SKEP_TRY(resolve_networks(draft, spec.task));
+  SKEP_TRY(refuse_system_objects(draft, spec));
   SKEP_TRY(allocator::check_fixed_addresses(draft, spec));
   SKEP_TRY(store::files_exist(draft, spec.task.container));
   SKEP_TRY(update::check_dependencies(draft, spec));
@@ -350,6 +371,7 @@ Status update_service(store::Draft& draft, model::ServiceId id, uint64_t version
   }
   SKEP_TRY(spec_is_readable(draft, spec));
   SKEP_TRY(resolve_networks(draft, spec.task));
+  SKEP_TRY(refuse_system_objects(draft, spec));
   SKEP_TRY(allocator::check_fixed_addresses(draft, spec));
   SKEP_TRY(store::files_exist(draft, spec.task.container));
   if (dependency_names(spec) != dependency_names(*present))

@@ -8,6 +8,7 @@
 #include "core/allocator/capacity.hpp"
 #include "core/rules/local_volumes.hpp"
 #include "core/rules/mounts.hpp"
+#include "core/rules/system_objects.hpp"
 #include "core/rules/volume_steps.hpp"
 #include "core/store/transaction_codec.hpp"
 #include "core/store/volumes.hpp"
@@ -49,6 +50,7 @@ Status resolve_volume_secrets(const store::View& view, std::vector<model::Volume
     if (!row)
       return fail(ErrorKind::invalid,
                   "secret not found: " + one.secret + "; create it with `skep secret create`");
+    SKEP_TRY(model::refuse_system_name(row->spec.name));
     if (!row->spec.templating.empty())
       return fail(ErrorKind::invalid,
                   "secret " + one.secret +

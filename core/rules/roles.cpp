@@ -15,6 +15,7 @@
 #include "core/rules/log_drivers.hpp"
 #include "core/rules/network_attachments.hpp"
 #include "core/rules/networks.hpp"
+#include "core/rules/system_objects.hpp"
 #include "core/rules/validate.hpp"
 
 namespace skep::model {
@@ -147,6 +148,7 @@ std::string_view host_access(const ServiceSpec& service) {
 }
 
 Status may_change(const Principal& principal, const ServiceSpec& present) {
+  SKEP_TRY(may_manage(principal, present.name));
   const std::string_view access = host_access(present);
   if (access.empty()) return {};
   return admin_only(principal, "changing a service with " + std::string(access));

@@ -38,7 +38,8 @@ std::string_view host_access(Port first, uint16_t last);
 
 // Returns `denied` if the service's current spec, `present`, has host access and the principal
 // isn't an administrator. That holds even for an update that removes the host access: the old
-// tasks, which still have it, keep running and get the update's labels and ports.
+// tasks, which still have it, keep running and get the update's labels and ports. The same goes for
+// a system service (system_objects.hpp).
 Status may_change(const Principal& principal, const ServiceSpec& present);
 
 // Restricts a setting or action to administrators: for anyone else, returns the error `denied` with

@@ -4,6 +4,7 @@
 // starts the container. As in Docker, EOF from the client closes the process's stdin only if the
 // container has StdinOnce and no terminal. Otherwise EOF just detaches the client.
 // SPDX-License-Identifier: Apache-2.0
+#include "core/rules/system_objects.hpp"
 #include "daemon/api/handler/process_streams.hpp"
 #include "daemon/api/http/http.hpp"
 
@@ -82,6 +83,7 @@ Answer attach_container(Context& context, const Request& request, Exchange& exch
 
 Answer resize_container(Context& context, const Request& request, Exchange&) {
   SKEP_CO_TRY_ASSIGN(const auto container, context.containers.find(request.parameter("id")));
+  SKEP_CO_TRY(model::may_manage(request.principal, container->name));
   SKEP_CO_TRY_ASSIGN(const auto size, terminal_size_query(request));
   SKEP_CO_TRY(co_await context.access.resize(container->id, size.first, size.second));
   co_return Response::empty(200);

@@ -1,8 +1,10 @@
 // The endpoints for configs and secrets: create, list, inspect, update and remove. The handlers are
 // templates whose parameter `File` is model::Config or model::Secret.
 //
-// Responses never include a secret's data. A config's data is hidden from the role `read`.
+// Responses never include a secret's data. A config's data is hidden from the role `read`, and
+// a system config's from `deploy` too.
 // SPDX-License-Identifier: Apache-2.0
+#include "core/rules/system_objects.hpp"
 #include "core/rules/validate.hpp"
 #include "daemon/api/docker_json/docker_json.hpp"
 #include "daemon/api/handler/context.hpp"
@@ -15,7 +17,8 @@ namespace {
 template <class File>
 std::string file_json(const File& file, Role role) {
   docker_json::FileView view{file.id.str(), file.meta, file.spec};
-  if (model::kKindOf<File>.confidential || role == Role::read) view.spec.data.clear();
+  const Role needed = model::is_system_name(file.spec.name) ? Role::admin : Role::deploy;
+  if (model::kKindOf<File>.confidential || role < needed) view.spec.data.clear();
   return docker_json::file_to_json(view);
 }
 
@@ -53,6 +56,7 @@ Answer create_file(Context& context, const Request& request, Exchange&) {
   manager::CreateFile<File> create;
   SKEP_CO_TRY_ASSIGN(create.spec, docker_json::parse_file_spec(request.body));
   SKEP_CO_TRY(model::validate_file_spec(model::kKindOf<File>, create.spec));
+  SKEP_CO_TRY(model::refuse_system_name(create.spec.name));
   SKEP_CO_TRY_ASSIGN(const std::string id, co_await context.control.write(std::move(create)));
   co_return Response::json(docker_json::created_to_json(id), 201);
 }
@@ -60,6 +64,7 @@ Answer create_file(Context& context, const Request& request, Exchange&) {
 template <class File>
 Answer update_file(Context& context, const Request& request, Exchange&) {
   SKEP_CO_TRY_ASSIGN(const store::Row<File> file, file_in_path<File>(context, request));
+  SKEP_CO_TRY(model::may_manage(request.principal, file->spec.name));
   manager::UpdateFile<File> update;
   update.id = file->id;
   SKEP_CO_TRY_ASSIGN(update.version, need_version(request));
@@ -71,6 +76,7 @@ Answer update_file(Context& context, const Request& request, Exchange&) {
 template <class File>
 Answer remove_file(Context& context, const Request& request, Exchange&) {
   SKEP_CO_TRY_ASSIGN(const store::Row<File> file, file_in_path<File>(context, request));
+  SKEP_CO_TRY(model::may_manage(request.principal, file->spec.name));
   const manager::RemoveFile<File> remove{file->id};
   SKEP_CO_TRY(co_await context.control.write(remove));
   co_return Response::empty(204);

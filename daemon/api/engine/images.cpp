@@ -12,6 +12,7 @@
 #include "core/base/base64.hpp"
 #include "core/base/time_text.hpp"
 #include "core/rules/image_reference.hpp"
+#include "core/rules/system_objects.hpp"
 #include "daemon/api/docker_json/docker_json.hpp"
 #include "daemon/api/handler/context.hpp"
 #include "daemon/api/handler/filters.hpp"
@@ -160,6 +161,7 @@ Answer create_image(Context& context, const Request& request, Exchange& exchange
   SKEP_CO_TRY(can_be_pulled(request));
   SKEP_CO_TRY_ASSIGN(const std::string reference, reference_of(request));
   SKEP_CO_TRY_ASSIGN(const model::ImageReference name, model::parse_image_reference(reference));
+  SKEP_CO_TRY(model::may_manage(request.principal, name.familiar()));
   SKEP_CO_TRY_ASSIGN(const std::optional<agent::RegistryAuth> auth,
                      parse_registry_auth(request.registry_auth.value_or("")));
   if (!co_await exchange.begin_stream(200, "application/json")) co_return Response::sent();
@@ -169,6 +171,12 @@ Answer create_image(Context& context, const Request& request, Exchange& exchange
 }
 
 Answer remove_image(Context& context, const Request& request, Exchange&) {
+  SKEP_CO_TRY_ASSIGN(const agent::Image image,
+                     co_await context.images.find(request.parameter("name")));
+  for (const std::string& name : image.tags)
+    SKEP_CO_TRY(model::may_manage(request.principal, name));
+  for (const std::string& name : image.digests)
+    SKEP_CO_TRY(model::may_manage(request.principal, name));
   SKEP_CO_TRY_ASSIGN(
       const agent::ImageRemoval removal,
       co_await context.images.remove(request.parameter("name"), request.query_flag("force")));

@@ -16,6 +16,7 @@
 #include "core/rules/network_attachments.hpp"
 #include "core/rules/networks.hpp"
 #include "core/rules/roles.hpp"
+#include "core/rules/system_objects.hpp"
 #include "daemon/agent/networks/kernel_tables.hpp"
 #include "daemon/agent/standalone/standalone_container.hpp"
 #include "daemon/api/docker_json/docker_json.hpp"
@@ -253,6 +254,7 @@ Result<bool> asks_for_local_network(const Context& context,
 Answer create_network(Context& context, const Request& request, Exchange&) {
   SKEP_CO_TRY_ASSIGN(docker_json::NetworkCreate asked,
                      docker_json::parse_network_create(request.body));
+  SKEP_CO_TRY(model::refuse_system_name(asked.spec.name));
   if (asked.ingress)
     SKEP_CO_TRY(model::admin_only(request.principal, "creating the ingress network"));
   SKEP_CO_TRY_ASSIGN(const std::string warning,
@@ -296,6 +298,7 @@ Answer remove_network(Context& context, const Request& request, Exchange&) {
     co_return fail(ErrorKind::denied,
                    view.name + " is a pre-defined network and cannot be removed");
   }
+  SKEP_CO_TRY(model::may_manage(request.principal, view.name));
   if (view.ingress)
     SKEP_CO_TRY(model::admin_only(request.principal, "removing the ingress network"));
   // Removing a cluster network needs a leader; removing a local bridge network doesn't.
@@ -318,6 +321,7 @@ asio::awaitable<Result<std::vector<NetworkView>>> prunable_networks(Context& con
     const std::set<std::string> used = networks_in_use(sources.snapshot);
     for (const NetworkView& network : all_networks(sources)) {
       if (predefined(network) || network.ingress || used.contains(network.id)) continue;
+      if (model::is_system_name(network.name)) continue;
       if (network.scope != "local" && !sources.snapshot) continue;
       if (until && network.created_at > *until) continue;
       if (filters.allows_prune(network.labels)) networks.push_back(network);
@@ -357,6 +361,7 @@ std::string target_of_view(const NetworkView& network) {
 // Checks that a container may join `network` with `settings`, and sets settings.target to it.
 Status aim_at(const model::Principal& principal, const NetworkView& network,
               model::NetworkAttachment& settings) {
+  SKEP_TRY(model::refuse_system_name(network.name));
   if (network.scope != "local" && !network.attachable) {
     return fail(ErrorKind::denied, "network " + network.name +
                                        " is not manually attachable; create it with --attachable");

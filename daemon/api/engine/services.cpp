@@ -10,6 +10,7 @@
 #include "core/rules/modes.hpp"
 #include "core/rules/networks.hpp"
 #include "core/rules/roles.hpp"
+#include "core/rules/system_objects.hpp"
 #include "core/rules/validate.hpp"
 #include "core/status/services.hpp"
 #include "daemon/api/docker_json/docker_json.hpp"
@@ -43,6 +44,7 @@ Answer create_service(Context& context, const Request& request, Exchange&) {
   SKEP_CO_TRY_ASSIGN(const store::View* store, need_store(context));
   const store::Row<model::Cluster> cluster = store->cluster();
   SKEP_CO_TRY_ASSIGN(model::ServiceSpec spec, requested_spec(request));
+  SKEP_CO_TRY(model::refuse_system_name(spec.name));
   SKEP_CO_TRY(login_is_usable(request.registry_auth.value_or("")));
   spec.task.registry_auth = request.registry_auth.value_or("");
   pin_stored_image(*store, nullptr, spec.task);
@@ -178,6 +180,7 @@ Answer remove_service(Context& context, const Request& request, Exchange&) {
   SKEP_CO_TRY_ASSIGN(const store::View* store, need_store(context));
   SKEP_CO_TRY_ASSIGN(const store::Row<model::Service> service,
                      find_service(*store, request.parameter("id")));
+  SKEP_CO_TRY(model::may_manage(request.principal, service->name));
   const manager::RemoveService remove{service->id};
   SKEP_CO_TRY(co_await context.control.write(remove));
   co_return Response::empty(200);

@@ -13,6 +13,7 @@
 #include "core/rules/networks.hpp"
 #include "core/rules/roles.hpp"
 #include "core/rules/service_warnings.hpp"
+#include "core/rules/system_objects.hpp"
 #include "core/rules/validate.hpp"
 #include "daemon/agent/containers/log_request.hpp"
 #include "daemon/agent/standalone/standalone_container.hpp"
@@ -27,6 +28,20 @@ namespace skep::api {
 namespace {
 
 using agent::StandaloneContainer;
+
+// The name that the request gives to a container. Docker allows a slash before it.
+Result<std::string> container_name_query(const Request& request) {
+  const std::string name(request.query_value("name"));
+  SKEP_TRY(model::refuse_system_name(name.substr(name.starts_with('/') ? 1 : 0)));
+  return name;
+}
+
+// The container in the request's path, if the user may stop and remove it.
+Result<ContainerRow> container_to_stop(const Context& context, const Request& request) {
+  SKEP_TRY_ASSIGN(const ContainerRow row, context.containers.find(request.parameter("id")));
+  SKEP_TRY(model::may_manage(request.principal, row->name));
+  return row;
+}
 
 Result<std::string> signal_query(const Request& request) {
   const std::string signal(request.query_value("signal"));
@@ -58,6 +73,7 @@ Status add_volumes_from(const Context& context, agent::StandaloneRequest& asked)
     if (!mode.empty() && mode != ":ro" && mode != ":rw")
       return fail(ErrorKind::invalid, "VolumesFrom: the mode of '" + text + "' is not ro or rw");
     SKEP_TRY_ASSIGN(const ContainerRow other, context.containers.find(name));
+    SKEP_TRY(model::refuse_system_name(other->name));
     std::map<std::string, model::Mount> given;
     for (const model::Mount& mount : other->spec.mounts)
       given[model::clean_path(mount.target)] = mount;
@@ -118,7 +134,7 @@ Status without_404(Status status) {
 Answer create_standalone(Context& context, const Request& request, Exchange&) {
   SKEP_CO_TRY_ASSIGN(agent::StandaloneRequest asked,
                      docker_json::parse_container_create(request.body));
-  asked.name = request.query_value("name");
+  SKEP_CO_TRY_ASSIGN(asked.name, container_name_query(request));
   SKEP_CO_TRY(without_404(add_volumes_from(context, asked)));
   SKEP_CO_TRY(without_404(resolve_shared_network(context, request, asked.spec)));
   const Status resolved =
@@ -171,7 +187,7 @@ asio::awaitable<Result<bool>> stop_row(Context& context, ContainerRow row,
 }
 
 Answer stop_container(Context& context, const Request& request, Exchange&) {
-  SKEP_CO_TRY_ASSIGN(const ContainerRow row, context.containers.find(request.parameter("id")));
+  SKEP_CO_TRY_ASSIGN(const ContainerRow row, container_to_stop(context, request));
   SKEP_CO_TRY_ASSIGN(const StandaloneContainer::Stop how, stop_query(request));
   if (!how.signal.empty()) SKEP_CO_TRY(may_enter(context, request, *row, "choosing a signal for"));
   SKEP_CO_TRY_ASSIGN(const bool stopped, co_await stop_row(context, row, how));
@@ -181,7 +197,7 @@ Answer stop_container(Context& context, const Request& request, Exchange&) {
 // Handles `docker kill`. Only SIGKILL counts as a manual stop, which suspends the restart policy.
 // After another signal, such as a SIGHUP to reload, the policy still applies (moby issue 41302).
 Answer kill_container(Context& context, const Request& request, Exchange&) {
-  SKEP_CO_TRY_ASSIGN(const ContainerRow row, context.containers.find(request.parameter("id")));
+  SKEP_CO_TRY_ASSIGN(const ContainerRow row, container_to_stop(context, request));
   SKEP_CO_TRY_ASSIGN(const std::string signal, signal_query(request));
   const bool kills = signal.empty() || signal == "9" || docker_json::same_word(signal, "KILL") ||
                      docker_json::same_word(signal, "SIGKILL");
@@ -207,7 +223,7 @@ asio::awaitable<Status> remove_row(Context& context, ContainerRow row,
 Answer remove_container(Context& context, const Request& request, Exchange&) {
   if (request.query_flag("link"))
     co_return fail(ErrorKind::unimplemented, "not implemented yet: link");
-  SKEP_CO_TRY_ASSIGN(const ContainerRow row, context.containers.find(request.parameter("id")));
+  SKEP_CO_TRY_ASSIGN(const ContainerRow row, container_to_stop(context, request));
   const StandaloneContainer::Removal how{request.query_flag("force"), request.query_flag("v")};
   SKEP_CO_TRY(co_await remove_row(context, row, how));
   co_return Response::empty(204);
@@ -222,8 +238,8 @@ Answer pause_standalone(Context& context, const Request& request, Exchange&) {
 
 Answer rename_standalone(Context& context, const Request& request, Exchange&) {
   SKEP_CO_TRY_ASSIGN(StandaloneContainer* const owner, standalone_owner(context, request));
-  SKEP_CO_TRY(
-      context.standalone.rename(owner->record().id, std::string(request.query_value("name"))));
+  SKEP_CO_TRY_ASSIGN(const std::string name, container_name_query(request));
+  SKEP_CO_TRY(context.standalone.rename(owner->record().id, name));
   co_return Response::empty(204);
 }
 

@@ -9,6 +9,7 @@
 
 #include "core/rules/networks.hpp"
 #include "core/rules/roles.hpp"
+#include "core/rules/system_objects.hpp"
 #include "daemon/api/http/http.hpp"
 #include "daemon/base/async/signal.hpp"
 
@@ -70,6 +71,7 @@ struct StreamRelay {
 
 Status may_enter(const Context& context, const Request& request, const agent::Container& container,
                  std::string_view what) {
+  SKEP_TRY(model::may_manage(request.principal, container.name));
   std::string_view access = container.standalone
                                 ? model::host_access(container.standalone->spec.task)
                                 : model::host_access(container.spec);

@@ -15,8 +15,8 @@
 namespace skep::api {
 
 // Checks that the user may act inside the container, as with exec, attach or cp. That needs the
-// role admin if the container has access to its node, such as the host network. `what` begins the
-// error message: "an exec in". Errors: denied.
+// role admin if the container has access to its node, such as the host network, or is a system
+// object. `what` begins the error message: "an exec in". Errors: denied.
 Status may_enter(const Context& context, const Request& request, const agent::Container& container,
                  std::string_view what);
 

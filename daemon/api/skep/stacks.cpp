@@ -15,6 +15,7 @@
 #include "core/rules/local_volumes.hpp"
 #include "core/rules/platforms.hpp"
 #include "core/rules/roles.hpp"
+#include "core/rules/system_objects.hpp"
 #include "core/store/view.hpp"
 #include "core/update/match.hpp"
 #include "daemon/api/docker_json/docker_json.hpp"
@@ -160,10 +161,21 @@ Status settle_in_stack(const store::View& store, const docker_json::StackDeploy&
   return {};
 }
 
+// Refuses a deploy or a rollback that would create, change or remove a system object.
+Status refuse_system_names(const model::StackChange& change) {
+  for (const auto& one : change.services) SKEP_TRY(model::refuse_system_name(one.name));
+  for (const auto& one : change.networks) SKEP_TRY(model::refuse_system_name(one.name));
+  for (const auto& one : change.configs) SKEP_TRY(model::refuse_system_name(one.name));
+  for (const auto& one : change.secrets) SKEP_TRY(model::refuse_system_name(one.name));
+  for (const std::string& name : change.removed) SKEP_TRY(model::refuse_system_name(name));
+  return {};
+}
+
 // Applies `change` to an uncommitted view of the store (store::Draft) as a dry run, and describes
 // the result. Fails like preview_deploy().
 Result<StackPreview> preview_change(const store::View& store, const model::Principal& principal,
                                     model::StackChange change, std::vector<std::string> warnings) {
+  SKEP_TRY(refuse_system_names(change));
   change.user = principal.name;
   store::Draft draft(store);
   base::RandomIds ids;

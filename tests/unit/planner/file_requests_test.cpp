@@ -271,3 +271,17 @@ TEST_CASE("a config stays while a paused node's task has it, also after further 
   REQUIRE_FALSE(world.store().service(service)->rollout);
   CHECK_FALSE(world.ask(requests::remove_file<model::Config>, config));
 }
+
+TEST_CASE("only a system service can use a system config or network") {
+  World world(1);
+  const std::string config = create(world, spec("skep-system-a")).value().str();
+  const std::string network = world.add_network("skep-system-b").value().str();
+  model::ServiceSpec mounts = World::spec("web", 1);
+  mounts.task.container.configs.push_back({config, "SKEP-system-a", "/a", "0", "0", 0444});
+  model::ServiceSpec joins = World::attached("db", 1, {network});
+  for (model::ServiceSpec* wanted : {&mounts, &joins}) {
+    CHECK_THAT(test::message_of(world.add_service(*wanted)), Catch::Contains("are reserved"));
+    wanted->name = "skep-system-" + wanted->name;
+    CHECK(test::message_of(world.add_service(*wanted)) == "");
+  }
+}
