@@ -8,6 +8,7 @@
 
 #include <array>
 #include <filesystem>
+#include <set>
 
 #include "core/base/text.hpp"
 
@@ -102,6 +103,23 @@ ImageFolders::Reply<std::vector<std::string>> ImageFolders::list() {
   };
   SKEP_CO_TRY(co_await disk_.run(job));
   co_return images;
+}
+
+ImageFolders::Reply<std::vector<std::string>> ImageFolders::list_blobs() {
+  SKEP_CO_TRY_ASSIGN(const std::vector<std::string> images, co_await list());
+  std::set<std::string> blobs;
+  const std::function<Status()> job = [&]() -> Status {
+    for (const std::string& image : images) {
+      SKEP_TRY_ASSIGN(const std::string path, image_path(image));
+      if (access(path.c_str(), F_OK) != 0) continue;  // it was removed meanwhile
+      SKEP_TRY_ASSIGN(const std::vector<std::string> names, files_->list(path));
+      for (const std::string& name : names) blobs.insert(std::string(kDigestPrefix) + name);
+    }
+    std::erase_if(blobs, [](const std::string& blob) { return !digits_of(blob); });
+    return {};
+  };
+  SKEP_CO_TRY(co_await disk_.run(job));
+  co_return std::vector<std::string>(blobs.begin(), blobs.end());
 }
 
 ImageFolders::Reply<std::string> ImageFolders::read(std::string image, std::string blob,

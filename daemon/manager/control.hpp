@@ -205,6 +205,8 @@ class Control {
   virtual asio::awaitable<Result<model::StoredImage>> push_image(model::StoredImage image) = 0;
   // Counts the managers that have each stored image. Waits a few seconds at most for their answers.
   virtual asio::awaitable<ImageCopies> image_copies() = 0;
+  // The digests of the blobs that this manager stores. push_image() doesn't need them in the runtime.
+  virtual asio::awaitable<Result<std::vector<std::string>>> stored_blobs() = 0;
 
   // Opens an API tunnel: a connection on which `node` serves its Engine API to the user
   // `principal`. Any node can open a tunnel to itself. Fails with not_found for an unknown node.

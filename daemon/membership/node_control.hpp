@@ -49,6 +49,9 @@ class NodeControl final : public manager::Control {
     return images_.push(std::move(image));
   }
   asio::awaitable<manager::ImageCopies> image_copies() override { return images_.copies(); }
+  asio::awaitable<Result<std::vector<std::string>>> stored_blobs() override {
+    return images_.blobs();
+  }
   void serve_tunnels(transport::TunnelHandler handler) override;
   asio::awaitable<netcheck::NodeReport> audit_networks(netcheck::NodeChoice peers) override;
   asio::awaitable<netcheck::Traffic> traffic() override { return host_.agent().traffic(); }

@@ -38,6 +38,8 @@ class StoredImages {
   // push() stores a local image on the managers. copies() counts the managers that have each image.
   asio::awaitable<Result<model::StoredImage>> push(model::StoredImage image);
   asio::awaitable<manager::ImageCopies> copies();
+  // The digests of the blobs that this manager stores.
+  asio::awaitable<Result<std::vector<std::string>>> blobs() { return folders_.list_blobs(); }
 
  private:
   using Handled = asio::awaitable<Result<std::string>>;

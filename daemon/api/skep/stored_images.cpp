@@ -4,15 +4,21 @@
 //                                          "Replaced", "Copies", "Managers"}..]
 //   POST   /skep/v1/images/NAME?load=&append=    {"Name", "Digest", "Warning"}
 //   DELETE /skep/v1/images/NAME?force=
+//   GET    /skep/v1/blobs                [DIGEST..], of all images on this manager
+//   POST   /skep/v1/blobs/DIGEST         keeps the body for an hour
 //
 // POST pushes this node's image NAME to the managers. With `load`, the image comes from an archive
 // in the request's body instead. With `append`, NAME keeps the platforms that it has. POST and
 // DELETE need the role admin, because they can change which image a privileged container runs.
+//
+// To send only what has changed, a client posts the blobs that aren't listed, and then posts NAME
+// with `manifest=ARCHITECTURE,DIGEST,BYTES` for each platform. A missing blob is the error 404.
 // SPDX-License-Identifier: Apache-2.0
 #include <algorithm>
 #include <map>
 #include <nlohmann/json.hpp>
 
+#include "core/base/text.hpp"
 #include "core/base/time_text.hpp"
 #include "core/requests/image_requests.hpp"
 #include "core/rules/image_reference.hpp"
@@ -87,6 +93,33 @@ asio::awaitable<Result<Manifests>> load_pushed_image(Context& context, Exchange&
   co_return manifests;
 }
 
+Answer list_stored_blobs(Context& context, const Request&, Exchange&) {
+  SKEP_CO_TRY(need_store(context));
+  SKEP_CO_TRY_ASSIGN(const std::vector<std::string> blobs, co_await context.control.stored_blobs());
+  co_return Response::json(json_text(nlohmann::json(blobs)));
+}
+
+Answer receive_blob(Context& context, const Request& request, Exchange& exchange) {
+  SKEP_CO_TRY(need_store(context));
+  const drivers::Source body = [&exchange] { return exchange.read_body(); };
+  SKEP_CO_TRY(co_await context.images.content().write(request.parameter("digest"), body));
+  co_return Response::empty(204);
+}
+
+// Parses the query's `manifest` parameters, which name OCI manifests.
+Result<Manifests> queried_manifests(const Request& request) {
+  Manifests manifests;
+  for (const std::string& text : request.query_values("manifest")) {
+    const std::vector<std::string> parts = model::split(text, ',');
+    const int64_t bytes = model::parse_number<int64_t>(parts.back()).value_or(0);
+    if (parts.size() != 3 || bytes <= 0 || !model::is_image_id(parts[1]))
+      return fail(ErrorKind::invalid, "query manifest: expected ARCHITECTURE,DIGEST,BYTES");
+    manifests.push_back(platform_manifest(
+        parts[0], {parts[1], bytes, "application/vnd.oci.image.manifest.v1+json"}));
+  }
+  return manifests;
+}
+
 Answer push_stored_image(Context& context, const Request& request, Exchange& exchange) {
   SKEP_CO_TRY_ASSIGN(const store::View* store, need_store(context));
   const store::Row<model::Cluster> cluster = store->cluster();
@@ -104,10 +137,10 @@ Answer push_stored_image(Context& context, const Request& request, Exchange& exc
                                                "; push its first platform without --append");
     }
   }
-  Manifests manifests;
+  SKEP_CO_TRY_ASSIGN(Manifests manifests, queried_manifests(request));
   if (request.query_flag("load")) {
     SKEP_CO_TRY_ASSIGN(manifests, co_await load_pushed_image(context, exchange, name));
-  } else {
+  } else if (manifests.empty()) {
     SKEP_CO_TRY_ASSIGN(const agent::Image local,
                        co_await context.images.find(request.parameter("name")));
     SKEP_CO_TRY_ASSIGN(const auto parts, co_await context.images.content().manifest(local.id));
@@ -138,6 +171,8 @@ const Routes kStoredImageRoutes = {
     {"POST", "/skep/v1/images/{name...}", &push_stored_image, Role::admin, Fresh::required,
      kStreamedBody},
     {"DELETE", "/skep/v1/images/{name...}", &remove_stored_image, Role::admin},
+    {"GET", "/skep/v1/blobs", &list_stored_blobs, Role::admin},
+    {"POST", "/skep/v1/blobs/{digest}", &receive_blob, Role::admin, Fresh::no, kStreamedBody},
 };
 
 }  // namespace skep::api

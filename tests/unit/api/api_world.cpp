@@ -80,6 +80,9 @@ class FakeControl final : public manager::Control {
   asio::awaitable<manager::ImageCopies> image_copies() override {
     co_return manager::ImageCopies();
   }
+  asio::awaitable<Result<std::vector<std::string>>> stored_blobs() override {
+    co_return fail(not_here());
+  }
   void serve_tunnels(transport::TunnelHandler) override {}
   asio::awaitable<netcheck::NodeReport> audit_networks(netcheck::NodeChoice) override {
     co_return netcheck::NodeReport();
