@@ -70,7 +70,8 @@ target_compile_definitions(skep_cli_commands PUBLIC SKEP_VERSION="${SKEP_VERSION
 
 skep_library(skep_cli_stack
   SOURCES stack/commands.cpp stack/project_files.cpp stack/rollout.cpp
-  LINK skep_cli_commands skep_compose PRIVATE_LINK nlohmann_json::nlohmann_json)
+    stack/builds.cpp stack/image_files.cpp
+  LINK skep_cli_commands skep_compose PRIVATE_LINK nlohmann_json::nlohmann_json LibArchive::LibArchive OpenSSL::Crypto)
 
 skep_library(skep_cli_import
   SOURCES import/commands.cpp import/plan.cpp import/secrets.cpp import/take_over.cpp

@@ -54,7 +54,7 @@ constexpr std::pair<std::string_view, std::string_view> kTypes[] = {
     {"build",
      "context:path dockerfile dockerfile_inline:long entitlements:*text args:%long ssh:%text "
      "labels:%text cache_from:*text cache_to:*text no_cache:flag no_cache_filter:*text "
-     "additional_contexts:%text network provenance sbom pull:flag target shm_size:size "
+     "additional_contexts:%path network provenance sbom pull:flag target shm_size:size "
      "extra_hosts:hosts isolation privileged:flag secrets:*file tags:*text ulimits:%ulimit "
      "platforms:*text"},
     {"dependency",
@@ -167,7 +167,9 @@ Status decode_scalar(Node& node, std::string_view type, const Scope& scope) {
     node.amount = *bytes;
     node.text = std::to_string(*bytes);
   } else if (type == "path") {
-    if (node.text.find("://") != node.text.npos || node.text.starts_with("git@")) return {};
+    if (node.text.find("://") != node.text.npos || node.text.starts_with("git@") ||
+        node.text.starts_with("service:"))
+      return {};
     node.was_relative = !node.text.starts_with('/') &&
                         !(node.text.starts_with('~') && scope.variables.contains("HOME"));
     node.text = scope.resolve(node.text);
@@ -192,12 +194,12 @@ Status decode_list(Node& node, std::string_view type, const Scope& scope) {
 }
 
 Status decode_map(Node& node, std::string_view type, const Scope& scope) {
-  const bool may_be_list = is_among(type, "text long dependency attachment");
+  const bool may_be_list = is_among(type, "text long path dependency attachment");
   if (node.kind == Node::Kind::list && may_be_list) {
     node.kind = Node::Kind::map;
     for (const Node& entry : std::exchange(node.children, {})) {
       if (!entry.is_scalar())
-        return expected(entry, is_among(type, "text long") ? "NAME=VALUE" : "a name");
+        return expected(entry, is_among(type, "text long path") ? "NAME=VALUE" : "a name");
       if (entry.text.empty()) continue;  // ${DEBUG:+A=1} gives an empty entry if DEBUG is unset
       const size_t equals = entry.text.find('=');
       Node value{.at = entry.at, .key = entry.text.substr(0, equals)};

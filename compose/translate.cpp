@@ -61,10 +61,7 @@ constexpr std::pair<const char*, const char*> kBuildOptions[] = {
     {"cache_from", "--cache-from"},
     {"cache_to", "--cache-to"},
     {"shm_size", "--shm-size"},
-    {"extra_hosts", "--add-host"},
-    {"platforms", "--platform"},
-    {"entitlements", "--allow"},
-    {"additional_contexts", "--build-context"}};
+    {"entitlements", "--allow"}};
 
 bool any_taken(const Node& node) {
   return node.taken || std::ranges::any_of(node.children, &any_taken);
@@ -94,7 +91,28 @@ void note_leftovers(Translator& stack, const std::string& subject, const Node& n
   }
 }
 
-Build build_of(const ServiceDraft& service, const std::string& image) {
+std::string image_name_of(const Project& project, const Node& service) {
+  const std::string& given = service.take("image").text;
+  return given.empty() ? model::lower_case(project.name + "-" + service.key) : given;
+}
+
+// Translates `additional_contexts`, in which "service:NAME" stands for that service's image.
+Status add_build_contexts(const Project& project, const Node& build, Build& made) {
+  constexpr std::string_view kService = "service:";
+  for (const Node& context : build.take("additional_contexts")) {
+    std::string source = context.text;
+    if (source.starts_with(kService)) {
+      const Node* base = project.tree["services"].find(source.substr(kService.size()));
+      if (!base) return context.at.refuse(source + " isn't in the file, or its profile is off");
+      made.bases.push_back(image_name_of(project, *base));
+      source = "docker-image://" + made.bases.back();
+    }
+    made.arguments.push_back("--build-context=" + context.key + "=" + source);
+  }
+  return {};
+}
+
+Result<Build> build_of(const ServiceDraft& service, const std::string& image) {
   const Node& build = service.node["build"];
   const std::string &context = build.take("context").text, &file = build.take("dockerfile").text;
   Build made{image,
@@ -108,11 +126,21 @@ Build build_of(const ServiceDraft& service, const std::string& image) {
                                                      : file));
   for (const auto& [key, option] : kBuildOptions) {
     const Node& value = build.take(key);
+    if (value.text == "false") continue;  // for Podman, --pull=false forbids every pull
     if (value.is_scalar()) made.arguments.push_back(option + ("=" + value.text));
     for (const Node& entry : value)
       made.arguments.push_back(option + ("=" + entry.key) +
                                (entry && !entry.key.empty() ? "=" : "") + entry.text);
   }
+  for (const Node& host : build.take("extra_hosts"))
+    made.arguments.push_back("--add-host=" + replace_all(host.text, "=", ":"));
+  for (const Node& limit : build.take("ulimits"))
+    made.arguments.push_back("--ulimit=" + limit.key + "=" + limit["soft"].text + ":" +
+                             limit["hard"].text);
+  for (const Node& platform : build.take("platforms")) made.platforms.push_back(platform.text);
+  if (const Node& only = service.node["platform"]; only.text.find('/') != only.text.npos)
+    made.platforms = {only.text};
+  SKEP_TRY(add_build_contexts(service.stack.project, build, made));
   for (const Node& use : build["secrets"]) {
     const Node& secret = *service.stack.project.tree["secrets"].find(use.take("source").text);
     made.arguments.push_back("--secret=id=" + use.take(use["target"] ? "target" : "source").text +
@@ -242,9 +270,11 @@ Status translate_service(Translator& stack, const Node& node, std::vector<Build>
   }
   Json spec, labels, task, container;
   ServiceDraft service{stack, node, spec, labels, task, container};
-  std::string image = node.take("image").text;
-  if (image.empty()) image = model::lower_case(stack.project.name + "-" + node.key);
-  if (node["build"]) builds.push_back(build_of(service, image));
+  const std::string image = image_name_of(stack.project, node);
+  if (node["build"]) {
+    SKEP_TRY_ASSIGN(Build build, build_of(service, image));
+    builds.push_back(std::move(build));
+  }
   spec["Name"] = stack.fitted(stack.scoped(node.key));
   container["Image"] = labels[kImageLabel] = image;
   for (const auto step : {&translate_labels, &decide_written_for, &translate_task, &translate_mode,

@@ -15,9 +15,11 @@ namespace skep::compose {
 // An image to build before the deploy, from a service's `build` key.
 struct Build {
   std::string image;
-  bool always = false;                 // build even if the image exists: `pull_policy: build`
-  std::vector<std::string> arguments;  // of `docker build`
-  std::string input;                   // for its standard input: an inline Dockerfile
+  bool always = false;                   // build even if the image exists: `pull_policy: build`
+  std::vector<std::string> arguments;    // of `docker build`
+  std::string input;                     // for its standard input: an inline Dockerfile
+  std::vector<std::string> platforms{};  // those that the file allows, as "linux/arm64"; empty: all
+  std::vector<std::string> bases{};      // the images of other services that the build uses
 };
 
 struct Translation {

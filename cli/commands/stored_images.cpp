@@ -85,12 +85,6 @@ Result<Json> push_to_managers(const Daemon& daemon, const ImagePushOptions& opti
 
 }  // namespace
 
-Status push_image(const Daemon& daemon, const std::string& from, const std::string& image) {
-  SKEP_TRY(push_to_managers(daemon, {.from = from},
-                            model::familiar_image_name(model::full_image_name(image))));
-  return {};
-}
-
 void add_image_push(const Command& group, const Daemon& daemon) {
   const Command command =
       group.command("push", "Give an image to the managers, for all nodes", "NAME[:TAG]");

@@ -10,9 +10,6 @@ namespace skep::cli {
 
 inline constexpr char kStoredImagesPath[] = "/skep/v1/images";
 
-// Copies an image from the Docker daemon at the address `from` to the managers.
-Status push_image(const Daemon& daemon, const std::string& from, const std::string& image);
-
 void add_image_push(const Command& group, const Daemon& daemon);
 
 Result<int> list_stored_images(const ListingOptions& listing, bool no_trunc, const Daemon& daemon);

@@ -10,10 +10,10 @@
 #include "cli/client/volume_data.hpp"
 #include "cli/clock.hpp"
 #include "cli/commands/commands.hpp"
-#include "cli/commands/stored_images.hpp"
 #include "cli/commands/task_rows.hpp"
 #include "cli/output/converge.hpp"
 #include "cli/output/terminal.hpp"
+#include "cli/stack/builds.hpp"
 #include "cli/stack/project_files.hpp"
 #include "cli/stack/rollout.hpp"
 #include "cli/values.hpp"
@@ -23,7 +23,6 @@
 #include "core/base/time_text.hpp"
 #include "core/model/stack.hpp"
 #include "sdk/os/json.hpp"
-#include "sdk/os/process.hpp"
 
 namespace skep::cli {
 namespace {
@@ -251,37 +250,20 @@ Result<std::string> login_for(const DeployOptions& options, const std::string& i
 }
 
 // As in Compose, an image is built if it can't be found, or with --build.
-Status build_image(const Daemon& daemon, const DeployOptions& options,
-                   const compose::Build& build) {
-  SKEP_TRY_ASSIGN(const std::string login, login_for(options, build.image));
-  if (!options.build && !build.always &&
-      daemon.exchange(Method::get, "/distribution/" + url_escape(build.image) + "/json", {},
-                      {{{"X-Registry-Auth", login}}})) {
-    say("note: the image " + build.image + " exists; --build builds it again", stderr);
-    return {};
+Status build_missing_images(const Daemon& daemon, const DeployOptions& options,
+                            const std::vector<compose::Build>& builds, const Json& services) {
+  BuildRequest request{builds, services, options.builder, options.wait.dry_run};
+  for (const compose::Build& build : builds) {
+    SKEP_TRY_ASSIGN(const std::string login, login_for(options, build.image));
+    if (!options.build && !build.always &&
+        daemon.exchange(Method::get, "/distribution/" + url_escape(build.image) + "/json", {},
+                        {{{"X-Registry-Auth", login}}})) {
+      say("note: the image " + build.image + " exists; --build builds it again", stderr);
+    } else {
+      request.images.insert(build.image);
+    }
   }
-  say("build image " + build.image);
-  if (options.wait.dry_run) return {};
-  // DOCKER_HOST isn't used: it may point at skepd, which can't build images.
-  const std::string builder = options.builder.value_or(local_docker().value_or(kSystemDocker));
-  Strings arguments = {"docker", "--host", builder, "build"};
-  // DOCKER_TLS and DOCKER_TLS_VERIFY are meant for the connection to the cluster. Unset them unless
-  // the builder uses TCP, because docker would apply them to a Unix socket too.
-  const bool has_tls =
-      !(environment_value("DOCKER_TLS_VERIFY") + environment_value("DOCKER_TLS")).empty();
-  if (has_tls && !builder.starts_with("tcp://"))
-    arguments.insert(arguments.begin(), {"env", "-u", "DOCKER_TLS_VERIFY", "-u", "DOCKER_TLS"});
-  arguments.insert(arguments.end(), build.arguments.begin(), build.arguments.end());
-  std::fflush(stdout);
-  // The build has no timeout. Ctrl-C ends both skep and `docker build`.
-  const auto exit =
-      os::run({.arguments = arguments, .output = STDERR_FILENO, .inherits_files = true},
-              {.input = build.input});
-  if (exit && exit->status == 0) return push_image(daemon, builder, build.image);
-  return fail(ErrorKind::precondition,
-              "can't build " + build.image + " with the Docker at " + builder +
-                  (exit ? "" : " (" + exit.error().message() + ")") +
-                  "; `skep image push` takes an image that was built elsewhere");
+  return build_images(daemon, request);
 }
 
 // Looks for nodes that already have the services' local volumes, and tells the managers, so that a
@@ -340,8 +322,7 @@ Result<int> deploy_project(const DeployOptions& options, const Strings& argument
   if (!translation.builds.empty())  // a mistake should show before a long build
     SKEP_TRY(
         daemon.post("/skep/v1/stacks/" + url_escape(project.name) + "/deploy?dry-run=1", body));
-  for (const compose::Build& build : translation.builds)
-    SKEP_TRY(build_image(daemon, options, build));
+  SKEP_TRY(build_missing_images(daemon, options, translation.builds, body["Services"]));
   body["ResolveImage"] = options.resolve_image.value_or("always");
 
   if (!options.wait.dry_run) SKEP_TRY(find_filled_volumes(daemon, body["Services"]));
@@ -371,7 +352,7 @@ void add_deploy(const Command& group, const Daemon& daemon) {
                "When to look tags up: always (default), changed or never");
   command.flag("--build", options.build, "Build images even if they exist");
   command.text("--builder", options.builder, "string",
-               "The Docker that builds (default: this machine's)");
+               "docker, podman, buildah, or a Docker daemon's address (default: the first found)");
   command.run([&](const Strings& arguments) { return deploy_project(options, arguments, daemon); });
 }
 

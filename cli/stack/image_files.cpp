@@ -1,0 +1,171 @@
+// Splits an image's archive into blobs with libarchive, and uploads them one by one.
+// SPDX-License-Identifier: Apache-2.0
+#include "cli/stack/image_files.hpp"
+
+#include <archive.h>
+#include <archive_entry.h>
+#include <openssl/evp.h>
+
+#include <filesystem>
+#include <nlohmann/json.hpp>
+#include <set>
+#include <utility>
+
+#include "cli/commands/stored_images.hpp"
+#include "cli/output/terminal.hpp"
+#include "cli/values.hpp"
+#include "core/base/text.hpp"
+#include "core/rules/platforms.hpp"
+#include "sdk/os/fail.hpp"
+#include "sdk/os/files.hpp"
+#include "sdk/os/json.hpp"
+
+namespace skep::cli {
+namespace {
+
+constexpr size_t kBlobPieceBytes = 256 << 10;
+constexpr size_t kImageDocumentBytesMax = 4 << 20;  // of a config, or the archive's manifest.json
+
+// Creates a file without a name. /tmp isn't the default, because it is often in memory.
+Result<Descriptor> unnamed_file() {
+  std::string folder = environment_value("TMPDIR");
+  if (folder.empty()) folder = "/var/tmp";
+  std::string path = folder + "/skep-XXXXXX";
+  Descriptor file(::mkostemp(path.data(), O_CLOEXEC));
+  if (!file || ::unlink(path.c_str()) != 0) return fail_errno("can't create a file in " + folder);
+  return Result<Descriptor>(std::move(file));
+}
+
+// The end of a layer's media type, from its first four bytes.
+std::string compression_suffix(std::string_view magic) {
+  return magic.starts_with("\x1f\x8b") ? "+gzip" : magic == "\x28\xb5\x2f\xfd" ? "+zstd" : "";
+}
+
+}  // namespace
+
+Result<std::string> ImageFiles::add_blob(const std::function<Result<std::string>()>& next) {
+  Blob blob;
+  SKEP_TRY_ASSIGN(blob.file, unnamed_file());
+  const std::unique_ptr<EVP_MD_CTX, decltype(&EVP_MD_CTX_free)> hash(EVP_MD_CTX_new(),
+                                                                     &EVP_MD_CTX_free);
+  EVP_DigestInit(hash.get(), EVP_sha256());
+  for (;;) {
+    SKEP_TRY_ASSIGN(const std::string piece, next());
+    if (piece.empty()) break;
+    SKEP_TRY(os::write_all(blob.file.get(), piece, "a temporary file in TMPDIR or /var/tmp"));
+    EVP_DigestUpdate(hash.get(), piece.data(), piece.size());
+    blob.bytes += piece.size();
+  }
+  unsigned char sum[32];
+  EVP_DigestFinal(hash.get(), sum, nullptr);
+  const std::string digest = "sha256:" + model::to_hex(sum, sizeof sum);
+  blobs_.emplace(digest, std::move(blob));
+  return digest;
+}
+
+Result<std::map<std::string, std::string>> ImageFiles::add_files(int input) {
+  const std::unique_ptr<archive, decltype(&archive_read_free)> tar(archive_read_new(),
+                                                                   &archive_read_free);
+  const auto truncated = [] { return fail(ErrorKind::invalid, "its archive is incomplete"); };
+  const auto next_piece = [&]() -> Result<std::string> {
+    std::string piece(kBlobPieceBytes, '\0');
+    const la_ssize_t count = archive_read_data(tar.get(), piece.data(), piece.size());
+    if (count < 0) return truncated();
+    piece.resize(static_cast<size_t>(count));
+    return piece;
+  };
+  archive_read_support_format_tar(tar.get());
+  // This option reads the padding at the end too, which the writer would otherwise block on.
+  archive_read_set_options(tar.get(), "read_concatenated_archives");
+  std::map<std::string, std::string> digests, links;  // Docker stores a repeated layer as a link
+  archive_entry* entry = nullptr;
+  int status = archive_read_open_fd(tar.get(), input, kBlobPieceBytes);
+  while (status == ARCHIVE_OK &&
+         (status = archive_read_next_header(tar.get(), &entry)) == ARCHIVE_OK) {
+    const char* const name = archive_entry_pathname(entry);
+    const std::filesystem::path path = name ? name : "";
+    if (const char* const target = archive_entry_symlink(entry)) {
+      links[path.string()] = (path.parent_path() / target).lexically_normal().string();
+    } else if (archive_entry_filetype(entry) == AE_IFREG) {
+      SKEP_TRY_ASSIGN(digests[path.string()], add_blob(next_piece));
+    }
+  }
+  if (status != ARCHIVE_EOF) return truncated();
+  for (const auto& [path, target] : links) digests[path] = digests[target];
+  return digests;
+}
+
+Result<std::string> ImageFiles::start_of(const std::string& digest, size_t bytes) const {
+  const auto blob = blobs_.find(digest);
+  if (blob == blobs_.end()) return fail(ErrorKind::invalid, "its archive lacks a file");
+  return or_error(ErrorKind::internal,
+                  os::read_up_to(blob->second.file.get(), bytes, "a temporary file", 0));
+}
+
+Result<PlatformImage> ImageFiles::read_archive(int input) {
+  SKEP_TRY_ASSIGN(auto digests, add_files(input));
+  SKEP_TRY_ASSIGN(std::string text, start_of(digests["manifest.json"], kImageDocumentBytesMax));
+  const Json listed = parse_json<Json>(text);
+  if (!listed.is_array() || listed.size() != 1)
+    return fail(ErrorKind::invalid, "its archive doesn't have exactly one image");
+  const std::string config = digests[text_at(listed.front(), "/Config")];
+  SKEP_TRY_ASSIGN(text, start_of(config, kImageDocumentBytesMax));
+  PlatformImage image;
+  image.architecture = model::normal_architecture(text_at(parse_json<Json>(text), "/architecture"));
+
+  const std::string oci = "application/vnd.oci.image.";
+  const auto use_blob = [&](const std::string& digest, const std::string& type) {
+    image.blobs.push_back(digest);
+    return Json{{"digest", digest}, {"mediaType", oci + type}, {"size", blobs_.at(digest).bytes}};
+  };
+  Json manifest;
+  manifest["config"] = use_blob(config, "config.v1+json");
+  manifest["layers"] = Json::array();
+  for (const Json& path : array_at(listed.front(), "/Layers")) {
+    const std::string layer = digests[text_at(path, "")];
+    SKEP_TRY_ASSIGN(const std::string magic, start_of(layer, 4));
+    manifest["layers"].push_back(use_blob(layer, "layer.v1.tar" + compression_suffix(magic)));
+  }
+  manifest["mediaType"] = oci + "manifest.v1+json";
+  manifest["schemaVersion"] = 2;
+  text = compact(manifest);
+  const auto whole = [&]() -> Result<std::string> { return std::exchange(text, std::string()); };
+  SKEP_TRY_ASSIGN(image.manifest, add_blob(whole));
+  image.blobs.push_back(image.manifest);
+  return image;
+}
+
+Status ImageFiles::push(const Daemon& daemon, const std::string& name,
+                        const std::vector<PlatformImage>& platforms) const {
+  std::set<std::string> all;
+  std::string query;
+  for (const PlatformImage& image : platforms) {
+    all.insert(image.blobs.begin(), image.blobs.end());
+    model::append_item(query, "&",
+                       "manifest=" + image.architecture + "," + image.manifest + "," +
+                           std::to_string(blobs_.at(image.manifest).bytes));
+  }
+  uint64_t sent_bytes = 0, total_bytes = 0;
+  const auto send = [&](const std::set<std::string>& digests) -> Result<Json> {
+    for (const std::string& digest : digests) {
+      const Blob& blob = blobs_.at(digest);
+      if (::lseek(blob.file.get(), 0, SEEK_SET) != 0) return fail_errno("can't read " + digest);
+      SKEP_TRY(daemon.upload_file(kStoredBlobsPath + ("/" + digest), blob.file.get()));
+      sent_bytes += blob.bytes;
+    }
+    return daemon.post_without_timeout(kStoredImagesPath + ("/" + url_escape(name) + "?" + query));
+  };
+  SKEP_TRY_ASSIGN(const Json stored, daemon.get(kStoredBlobsPath));
+  std::set<std::string> missing = all;
+  for (const Json& digest : stored) missing.erase(text_at(digest, ""));
+  Result<Json> pushed = send(missing);
+  // A blob that the manager has listed may be damaged, or may have been removed since.
+  if (!pushed && pushed.error().kind == ErrorKind::not_found) pushed = send(all);
+  if (!pushed) return fail(pushed.error().within("can't store the image " + name));
+  for (const std::string& digest : all) total_bytes += blobs_.at(digest).bytes;
+  say("store image " + name + ": sent " + format_decimal_bytes(sent_bytes) + " of " +
+      format_decimal_bytes(total_bytes));
+  return {};
+}
+
+}  // namespace skep::cli

@@ -1,0 +1,55 @@
+// Holds built images in temporary files, and sends the managers the layers that they lack.
+//
+// An image comes as an archive in the format of `docker save`. Only its config and its layers are
+// kept, and the manifest is written here. So the image's digest doesn't depend on what a builder
+// adds anew in each build, such as an attestation, and an unchanged build restarts no task.
+//
+// The files are in TMPDIR or /var/tmp. They have no names, so a killed program leaves none behind.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <map>
+
+#include "cli/client/daemon.hpp"
+#include "sdk/os/descriptor.hpp"
+
+namespace skep::cli {
+
+// The API's list of the blobs that a manager stores. A blob is a layer, a config or a manifest.
+inline constexpr char kStoredBlobsPath[] = "/skep/v1/blobs";
+
+// An image for one platform.
+struct PlatformImage {
+  std::string architecture;        // from its config: "amd64"
+  std::string manifest;            // its digest
+  std::vector<std::string> blobs;  // the digests of its config, its layers and its manifest
+};
+
+class ImageFiles {
+ public:
+  // Reads an archive with one image from the descriptor `input`, up to its end. Errors: invalid;
+  // internal if the disk is full.
+  Result<PlatformImage> read_archive(int input);
+
+  // Stores `platforms` on the managers as the image `name`, and prints how many bytes that took.
+  // Errors: those of the daemon.
+  Status push(const Daemon& daemon, const std::string& name,
+              const std::vector<PlatformImage>& platforms) const;
+
+ private:
+  struct Blob {
+    Descriptor file;
+    uint64_t bytes = 0;
+  };
+
+  // Stores the pieces that `next` returns, up to an empty one. Returns their digest.
+  Result<std::string> add_blob(const std::function<Result<std::string>()>& next);
+  // Stores the archive's files, and returns their digests by path.
+  Result<std::map<std::string, std::string>> add_files(int input);
+  // The first `bytes` of a blob, or all of it if it is shorter.
+  Result<std::string> start_of(const std::string& digest, size_t bytes) const;
+
+  std::map<std::string, Blob> blobs_;  // by digest
+};
+
+}  // namespace skep::cli
