@@ -84,6 +84,9 @@ struct NodeDescription {
   // in a drain, but are marked as interrupted, so they don't count as failed
   // (docs/internals/semantics.md#shutdown). skepd clears this flag when it next starts.
   bool shutting_down = false;
+  // Changes when the machine boots, but not when only skepd restarts. It tells the leader of a power
+  // cut that no manager was there to notice. 0: unknown.
+  uint64_t boot_id = 0;
   bool operator==(const NodeDescription&) const = default;
 };
 

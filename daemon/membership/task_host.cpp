@@ -28,6 +28,7 @@
 #include "daemon/drivers/plugin_log.hpp"
 #include "daemon/membership/plugin_configs.hpp"
 #include "daemon/membership/spare_file.hpp"
+#include "sdk/os/files.hpp"
 #include "sdk/os/json.hpp"
 
 namespace skep::membership {
@@ -56,6 +57,18 @@ std::string machine_hostname() {
   std::array<char, 256> name{};
   if (gethostname(name.data(), name.size() - 1) != 0) return "localhost";
   return name.data();
+}
+
+// Returns a number that stays the same until a reboot empties `run_dir`, or 0 if it can't be stored.
+// The kernel's boot id wouldn't do for a node that is itself a container, as in the playground.
+uint64_t boot_id_in(const std::string& run_dir) {
+  const std::string path = run_dir + "/boot-id";
+  if (os::read_or_empty(path).empty()) {
+    const os::Result<> written = os::write_file(path, std::to_string(base::wall_now().unix_ns));
+    if (!written)
+      base::log_warning("node", "can't write " + path + ": " + written.error().reason());
+  }
+  return std::strtoull(os::read_or_empty(path).c_str(), nullptr, 10);
 }
 
 }  // namespace
@@ -184,6 +197,7 @@ asio::awaitable<Status> TaskHost::can_encrypt() {
 
 asio::awaitable<Status> TaskHost::start_agent() {
   SKEP_CO_TRY_ASSIGN(drivers::RuntimeDriver * runtime, drivers_->runtime());
+  boot_id_ = boot_id_in(config_.run_dir);
   name_network_plugins();
   SKEP_CO_TRY_ASSIGN(const agent::NetworkDrivers networks, network_drivers());
   agent::AgentOptions options;
@@ -331,6 +345,7 @@ model::NodeDescription TaskHost::description() const {
     model::append_item(errors, "; ", drivers_->lb().error().message);
   }
   model::NodeDescription description = agent_->description(std::move(plugins));
+  description.boot_id = boot_id_;
   description.error += (description.error.empty() || errors.empty() ? "" : "; ") + errors;
   if (!has_runtime) description.takes_no_tasks = true;
   description.resources.generic = model::parse_node_resources(config_.generic_resources).value();

@@ -220,6 +220,7 @@ void fields(auto& visit, Is<model::NodeDescription> auto& value) {
   SKEP_FIELD(standalone_ports);
   SKEP_FIELD(standalone_volumes);
   SKEP_FIELD(shutting_down);
+  SKEP_FIELD(boot_id);
   SKEP_FIELD(data_path);
   SKEP_FIELD(clear_tunnel);
   SKEP_FIELD(encrypted_tunnel);
