@@ -137,7 +137,7 @@ class Placement final : public Module {
     indexes_.loads.on_node(change);
     const auto& [before, after] = change;
     indexes_.reboots.on_node(before.get(), after.get());
-    has_returned_ |= before && after && scheduler::is_in_wide_outage(*before) && !after->is_down();
+    indexes_.returns.on_node(before.get(), after.get());
     retry_all_ |= !before || !after || before->description != after->description ||
                   before->public_key != after->public_key || before->status != after->status ||
                   before->spec.availability != after->spec.availability ||
@@ -147,7 +147,7 @@ class Placement final : public Module {
   void decide(store::Draft& draft, model::WallTime now, Batch& batch) override {
     SKEP_ASSERT(counted_.empty(), "every row that the scheduler put was in the journal");
     indexes_.reboots.advance(now);
-    if (std::exchange(has_returned_, false)) indexes_.last_return = now;
+    indexes_.returns.advance(now);
     if (std::exchange(retry_all_, false) || (retry_at_ && *retry_at_ <= now)) {
       retry_at_.reset();
       for (auto& [key, group] : groups_) retry(key, group);
@@ -272,7 +272,6 @@ class Placement final : public Module {
   // last, so that they don't take the capacity of tasks that are tied to one node.
   DueSet<std::pair<bool, model::SpecKey>> due_;
   std::set<model::NodeId> freed_;            // nodes where a task has ended or is about to
-  bool has_returned_ = false;                // the next decision sets Indexes::last_return
   bool retry_all_ = false;                   // any node may take more than before
   std::optional<model::WallTime> retry_at_;  // a task may stop waiting for its volume node then
   // Task rows that the scheduler has written and already added to the node loads, oldest first.

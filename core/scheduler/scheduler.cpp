@@ -41,10 +41,6 @@ std::vector<store::Row<Task>> by_urgency(const store::View& view,
 // raft entry as a whole task.
 constexpr size_t kNamesPerWrite = 4;
 
-// When nearly all nodes were down and one of them comes back, the scheduler waits this long for the
-// missing nodes before it places their tasks elsewhere.
-constexpr model::Nanoseconds kReturnGrace = std::chrono::minutes(1);
-
 // The local volumes that a task should find on its node, and whether it must wait for missing ones.
 struct ExpectedVolumes {
   std::vector<std::string> names;
@@ -131,7 +127,7 @@ class GroupPass {
         demand_(std::move(demand)),
         now_(now),
         reboots_(indexes.reboots),
-        last_return_(indexes.last_return),
+        returns_(indexes.returns),
         budget_(budget) {}
 
   // Places `tasks`. Those that are tied to a node by their local volumes go first, so that tasks
@@ -140,13 +136,13 @@ class GroupPass {
     std::optional<VolumeGroup> group;
     std::vector<store::Row<Task>> free;
     VolumeChooser chooser(draft_, now_);
+    OutageShare share(draft_, returns_, loads_, demand_, tasks, now_, budget_);
     size_t tried = 0;
     for (store::Row<Task>& task : by_urgency(draft_, tasks)) {
       if (tried++ > 0 && budget_.overrun()) {
         placed_.skipped.emplace(task->slot, task->id);
         continue;
       }
-      if (keep_for_returning_node(task)) continue;
       Result<VolumeFit> fit = chooser.fit(*task);
       if (!fit) {
         leave_pending(task, fit.error().message);
@@ -163,6 +159,7 @@ class GroupPass {
       if (!volume_node) volume_node = volume_node_under_former_name(*task);
       if (volume_node && keep_at_volume_node(task, *volume_node, *group)) continue;
       if (!volume_node && task->returns_to && keep_for_reboot(task)) continue;
+      if (keep_for_missing_node(task, share)) continue;
       Refusals ignored;
       if (demand_.volumes.is_empty()) {
         free.push_back(std::move(task));
@@ -277,22 +274,14 @@ class GroupPass {
            label.value_or(model::kRebootGraceDefault);
   }
 
-  // After nearly all nodes were down, the first node to come back must not get the tasks of the
-  // others, which may never have stopped running them. So for a while, this leaves `task` pending
-  // if the task that it replaces is on a node that is still missing. Returns true if it left the
-  // task pending.
-  bool keep_for_returning_node(const store::Row<Task>& task) {
-    if (!last_return_ || last_return_ + kReturnGrace <= now_) return false;
-    if (draft_.spec_of(*draft_.service(task->service))->settings.node_loss_grace) return false;
-    for (const store::Row<Task>& lost : draft_.tasks_of_slot(task->service, task->slot)) {
-      if (!lost->stops_for.lost_node) continue;
-      const store::Row<model::Node> node = draft_.node(lost->node);
-      if (!node || !is_in_wide_outage(*node) || node->is_drained()) continue;
-      leave_pending(task, "nodes are returning from an outage; waiting for " +
-                              node->description.hostname + ", which may still run this replica");
-      return wait_until(last_return_ + kReturnGrace);
-    }
-    return false;
+  // After an outage, leaves the task pending if the nodes that are back have their share of its
+  // service. Returns whether it did.
+  bool keep_for_missing_node(const store::Row<Task>& task, OutageShare& share) {
+    const store::Row<model::Node> node = share.awaited_node(task->id);
+    if (!node) return false;
+    leave_pending(task, "nodes are returning from an outage; waiting for " +
+                            node->description.hostname + "; drain that node to run elsewhere");
+    return wait_until(returns_.wait_end());
   }
 
   // Schedules another placement attempt for the time `end`. Returns false if `end` has already been
@@ -397,7 +386,7 @@ class GroupPass {
   Demand demand_;
   model::WallTime now_;
   const Reboots& reboots_;
-  model::WallTime last_return_;
+  const Returns& returns_;
   store::Budget& budget_;
   Placed placed_;
   Refusals unsuitable_;  // from nodes_to_avoid()

@@ -19,6 +19,7 @@
 #include <vector>
 
 #include "core/scheduler/candidates.hpp"
+#include "core/scheduler/outages.hpp"
 #include "core/scheduler/reboots.hpp"
 #include "core/scheduler/sharing.hpp"
 #include "core/store/draft.hpp"
@@ -32,13 +33,8 @@ struct Indexes {
   NodePools pools;
   SharedVolumes shared;
   Reboots reboots;
-  model::WallTime last_return;  // when a node last returned from a wide outage; zero if none has
+  Returns returns;
 };
-
-// Whether the node went down together with nearly all others, and hasn't returned yet.
-inline bool is_in_wide_outage(const model::Node& node) {
-  return node.is_down() && node.status.away_until;
-}
 
 struct Placed {
   std::vector<store::Row<model::Task>> changed;

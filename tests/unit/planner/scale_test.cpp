@@ -267,29 +267,8 @@ TEST_CASE("in a wide outage tasks wait for their nodes, also at a new leader") {
   CHECK(world.spread(web) == Spread{{0, 1}, {1, 1}, {2, 1}, {3, 1}});
   REQUIRE(world.set_availability(2, model::NodeAvailability::drain));
   CHECK(world.spread(web) == Spread{{0, 1}, {1, 2}, {3, 1}});
-  world.pass(1min);
+  world.pass(2min);
   CHECK(world.spread(web) == Spread{{0, 2}, {1, 2}});
-}
-
-// Regression: once the five minutes were over, the first node to return got all tasks.
-TEST_CASE("after a long wide outage, each returning node gives the others a minute to follow") {
-  using Spread = std::map<size_t, size_t>;
-  World world(3);
-  const model::ServiceId web = world.start("web", 6);
-  world.ask([&](store::Draft& draft) {
-    for (size_t i = 0; i < 3; ++i)
-      requests::node_silent(draft, world.node(i), world.now(), world.now() + 5min);
-  });
-  world.pass(60min);
-  world.regain(0);
-  world.pass(50s);
-  CHECK(world.spread(web) == Spread{{0, 2}});
-  world.regain(1);
-  world.pass(50s);
-  CHECK(world.spread(web) == Spread{{0, 2}, {1, 2}});
-  CHECK(world.running(web) == 4);
-  world.pass(10s);
-  CHECK(world.spread(web) == Spread{{0, 3}, {1, 3}});
 }
 
 TEST_CASE("in a wide outage an update doesn't move a replica away from its volume") {
