@@ -127,18 +127,14 @@ store::Row<model::Node> storage_name_owner(const store::View& view, const model:
   };
   for (const auto& other : view.tagged<model::Node>(store::storage_name_tag(name))) {
     if (other->id == node.id || other->has_left()) continue;
-    const bool is_down = other->is_down();
     if (other->status.address == node.status.address) {
       // Either both are behind one NAT, or `other` is this machine before it was reinstalled.
-      // A node that joined before `other` was declared down may be a neighbour, so it gets the name
-      // only once `other` is removed.
-      const bool replaces_it =
-          is_down && (has_it(node) || node.meta.created_at >= other->status.down_since);
-      if (has_it(*other) && !replaces_it) return other;
+      // The leader can't tell which, so the name is free only once `other` is removed.
+      if (has_it(*other)) return other;
       continue;
     }
     if (name == node.status.address) continue;
-    if (!has_it(node) || (!is_down && other->status.address == name)) return other;
+    if (!has_it(node) || (!other->is_down() && other->status.address == name)) return other;
   }
   return nullptr;
 }

@@ -113,7 +113,6 @@ TEST_CASE_METHOD(LyingWorld, "a node can't pose as another at the storage") {
   CHECK(gets(liar, "10.77.0.9"));
   lose(1);
   CHECK_FALSE(gets(liar, "192.168.5.2"));
-  CHECK(gets(join_as("reinstalled", "10.77.0.1"), "192.168.5.2"));
 
   // Regression: two nodes behind one NAT both got its address, so one's fence blocked the other.
   const model::NodeId first = join_as("first", "10.77.0.20");
@@ -122,14 +121,15 @@ TEST_CASE_METHOD(LyingWorld, "a node can't pose as another at the storage") {
   CHECK_FALSE(gets(second, "10.77.0.20"));
   CHECK(gets(first, "10.77.0.20"));
 
-  // Regression: the second node took the name while the first was down.
+  // Regression: the second node, or a new one, took the name while the first was down.
   pass(std::chrono::seconds(1));
   ask([&](store::Draft& draft) { requests::node_silent(draft, first, now()); });
   CHECK_FALSE(gets(second, "10.77.0.20"));
+  CHECK_FALSE(gets(join_as("third", "10.77.0.20"), "10.77.0.20"));
   SECTION("the name is free once its node has left") {
     ask(requests::node_left, first);
   }
-  SECTION("or was removed, as after a quick reinstallation") {
+  SECTION("or was removed, as after a reinstallation") {
     REQUIRE(ask(requests::remove_node, first, /*force=*/false, now()));
   }
   CHECK(gets(second, "10.77.0.20"));
