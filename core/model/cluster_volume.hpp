@@ -259,6 +259,10 @@ enum class StepOutcome : uint32_t {
   failed,   // a retry may succeed
   invalid,  // no retry can succeed
   refused,  // `stage` failed because the node is fenced
+  // These two are no results. A controller sends them before and after a call that gives a node a
+  // volume or takes it away, if the storage may be unable to refuse an outdated call.
+  about_to_call,  // the leader answers with an error if the step is no longer due
+  has_called,     // the leader undoes the call if the step is no longer due
 };
 
 struct VolumeReport {
@@ -266,7 +270,7 @@ struct VolumeReport {
   StepOutcome outcome = StepOutcome::done;
   std::string text{};          // the error; else the JSON from create, attach or snapshot
   int64_t capacity_bytes = 0;  // from create and expand; 0: unknown
-  bool staged_late = false;  // for discard: a late stage may have taken the disk from the next node
+  bool staged_late = false;    // for discard: a late stage or unstage may have hit the next node
   std::vector<Topology> accessible{};  // from create
 };
 

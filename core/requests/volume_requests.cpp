@@ -257,6 +257,32 @@ bool is_only_forgotten(const ClusterVolume& volume, bool force) {
   return force && volume.state == StorageState::removing && !may_be_mounted;
 }
 
+// The call for `step` has ended after the volume had moved on, so it may have taken effect at the
+// wrong time. Repeats the steps that bring the storage back in line with the volume's row.
+void undo_late_call(store::Draft& draft, ClusterVolume volume, const model::VolumeStep& step,
+                    model::WallTime now) {
+  const store::Row<model::Node> node = draft.node(step.node);
+  const auto* driver = node ? model::cluster_driver_of(*node, volume.spec.driver) : nullptr;
+  if (!driver || !driver->attaches) return;
+  if (!attachment_of(volume, node->id))
+    volume.attachments.push_back({node->id, node->description.hostname});
+  model::VolumeAttachment& one = *attachment_of(volume, node->id);
+  const auto enter = [&](AttachmentState state) { model::enter(volume, one, state, now); };
+  if (step.action != model::VolumeAction::attach) {
+    // The node may have lost a disk that it was given again. Releasing it replaces its tasks.
+    if (one.state == AttachmentState::waiting || one.state > AttachmentState::attached) return;
+    enter(one.state == AttachmentState::attaching ? one.state : AttachmentState::releasing);
+  } else if (one.state == AttachmentState::waiting) {
+    if (driver->is_waiting) return;  // the storage's name for the node is unknown
+    one.driver = *driver;
+    one.driver.topology.clear();  // keeps the row small
+    enter(AttachmentState::detaching);
+  } else if (one.state >= AttachmentState::detaching) {
+    enter(std::min(one.state, AttachmentState::breaking));
+  }
+  draft.put(std::move(volume));
+}
+
 }  // namespace
 
 Result<model::VolumeId> change_volume(store::Draft& draft, const model::VolumeChange& change,
@@ -276,22 +302,36 @@ Result<model::VolumeId> change_volume(store::Draft& draft, const model::VolumeCh
   return row->id;
 }
 
-void report_volume(store::Draft& draft, model::NodeId node, const model::VolumeReport& report,
-                   model::WallTime now) {
+Status report_volume(store::Draft& draft, model::NodeId node, const model::VolumeReport& report,
+                     model::WallTime now) {
   const store::Row<ClusterVolume> row = draft.get(report.step.volume);
-  if (!row) return;
+  const std::vector<model::DueStep> all =
+      row ? model::due_steps(*row) : std::vector<model::DueStep>();
+  const auto due = std::ranges::find(all, report.step, &model::DueStep::step);
+  if (report.outcome == model::StepOutcome::about_to_call) {
+    if (due != all.end() && due->worker == node) return {};
+    return fail(ErrorKind::conflict, "this node no longer has to make that call");
+  }
+  if (!row) return {};
+  const store::Row<model::Node> worker = draft.node(node);
+  if (report.outcome == model::StepOutcome::has_called) {
+    // Only a manager is believed, because the report can restart the tasks of any node.
+    if (due == all.end() && worker && worker->role == model::NodeRole::manager)
+      undo_late_call(draft, *row, report.step, now);
+    return {};
+  }
   // If the failed driver call was made by a node acting for the managers (the volume's controller),
   // name that node in the error. The fault may lie on that node, and the operator wouldn't guess
   // that it was involved.
   model::VolumeReport named = report;
-  if (const auto worker = draft.node(node);
-      worker && report.outcome == model::StepOutcome::failed && node != report.step.node)
+  if (worker && report.outcome == model::StepOutcome::failed && node != report.step.node)
     named.text += " (tried from " + worker->description.hostname + ")";
   if (std::optional<ClusterVolume> after = model::after_report(*row, node, named, now)) {
     draft.put(std::move(*after));
   } else {
     draft.erase(row->id);
   }
+  return {};
 }
 
 // Records that a slot's local volume is on the machine `claim.hostname`. If no node has that name

@@ -21,9 +21,10 @@ Result<model::VolumeId> change_volume(store::Draft& draft, const model::VolumeCh
                                       model::IdSource& ids, model::WallTime now);
 
 // Applies the result of a node's volume operation. Ignores a stale report, or one from a wrong
-// node.
-void report_volume(store::Draft& draft, model::NodeId node, const model::VolumeReport& report,
-                   model::WallTime now);
+// node, except that it undoes a manager's late call (StepOutcome::has_called). Errors: conflict if
+// the node is about to make a call that isn't due.
+Status report_volume(store::Draft& draft, model::NodeId node, const model::VolumeReport& report,
+                     model::WallTime now);
 
 // For `skep import`: records which machine has a slot's local volume, before the slot has run.
 // Stores the claim's service, slot, volume and host name. That machine need not be a node yet.

@@ -55,11 +55,12 @@ void report_to_attachment(ClusterVolume& volume, const VolumeReport& report, Wal
     return enter(volume, attachment, AttachmentState::fencing, now);
   }
   if (report.outcome != StepOutcome::done) return note_failure(attachment.failure, report);
+  const bool unmounts =
+      step.action == VolumeAction::discard || step.action == VolumeAction::unstage;
   std::erase_if(attachment.users, [&](const VolumeUser& user) {
-    return user.id == step.user ||
-           (step.action == VolumeAction::discard && user.state != UserState::waiting);
+    return user.id == step.user || (unmounts && user.state != UserState::waiting);
   });
-  // A delayed `stage` (mount) call on the volume's previous node may have taken the disk away from
+  // A delayed mount or unmount on the volume's previous node may have taken the disk away from
   // the node that uses it now. Fence that node (revoke its access to the volume), which makes it
   // drop its broken mount and mount the volume again.
   if (step.action == VolumeAction::discard && report.staged_late) {

@@ -329,7 +329,8 @@ bool is_displaced(const ClusterVolume& volume, const VolumeAttachment& attachmen
   const bool closed = volume.spec.availability == model::NodeAvailability::drain ||
                       volume.state == model::StorageState::removing ||
                       (volume.state == model::StorageState::creating && volume.failure.given_up);
-  return closed || (attachment.is_revoked() && user.state != model::UserState::waiting);
+  return closed || (attachment.state > model::AttachmentState::attached &&
+                    user.state != model::UserState::waiting);
 }
 
 bool must_stop_for_volume(const store::View& view, const Task& task) {

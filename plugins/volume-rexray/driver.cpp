@@ -389,7 +389,10 @@ class DockerVolumes final : public sdk::VolumeDriver {
   // Unmounts the volume directly, without calling the Docker plugin. Another node may have taken
   // the disk over, and the plugin's Unmount might detach it from that node.
   void drop_mount(Record& record) {
-    if (client_->awaits("Mount", record.volume)) mount(record);  // takes the late answer
+    // Wait for a call that is still open: the other node can recover only once it has ended.
+    if (client_->awaits("Unmount", record.volume))
+      client_->change("Unmount", record.volume, {{"ID", mount_id_}});
+    if (client_->awaits("Mount", record.volume)) mount(record);
     if (const auto left = mount_of(record.volume, record.path)) detach_mount(*left);
   }
 

@@ -43,11 +43,9 @@ std::optional<Result<std::string>> VolumeScript::act(const std::string& verb, st
   if (verb == "steps") return steps(words);
   if (verb == "movable") return movable(words);
   const std::map<std::string, decltype(&VolumeScript::change)> requests = {
-      {"driver", &VolumeScript::add_drivers},
-      {"volume", &VolumeScript::change},
-      {"refused", &VolumeScript::refuse_mount},
-      {"lease", &VolumeScript::lease},
-      {"end_lease", &VolumeScript::end_lease}};
+      {"driver", &VolumeScript::add_drivers},   {"volume", &VolumeScript::change},
+      {"refused", &VolumeScript::refuse_mount}, {"late", &VolumeScript::call_late},
+      {"lease", &VolumeScript::lease},          {"end_lease", &VolumeScript::end_lease}};
   if (!requests.contains(verb)) return std::nullopt;
   return world_.ask([&](store::Draft& draft) { return (this->*requests.at(verb))(draft, words); })
       .map([] { return std::string(); });
@@ -62,13 +60,15 @@ model::NodeId VolumeScript::node(std::istream& words) const {
 Status VolumeScript::add_drivers(store::Draft& draft, std::istream& words) {
   model::VolumeFence fence{};
   const std::string kind = next_word(words);
-  if (kind != "plain" && kind != "zoned") read_enum(fence, kind, {"none", "volume", "node"});
+  if (kind != "plain" && kind != "zoned" && kind != "csi")
+    read_enum(fence, kind, {"none", "volume", "node"});
   for (size_t index = 0; index < world_.nodes(); ++index) {
     model::Node row = *draft.node(world_.node(index));
     for (const std::string name : {"disk", "share"}) {
       row.description.plugins.push_back({"Volume", name});
       if (kind != "plain")
         row.description.cluster_drivers.push_back({name, name, "", name == "disk", fence});
+      if (kind == "csi") row.description.cluster_drivers.back().attaches = true;
       if (kind != "zoned") continue;
       row.description.cluster_drivers.back().topology["zone"] = row.description.hostname;
     }
@@ -108,8 +108,20 @@ Status VolumeScript::refuse_mount(store::Draft& draft, std::istream& words) {
   const model::VolumeAttachment& own = *attachment_of(*volume, node(words));
   const model::VolumeStep step{volume->id, model::VolumeAction::stage, own.node, own.epoch,
                                own.capacity_bytes};
-  requests::report_volume(draft, own.node, {step, model::StepOutcome::refused}, world_.now());
-  return {};
+  return requests::report_volume(draft, own.node, {step, model::StepOutcome::refused},
+                                 world_.now());
+}
+
+Status VolumeScript::call_late(store::Draft& draft, std::istream& words) {
+  model::VolumeReport report;
+  const model::NodeId caller = node(words);
+  report.outcome = next_word(words) == "begins" ? model::StepOutcome::about_to_call
+                                                : model::StepOutcome::has_called;
+  report.step.action =
+      next_word(words) == "attach" ? model::VolumeAction::attach : model::VolumeAction::detach;
+  report.step.volume = store::volume_named(draft, next_word(words))->id;
+  report.step.node = node(words);
+  return requests::report_volume(draft, caller, report, world_.now());
 }
 
 Status VolumeScript::lease(store::Draft& draft, std::istream& words) {
@@ -163,7 +175,8 @@ std::string VolumeScript::steps(std::istream& words) {
     if (driver && !driver->topology.empty())
       report.accessible.emplace_back().segments["zone"] = "node2";
     if (action == odd && has_failed.insert(step.volume).second) report = {step, outcome, "no luck"};
-    world_.ask(requests::report_volume, next->worker, report, world_.now());
+    const Status taken = world_.ask(requests::report_volume, next->worker, report, world_.now());
+    SKEP_ASSERT(taken.has_value(), "a result is never refused");
   }
 }
 

@@ -2,6 +2,7 @@
 //
 //   driver none|volume|node            nodes get the drivers "disk" and "share", with that fence
 //   driver plain                       the same, but without cluster volumes
+//   driver csi                         without a fence; only its attach gives a node a volume
 //   driver zoned                       without a fence; each node is a zone, and
 //                                      new volumes land in that of node 2
 //   volume create NAME KEY=VALUE...    keys: driver, group, scope, sharing, availability, bytes
@@ -10,6 +11,7 @@
 //   volume snapshot|rm-snapshot NAME SNAPSHOT
 //   steps [ACTION OUTCOME]             live nodes do all steps; a volume stops when ACTION ends so
 //   refused NAME NODE                  the storage refuses the stage before a mount
+//   late CALLER begins|ends attach|detach NAME NODE    a controller's call that is no longer due
 //   lease NAME NODE read|write|stop     NODE 0: a cluster volume
 //   end_lease [NODE]                      ends the last lease; its volumes have moved to NODE
 //   movable NAME FROM TO               lists what a move would take
@@ -35,6 +37,7 @@ class VolumeScript {
   Status add_drivers(store::Draft& draft, std::istream& words);
   Status change(store::Draft& draft, std::istream& words);
   Status refuse_mount(store::Draft& draft, std::istream& words);
+  Status call_late(store::Draft& draft, std::istream& words);
   Status lease(store::Draft& draft, std::istream& words);
   Status end_lease(store::Draft& draft, std::istream& words);
   std::string steps(std::istream& words);

@@ -8,6 +8,7 @@
 
 #include "daemon/agent/errors.hpp"
 #include "daemon/agent/identity_text.hpp"
+#include "daemon/base/async/sleep.hpp"
 
 namespace skep::agent {
 namespace {
@@ -15,11 +16,18 @@ namespace {
 using model::VolumeAction;
 
 // Set by skep: Marks a cluster volume in a node's own database, from just before the node mounts
-// (stages) it until a manager has confirmed that the volume is still attached to that node.
+// or unmounts it until a manager has confirmed that the volume is still attached to that node.
 constexpr const char* kUnconfirmedStageLabel = "skep.unconfirmed-stage";
 
 bool stands_for(const std::string& holder, model::TaskId user) {
   return holder == container_id_of(user) || holder == user.str();
+}
+
+constexpr std::chrono::seconds kCallReportPause{1};  // between two attempts to reach the leader
+
+// Whether the driver's mount or unmount may take the disk away from another node.
+bool preempts(const model::ClusterDriver& driver) {
+  return driver.single_node && !driver.attaches && driver.fence == model::VolumeFence::volume;
 }
 
 bool only_removes(VolumeAction action) {
@@ -95,45 +103,76 @@ asio::awaitable<Result<model::VolumeReport>> ClusterVolumes::perform(
     row.cluster = true;
     SKEP_CO_TRY(table_.keep(std::move(row)));
   }
-  const std::optional<model::ClusterDriver>& traits = (*owner)->cluster;
-  if (step.action == VolumeAction::stage && traits && traits->single_node && !traits->attaches &&
-      traits->fence == model::VolumeFence::volume)
-    co_return co_await stage_and_confirm(**owner, volume, step);
-  SKEP_CO_TRY_ASSIGN(model::VolumeReport report,
-                     co_await (*owner)->named.driver->perform(volume, step));
+  SKEP_CO_TRY_ASSIGN(model::VolumeReport report, co_await call_driver(**owner, volume, step));
   if (unstages && is_ours) {
     report.staged_late = table_.at(name).labels.contains(kUnconfirmedStageLabel);
+    // At a shutdown, no report is sent. Keep the label for the report after the boot.
+    const model::VolumeAttachment* own = queues_.own_attachment(name);
+    if (report.staged_late && !step.node && own && own->state != model::AttachmentState::waiting)
+      co_return report;
     SKEP_CO_TRY(table_.forget(name));
   }
   co_return report;
+}
+
+asio::awaitable<Result<model::VolumeReport>> ClusterVolumes::call_driver(
+    Driver& driver, const model::ClusterVolume& volume, model::VolumeStep step) {
+  const model::ClusterDriver traits = driver.cluster.value_or(model::ClusterDriver());
+  if (traits.attaches && step.node && step.action < VolumeAction::stage)
+    co_return co_await call_as_controller(driver, volume, step);
+  const bool moves_disk =
+      step.action == VolumeAction::stage || step.action == VolumeAction::unstage;
+  if (preempts(traits) && moves_disk && table_.find(volume.spec.name)) {
+    const Status confirmed = co_await confirm_attachment(volume.spec.name);
+    if (confirmed) co_return co_await call_and_confirm(driver, volume, step);
+    if (step.node) co_return fail(confirmed.error());
+    // The node is shutting down or leaving, and can't wait. The next mount takes the disk anyway.
+    step.action = VolumeAction::discard;
+  }
+  co_return co_await driver.named.driver->perform(volume, step);
+}
+
+asio::awaitable<Result<model::VolumeReport>> ClusterVolumes::call_as_controller(
+    Driver& driver, const model::ClusterVolume& volume, model::VolumeStep step) {
+  model::VolumeReport notice{step, model::StepOutcome::about_to_call};
+  const Status allowed = co_await options_.report_volume(notice);
+  if (!allowed) co_return fail(ErrorKind::busy, allowed.error().message);
+  const Result<model::VolumeReport> result = co_await driver.named.driver->perform(volume, step);
+  // Even a call that has failed may have had its effect.
+  notice.outcome = model::StepOutcome::has_called;
+  while (true) {
+    const Status told = co_await options_.report_volume(notice);
+    // A node that has left its cluster has no leader to tell.
+    if (told || !queues_.self()) co_return result;
+    co_await async::sleep_for(kCallReportPause);
+  }
 }
 
 // Checks with the leader that the volume is still attached to this node. If the node was frozen,
 // the leader may have declared it down and taken the volume away unnoticed. The leader would then
 // have ended the node's session too, so the test is whether it still accepts a report that changes
 // nothing.
-asio::awaitable<Status> ClusterVolumes::confirm_attachment(const model::ClusterVolume& volume,
-                                                           model::NodeId self) {
-  const model::VolumeReport never_due{{volume.id, VolumeAction::confirm_unmount, self}};
+asio::awaitable<Status> ClusterVolumes::confirm_attachment(const std::string& name) {
+  const VolumeQueues::VolumeRow volume = queues_.find(name);
+  if (!volume) co_return fail(ErrorKind::busy, "this node no longer has it");
+  const model::VolumeReport never_due{{volume->id, VolumeAction::confirm_unmount, queues_.self()}};
   const Status accepted = co_await options_.report_volume(never_due);
-  const model::VolumeAttachment* own = queues_.own_attachment(volume.spec.name);
+  const model::VolumeAttachment* own = queues_.own_attachment(name);
   if (!accepted || !queues_.is_current() || !own || own->is_revoked())
     co_return fail(ErrorKind::busy, "waiting for a manager to confirm that this node still has it");
   co_return Status();
 }
 
-// Asks a manager, before and after mounting, whether the volume is still attached to this node. The
-// first check keeps a node that has lost the volume from taking the disk back. The second keeps
-// containers off the disk if the node lost the volume during the mount.
-asio::awaitable<Result<model::VolumeReport>> ClusterVolumes::stage_and_confirm(
+// If the node has lost the volume during the call, the error keeps containers off the disk. The
+// label then stays, so that the leader learns that the disk's next node may have lost it.
+asio::awaitable<Result<model::VolumeReport>> ClusterVolumes::call_and_confirm(
     Driver& driver, const model::ClusterVolume& volume, model::VolumeStep step) {
-  SKEP_CO_TRY(co_await confirm_attachment(volume, step.node));
   StoredVolume row = table_.at(volume.spec.name);
   row.labels[kUnconfirmedStageLabel] = "";
   SKEP_CO_TRY(table_.keep(row));
   SKEP_CO_TRY_ASSIGN(const model::VolumeReport report,
                      co_await driver.named.driver->perform(volume, step));
-  SKEP_CO_TRY(co_await confirm_attachment(volume, step.node));
+  SKEP_CO_TRY(co_await confirm_attachment(volume.spec.name));
   row.labels.erase(kUnconfirmedStageLabel);
   SKEP_CO_TRY(table_.keep(std::move(row)));
   co_return report;

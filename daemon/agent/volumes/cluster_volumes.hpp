@@ -56,14 +56,21 @@ class ClusterVolumes {
                                                        model::VolumeStep step);
   // Asks a manager to confirm that the volume is still attached to this node. Fails with `busy` if
   // there is no confirmation.
-  asio::awaitable<Status> confirm_attachment(const model::ClusterVolume& volume,
-                                             model::NodeId self);
-  // Mounts the volume, and has a manager confirm both before and after that it is attached to this
-  // node. This is for drivers whose mount may take the disk away from another node. Errors: busy if
-  // a confirmation fails; any error of the driver.
-  asio::awaitable<Result<model::VolumeReport>> stage_and_confirm(Driver& driver,
-                                                                 const model::ClusterVolume& volume,
-                                                                 model::VolumeStep step);
+  asio::awaitable<Status> confirm_attachment(const std::string& name);
+  // Calls the driver. A call that could take a disk from another node begins only with the leader's
+  // permission. Errors: busy without that permission; any error of the driver.
+  asio::awaitable<Result<model::VolumeReport>> call_driver(Driver& driver,
+                                                           const model::ClusterVolume& volume,
+                                                           model::VolumeStep step);
+  // Attaches or detaches the volume for the managers, if the leader still wants that. Returns only
+  // once the leader knows that the call has ended, so that it can undo a late one.
+  asio::awaitable<Result<model::VolumeReport>> call_as_controller(
+      Driver& driver, const model::ClusterVolume& volume, model::VolumeStep step);
+  // Mounts or unmounts the volume, and then has the leader confirm that it is still attached to this
+  // node. Errors: busy without that confirmation; any error of the driver.
+  asio::awaitable<Result<model::VolumeReport>> call_and_confirm(Driver& driver,
+                                                                const model::ClusterVolume& volume,
+                                                                model::VolumeStep step);
 
   VolumeTable& table_;
   VolumeDrivers& drivers_;

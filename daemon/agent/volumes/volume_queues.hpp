@@ -42,6 +42,8 @@ class VolumeQueues {
   // until the next assign().
   void suspend() { current_ = false; }
   bool is_current() const { return current_; }
+  // This node's id; none if it is in no cluster.
+  model::NodeId self() const { return self_; }
   bool empty() const { return volumes_.empty(); }
   void wake() { changed_.notify(); }
 

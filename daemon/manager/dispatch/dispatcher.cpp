@@ -387,6 +387,13 @@ asio::awaitable<Result<std::string>> Dispatcher::status(transport::Caller caller
     SKEP_CO_TRY(limits_.admit(node, NodeLimits::Call::session));  // as costly as a new session
     SKEP_CO_TRY_ASSIGN(description, read_description(request.description()));
   }
+  if (request.has_volume()) {
+    // The node may take the answer as its permission for a call to the storage. A leader that was
+    // frozen or cut off, and has been replaced without knowing it, must not give that.
+    const Alive alive = alive_;
+    SKEP_CO_TRY(co_await queue_.member().read());
+    if (alive.expired()) co_return manager_stopping();
+  }
   SKEP_CO_TRY(session_of(caller, request.session()));
   SKEP_CO_TRY_ASSIGN(std::vector<requests::StatusReport> reports,
                      read_reports(request, node, warnings_));
@@ -396,9 +403,9 @@ asio::awaitable<Result<std::string>> Dispatcher::status(transport::Caller caller
   }
   const size_t reads = reports.size();
   Queue::Request report = [this, node, description, volume,
-                           reports = std::move(reports)](store::Draft& draft) {
+                           reports = std::move(reports)](store::Draft& draft) -> Status {
+    if (volume) SKEP_TRY(requests::report_volume(draft, node, *volume, queue_.now()));
     requests::report_status(draft, node, reports, queue_.now());
-    if (volume) requests::report_volume(draft, node, *volume, queue_.now());
     return description ? requests::node_describes(draft, node, *description) : Status();
   };
   // The write queue keeps requests in order only within one lane. When a node connects, its

@@ -12,8 +12,8 @@ using model::VolumeAction;
 
 // A task that has been granted the volume "data", once send() is called.
 struct GrantedTask {
-  explicit GrantedTask(model::VolumeFence fence = model::VolumeFence::node) {
-    world.nfs.cluster = {.single_node = true, .fence = fence};
+  explicit GrantedTask(model::VolumeFence fence = model::VolumeFence::node, bool attaches = false) {
+    world.nfs.cluster = {.single_node = true, .fence = fence, .attaches = attaches};
     task.task.volumes = {{rows[0].id, "data", 0}};
     own().users = {{task.task.id, model::VolumeUse::writes, model::UserState::granted}};
     world.start_agent();
@@ -106,6 +106,24 @@ TEST_CASE("a mount that may preempt needs a manager's answer before it and after
   CHECK(one.world.nfs.steps.size() == mounts_until_session_ends);
   one.world.volume_report_answer = [] { return Status(); };
   CHECK(one.world.is(one.task, TaskState::running));
+}
+
+// Regression: a node that had been frozen made these calls from its outdated assignment.
+TEST_CASE("no unmount or detach that may hit another node begins without the leader") {
+  const bool attaches = GENERATE(false, true);
+  GrantedTask one(model::VolumeFence::volume, attaches);
+  one.start();
+  one.world.nfs.steps.clear();
+  one.world.volume_reports.clear();
+  one.world.volume_report_answer = []() -> Status {
+    return fail(ErrorKind::not_found, "no such session");
+  };
+  one.rows[0].controller = one.self;
+  one.own().state = attaches ? AttachmentState::detaching : AttachmentState::releasing;
+  one.task.task.desired = TaskState::shutdown;
+  one.send();
+  REQUIRE(one.has_reported(2));
+  CHECK(one.world.nfs.steps.empty());
 }
 
 TEST_CASE_METHOD(GrantedTask, "a fence is lifted once, however often that is reported") {
