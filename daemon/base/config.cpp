@@ -171,6 +171,10 @@ Status read_plugins(const toml::table& table, std::string_view origin, Config& c
                       "with a letter or digit; got '" +
                           plugin.name + "'");
     }
+    // A default driver's section needs no path.
+    if (config.plugins.contains(plugin.name)) plugin = config.plugins.at(plugin.name);
+    bool enabled = true;
+    SKEP_TRY(section.flag("enabled", enabled));
     SKEP_TRY(section.text("path", plugin.path));
     SKEP_TRY(section.text("sha256", plugin.sha256));
     SKEP_TRY(section.text("isolation", plugin.isolation));
@@ -191,7 +195,12 @@ Status read_plugins(const toml::table& table, std::string_view origin, Config& c
       json << toml::json_formatter{*own};
       plugin.config_json = json.str();
     }
-    config.plugins[plugin.name] = std::move(plugin);
+    if (enabled) {
+      config.plugins[plugin.name] = std::move(plugin);
+    } else {
+      config.plugins.erase(plugin.name);
+      std::erase(config.balancers, plugin.name);
+    }
   }
   return {};
 }
@@ -276,9 +285,10 @@ Status name_balancers(const std::vector<std::string>& words, Config& config) {
   for (const std::string& word : words) {
     const std::string name = config.plugins.contains(word) ? word : "lb-" + word;
     if (!config.plugins.contains(name)) {
-      return fail(
-          ErrorKind::invalid,
-          "names '" + word + "', which is not ebpf or ipvs and has no [plugins." + word + "]");
+      return fail(ErrorKind::invalid,
+                  "names '" + word +
+                      "', which is disabled, or is not ebpf or ipvs and has no [plugins." + word +
+                      "]");
     }
     config.balancers.push_back(name);
   }
@@ -330,11 +340,7 @@ Status read_network_drivers(const toml::table& table, std::string_view origin, C
 Status read_drivers(Section& top, const toml::table& root, std::string_view origin,
                     Config& config) {
   SKEP_TRY_ASSIGN(const toml::table* plugins, top.table("plugins"));
-  if (plugins) {
-    config.plugins.clear();
-    SKEP_TRY(read_plugins(*plugins, origin, config));
-  }
-  add_shipped_balancers(config);
+  if (plugins) SKEP_TRY(read_plugins(*plugins, origin, config));
   std::vector<std::string> balancers;
   SKEP_TRY(top.texts("balancers", balancers));
   if (const toml::node* line = root.get("balancers")) {
@@ -619,11 +625,14 @@ full_below = "512m"
 # Default: false
 
 # [plugins.NAME]
-# A driver to load. If the file has any such section, skepd loads only the listed drivers and the
-# two balancers. So keep the sections of the shipped drivers when you add your own.
+# A further driver to load, or settings for a default driver. The other default drivers stay loaded.
+
+# Whether skepd loads the driver. Turn a default driver off if another one takes its place.
+# Example: enabled = false
+# Default: true
 
 # The driver's file. A relative path is looked up in the folder of the shipped drivers. This key is
-# required.
+# required, except for the default drivers and the two shipped balancers.
 # Example: path = "/usr/local/lib/my-driver.so"
 
 # The SHA-256 checksum that the file must have. skepd refuses to load a file with another one.

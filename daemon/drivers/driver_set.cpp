@@ -282,18 +282,22 @@ DriverSet::Member* DriverSet::find(std::string_view id) const {
 }
 
 Result<RuntimeDriver*> DriverSet::runtime() {
+  const Member* found = nullptr;
   for (const auto& member : members_) {
-    if (member->runtime) return member->runtime.get();
+    if (!member->runtime) continue;
+    if (found) {
+      return fail(ErrorKind::conflict,
+                  "both " + found->state.name + " and " + member->state.name +
+                      " are runtime drivers; set `enabled = false` for one of them in skepd.toml");
+    }
+    found = member.get();
   }
+  if (found) return found->runtime.get();
   std::string refusals;
   for (const auto& member : members_) {
     if (member->state.refused) refusals += "; " + member->state.refused->message;
   }
-  if (refusals.empty()) {
-    refusals =
-        "; a skepd.toml that lists any plugin must also list those of `skepd "
-        "--print-default-config`";
-  }
+  if (refusals.empty()) refusals = "; enable one in skepd.toml";
   return fail(ErrorKind::unavailable,
               "this node has no runtime driver (skep.runtime/1)" + refusals);
 }
@@ -303,8 +307,7 @@ Result<NetworkDriver*> DriverSet::network(std::string_view id) {
   if (member == nullptr) {
     return fail(ErrorKind::unavailable,
                 "network driver " + std::string(id) +
-                    " is not installed on this node; add its plugin to skepd.toml, beside those of "
-                    "`skepd --print-default-config`");
+                    " is not installed on this node; add its plugin to skepd.toml");
   }
   if (member->state.refused) return fail(ErrorKind::unavailable, member->state.refused->message);
   if (member->network) return member->network.get();

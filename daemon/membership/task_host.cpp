@@ -168,9 +168,10 @@ Result<agent::NetworkDrivers> TaskHost::network_drivers() {
   }
   const auto bridge = all.extract(model::kBridgeNetwork);
   if (!bridge) {
-    return fail(ErrorKind::precondition,
-                "no network driver is configured for the node's bridge; add [plugins.net-bridge], "
-                "or set 'network_drivers.bridge'");
+    return fail(
+        ErrorKind::precondition,
+        "no network driver is configured for the node's bridge; enable [plugins.net-bridge], "
+        "or set 'network_drivers.bridge'");
   }
   const auto overlay = all.extract(model::kOverlayDriver);
   if (overlay) {
@@ -187,7 +188,7 @@ asio::awaitable<Status> TaskHost::can_encrypt() {
   const auto overlay = network_plugins_.find(model::kOverlayDriver);
   if (overlay == network_plugins_.end()) {
     co_return fail(ErrorKind::precondition,
-                   "this node can't encrypt: add [plugins.net-vxlan] to its configuration");
+                   "this node can't encrypt: enable [plugins.net-vxlan] in its configuration");
   }
   SKEP_CO_TRY_ASSIGN(drivers::NetworkDriver * driver, drivers_->network(overlay->second));
   SKEP_CO_TRY_ASSIGN(const drivers::NodeKey key, co_await driver->key("unused"));

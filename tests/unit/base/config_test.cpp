@@ -42,6 +42,7 @@ TEST_CASE("the examples in the printed configuration are valid") {
     if (line.starts_with("# [") || line.starts_with("# Example: "))
       examples += model::replace_all(line.substr(2), "Example: ", "") + "\n";
   }
+  examples = model::replace_all(examples, "enabled = false", "enabled = true");  // others use it
   const auto parsed = base::parse_config(model::replace_all(examples, "NAME", "my-driver"), "");
   if (!parsed) FAIL(parsed.error().message);
   CHECK(parsed->plugins.at("my-driver").open_files == 4096);
@@ -157,13 +158,27 @@ TEST_CASE("invalid TOML is rejected with its line") {
   CHECK(config_error("a = 1\nb = = 2\n").find("skepd.toml:2:") == 0);
 }
 
-TEST_CASE("naming plugins replaces the default ones, and their section arrives as JSON") {
+TEST_CASE("a default driver is changed or turned off by one line") {
+  const base::Config config =
+      base::parse_config(
+          "[plugins]\nlb-ipvs.debug = true\nlb-ebpf.enabled = false\nnet-cni.enabled = false\n", "")
+          .value();
+  CHECK(config.plugins.size() == base::default_config().plugins.size() - 2);
+  CHECK(config.plugins.at("lb-ipvs").path == "lb-ipvs.so");
+  CHECK(config.plugins.at("lb-ipvs").debug);
+  CHECK(config.balancers == std::vector<std::string>{"lb-ipvs"});
+  CHECK_FALSE(config.network_drivers.contains("macvlan"));
+  CHECK_THAT(config_error("plugins.misspelt.enabled = false"), Catch::Contains("is missing"));
+}
+
+// Regression: any section dropped all default drivers.
+TEST_CASE("a plugin is added to the default ones, and its section arrives as JSON") {
   const auto config = base::parse_config(
       "[plugins.mine]\npath = \"/opt/mine.so\"\nsha256 = \"ab\"\n"
       "[plugins.mine.config]\nsize = 3\nname = \"n\"\n",
       "skepd.toml");
   REQUIRE(config);
-  REQUIRE(config->plugins.size() == 3);  // with the shipped balancers
+  REQUIRE(config->plugins.size() == base::default_config().plugins.size() + 1);
   const base::PluginSection& mine = config->plugins.at("mine");
   CHECK(mine.path == "/opt/mine.so");
   CHECK(mine.sha256 == "ab");

@@ -110,6 +110,13 @@ TEST_CASE_METHOD(Fixture, "a plugin for which no thread can be started is refuse
   CHECK_THAT(refused->message, Catch::Contains("can't start a thread"));
 }
 
+TEST_CASE_METHOD(Fixture, "of two runtime drivers, neither is chosen silently") {
+  load({inside("one", "fake-sdk"), plugin_config("two", "fake-sdk", Isolation::process, "{}")});
+  const auto runtime = set->runtime();
+  REQUIRE_FALSE(runtime.has_value());
+  CHECK_THAT(runtime.error().message, Catch::Contains("both one and two"));
+}
+
 TEST_CASE_METHOD(Fixture, "the runtime client sends a request and returns a state") {
   load({inside("runtime", "fake-sdk")});
   REQUIRE(set->runtime().has_value());

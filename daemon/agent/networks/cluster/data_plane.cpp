@@ -50,7 +50,7 @@ DataPlane::~DataPlane() {
 Status DataPlane::usable() const {
   if (!configured()) {
     return fail(ErrorKind::unavailable,
-                "this node has no overlay driver; add [plugins.net-vxlan] to its configuration");
+                "this node has no overlay driver; enable [plugins.net-vxlan] in its configuration");
   }
   SKEP_TRY(drivers_.balancer());
   return {};

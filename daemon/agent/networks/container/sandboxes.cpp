@@ -296,7 +296,7 @@ Result<drivers::NetworkDriver*> Sandboxes::driver_of(const StoredEndpoint& endpo
   if (!endpoint.overlay()) return user_networks_.driver_of(endpoint.network);
   if (!has_resolver())
     return fail(ErrorKind::not_found,
-                "this node has no overlay driver; add [plugins.net-vxlan] to its configuration");
+                "this node has no overlay driver; enable [plugins.net-vxlan] in its configuration");
   return cluster_.network(*endpoint.overlay()).driver();
 }
 
