@@ -58,7 +58,9 @@ std::string node_text(const model::Node& node) {
 Checks::Checks(Machines& machines) : machines_(machines), nodes_(machines.count()) {
   machines.tap.answered = [this](size_t host, identity::Method method, Time sent_at) {
     std::optional<Time>& until = nodes_[host].excused_until;
-    if (method == identity::Method::heartbeat && until < sent_at) until.reset();
+    if (method != identity::Method::heartbeat) return;
+    if (until < sent_at) until.reset();
+    nodes_[host].heard_at = sent_at;
   };
   machines.tap.written = [this](const std::string& entry) {
     if (entry.size() > kClockStepBytesMax) return;
@@ -82,6 +84,12 @@ void Checks::excuse(size_t host, Time until) {
 void Checks::note_manager_start(size_t host, size_t managers) {
   restarted_[host] = index_;
   if (restarted_.size() > managers / 2) resumed_at_.reset();
+}
+
+void Checks::note_election() {
+  rows_->each_node([&](const store::Row<model::Node>& node) {
+    if (node->manager && node->is_shutting_down()) elected_after_shutdown_at_ = machines_.now();
+  });
 }
 
 void Checks::observe(size_t host, const store::Store& store) {
@@ -126,6 +134,11 @@ void Checks::check_evictions(const store::View& after) {
     if (!is_down(node) || is_down(before)) return;
     const size_t host = host_of(node->id);
     machines_.note(What::eviction, host, node->status.message);
+    // The former leader may answer heartbeats until it notices that it has been replaced.
+    const Time heard_at = nodes_[host].heard_at - std::chrono::seconds(5);
+    if (node->status.may_be_rebooting &&
+        (node->is_shutting_down() || elected_after_shutdown_at_ < heard_at))
+      fail(host_name(host) + " counts as rebooting, but wasn't silent since a manager's shutdown");
     if (after.totals().nodes == 2 && machines_.now() < last_worker_until_) return;
     if (!excused(host)) fail(host_name(host) + " is healthy, and was declared down");
   });

@@ -5,6 +5,8 @@
 //   - A healthy node is never declared down. A node is healthy unless a fault has hit the node
 //     itself or its way to the leader, and no heartbeat of it has been answered since that fault
 //     ended.
+//   - A node gets the long grace period of a reboot only if it has been silent since an election
+//     that followed a manager's shutdown.
 //   - A node gets only its own tasks, and the specs and networks of those.
 //   - It has a secret exactly while one of its tasks may still start or run with it.
 //   - A node's assignments never go back in time.
@@ -47,6 +49,8 @@ class Checks {
 
   // Call when the manager on `host` starts. `managers` is their number.
   void note_manager_start(size_t host, size_t managers);
+  // Call when a manager has begun to lead, after observe().
+  void note_election();
 
   // Call with what a node's session hands to its agent.
   void follows(size_t host, std::set<endpoints::Topic> topics);
@@ -61,6 +65,7 @@ class Checks {
  private:
   struct NodeRecord {
     std::optional<Time> excused_until;
+    Time heard_at{};                 // when it sent the last heartbeat that was answered
     std::set<model::TaskId> placed;  // every task that a committed row ever put on the node
     std::map<model::TaskId, model::Task> held;
     std::set<model::TaskId> dropped;
@@ -83,6 +88,8 @@ class Checks {
   // The managers that have applied no new entry since their start, with the last index at that time.
   std::map<size_t, uint64_t> restarted_;
   std::optional<Time> resumed_at_;  // the first commit since those managers were a majority
+  std::optional<Time>
+      elected_after_shutdown_at_;  // the last election while a manager was shut down
   Time committed_at_{};
   uint64_t index_ = 0;
   model::WallTime time_;                   // the leader's time, at the last entry

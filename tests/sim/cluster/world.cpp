@@ -97,6 +97,7 @@ void World::run_until(Time end) {
       const raft::Term term = manager->queue().member().raft().term();
       if (!manager->queue().leading() || term <= term_) continue;
       term_ = term;
+      checks_.note_election();
       ++result_.leaders;
     }
   }
