@@ -60,8 +60,7 @@ bool is_due_to_leave(const store::View& view, const model::Task& task);
 // This can happen while the task's node is down.
 bool has_lost_volume(const store::View& view, const model::Task& task);
 // Whether `user` must stop using the volume. It must if the volume's availability is `drain`, if
-// the volume is being removed or couldn't be created, or if its node's access to the volume was
-// revoked.
+// the volume is being removed or couldn't be created, or if its node has to give the volume up.
 bool is_displaced(const model::ClusterVolume& volume, const model::VolumeAttachment& attachment,
                   const model::VolumeUser& user);
 // Whether a placed task is about to be stopped because a cluster volume that it uses was deleted,

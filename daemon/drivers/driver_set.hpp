@@ -86,7 +86,8 @@ class DriverSet {
   DriverSet(const DriverSet&) = delete;
   DriverSet& operator=(const DriverSet&) = delete;
 
-  // The first driver with skep.runtime/1. The pointer is valid while the set lives.
+  // The driver with skep.runtime/1. The pointer is valid while the set lives. Errors: unavailable if
+  // there is none; conflict if there are several.
   Result<RuntimeDriver*> runtime();
   // The network driver whose plugin id or configured name is `id` ("net-bridge").
   Result<NetworkDriver*> network(std::string_view id);
