@@ -70,7 +70,8 @@ class Side:
         with open(place + "/skepd.toml", "w") as out:
             out.write(f'[plugins.runtime-containerd]\npath = "runtime-containerd.so"\n'
                       f'config.address = "{place}/no-containerd.sock"\n[plugins.net-bridge]\npath = "net-bridge.so"\n'
-                      f'config.bridge = "skep{number}"\nconfig.subnet = "172.30.{number}.0/24"\n')
+                      f'config.bridge = "skep{number}"\nconfig.subnet = "172.30.{number}.0/24"\n'
+                      '[plugins.net-vxlan]\nenabled = false\n')  # the daemons share one network namespace
         # Audit lines are written at any log level, and would bury the results.
         log = stack.enter_context(subprocess.Popen(["grep", "--line-buffered", "-vF", "[audit]"], stdin=subprocess.PIPE))
         stack.callback(log.terminate)  # skepd's helpers may hold the pipe open

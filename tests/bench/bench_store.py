@@ -91,7 +91,8 @@ class Skep:
                 out.write(f'hostname = "member{member}"\n[plugins.runtime-containerd]\n'
                           'path = "runtime-containerd.so"\n[plugins.runtime-containerd.config]\n'
                           f'address = "{place}/no-containerd.sock"\n[plugins.net-bridge]\npath = "net-bridge.so"\n'
-                          f'[plugins.net-bridge.config]\nbridge = "skep{member}"\nsubnet = "172.30.{member}.0/24"\n')
+                          f'[plugins.net-bridge.config]\nbridge = "skep{member}"\nsubnet = "172.30.{member}.0/24"\n'
+                          '[plugins.net-vxlan]\nenabled = false\n')  # the daemons share one network namespace
             self.daemons.append(subprocess.Popen(
                 [f"{BIN}/skepd", "--config", config, "--data-dir", place + "/data", "--run-dir", place + "/run",
                  "--log-level", "warning"], stdout=open(place + "/log", "w"), stderr=subprocess.STDOUT))

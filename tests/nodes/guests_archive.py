@@ -45,8 +45,7 @@ def test_an_upgrade_keeps_containers_and_other_drivers_and_prefers_programs_that
     one.put(DEBIAN / "usr/lib/x86_64-linux-gnu/libcjson.so.1", "/usr/lib/libcjson.so.1")
     one.put(DEBIAN / "usr/sbin/runc", "/usr/sbin/runc")
     one.put(DEBIAN / "lib/systemd/system/containerd.service", "/etc/systemd/system/containerd.service")
-    one.shell("""set -e; skep/bin/skepd --print-default-config >/etc/skep/skepd.toml
-        printf '[plugins.other]\npath = "other.so"\n' >>/etc/skep/skepd.toml
+    one.shell("""set -e; printf '[plugins.other]\npath = "other.so"\n' >>/etc/skep/skepd.toml
         chmod +x /usr/sbin/runc; cp skep/lib/skep/bundled/containerd* /usr/bin; systemctl start containerd""")
     container = one.container("web")
     process = one.inspect(container)["State"]["Pid"]
