@@ -92,13 +92,14 @@ class Sweeper {
   asio::awaitable<void> sweep() {
     if (tasks_.adoption_pending()) co_return;
     const Result<std::vector<drivers::ContainerState>> all = co_await node_.runtime.list();
-    sweep_folders(node_.options.data_dir + "/containers", remove_folder);
-    sweep_folders(secrets_folder(node_.options), remove_secret_files);
+    co_await sweep_folders(node_.options.data_dir + "/containers", remove_folder);
+    co_await sweep_folders(secrets_folder(node_.options), remove_secret_files);
     if (all) {
       std::set<std::string> orphans;
       for (const drivers::ContainerState& container : *all) {
+        const bool orphaned = co_await is_orphan(container.id);
         if (node_.owned.contains(container.id)) continue;
-        if (!is_orphan(container.id)) {
+        if (!orphaned) {
           base::log_warning("agent",
                             "a container is hidden because its record is damaged; to remove the "
                             "container, delete " +
@@ -113,7 +114,7 @@ class Sweeper {
         orphans.insert(container.id);
       }
       orphans_ = std::move(orphans);
-      sweep_folders(node_.options.data_dir + "/logs", remove_folder);
+      co_await sweep_folders(node_.options.data_dir + "/logs", remove_folder);
     }
     co_await node_.sandboxes.sweep();
     swept_.notify();
@@ -145,16 +146,30 @@ class Sweeper {
   // container. A standalone container is recorded in agent.db and in a backup file. If both records
   // are damaged, the container is missing from `owned`, but still holds a user's data. So a
   // container is never an orphan while its backup file may exist.
-  bool is_orphan(const std::string& id) const {
-    std::error_code unreadable;
-    return !node_.owned.contains(id) &&
-           !std::filesystem::exists(node_.db->standalone_copy_path(id), unreadable) && !unreadable;
+  asio::awaitable<bool> is_orphan(std::string id) const {
+    if (node_.owned.contains(id)) co_return false;
+    const auto absent = std::make_shared<bool>(false);
+    async::DiskQueue::Job look = [absent, path = node_.db->standalone_copy_path(id)] {
+      std::error_code unreadable;
+      *absent = !std::filesystem::exists(path, unreadable) && !unreadable;
+      return Status();
+    };
+    warn_on_error(co_await node_.db->disk().run(std::move(look)));
+    co_return *absent && !node_.owned.contains(id);
   }
 
   // Calls `remove` for each entry of `folder` whose name is the id of an orphaned container.
-  void sweep_folders(const std::string& folder, Status (*remove)(const std::string&)) const {
-    for (const std::filesystem::path& path : entries_of(folder)) {
-      if (is_orphan(path.filename().string())) warn_on_error(remove(path.string()));
+  asio::awaitable<void> sweep_folders(std::string folder,
+                                      Status (*remove)(const std::string&)) const {
+    const auto paths = std::make_shared<std::vector<std::filesystem::path>>();
+    async::DiskQueue::Job list = [paths, folder] {
+      *paths = entries_of(folder);
+      return Status();
+    };
+    warn_on_error(co_await node_.db->disk().run(std::move(list)));
+    for (const std::filesystem::path& path : *paths) {
+      const bool orphaned = co_await is_orphan(path.filename().string());
+      if (orphaned) warn_on_error(node_.db->disk().submit(std::bind_front(remove, path.string())));
     }
   }
 
@@ -195,12 +210,14 @@ class NodeAgent final : public Agent {
     background.start(sweeper_.sweep_volumes_forever());
     background.start(collector_.run());
     background.start(watch_free_space());
+    background.start(watch_for_hanging_disk());
     co_return Status();
   }
 
   asio::awaitable<void> stop() override {
     node_.background.cancel();
     co_await node_.background.done();
+    co_await node_.db->disk().caught_up();
   }
 
   bool has_tasks_to_move() const override { return agent::has_tasks_to_move(tasks_); }
@@ -294,6 +311,10 @@ class NodeAgent final : public Agent {
       node.error =
           "the disk that holds skep's data has no space or inodes left: remove containers, volumes "
           "or files there";
+    if (disk_hangs_) {
+      node.takes_no_tasks = true;
+      node.error = "the disk that holds skep's data doesn't answer";
+    }
     node_.sandboxes.ports().describe(node);
     if (runtime_lost_at_ && base::mono_time() - *runtime_lost_at_ >= kRuntimeOutageMax) {
       node.takes_no_tasks = true;
@@ -440,6 +461,15 @@ class NodeAgent final : public Agent {
     }
   }
 
+  // Stops the node from accepting tasks while its disk hangs, because they couldn't start.
+  asio::awaitable<void> watch_for_hanging_disk() {
+    while (true) {
+      const bool hangs = node_.db->disk().hangs();
+      if (std::exchange(disk_hangs_, hangs) != hangs) node_.options.description_changed();
+      co_await async::sleep_for(node_.options.disk_period);
+    }
+  }
+
   bool has_container_of(const std::string& image_id) const {
     return std::ranges::any_of(node_.table.list(),
                                [&](const auto& row) { return row->image_id == image_id; });
@@ -458,6 +488,7 @@ class NodeAgent final : public Agent {
   TaskSet tasks_;
   Sweeper sweeper_{node_, tasks_, copies_};
   bool out_of_space_ = false;  // data_dir has no room for a new container
+  bool disk_hangs_ = false;
   std::optional<base::MonoTime> runtime_lost_at_;
 };
 

@@ -206,6 +206,10 @@ Result<std::string> read_first_column(const Statement& row) {
   return std::string(row.bytes(0));
 }
 
+Result<int64_t> read_counter(const Statement& row) {
+  return static_cast<int64_t>(row.number(0));
+}
+
 // Converts a SQLite error. Callers shouldn't retry, so all but a full disk become `internal`.
 Error database_error(const Error& error) {
   const bool is_full = error.kind == ErrorKind::exhausted;
@@ -247,7 +251,17 @@ Result<std::unique_ptr<AgentDb>> AgentDb::open(const std::string& path) {
   SKEP_TRY(connection->take_over_checkpoints());  // keeps disk space reserved after skepd stops
   if (const Status reserved = connection->reserve_log(kReservedLogBytes); !reserved)
     base::log_info("agent", reserved.error().message);
-  return std::unique_ptr<AgentDb>(new AgentDb(std::move(*connection), path));
+  SKEP_TRY_ASSIGN(
+      const std::vector<int64_t> counters,
+      read_all(*connection, "SELECT value FROM counter WHERE name = 'generation'", read_counter));
+  std::unique_ptr<AgentDb> db(new AgentDb(std::move(*connection), path));
+  if (!counters.empty()) db->generation_ = counters.front();
+  return db;
+}
+
+storage::Connection& AgentDb::idle_connection() {
+  queue_.drain();
+  return connection_;
 }
 
 Result<std::unique_ptr<AgentDb>> AgentDb::open_and_repair(const std::string& path) {
@@ -309,6 +323,7 @@ Status AgentDb::merge_network_copies() {
   SKEP_TRY_ASSIGN(const auto copies, network_copies_.load());
   for (const auto& [id, copy] : copies)
     SKEP_TRY(write("INSERT OR IGNORE INTO network VALUES(?, ?)", Text{id}, Text{copy}));
+  networks_.reset();
   SKEP_TRY_ASSIGN(const std::vector<StoredNetwork> rows, networks());
   for (const StoredNetwork& row : rows) {
     if (needs_copy(row) && !copies.contains(row.id)) network_copies_.put(row.id, row_text(row));
@@ -317,6 +332,7 @@ Status AgentDb::merge_network_copies() {
 }
 
 boost::asio::awaitable<void> AgentDb::checkpoint(async::BlockingWork& disk) const {
+  co_await queue_.caught_up();
   std::function<Status()> work = [path = path_]() -> Status {
     Result<storage::Connection> connection = storage::Connection::open(path, kVfs);
     const Status done = connection ? connection->checkpoint() : fail(connection.error());
@@ -327,28 +343,33 @@ boost::asio::awaitable<void> AgentDb::checkpoint(async::BlockingWork& disk) cons
 }
 
 Result<std::vector<StoredTask>> AgentDb::tasks() {
-  return read_all(connection_, "SELECT id, task, spec, status, more FROM task ORDER BY id",
+  return read_all(idle_connection(), "SELECT id, task, spec, status, more FROM task ORDER BY id",
                   read_task);
 }
 
 Status AgentDb::put(const StoredTask& task) {
-  return write("INSERT OR REPLACE INTO task VALUES(?, ?, ?, ?, ?)",
-               Text{task.assigned.task.id.str()}, encoded<proto::Task>(task.assigned.task),
-               encoded<proto::TaskSpec>(*task.assigned.spec),
-               encoded<proto::TaskStatus>(task.status), Text{row_text(task)});
+  return queue_.submit([this, id = task.assigned.task.id.str(),
+                        assigned = encoded<proto::Task>(task.assigned.task),
+                        spec = encoded<proto::TaskSpec>(*task.assigned.spec),
+                        status = encoded<proto::TaskStatus>(task.status), more = row_text(task)] {
+    return write("INSERT OR REPLACE INTO task VALUES(?, ?, ?, ?, ?)", Text{id}, assigned, spec,
+                 status, Text{more});
+  });
 }
 
 Status AgentDb::put_status(model::TaskId id, const model::TaskStatus& status) {
-  return write("UPDATE task SET status = ? WHERE id = ?", encoded<proto::TaskStatus>(status),
-               Text{id.str()});
+  return queue_.submit([this, id, bytes = encoded<proto::TaskStatus>(status)] {
+    return write("UPDATE task SET status = ? WHERE id = ?", bytes, Text{id.str()});
+  });
 }
 
 Status AgentDb::remove(model::TaskId id) {
-  return write("DELETE FROM task WHERE id = ?", Text{id.str()});
+  return queue_.submit(
+      [this, id] { return write("DELETE FROM task WHERE id = ?", Text{id.str()}); });
 }
 
 Result<std::vector<StoredStandalone>> AgentDb::standalone_containers() {
-  return read_all(connection_, "SELECT id, spec, more FROM standalone ORDER BY id",
+  return read_all(idle_connection(), "SELECT id, spec, more FROM standalone ORDER BY id",
                   read_standalone);
 }
 
@@ -357,81 +378,90 @@ Status AgentDb::put(const StoredStandalone& standalone) {
   json fields = standalone;
   fields["revision"] = ++revision_;
   const std::string more = row_text(fields);
-  SKEP_TRY(write("INSERT OR REPLACE INTO standalone VALUES(?, ?, ?)", Text{standalone.record.id},
-                 spec, Text{more}));
-  // Also save the row to a backup file, but not in the stage `creating`, because a starting skepd
-  // removes containers in that stage. If a full disk prevented later updates of the file, restoring
-  // from it would remove a container that was fully created.
-  if (standalone.record.stage != StandaloneStage::creating)
-    standalone_copies_.put(standalone.record.id, more + "\n" + spec);
-  return {};
+  return queue_.submit([this, spec, more, id = standalone.record.id,
+                        stage = standalone.record.stage]() -> Status {
+    SKEP_TRY(
+        write("INSERT OR REPLACE INTO standalone VALUES(?, ?, ?)", Text{id}, spec, Text{more}));
+    // Also save the row to a backup file, but not in the stage `creating`, because a starting skepd
+    // removes containers in that stage. If a full disk prevented later updates of the file, restoring
+    // from it would remove a container that was fully created.
+    if (stage != StandaloneStage::creating) standalone_copies_.put(id, more + "\n" + spec);
+    return {};
+  });
 }
 
 Status AgentDb::remove_standalone(const std::string& id) {
-  SKEP_TRY(standalone_copies_.remove(id));
-  return write("DELETE FROM standalone WHERE id = ?", Text{id});
+  return queue_.submit([this, id]() -> Status {
+    SKEP_TRY(standalone_copies_.remove(id));
+    return write("DELETE FROM standalone WHERE id = ?", Text{id});
+  });
 }
 
 Result<std::vector<StoredNetwork>> AgentDb::networks() {
-  return read_all(connection_, "SELECT id, more FROM network ORDER BY id", read_network);
+  if (!networks_) {
+    SKEP_TRY_ASSIGN(const std::vector<StoredNetwork> rows,
+                    read_all(idle_connection(), "SELECT id, more FROM network", read_network));
+    networks_.emplace();
+    for (const StoredNetwork& row : rows) networks_->emplace(row.id, row);
+  }
+  std::vector<StoredNetwork> all;
+  for (const auto& [id, network] : *networks_) all.push_back(network);
+  return all;
 }
 
 Status AgentDb::put(const StoredNetwork& network) {
-  const std::string text = row_text(network);
-  SKEP_TRY(write("INSERT OR REPLACE INTO network VALUES(?, ?)", Text{network.id}, Text{text}));
-  if (needs_copy(network)) network_copies_.put(network.id, text);
-  return {};
+  const Status written = queue_.submit([this, network, text = row_text(network)]() -> Status {
+    SKEP_TRY(write("INSERT OR REPLACE INTO network VALUES(?, ?)", Text{network.id}, Text{text}));
+    if (needs_copy(network)) network_copies_.put(network.id, text);
+    return {};
+  });
+  if (written && networks_) networks_->insert_or_assign(network.id, network);
+  return written;
 }
 
 Status AgentDb::remove_network(const std::string& id) {
-  SKEP_TRY(network_copies_.remove(id));
-  return write("DELETE FROM network WHERE id = ?", Text{id});
+  const Status removed = queue_.submit([this, id]() -> Status {
+    SKEP_TRY(network_copies_.remove(id));
+    return write("DELETE FROM network WHERE id = ?", Text{id});
+  });
+  if (removed && networks_) networks_->erase(id);
+  return removed;
 }
 
 int64_t AgentDb::next_generation(int64_t above) {
   generation_ = std::max(generation_, above);
   if (generation_ < generation_reserved_) return ++generation_;
-  const Result<int64_t> reserved = reserve_generations();
-  if (!reserved) base::log_warning("agent", database_error(reserved.error()).message);
-  generation_reserved_ = reserved.value_or(generation_ + kGenerationBlock);
-  generation_ = generation_reserved_ - kGenerationBlock;
+  generation_reserved_ = generation_ + kGenerationBlock;
+  warn_on_error(queue_.submit([this, reserved = static_cast<uint64_t>(generation_reserved_)] {
+    return write("INSERT OR REPLACE INTO counter VALUES('generation', ?)", reserved);
+  }));
   return ++generation_;
 }
 
-Result<int64_t> AgentDb::reserve_generations() {
-  SKEP_TRY_ASSIGN(
-      Statement reserve,
-      connection_.prepare("INSERT INTO counter VALUES('generation', ?1 + ?2) ON CONFLICT(name)"
-                          " DO UPDATE SET value = max(value, ?1) + ?2 RETURNING value"));
-  reserve.bind(1, static_cast<uint64_t>(generation_));
-  reserve.bind(2, static_cast<uint64_t>(kGenerationBlock));
-  SKEP_TRY(reserve.next());
-  const auto reserved = static_cast<int64_t>(reserve.number(0));
-  SKEP_TRY(reserve.next());  // commits
-  return reserved;
-}
-
 Result<std::vector<StoredVolume>> AgentDb::volumes() {
-  return read_all(connection_, "SELECT name, more FROM volume ORDER BY name", read_volume);
+  return read_all(idle_connection(), "SELECT name, more FROM volume ORDER BY name", read_volume);
 }
 
 Status AgentDb::put(const StoredVolume& volume) {
-  return write("INSERT OR REPLACE INTO volume VALUES(?, ?)", Text{volume.name},
-               Text{row_text(volume)});
+  return queue_.submit([this, name = volume.name, text = row_text(volume)] {
+    return write("INSERT OR REPLACE INTO volume VALUES(?, ?)", Text{name}, Text{text});
+  });
 }
 
 Status AgentDb::remove_volume(const std::string& name) {
-  return write("DELETE FROM volume WHERE name = ?", Text{name});
+  return queue_.submit(
+      [this, name] { return write("DELETE FROM volume WHERE name = ?", Text{name}); });
 }
 
 Result<std::set<std::string>> AgentDb::volume_drivers() {
   SKEP_TRY_ASSIGN(const std::vector<std::string> names,
-                  read_all(connection_, "SELECT name FROM volume_driver", read_first_column));
+                  read_all(idle_connection(), "SELECT name FROM volume_driver", read_first_column));
   return std::set<std::string>(names.begin(), names.end());
 }
 
 Status AgentDb::put_volume_driver(const std::string& name) {
-  return write("INSERT OR REPLACE INTO volume_driver VALUES(?)", Text{name});
+  return queue_.submit(
+      [this, name] { return write("INSERT OR REPLACE INTO volume_driver VALUES(?)", Text{name}); });
 }
 
 // Returns the first line of a row's backup file. The checksum covers the format version, so a file

@@ -11,7 +11,9 @@
 // containers, bridges and the ingress network have second copies in the folder `records` beside it
 // (decision 0092).
 //
-// Calls run on the loop and block for tens of microseconds. Errors: internal, with SQLite's reason.
+// Call it on the loop. Each write is one DiskQueue::submit(), so it may still be pending when the
+// call returns: pass its result to disk().confirm() before an action that needs the row. Reads
+// block, and are meant for startup. Errors: internal, with SQLite's reason.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -28,6 +30,7 @@
 #include "daemon/agent/assignments.hpp"
 #include "daemon/agent/standalone/standalone_spec.hpp"
 #include "daemon/base/async/blocking_work.hpp"
+#include "daemon/base/async/disk_queue.hpp"
 #include "daemon/storage/file_system.hpp"
 #include "daemon/storage/sqlite_connection.hpp"
 
@@ -122,7 +125,7 @@ struct StoredVolume {
 // A second copy of the rows of agent.db that neither the managers nor a driver could give back.
 //
 // Each row is one small file with a checksum, so damage to one doesn't affect another. No call
-// waits for a flush: the database is what makes a row durable. Runs on the loop.
+// waits for a flush: the database is what makes a row durable. Calls block.
 class RowCopies {
  public:
   // `folder` holds the backup copies of one agent.db table: a file per row, named by the row's id.
@@ -156,6 +159,8 @@ class AgentDb {
   AgentDb(const AgentDb&) = delete;
   AgentDb& operator=(const AgentDb&) = delete;
 
+  // The queue of this database's writes. The agent uses it for its other small files too.
+  async::DiskQueue& disk() { return queue_; }
   // Checkpoints the write-ahead log into the database file and syncs it; a failure is logged. Uses
   // a separate connection on a thread of `disk`, so that AgentDb's other methods needn't wait.
   boost::asio::awaitable<void> checkpoint(async::BlockingWork& disk) const;
@@ -175,6 +180,7 @@ class AgentDb {
     return standalone_copies_.path(id);
   }
 
+  // Only the first call reads the file, so this may be called after startup too.
   Result<std::vector<StoredNetwork>> networks();
   Status put(const StoredNetwork& network);
   Status remove_network(const std::string& id);
@@ -200,7 +206,7 @@ class AgentDb {
   Status merge_network_copies();
   template <class... Values>
   Status write(std::string_view sql, const Values&... values);
-  Result<int64_t> reserve_generations();  // returns the highest reserved generation
+  storage::Connection& idle_connection();  // blocks until no write is pending
 
   storage::Connection connection_;
   std::string path_;
@@ -209,8 +215,10 @@ class AgentDb {
   // The highest revision given to any standalone container. A container is stored both as a row and
   // in a backup file, and the revision tells which of the two is newer.
   uint64_t revision_ = 0;
-  int64_t generation_ = 0;           // last used
-  int64_t generation_reserved_ = 0;  // persisted in the file
+  int64_t generation_ = 0;                                        // last used
+  int64_t generation_reserved_ = 0;                               // persisted in the file
+  std::optional<std::map<std::string, StoredNetwork>> networks_;  // by id, once they were read
+  async::DiskQueue queue_;  // last, so that its jobs end before the connection closes
 };
 
 }  // namespace skep::agent

@@ -5,5 +5,5 @@ if(CMAKE_CXX_FLAGS MATCHES "-fsanitize=")
   target_compile_definitions(skep_base PRIVATE SKEP_SANITIZED)
 endif()
 set(SKEP_HEADERS leader)
-skep_library(skep_async SOURCES async/blocking_work.cpp async/coroutine_group.cpp async/signal.cpp async/spawn.cpp
+skep_library(skep_async SOURCES async/blocking_work.cpp async/disk_queue.cpp async/coroutine_group.cpp async/signal.cpp async/spawn.cpp
   LINK skep_model Threads::Threads PRIVATE_LINK skep_base)

@@ -70,10 +70,14 @@ asio::awaitable<Status> ContainerController::prefetch() {
 
 asio::awaitable<Status> ContainerController::prepare_steps() {
   shared_.stored.intended = true;
-  SKEP_CO_TRY(shared_.owner.save_container());
+  // If the disk hangs for this long, a task is rejected, so that another node can run it.
+  constexpr std::chrono::seconds kDiskWaitMax{30};
+  const async::DiskQueue& disk = node_.db->disk();
+  SKEP_CO_TRY(
+      co_await disk.confirm(shared_.owner.save_container(), base::mono_time() + kDiskWaitMax));
   shared_.mounts.clear();
   SKEP_CO_TRY(co_await prepare_from(0));
-  co_return shared_.owner.save_container();
+  co_return co_await disk.confirm(shared_.owner.save_container());
 }
 
 asio::awaitable<Status> ContainerController::create() {
@@ -112,6 +116,7 @@ asio::awaitable<Status> ContainerController::prepare_from(size_t step) {
 }
 
 asio::awaitable<Result<int64_t>> ContainerController::start() {
+  co_await node_.db->disk().caught_up();  // the next skepd must know that it may have started
   co_await node_.stdio.before_start(id_);
   const Result<drivers::StartedContainer> started = co_await node_.runtime.start(id_);
   if (!started) {
@@ -160,6 +165,8 @@ asio::awaitable<Status> ContainerController::stop(std::string signal,
 }
 
 asio::awaitable<Status> ContainerController::undo(Undo extent) {
+  // The runtime forgets how the container ended, so that must be recorded first.
+  if (extent >= Undo::release) co_await node_.db->disk().caught_up();
   if (extent < Undo::remove) co_return co_await undo_from(0, extent);
   if (stored().intended) {
     const Status removed = co_await node_.runtime.remove(id_, /*force=*/true);

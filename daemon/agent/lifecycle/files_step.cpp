@@ -23,7 +23,9 @@ class FilesStep final : public ContainerStep {
     const ContainerFiles files{container_files_folder(container_.node.options, config.id)};
     const ResolvConf resolv =
         task_resolv_conf(config.spec, read_node_resolver(sandboxes.has_resolver()));
-    SKEP_CO_TRY(write_container_files(files, config.spec, container_hostname(config), resolv.text));
+    async::DiskQueue::Job write = std::bind_front(write_container_files, files, config.spec,
+                                                  container_hostname(config), resolv.text);
+    SKEP_CO_TRY(co_await container_.node.db->disk().run(std::move(write)));
     if (container_.create_only || !resolv.uses_resolver || !config.network_of.empty())
       co_return Status();
     co_return sandboxes.use_resolver(config.sandbox);
@@ -45,11 +47,20 @@ class FilesStep final : public ContainerStep {
   }
 
   std::string warning() const override {
-    const std::string problem =
-        read_log_problem(container_log_folder(container_.node.options, container_.config.id));
-    container_.has_log_problem = !problem.empty();
-    return problem.empty() ? "" : "log driver: " + problem;
+    async::DiskQueue& disk = container_.node.db->disk();
+    const auto fresh = std::make_shared<std::string>();
+    const std::string logs = container_log_folder(container_.node.options, container_.config.id);
+    const auto read = [fresh, logs] {
+      *fresh = read_log_problem(logs);
+      return Status();
+    };
+    if (!disk.is_behind() && disk.submit(read) && !disk.is_behind()) problem_ = *fresh;
+    container_.has_log_problem = !problem_.empty();
+    return problem_.empty() ? "" : "log driver: " + problem_;
   }
+
+ private:
+  mutable std::string problem_;  // the log driver's, as of the last read that was on time
 };
 
 }  // namespace

@@ -52,8 +52,10 @@ class NetworkStep final : public ContainerStep {
       co_return co_await container_.node.disk.run(std::move(copy));
     }
     const Endpoints& endpoints = container_.stored.endpoints;
-    co_return rewrite_hosts(files, config.spec.container, container_hostname(config),
-                            own_address(config.spec, endpoints), endpoints.front().gateway);
+    async::DiskQueue::Job write =
+        std::bind_front(rewrite_hosts, files, config.spec.container, container_hostname(config),
+                        own_address(config.spec, endpoints), endpoints.front().gateway);
+    co_return co_await container_.node.db->disk().run(std::move(write));
   }
 
   asio::awaitable<Status> undo(Undo extent) override {

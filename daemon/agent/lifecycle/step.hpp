@@ -43,7 +43,7 @@ class ContainerOwner {
   virtual ImageNeed image_need() const = 0;
   // The container's secrets and configs, with their data. Temporary errors are retried.
   virtual Result<std::vector<SecretFile>> secret_files() const = 0;
-  // Writes the StoredContainer to disk. Errors: internal.
+  // Writes the StoredContainer to agent.db, where the write may be pending. Errors: internal.
   virtual Status save_container() = 0;
   // Fills in the fields of a new ContainerTable entry that only this ContainerOwner knows.
   virtual void complete_row(Container&) const {}

@@ -263,7 +263,7 @@ asio::awaitable<Status> StandaloneContainer::update(std::function<Status(Standal
     wanted.record.stage = StandaloneStage::idle;
   // Save the new spec before applying its limits to the running container. In the other order, a
   // failed save would leave the container with a limit that can't be taken back.
-  SKEP_CO_TRY(node_.db->put(wanted));
+  SKEP_CO_TRY(co_await node_.db->disk().confirm(node_.db->put(wanted)));
   if (has_process() && spec.task != record().spec.task) {
     drivers::ContainerRequest limits;
     limits.id = record().id;
@@ -308,7 +308,7 @@ asio::awaitable<Status> StandaloneContainer::set_networks(model::TaskSpec wanted
     SKEP_CO_TRY_ASSIGN(stored_.container.endpoints, changed);
   }
   stored_.record.spec.task = std::move(wanted);
-  SKEP_CO_TRY(enter(record().stage));
+  SKEP_CO_TRY(co_await node_.db->disk().confirm(enter(record().stage)));
   const bool moved = own_address(record().spec.task, stored_.container.endpoints) != address;
   const Status written = has_process() && moved ? write_network_files() : Status();
   const bool connected = address.empty() || stored_.container.endpoints.size() > endpoints;
@@ -340,9 +340,11 @@ Status StandaloneContainer::write_network_files() {
   const std::string hostname = container_hostname(config);
   const ResolvConf resolv =
       task_resolv_conf(config.spec, read_node_resolver(node_.sandboxes.has_resolver()));
-  SKEP_TRY(write_container_files(files, config.spec, hostname, resolv.text));
-  return rewrite_hosts(files, config.spec.container, hostname, own_address(config.spec, endpoints),
-                       endpoints.front().gateway);
+  return node_.db->disk().submit([=, spec = config.spec]() -> Status {
+    SKEP_TRY(write_container_files(files, spec, hostname, resolv.text));
+    return rewrite_hosts(files, spec.container, hostname, own_address(spec, endpoints),
+                         endpoints.front().gateway);
+  });
 }
 
 Status StandaloneContainer::rename(std::string name) {
@@ -368,7 +370,7 @@ asio::awaitable<Status> StandaloneContainer::settle() {
   if (record().stage != StandaloneStage::removing) co_return co_await release();
   container_.reconfigure(standalone_config(record()));
   SKEP_CO_TRY(co_await container_.undo(Undo::remove));
-  SKEP_CO_TRY(node_.db->remove_standalone(record().id));
+  SKEP_CO_TRY(co_await node_.db->disk().confirm(node_.db->remove_standalone(record().id)));
   gone_ = true;
   co_return Status();
 }
@@ -441,7 +443,8 @@ asio::awaitable<Status> StandaloneContainer::release() {
 asio::awaitable<Status> StandaloneContainer::halt(Stop how) {
   stored_.record.stopped_by_user = true;
   if (has_process()) {
-    enter_or_warn(record().stage);  // a container that has filled the disk must stop too
+    enter_or_warn(record().stage);          // a container that has filled the disk must stop too
+    co_await node_.db->disk().caught_up();  // or the next skepd might restart the container
     SKEP_CO_TRY(co_await container_.stop(std::move(how.signal), how.grace));
     if (!container_.exit())
       co_return fail(ErrorKind::unavailable, "the runtime hasn't reported the container's exit");

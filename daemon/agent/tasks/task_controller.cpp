@@ -655,7 +655,7 @@ asio::awaitable<void> TaskController::erase() {
 asio::awaitable<Status> TaskController::erase_once() {
   if (stored_.status.state <= TaskState::running) SKEP_CO_TRY(co_await drain_and_stop());
   SKEP_CO_TRY(co_await container_.undo(Undo::remove));
-  SKEP_CO_TRY(node_.db->remove(id()));
+  SKEP_CO_TRY(co_await node_.db->disk().confirm(node_.db->remove(id())));
   erased_ = true;
   co_return Status();
 }

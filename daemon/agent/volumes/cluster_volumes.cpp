@@ -101,7 +101,7 @@ asio::awaitable<Result<model::VolumeReport>> ClusterVolumes::perform(
                      VolumeStage::made,
                      volume.handle};
     row.cluster = true;
-    SKEP_CO_TRY(table_.keep(std::move(row)));
+    SKEP_CO_TRY(co_await table_.commit(std::move(row)));
   }
   SKEP_CO_TRY_ASSIGN(model::VolumeReport report, co_await call_driver(**owner, volume, step));
   if (unstages && is_ours) {
@@ -169,12 +169,12 @@ asio::awaitable<Result<model::VolumeReport>> ClusterVolumes::call_and_confirm(
     Driver& driver, const model::ClusterVolume& volume, model::VolumeStep step) {
   StoredVolume row = table_.at(volume.spec.name);
   row.labels[kUnconfirmedStageLabel] = "";
-  SKEP_CO_TRY(table_.keep(row));
+  SKEP_CO_TRY(co_await table_.commit(row));
   SKEP_CO_TRY_ASSIGN(const model::VolumeReport report,
                      co_await driver.named.driver->perform(volume, step));
   SKEP_CO_TRY(co_await confirm_attachment(volume.spec.name));
   row.labels.erase(kUnconfirmedStageLabel);
-  SKEP_CO_TRY(table_.keep(std::move(row)));
+  SKEP_CO_TRY(co_await table_.commit(std::move(row)));
   co_return report;
 }
 

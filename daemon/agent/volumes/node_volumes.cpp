@@ -187,7 +187,7 @@ asio::awaitable<Result<StoredVolume>> NodeVolumes::ensure(VolumeSpec wish, std::
   }
   StoredVolume row{name, chosen->named.name, wish.options, wish.labels, options_.clock()};
   row.owner = std::move(owner);
-  SKEP_CO_TRY(table_.keep(std::move(row)));
+  SKEP_CO_TRY(co_await table_.commit(std::move(row)));
   SKEP_CO_TRY(co_await make(name, *chosen, Attempt::first));
   co_return table_.at(name);
 }
@@ -254,7 +254,7 @@ asio::awaitable<Status> NodeVolumes::destroy(std::string name, Driver& driver, b
   StoredVolume row = table_.at(name);
   const VolumeStage before = row.stage;
   row.stage = VolumeStage::leaving;
-  SKEP_CO_TRY(table_.keep(row));
+  SKEP_CO_TRY(co_await table_.commit(row));
   Status gone = co_await driver.named.driver->remove(name, row.handle, force);
   if (!gone && outcome_unknown(gone.error().kind)) {
     const Result<drivers::Volume> known = co_await driver.named.driver->get(name);
@@ -309,7 +309,7 @@ asio::awaitable<Result<PublishedVolume>> NodeVolumes::publish(std::string contai
   }
   SKEP_CO_TRY_ASSIGN(Driver * owner, drivers_.find(row.driver));
   if (row.holders.insert(container).second) {
-    SKEP_CO_TRY(table_.keep(row));
+    SKEP_CO_TRY(co_await table_.commit(row));
     arriving_.emplace(name, container);
   }
   drivers::PublishVolume holding = publish_request_of(row, container);
@@ -489,7 +489,7 @@ asio::awaitable<Status> NodeVolumes::relabel(std::string name, model::Labels lab
   StoredVolume row = table_.at(name);
   if (row.labels == labels) co_return Status();
   row.labels = std::move(labels);
-  SKEP_CO_TRY(table_.keep(std::move(row)));
+  SKEP_CO_TRY(co_await table_.commit(std::move(row)));
   co_await table_.to_disk();
   co_return Status();
 }

@@ -43,13 +43,17 @@ class VolumeTable {
   }
   bool is_locked(const std::string& name) const { return locks_.is_held(name); }
 
-  // Persists the row and updates it in memory. If the write fails, nothing changes.
+  // Persists the row and updates it in memory. If the write fails, nothing changes. Use it before
+  // an action that needs the row. Requires: the caller holds the volume's lock.
+  asio::awaitable<Status> commit(StoredVolume row) {
+    SKEP_CO_TRY(co_await db_.disk().confirm(db_.put(row)));
+    remember(std::move(row));
+    co_return Status();
+  }
+  // Like commit(), but doesn't wait for a slow disk. Use it to record what has already happened.
   Status keep(StoredVolume row) {
     SKEP_TRY(db_.put(row));
-    const std::string name = row.name;
-    unwritten_.erase(name);
-    rows_.insert_or_assign(name, std::move(row));
-    if (on_kept) on_kept(name);
+    remember(std::move(row));
     return {};
   }
   // Stores the row. Unlike keep(), updates it in memory even if the database write fails;
@@ -57,6 +61,7 @@ class VolumeTable {
   void correct(StoredVolume row) {
     rows_.insert_or_assign(row.name, row);
     const Status kept = keep(row);
+    if (db_.disk().is_behind()) unwritten_.insert(row.name);  // the write may yet fail
     if (kept) return;
     base::log_error("agent", "volume " + row.name + ": " + kept.error().message);
     unwritten_.insert(row.name);
@@ -76,6 +81,13 @@ class VolumeTable {
   std::function<void(const std::string& name)> on_kept;  // called after each write of a row
 
  private:
+  void remember(StoredVolume row) {
+    const std::string name = row.name;
+    unwritten_.erase(name);
+    rows_.insert_or_assign(name, std::move(row));
+    if (on_kept) on_kept(name);
+  }
+
   AgentDb& db_;
   async::BlockingWork& disk_;
   async::NameLocks locks_;

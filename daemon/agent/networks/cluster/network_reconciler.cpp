@@ -377,7 +377,8 @@ asio::awaitable<Status> NetworkReconciler::create() {
   present_ = true;
   // Record a new network in agent.db before the driver creates it. Skip that write for a network
   // that is already recorded, so that it can still be set up when the disk is full.
-  if (stored_.handle.empty()) SKEP_CO_TRY(context_.db.put(stored_));
+  if (stored_.handle.empty())
+    SKEP_CO_TRY(co_await context_.db.disk().confirm(context_.db.put(stored_)));
   drivers::NetworkDriver& own = *driver().value();
   SKEP_CO_TRY_ASSIGN(const drivers::CreatedNetwork made, co_await own.create(std::move(request)));
   if (stored_.handle != made.handle || stored_.maker != own.identity()) {

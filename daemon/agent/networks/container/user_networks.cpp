@@ -9,6 +9,7 @@
 #include "core/base/text.hpp"
 #include "core/rules/networks.hpp"
 #include "core/rules/validate.hpp"
+#include "daemon/agent/errors.hpp"
 #include "daemon/agent/identity_text.hpp"
 #include "daemon/agent/networks/local_network.hpp"
 #include "daemon/drivers/balancer_driver.hpp"
@@ -169,7 +170,9 @@ asio::awaitable<Result<std::string>> UserNetworks::create(model::NetworkSpec spe
   SKEP_CO_TRY_ASSIGN(const drivers::CreatedNetwork made, co_await driver->create(request));
   network.handle = made.handle;
   network.gateway = made.gateway;
-  if (const Status stored = db_.put(network); !stored) {
+  const Status stored = co_await db_.disk().confirm(db_.put(network));
+  if (!stored) {
+    warn_on_error(db_.remove_network(network.id));  // it is listed if the write failed late
     SKEP_CO_TRY(co_await driver->remove(network.id));
     co_return fail(stored.error());
   }
@@ -181,7 +184,7 @@ asio::awaitable<Status> UserNetworks::remove(std::string id) {
   const async::NameLocks::Guard lock = co_await locks_.hold(kNetworksLock);
   if (!networks_.contains(id)) co_return no_local_network(id);
   if (const auto driver = driver_of(id)) SKEP_CO_TRY(co_await (*driver)->remove(id));
-  SKEP_CO_TRY(db_.remove_network(id));
+  SKEP_CO_TRY(co_await db_.disk().confirm(db_.remove_network(id)));
   networks_.erase(id);
   co_return Status();
 }
