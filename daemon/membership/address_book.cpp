@@ -94,19 +94,34 @@ Result<MembershipFile> first_manager_addresses(const std::string& listen_address
 }
 
 Result<std::optional<MembershipFile>> AddressBook::read() const {
+  disk_.drain();
   restore_from_spare(path_);
   SKEP_TRY_ASSIGN(std::optional<MembershipFile> addresses, load_membership(path_));
   if (addresses) update_spare(path_);
   return addresses;
 }
 
-Status AddressBook::write(const MembershipFile& addresses) const {
+Status AddressBook::write(const MembershipFile& addresses) {
   SKEP_TRY(save_membership(path_, addresses));
+  written_generation_ = addresses.generation.value;
   update_spare(path_);
   return {};
 }
 
-void AddressBook::remove() const {
+void AddressBook::save_soon() {
+  const Status saved = disk_.submit(std::bind_front(&AddressBook::write, this, current_));
+  if (!saved) base::log_warning("node", "saving the addresses: " + saved.error().message);
+}
+
+Status AddressBook::save_generation(raft::Generation generation) {
+  current_.generation = generation;
+  if (written_generation_ != generation.value && !disk_.is_behind()) save_soon();
+  if (written_generation_ == generation.value) return {};
+  return fail(ErrorKind::unavailable, "the managers' new generation isn't saved yet");
+}
+
+void AddressBook::remove() {
+  disk_.drain();
   remove_spare(path_);
   std::error_code error;
   std::filesystem::remove(path_, error);
@@ -115,8 +130,8 @@ void AddressBook::remove() const {
 
 void AddressBook::note() {
   const auto before = current_.interfaces;
-  Status noted = note_interfaces(current_);
-  if (noted && current_.interfaces != before) noted = save();
+  const Status noted = note_interfaces(current_);
+  if (noted && current_.interfaces != before) save_soon();
   if (!noted) base::log_warning("node", "noting this node's interfaces: " + noted.error().message);
 }
 
@@ -128,12 +143,12 @@ bool AddressBook::follow() {
   }
   for (const auto& [address, interface] : current_.interfaces)
     base::log_info("node", "this node's address on " + interface + " is now " + address);
-  const Status saved = save();
-  if (!saved) base::log_warning("node", "saving this node's address: " + saved.error().message);
+  save_soon();
   return true;
 }
 
 Status AddressBook::commit(MembershipFile addresses) {
+  disk_.drain();
   SKEP_TRY(write(addresses));
   set(std::move(addresses));
   return {};

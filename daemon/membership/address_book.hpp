@@ -1,7 +1,8 @@
 // This node's addresses and those of the managers: the in-memory copy of membership.json.
 //
 // Changing and saving are separate calls, because `swarm init` needs the addresses before the
-// cluster exists, when they must not be saved yet. File operations block.
+// cluster exists, when they must not be saved yet. File operations block, unless
+// they say otherwise.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -14,6 +15,7 @@
 
 #include "core/base/result.hpp"
 #include "daemon/agent/session/session.hpp"
+#include "daemon/base/async/disk_queue.hpp"
 
 namespace skep::membership {
 
@@ -47,8 +49,9 @@ Result<MembershipFile> first_manager_addresses(const std::string& listen_address
 
 class AddressBook {
  public:
-  explicit AddressBook(const std::filesystem::path& data_dir)
-      : path_(data_dir / "membership.json") {}
+  // `disk` must be drained before this object is destroyed.
+  AddressBook(const std::filesystem::path& data_dir, async::DiskQueue& disk)
+      : path_(data_dir / "membership.json"), disk_(disk) {}
 
   // These methods use only the in-memory copy, not the file.
   const MembershipFile& get() const { return current_; }
@@ -60,22 +63,28 @@ class AddressBook {
   // These file operations leave the in-memory copy unchanged. remove() logs a failure.
   const std::string& path() const { return path_; }
   Result<std::optional<MembershipFile>> read() const;
-  Status save() const { return write(current_); }
-  void remove() const;
+  Status save() { return commit(current_); }
+  void remove();
+  // Like save(), but doesn't wait for a slow disk. A failure is only logged.
+  void save_soon();
+  // Adopts the generation. Errors: unavailable until it is on the disk, so call it again.
+  Status save_generation(raft::Generation generation);
 
   // Saves `addresses` to the file, and updates the in-memory copy only if that succeeded.
   Status commit(MembershipFile addresses);
 
   // note() records which network interface has each of the node's addresses. follow() adopts an
   // interface's new address, as after DHCP, and returns whether anything changed. Both save their
-  // changes, which blocks. A failed save is only logged, since skepd calls both again at startup.
+  // changes with save_soon(). A failure does no harm, since skepd calls both again at startup.
   void note();
   bool follow();
 
  private:
-  Status write(const MembershipFile& addresses) const;
+  Status write(const MembershipFile& addresses);
 
   std::string path_;
+  async::DiskQueue& disk_;
+  std::atomic<uint64_t> written_generation_ = 0;
   MembershipFile current_;
 };
 

@@ -53,6 +53,16 @@ Result<std::optional<StoredCredentials>> Keyring::load_credentials() const {
 }
 
 Status Keyring::save_credentials(const pki::NodeCredentials& credentials) const {
+  disk_.drain();
+  return write_credentials(credentials);
+}
+
+boost::asio::awaitable<Status> Keyring::save_in_background(
+    const pki::NodeCredentials& credentials) const {
+  return disk_.run([copy = *this, credentials] { return copy.write_credentials(credentials); });
+}
+
+Status Keyring::write_credentials(const pki::NodeCredentials& credentials) const {
   const bool plain = credentials.identity.role == model::NodeRole::worker ||
                      std::count(keys_.begin(), keys_.end(), std::nullopt) != 0;
   std::vector<std::string> sealed;
@@ -81,6 +91,7 @@ Result<pki::NodeCredentials> Keyring::reissue_credentials(const LockKey& key) co
 }
 
 void Keyring::remove_credentials() const {
+  disk_.drain();
   const auto files = storage::machine_files();
   Status marked = files->touch(outside_path_);
   if (marked) marked = files->sync_folder(storage::folder_of(outside_path_));

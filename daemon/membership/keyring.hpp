@@ -1,7 +1,8 @@
 // The node's TLS credentials on disk, and the unlock keys that encrypt them in a locked swarm.
 //
 // Unlock keys exist in memory only. There is one, except during a key change; swarm_lock.hpp
-// explains the order that makes a change crash safe. File operations block.
+// explains the order that makes a change crash safe. File operations block, unless
+// they say otherwise.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -10,6 +11,7 @@
 #include <string>
 #include <vector>
 
+#include "daemon/base/async/disk_queue.hpp"
 #include "daemon/membership/state.hpp"
 #include "daemon/storage/key_file.hpp"
 
@@ -19,8 +21,10 @@ using LockKey = std::optional<storage::UnlockKey>;  // none: not locked
 
 class Keyring {
  public:
-  explicit Keyring(const std::filesystem::path& data_dir)
-      : pki_dir_(data_dir / "pki"),
+  // `disk` must outlive this object.
+  Keyring(const std::filesystem::path& data_dir, async::DiskQueue& disk)
+      : disk_(disk),
+        pki_dir_(data_dir / "pki"),
         log_key_path_(data_dir / "raft.key"),
         outside_path_(data_dir / "no-cluster") {}
 
@@ -50,6 +54,10 @@ class Keyring {
   // key for each entry of keys(), so that any one unlock key is enough to read it. A worker's TLS
   // key is never encrypted.
   Status save_credentials(const pki::NodeCredentials& credentials) const;
+  // Like save_credentials(), but doesn't block the loop. Uses the keys as they are at the call.
+  boost::asio::awaitable<Status> save_in_background(const pki::NodeCredentials& credentials) const;
+  // The queue that orders the changes to the credentials and to raft.copy.
+  async::DiskQueue& disk() const { return disk_; }
   // Replaces a manager's lost credentials, using the root CA in its raft log. `key` unlocks the
   // log, which must not be in use. Errors: those of manager::credentials_from_log() and the disk.
   Result<pki::NodeCredentials> reissue_credentials(const LockKey& key) const;
@@ -67,6 +75,9 @@ class Keyring {
                                       const storage::UnlockKey& key) const;
 
  private:
+  Status write_credentials(const pki::NodeCredentials& credentials) const;
+
+  async::DiskQueue& disk_;
   std::string pki_dir_;
   std::string log_key_path_;
   std::string outside_path_;

@@ -16,8 +16,8 @@ Node::Node(asio::io_context& loop, base::Config config)
     : config_(std::move(config)),
       background_(loop.get_executor()),
       loops_{ReconcileLoop(loop.get_executor()), ReconcileLoop(loop.get_executor())},
-      addresses_(config_.data_dir),
-      keyring_(config_.data_dir),
+      addresses_(config_.data_dir, disk_),
+      keyring_(config_.data_dir, disk_),
       host_(loop.get_executor(), config_, host_events()),
       manager_(loop, config_.data_dir, state_, addresses_, keyring_, loops_),
       session_(loop.get_executor(), state_, addresses_, keyring_, host_, manager_, loops_),
@@ -31,7 +31,9 @@ Node::Node(asio::io_context& loop, base::Config config)
       control_(state_, addresses_, host_, manager_, session_, lifecycle_, lock_, recovery_,
                stored_images_) {}
 
-Node::~Node() = default;
+Node::~Node() {
+  disk_.drain();  // its jobs use addresses_
+}
 
 TaskHost::Events Node::host_events() {
   TaskHost::Events events;
@@ -74,6 +76,7 @@ asio::awaitable<void> Node::stop() {
   co_await host_.agent().stop();
   if (manager_.running()) manager_->stop();
   co_await host_.driver_set().shutdown();
+  co_await disk_.caught_up();
 }
 
 }  // namespace skep::membership

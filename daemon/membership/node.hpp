@@ -66,6 +66,7 @@ class Node {
   async::CoroutineGroup background_;
   ReconcileLoops loops_;
   State state_;
+  async::DiskQueue disk_;  // for membership.json, pki/ and raft.copy
   AddressBook addresses_;
   Keyring keyring_;
   TaskHost host_;

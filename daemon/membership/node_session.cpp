@@ -44,6 +44,7 @@ void NodeSession::start(pki::NodeCredentials credentials,
                         std::vector<agent::ManagerAddress> managers) {
   if (session_) host_.agent().set_managed(false);  // a session that is replaced reports no end
   state_.become_member(credentials);
+  ++starts_;
   loops_.lock.wake();
   agent::SessionOptions options;
   options.credentials = std::move(credentials);
@@ -273,23 +274,18 @@ void NodeSession::managers_changed(std::vector<agent::ManagerAddress> managers) 
     // List this node under its advertised address: its loopback address is useless elsewhere.
     if (known.node == state_.identity().node) known.address = addresses_.get().advertise_address;
   }
-  // The leader comes first, so each election changes the order. Don't save that: the event loop
-  // would wait for the disk just when the new leader expects a heartbeat, and a starting skepd dials
-  // the managers in random order anyway.
+  // The leader comes first, so each election changes the order. Don't save that: a starting
+  // skepd dials the managers in random order anyway.
   const bool are_the_same = std::ranges::is_permutation(managers, addresses_.get().managers);
   addresses_.set_managers(std::move(managers));
-  if (are_the_same) return;
-  const Status saved = addresses_.save();
-  if (!saved) {
-    base::log_warning("node", "saving the managers' addresses: " + saved.error().message);
-  }
+  if (!are_the_same) addresses_.save_soon();
 }
 
 void NodeSession::spread_changed(std::chrono::milliseconds spread) {
   MembershipFile updated = addresses_.get();
   updated.spread = spread;
-  const Status saved = addresses_.commit(std::move(updated));
-  if (!saved) base::log_warning("node", "saving the cluster's timing: " + saved.error().message);
+  addresses_.set(std::move(updated));
+  addresses_.save_soon();
 }
 
 Status NodeSession::generation_changed(raft::Generation generation) {
@@ -300,26 +296,30 @@ Status NodeSession::generation_changed(raft::Generation generation) {
   if (manager_.running() && raft::ordinal(manager_->generation()) < raft::ordinal(generation)) {
     manager_.supersede(generation);
   }
-  MembershipFile updated = addresses_.get();
-  updated.generation = generation;
-  return addresses_.commit(std::move(updated));
+  return addresses_.save_generation(generation);
 }
 
 // Switches to the credentials `fresh`. Saves them first, so that a crash can't lose credentials
 // that we have already reported to the managers.
-Status NodeSession::certificate_changed(const pki::NodeCredentials& fresh) {
+asio::awaitable<Status> NodeSession::certificate_changed(pki::NodeCredentials fresh) {
   // A promoted node must encrypt its new key from the first write. Once it has a raft log,
   // SwarmLock follows the cluster's unlock key.
   if (state_.identity().role == model::NodeRole::worker && !keyring_.has_log_key())
-    SKEP_TRY(keyring_.take_key_of(fresh));
-  SKEP_TRY(keyring_.save_credentials(fresh));
-  if (manager_.running()) SKEP_TRY(manager_->set_credentials(fresh));
+    SKEP_CO_TRY(keyring_.take_key_of(fresh));
+  const uint64_t starts = starts_;
+  state_.member()->next = fresh;
+  const Status saved = co_await keyring_.save_in_background(fresh);
+  if (!state_.member() || starts != starts_)
+    co_return fail(ErrorKind::cancelled, "the session has ended");
+  state_.member()->next.reset();
+  SKEP_CO_TRY(saved);
+  if (manager_.running()) SKEP_CO_TRY(manager_->set_credentials(fresh));
   const bool renewed = state_.credentials().certificate_pem != fresh.certificate_pem;
   base::log_info("node", renewed ? "this node has a new certificate"
                                  : "this node now trusts a new set of root certificates");
   state_.member()->credentials = fresh;
   loops_.role.wake();
-  return {};
+  co_return Status();
 }
 
 }  // namespace skep::membership

@@ -91,7 +91,7 @@ class NodeSession {
   void managers_changed(std::vector<agent::ManagerAddress> managers);
   void spread_changed(std::chrono::milliseconds spread);
   Status generation_changed(raft::Generation generation);
-  Status certificate_changed(const pki::NodeCredentials& fresh);
+  asio::awaitable<Status> certificate_changed(pki::NodeCredentials fresh);
 
   asio::any_io_executor loop_;
   State& state_;
@@ -102,6 +102,7 @@ class NodeSession {
   ReconcileLoops& loops_;
   async::Signal answered_;  // a manager accepted or rejected the node
   transport::TunnelHandler tunnel_handler_;
+  uint64_t starts_ = 0;  // counts the calls of start()
   bool stopped_ = false;
   bool shutting_down_ = false;
   std::unique_ptr<agent::AgentSession> session_;

@@ -141,10 +141,10 @@ asio::awaitable<Status> RoleKeeper::join_group() {
 // locked with that key before anything is written to it.
 Status RoleKeeper::start_on_new_log(const Admission& admission) {
   keyring_.add_key(admission.unlock_key);
-  SKEP_TRY(keyring_.save_credentials(state_.credentials()));
+  SKEP_TRY(keyring_.save_credentials(state_.member()->newest()));
   SKEP_TRY(manager_.replace_log(admission.member, admission.generation));
   keyring_.set_key(admission.unlock_key);
-  SKEP_TRY(keyring_.save_credentials(state_.credentials()));
+  SKEP_TRY(keyring_.save_credentials(state_.member()->newest()));
   SKEP_TRY(manager_.start(state_.credentials()));
   base::log_info("node",
                  "joining the managers as raft member " + std::to_string(admission.member.value));

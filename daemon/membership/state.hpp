@@ -36,6 +36,10 @@ struct Member {
   pki::NodeCredentials credentials;
   std::optional<model::Node> row;  // this node's, as last sent by the managers
   bool was_connected = false;      // a session was established since joining or resuming
+  std::optional<pki::NodeCredentials> next{};  // replace `credentials` once they are saved
+
+  // The credentials to save again with other unlock keys, so that a renewal isn't overwritten.
+  const pki::NodeCredentials& newest() const { return next ? *next : credentials; }
 };
 
 class State {

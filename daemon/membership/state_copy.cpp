@@ -1,5 +1,5 @@
 // Periodically backs up the cluster's state to raft.copy. A thread writes a temporary file. The
-// event loop renames it, because only it knows whether the unlock key has changed meanwhile.
+// event loop orders its renaming, because only it knows whether the unlock key has changed.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/membership/state_copy.hpp"
 
@@ -77,12 +77,19 @@ bool StateCopy::has_clusters_key() const {
 asio::awaitable<Status> StateCopy::update() {
   if (!has_clusters_key()) co_return Status();
   const std::string path = manager_.copy_path();
+  const auto size = std::make_shared<std::optional<uint64_t>>();
+  async::DiskQueue::Job measure = [size, path] {
+    std::error_code missing;
+    *size = std::filesystem::file_size(path, missing);
+    if (missing) size->reset();
+    return Status();
+  };
+  SKEP_CO_TRY(co_await keyring_.disk().run(std::move(measure)));
+  if (!has_clusters_key()) co_return Status();
   const uint64_t index = manager_.store()->applied_index();
-  std::error_code missing;
-  uint64_t bytes = std::filesystem::file_size(path, missing);
-  if (missing) bytes = 0;
+  const uint64_t bytes = size->value_or(0);
   const auto due = copied_at_ + kCopyPause + std::chrono::seconds(bytes / kCopyBytesPerSecond);
-  if (!missing && (index == copied_index_ || base::mono_now() < due)) co_return Status();
+  if (size->has_value() && (index == copied_index_ || base::mono_now() < due)) co_return Status();
 
   const uint64_t start = manager_.starts();
   const std::optional<std::string> passphrase = keyring_.passphrase();
@@ -92,16 +99,23 @@ asio::awaitable<Status> StateCopy::update() {
                       archive_of(manager_, passphrase, ArchiveWriter::Passphrase::random));
   if (!disk_) disk_.emplace();
   const Status written = co_await disk_->run(std::move(write));
-  const auto files = storage::machine_files();
   if (!written || !has_clusters_key() || manager_.starts() != start ||
       keyring_.passphrase() != passphrase) {
-    SKEP_CO_TRY(files->remove(temporary));
+    async::DiskQueue::Job discard = [temporary] {
+      return storage::machine_files()->remove(temporary);
+    };
+    SKEP_CO_TRY(co_await disk_->run(std::move(discard)));
     co_return written;
   }
   // Freeing the old copy's blocks is slow. Keep it open across the rename, so that they are freed
-  // when the disk thread closes it, and not here on the event loop.
-  const auto old = std::make_shared<Result<std::unique_ptr<storage::File>>>(files->open(path));
-  SKEP_CO_TRY(files->rename(temporary, path));
+  // when the disk thread closes it, and not while the event loop waits.
+  const auto old = std::make_shared<Result<std::unique_ptr<storage::File>>>();
+  async::DiskQueue::Job replace = [old, temporary, path] {
+    const auto files = storage::machine_files();
+    *old = files->open(path);
+    return files->rename(temporary, path);
+  };
+  SKEP_CO_TRY(co_await keyring_.disk().run(std::move(replace)));
   copied_index_ = index;
   copied_at_ = base::mono_now();
   std::function<Status()> finish = [old, path] {

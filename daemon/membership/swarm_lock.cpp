@@ -89,26 +89,36 @@ bool SwarmLock::in_sync() const {
 }
 
 asio::awaitable<Status> SwarmLock::change_key(LockKey wanted) {
+  // The node may be demoted or leave the cluster during each wait below. The code for those cases
+  // deals with the key files itself, so don't touch them here.
+  const uint64_t start = manager_.starts();
+  const auto is_obsolete = [this, start] {
+    return !manager_.running() || manager_.starts() != start || !state_.member();
+  };
+  synced_start_ = 0;
   const bool changes = !keyring_.has_only(wanted);
   if (changes) {
     // Delete raft.copy, the backup of the cluster's state, because it is encrypted with the old
     // unlock key. The class StateCopy will write a new backup.
-    for (const char* suffix : {"", ".tmp"})
-      SKEP_CO_TRY(storage::machine_files()->remove(manager_.copy_path() + suffix));
+    async::DiskQueue::Job remove_copy = [path = manager_.copy_path()]() -> Status {
+      SKEP_TRY(storage::machine_files()->remove(path));
+      return storage::machine_files()->remove(path + ".tmp");
+    };
+    SKEP_CO_TRY(co_await keyring_.disk().run(std::move(remove_copy)));
+    if (is_obsolete()) co_return Status{};
     keyring_.add_key(wanted);
-    SKEP_CO_TRY(keyring_.save_credentials(state_.credentials()));
+    SKEP_CO_TRY(co_await keyring_.save_in_background(state_.member()->newest()));
+    if (is_obsolete()) co_return Status{};
   }
-  const uint64_t start = manager_.starts();
   const Status sealed = co_await manager_->set_unlock_key(wanted);
-  // The node may have been demoted or have left the cluster during the wait above. The code for
-  // those cases deals with the key files itself, so don't touch them here.
-  if (!manager_.running() || manager_.starts() != start || !state_.member()) co_return Status{};
+  if (is_obsolete()) co_return Status{};
   SKEP_CO_TRY(sealed);
   keyring_.set_key(wanted);
   // Save the TLS key (node.pem) again even if the unlock key seems unchanged. skepd may have
   // crashed during an earlier change, when the raft log's keys (raft.key) were already encrypted
   // with the new unlock key, but node.pem wasn't yet.
-  if (changes || wanted) SKEP_CO_TRY(keyring_.save_credentials(state_.credentials()));
+  if (changes || wanted)
+    SKEP_CO_TRY(co_await keyring_.save_in_background(state_.member()->newest()));
   synced_start_ = start;
   if (changes) {
     base::log_info("node", wanted ? "this manager's disk is sealed with the swarm's unlock key"

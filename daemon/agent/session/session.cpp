@@ -89,6 +89,7 @@ class AgentSession::State : public std::enable_shared_from_this<State> {
     base::MonoTime renewed = began;    // when the last answered heartbeat was sent
     model::NodeTrust told;             // the trust last reported to this manager
     model::NodeDescription described;  // the last one that this manager was sent
+    std::string roots_pem;             // announced by this manager, and not yet adopted
     std::optional<Error> reason;       // why this side closed it
     bool redial = false;               // it was closed to open a new session at the same manager
 
@@ -148,7 +149,8 @@ class AgentSession::State : public std::enable_shared_from_this<State> {
   asio::awaitable<Status> renew_expired(std::string address);
   transport::ClientOptions client_options() const;
   void open_tunnel(const rpc::TunnelOrder& order);
-  Status adopt(pki::NodeCredentials fresh);
+  asio::awaitable<Status> adopt(pki::NodeCredentials fresh);
+  asio::awaitable<void> adopt_roots(std::string roots_pem);
   void take_trust(const LinkPtr& link, const rpc::SessionItem& item);
   model::NodeTrust trust() const {
     return {options.credentials.root_pem, options.credentials.issuer,
@@ -194,6 +196,7 @@ class AgentSession::State : public std::enable_shared_from_this<State> {
   base::MonoTime next_dial;
   bool started = false;
   bool renewing = false;  // an expired certificate is being renewed
+  bool saving = false;    // new credentials are being saved
   bool stopped = false;
   bool hurry = false;       // dial next without a delay
   bool redirected = false;  // the last dial followed a redirect without a delay
@@ -267,7 +270,7 @@ asio::awaitable<void> AgentSession::State::attempt(std::string address) {
   } else if (!stopped && !current && role == options.credentials.identity.role) {
     link = attempts[address] = std::make_shared<Link>(loop, std::move(*client), address);
     Error reason = co_await serve(link);
-    if (reason.kind == ErrorKind::denied && !stopped && !current &&
+    if (reason.kind == ErrorKind::denied && !stopped && !current && !saving &&
         key == options.credentials.identity.key_digest && !std::exchange(renewing, true)) {
       const Status renewed = co_await async::catching(renew_expired(address));
       renewing = false;
@@ -404,24 +407,34 @@ Status AgentSession::State::check_generation(const LinkPtr& link, raft::Generati
 
 void AgentSession::State::take_trust(const LinkPtr& link, const rpc::SessionItem& item) {
   if (item.has_wanted_issuer()) plan.wanted_issuer = codec::decode(item.wanted_issuer()).value();
-  const pki::NodeCredentials& mine = options.credentials;
-  if (!item.roots_pem().empty() && item.roots_pem() != mine.root_pem) {
-    Result<pki::NodeCredentials> fresh =
-        pki::check_credentials(item.roots_pem(), mine.certificate_pem, mine.key_pem);
-    const Status taken = fresh ? adopt(std::move(*fresh)) : fail(fresh.error());
-    if (!taken) {
-      warn("can't adopt the cluster's current root certificates: " + taken.error().message);
-      plan.renewal.want("the cluster's root certificates have changed",
-                        plan.now());  // renewal fetches them
-    }
-  }
+  if (!item.roots_pem().empty()) link->roots_pem = item.roots_pem();
   std::uniform_int_distribution<uint32_t> draw(0, item.renew_within_ms());
   plan.compare_with_wanted(milliseconds(draw(random)));
   link->renewal_wake.notify();
 }
 
+asio::awaitable<void> AgentSession::State::adopt_roots(std::string roots_pem) {
+  const pki::NodeCredentials& mine = options.credentials;
+  if (roots_pem == mine.root_pem) co_return;
+  Result<pki::NodeCredentials> fresh =
+      pki::check_credentials(roots_pem, mine.certificate_pem, mine.key_pem);
+  Status taken = fresh ? Status() : fail(fresh.error());
+  if (fresh) taken = co_await adopt(std::move(*fresh));
+  if (taken) co_return;
+  warn("can't adopt the cluster's current root certificates: " + taken.error().message);
+  plan.renewal.want("the cluster's root certificates have changed", plan.now());  // fetches them
+}
+
 asio::awaitable<void> AgentSession::State::renewals(LinkPtr link) {
   while (link->open()) {
+    if (saving) {  // begun on an earlier link
+      co_await link->renewal_wake.changed();
+      continue;
+    }
+    if (!link->roots_pem.empty()) {
+      co_await adopt_roots(std::exchange(link->roots_pem, ""));
+      continue;
+    }
     const model::Nanoseconds left = plan.renewal.due() - plan.now();
     if (left.count() > 0) {
       co_await link->renewal_wake.changed_within(
@@ -462,15 +475,20 @@ asio::awaitable<Status> AgentSession::State::renew(RpcClient& client, std::strin
       fresh->identity.cluster != options.credentials.identity.cluster) {
     co_return fail(ErrorKind::invalid, "the manager signed a certificate of another node");
   }
-  co_return adopt(std::move(*fresh));
+  co_return co_await adopt(std::move(*fresh));
 }
 
-Status AgentSession::State::adopt(pki::NodeCredentials fresh) {
-  // The callback may stop this session, which is why `stopped` is checked afterwards.
-  if (events.certificate_changed) SKEP_TRY(events.certificate_changed(fresh));
+asio::awaitable<Status> AgentSession::State::adopt(pki::NodeCredentials fresh) {
+  if (std::exchange(saving, true))
+    co_return fail(ErrorKind::busy, "other credentials are still being saved");
+  Status saved;
+  if (events.certificate_changed && !stopped) saved = co_await events.certificate_changed(fresh);
+  saving = false;
+  if (current) current->renewal_wake.notify();
+  SKEP_CO_TRY(saved);
   const pki::NodeCredentials before = std::exchange(options.credentials, std::move(fresh));
   tls = std::make_shared<transport::TlsCache>();
-  if (stopped) return {};
+  if (stopped) co_return Status();
   const pki::NodeCredentials& mine = options.credentials;
   if (mine.certificate_pem != before.certificate_pem) plan.start_over();
   if (mine.identity.role != before.identity.role) {
@@ -478,7 +496,7 @@ Status AgentSession::State::adopt(pki::NodeCredentials fresh) {
   } else if (current) {
     current->beat_wake.notify();  // notifies the manager
   }
-  return {};
+  co_return Status();
 }
 
 // Handles a manager's reply that it isn't the leader. The reply lists the leader first, so dial

@@ -100,7 +100,7 @@ struct SessionEvents {
   // Receives the list of managers when it changes. The callback should persist it.
   std::function<void(const std::vector<ManagerAddress>&)> on_managers;
   // Called when the managers report a higher generation number, which means that their raft group
-  // was replaced by force. The callback must persist the number before it returns.
+  // was replaced by force. The callback must fail unless the number is persisted.
   std::function<Status(raft::Generation)> on_generation;
   // Called when the managers change the "spread": the interval over which a large cluster's nodes
   // stagger their reconnects. The callback should persist it, because after a power cut all nodes
@@ -112,7 +112,8 @@ struct SessionEvents {
   std::function<void(const Error&)> on_refused;
   // Called when the certificate or the trusted roots change. Must persist them and pass them to the
   // node's listeners. On error the old credentials stay in use and the change is retried later.
-  std::function<Status(const pki::NodeCredentials&)> certificate_changed;
+  // The session goes on meanwhile, and makes one such call at a time.
+  std::function<asio::awaitable<Status>(pki::NodeCredentials)> certificate_changed;
   // Receives one-sentence warnings about problems that don't end the session.
   transport::Log warn;
   // Called when the session is established (true) or lost (with the reason).

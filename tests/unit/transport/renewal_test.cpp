@@ -124,10 +124,11 @@ struct RenewalStage {
     options.pause_max = std::chrono::milliseconds(20);
     options.clock = [this] { return now; };
     agent::SessionEvents events;
-    events.certificate_changed = [this](const pki::NodeCredentials& fresh) -> Status {
-      if (full_disk) return fail(ErrorKind::exhausted, "no space left");
+    events.certificate_changed =
+        [this](pki::NodeCredentials fresh) -> boost::asio::awaitable<Status> {
+      if (full_disk) co_return fail(ErrorKind::exhausted, "no space left");
       stored.push_back(fresh);
-      return {};
+      co_return Status();
     };
     events.warn = [this](std::string_view line) { warnings.emplace_back(line); };
     events.on_refused = [this](const Error& why) { refusals.push_back(why); };
