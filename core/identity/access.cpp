@@ -19,6 +19,7 @@ constexpr uint32_t kSessionRequest = 128 * 1024;
 // lists the raft group's members. It also applies to pieces of image blobs.
 constexpr uint32_t kChunk = 256 * 1024 + 64 * 1024;
 constexpr uint32_t kImageKeys = 1024 * 1024;    // of some 5000 images
+constexpr uint32_t kTaskIds = 64 * 1024;        // of some 3500 tasks
 constexpr uint32_t kTunnelMessage = 65 * 1024;  // one piece, and its ticket
 
 }  // namespace
@@ -28,6 +29,7 @@ const std::vector<MethodInfo>& all_methods() {
       {Method::get_root, "GetRoot", Access::anyone, kSmall, kCertificate},
       {Method::issue_certificate, "IssueCertificate", Access::anyone, kCertificate, kCertificate},
       {Method::certificate_status, "CertificateStatus", Access::anyone, kSmall, kCertificate},
+      {Method::locked, "Locked", Access::anyone, kTaskIds, kSmall},
       {Method::session, "Session", Access::worker, kSessionRequest, kLarge},
       {Method::heartbeat, "Heartbeat", Access::worker, kCertificate, kSmall},
       {Method::assignments, "Assignments", Access::worker, kSmall, kLarge},

@@ -20,6 +20,7 @@ enum class Method : uint16_t {
   get_root = 1,
   issue_certificate = 2,
   certificate_status = 3,
+  locked = 4,
   session = 10,
   heartbeat = 11,
   assignments = 12,

@@ -51,7 +51,8 @@ bool from_base36(std::string_view text, std::span<uint8_t> bytes) {
 }
 
 // The volatile accumulator keeps the compiler from leaving the loop early.
-bool equal_in_constant_time(std::span<const uint8_t> a, std::span<const uint8_t> b) {
+template <class Bytes>
+bool equal_in_constant_time(const Bytes& a, const Bytes& b) {
   volatile uint8_t difference = 0;
   for (size_t i = 0; i < a.size(); ++i) {
     difference = static_cast<uint8_t>(difference | (a[i] ^ b[i]));
@@ -97,6 +98,10 @@ Result<JoinToken> parse_join_token(std::string_view text) {
     return malformed("its secret isn't a number in base 36 (0-9, a-z)");
   }
   return token;
+}
+
+bool same_secret(std::string_view a, std::string_view b) {
+  return a.size() == b.size() && equal_in_constant_time(a, b);
 }
 
 bool same_token(const JoinToken& a, const JoinToken& b) {

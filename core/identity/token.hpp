@@ -36,6 +36,8 @@ struct JoinToken {
 // the token's secret.
 Result<JoinToken> parse_join_token(std::string_view text);
 
+// Compares two secrets in a time that depends only on their lengths.
+bool same_secret(std::string_view a, std::string_view b);
 // Compares digest and secret in constant time.
 bool same_token(const JoinToken& a, const JoinToken& b);
 

@@ -87,6 +87,9 @@ struct NodeDescription {
   // Changes when the machine boots, but not when only skepd restarts. It tells the leader of a power
   // cut that no manager was there to notice. 0: unknown.
   uint64_t boot_id = 0;
+  // A secret that lasts until the machine reboots. A locked manager shows it in place of its
+  // certificate to keep its lease (requests::node_locked()). The API never shows it.
+  std::string presence_token{};
   bool operator==(const NodeDescription&) const = default;
 };
 

@@ -179,6 +179,8 @@ struct NodeStatus {
   // The node is down, and has been silent since a shutdown of managers left the cluster without a
   // leader. It may have shut down too, when there was no leader to tell.
   bool may_be_rebooting = false;
+  // The node is a manager that waits for its unlock key. It stays ready until `away_until` at most.
+  bool locked = false;
   bool operator==(const NodeStatus&) const = default;
 };
 

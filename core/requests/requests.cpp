@@ -556,6 +556,31 @@ void node_away(store::Draft& draft, model::NodeId id, model::WallTime until) {
   draft.put(updated);
 }
 
+Status node_locked(store::Draft& draft, model::NodeId id, const std::set<model::TaskId>& running,
+                   model::WallTime now) {
+  constexpr std::chrono::minutes kLockedMax{10};
+  SKEP_TRY_ASSIGN(model::Node node, copy_of_node(draft, id));
+  bool may_wait = node.is_ready() && !node.is_shutting_down() &&
+                  (!node.status.locked || now < node.status.away_until);
+  draft.each_task_of_node(id, [&](const store::Row<model::Task>& task) {
+    if (task->ended() || task->status.state < TaskState::assigned ||
+        task->desired == TaskState::remove)
+      return;
+    may_wait &=
+        task->wanted() && task->status.state == TaskState::running && running.contains(task->id);
+  });
+  if (!may_wait)
+    return fail(ErrorKind::precondition, "the leader no longer waits for this locked manager");
+  if (node.status.locked) return {};
+  node.status.locked = true;
+  node.status.away_until = now + kLockedMax;
+  node.description.takes_no_tasks = true;
+  node.status.message = node.description.error =
+      "it is locked: run `skep swarm unlock` on it, or its tasks move within 10 minutes";
+  draft.put(node);
+  return {};
+}
+
 void node_silent(store::Draft& draft, model::NodeId id, model::WallTime now,
                  model::WallTime away_until) {
   const store::Row<model::Node> node = draft.node(id);

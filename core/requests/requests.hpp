@@ -9,6 +9,7 @@
 #pragma once
 
 #include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -101,6 +102,12 @@ Status node_renewed(store::Draft& draft, model::NodeId id, model::WallTime certi
 // Records that the node's skepd has shut down cleanly, so that this leader and any later leader
 // count the node as alive until `until`. Does nothing for an unknown node.
 void node_away(store::Draft& draft, model::NodeId id, model::WallTime until);
+// Records that a manager waits for its unlock key, and still runs the tasks `running`. It then gets
+// no new tasks. On success the caller renews the node's lease. Errors: not_found; precondition if
+// the node is down, has been locked for ten minutes, or has a task that has failed or must start or
+// stop. A locked node can't deal with such a task, so its lease must end.
+Status node_locked(store::Draft& draft, model::NodeId id, const std::set<model::TaskId>& running,
+                   model::WallTime now);
 // Marks the node DOWN because its heartbeats timed out at `now`. The node may still be running its
 // tasks, so tasks that store data are replaced only after a grace period in which the node can
 // return. If `away_until` is set, no task is replaced before that time. Does nothing if the node is

@@ -111,12 +111,15 @@ class Assessment {
       return "no leader";
     }
     const size_t reachable = managers - lost.size();
+    const char* remedy = view_.cluster() && view_.cluster()->spec.auto_lock_managers
+                             ? "start it and run `skep swarm unlock` on it"
+                             : "start it again";
     for (const store::Row<model::Node>& node : lost)
       add(Check::quorum, *node, "is unreachable as a manager",
-          fmt::format("{0}start it again, or if it is lost for good, run `skep node demote {1}` "
+          fmt::format("{0}{2}, or if it is lost for good, run `skep node demote {1}` "
                       "and `skep node rm {1}`, and add another manager",
                       reachable <= majority ? "if one more fails, the quorum is lost; " : "",
-                      name_of(*node)));
+                      name_of(*node), remedy));
     return name_of(*leader) + " leads; " + share(reachable, managers, "managers reachable") +
            (managers == 2 ? "; if either fails, the quorum is lost, so add a third" : "");
   }

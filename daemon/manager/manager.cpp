@@ -73,6 +73,7 @@ void add_routes(transport::RpcServer& server, CertificateAuthority& authority,
   unary(Method::status, dispatcher, &Dispatcher::status);
   unary(Method::overlay_endpoints, dispatcher, &Dispatcher::overlay_endpoints);
   unary(Method::away, dispatcher, &Dispatcher::away);
+  unary(Method::locked, dispatcher, &Dispatcher::locked);
   unary(Method::leave, dispatcher, &Dispatcher::leave);
   unary(Method::wanted_images, dispatcher, &Dispatcher::wanted_images);
 

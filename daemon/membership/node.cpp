@@ -53,6 +53,8 @@ asio::awaitable<Status> Node::start() {
   background_.start(role_keeper_.run());
   background_.start(session_.follow_addresses());
   background_.start(lock_.run());
+  for (const agent::ManagerAddress& manager : addresses_.get().managers)
+    background_.start(session_.announce_lock(manager));
   background_.start(state_copy_.run());
   stored_images_.start();
   co_return Status{};

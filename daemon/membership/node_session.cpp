@@ -8,6 +8,7 @@
 
 #include "core/base/text.hpp"
 #include "core/dispatcher/timing.hpp"
+#include "core/model/codec/common.hpp"
 #include "core/raft/forced_group.hpp"
 #include "core/rules/networks.hpp"
 #include "daemon/agent/session/session.hpp"
@@ -16,6 +17,7 @@
 #include "daemon/base/log.hpp"
 #include "daemon/base/random_ids.hpp"
 #include "daemon/transport/node_rpc.pb.h"
+#include "daemon/transport/rpc_client.hpp"
 
 namespace skep::membership {
 namespace {
@@ -86,6 +88,33 @@ asio::awaitable<void> NodeSession::follow_addresses() {
   while (!stopped_) {
     if (state_.member() && !state_.entering() && !state_.leaving()) restart_if_moved();
     co_await async::sleep_for(kAddressPeriod);
+  }
+}
+
+asio::awaitable<void> NodeSession::announce_lock(agent::ManagerAddress manager) {
+  if (!state_.locked() || manager.node == state_.identity().node) co_return;
+  transport::ClientOptions dial;
+  dial.root_pem =
+      std::visit([](const auto& own) { return own.root_pem; }, state_.locked()->credentials);
+  if (dial.root_pem.empty()) co_return;  // the credentials were lost
+  dial.cluster = state_.identity().cluster;
+  rpc::LockedRequest request;
+  request.set_node(codec::encode_id(state_.identity().node));
+  request.set_token(host_.description().presence_token);
+  while (state_.locked() && !stopped_) {
+    request.clear_running();
+    for (const agent::TaskReport& task : host_.agent().reports()) {
+      if (task.status.state == model::TaskState::running && !task.status.unhealthy)
+        request.add_running(codec::encode_id(task.id));
+    }
+    const auto client = co_await transport::RpcClient::connect(loop_, manager.address, dial);
+    Result<std::string> answer;
+    if (!client) answer = fail(client.error());
+    if (client)
+      answer = co_await (*client)->call(transport::Method::locked, request.SerializeAsString(),
+                                        dispatcher::kBeatDeadlineMin);
+    if (!answer) base::log_debug("session", manager.address + ": " + answer.error().message);
+    co_await async::sleep_for(dispatcher::Timing().beat);
   }
 }
 

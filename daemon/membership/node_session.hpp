@@ -42,6 +42,9 @@ class NodeSession {
   // that was given no address needs none of this: its session breaks, and the leader sees the next
   // session come from the new address.
   asio::awaitable<void> follow_addresses();
+  // While this manager is locked, and so has no session, keeps telling `manager` which tasks still
+  // run here. If that one leads, it renews this node's lease (decision 0011).
+  asio::awaitable<void> announce_lock(agent::ManagerAddress manager);
   bool is_open() const { return session_ != nullptr; }
   bool connected() const { return session_ && session_->connected(); }
   // Fails with conflict if the managers refused the address at which this node asked to receive

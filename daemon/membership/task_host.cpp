@@ -20,6 +20,7 @@
 #include "core/rules/mounts.hpp"
 #include "core/rules/networks.hpp"
 #include "daemon/agent/agent.hpp"
+#include "daemon/agent/identity_text.hpp"
 #include "daemon/agent/networks/kernel_tables.hpp"
 #include "daemon/base/async/sleep.hpp"
 #include "daemon/base/clock.hpp"
@@ -53,6 +54,18 @@ bool is_volume_adapter(std::string_view id) {
   return id == drivers::kDockerVolumeBridge || id == "volume-csi";
 }
 
+// Reads or creates NodeDescription::presence_token. The run folder is in memory, so the token
+// outlives skepd, as the containers do, but neither a rebooted machine nor a stolen disk has it.
+Result<std::string> presence_token_in(const std::string& run_dir) {
+  const std::string path = run_dir + "/presence-token";
+  std::string token = os::read_or_empty(path);
+  if (!token.empty()) return token;
+  SKEP_TRY_ASSIGN(token, agent::random_hex_id());
+  if (const auto saved = os::replace_file(path, token, {.sync = false}); !saved)
+    base::log_warning("node", saved.error().message());
+  return token;
+}
+
 std::string machine_hostname() {
   std::array<char, 256> name{};
   if (gethostname(name.data(), name.size() - 1) != 0) return "localhost";
@@ -83,6 +96,7 @@ TaskHost::TaskHost(asio::any_io_executor loop, const base::Config& config, Event
 asio::awaitable<Status> TaskHost::start() {
   const std::string name_file = std::filesystem::path(config_.data_dir) / "node-name";
   SKEP_CO_TRY_ASSIGN(name_, persistent_name(name_file, hostname_));
+  SKEP_CO_TRY_ASSIGN(presence_token_, presence_token_in(config_.run_dir));
   SKEP_CO_TRY(co_await start_drivers());
   co_await discover_volume_plugins();
   co_return co_await start_agent();
@@ -348,6 +362,7 @@ model::NodeDescription TaskHost::description() const {
   model::NodeDescription description = agent_->description(std::move(plugins));
   description.boot_id = boot_id_;
   description.error += (description.error.empty() || errors.empty() ? "" : "; ") + errors;
+  description.presence_token = presence_token_;
   if (!has_runtime) description.takes_no_tasks = true;
   description.resources.generic = model::parse_node_resources(config_.generic_resources).value();
   for (const auto& [key, value] : config_.engine_labels) description.engine_labels[key] = value;

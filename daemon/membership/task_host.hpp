@@ -74,6 +74,7 @@ class TaskHost {
   std::string hostname_;  // current display name
   std::string name_;      // the name that drivers use; see persistent_name()
   uint64_t boot_id_ = 0;  // for NodeDescription::boot_id
+  std::string presence_token_;
   bool stopping_ = false;
   async::Signal drivers_changed_;
   std::set<std::string> docker_plugins_;  // found so far, even if their driver couldn't be added

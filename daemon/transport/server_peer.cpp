@@ -23,6 +23,7 @@ constexpr bool same_number(rpc::Method wire, Method ours) {
 static_assert(same_number(rpc::METHOD_GET_ROOT, Method::get_root) &&
               same_number(rpc::METHOD_ISSUE_CERTIFICATE, Method::issue_certificate) &&
               same_number(rpc::METHOD_CERTIFICATE_STATUS, Method::certificate_status) &&
+              same_number(rpc::METHOD_LOCKED, Method::locked) &&
               same_number(rpc::METHOD_SESSION, Method::session) &&
               same_number(rpc::METHOD_HEARTBEAT, Method::heartbeat) &&
               same_number(rpc::METHOD_ASSIGNMENTS, Method::assignments) &&

@@ -221,6 +221,7 @@ void fields(auto& visit, Is<model::NodeDescription> auto& value) {
   SKEP_FIELD(standalone_volumes);
   SKEP_FIELD(shutting_down);
   SKEP_FIELD(boot_id);
+  SKEP_FIELD(presence_token);
   SKEP_FIELD(data_path);
   SKEP_FIELD(clear_tunnel);
   SKEP_FIELD(encrypted_tunnel);
@@ -235,6 +236,7 @@ void fields(auto& visit, Is<model::NodeStatus> auto& value) {
   SKEP_FIELD_AS(away_until, away_until_unix_ns);
   SKEP_FIELD_AS(down_since, down_since_unix_ns);
   SKEP_FIELD(may_be_rebooting);
+  SKEP_FIELD(locked);
 }
 
 void fields(auto& visit, Is<model::ManagerStatus> auto& value) {

@@ -17,6 +17,7 @@
 
 #include "core/base/printable.hpp"
 #include "core/identity/expiry.hpp"
+#include "core/identity/token.hpp"
 #include "core/images/removal.hpp"
 #include "core/model/codec/codec.hpp"
 #include "core/model/codec/common.hpp"
@@ -434,6 +435,32 @@ asio::awaitable<Result<std::string>> Dispatcher::away(transport::Caller caller,
   };
   SKEP_CO_TRY(co_await queue_.submit(std::move(note)));
   co_return rpc::AwayReply().SerializeAsString();
+}
+
+asio::awaitable<Result<std::string>> Dispatcher::locked(transport::Caller, std::string payload) {
+  if (!queue_.leading()) co_return fail(ErrorKind::unavailable, "this manager is not the leader");
+  SKEP_CO_TRY_ASSIGN(const auto request, parse_request<rpc::LockedRequest>(payload));
+  SKEP_CO_TRY_ASSIGN(const auto node, codec::decode_id<model::NodeId>(request.node(), "node"));
+  const store::Row<model::Node> row = queue_.store().node(node);
+  if (!row || !row->manager || request.token().empty() ||
+      !identity::same_secret(request.token(), row->description.presence_token))
+    co_return fail(ErrorKind::denied, "no manager has this presence token");
+  std::set<model::TaskId> running;
+  for (const std::string& sent : request.running()) {
+    SKEP_CO_TRY_ASSIGN(const auto task, codec::decode_id<model::TaskId>(sent, "task"));
+    running.insert(task);
+  }
+  SKEP_CO_TRY(limits_.admit(node, NodeLimits::Call::locked));
+  Queue::Request note = [this, node, running](store::Draft& draft) -> Status {
+    // A call that arrives after the unlock must not mark the node as locked again.
+    if (const auto open = find_session(node); open && !open->row_stream.expired())
+      return fail(ErrorKind::conflict, "this node has a session");
+    SKEP_TRY(requests::node_locked(draft, node, running, queue_.now()));
+    detector_.renew(node, dispatcher::Timing().lease());  // it calls at the default pace
+    return {};
+  };
+  SKEP_CO_TRY(co_await queue_.submit(std::move(note)));
+  co_return std::string();
 }
 
 asio::awaitable<Result<std::string>> Dispatcher::leave(transport::Caller caller, std::string) {

@@ -55,6 +55,8 @@ class Dispatcher {
   // Handles a node's announcement that its daemon is restarting, by extending the time that the
   // node may go without heartbeats before it is marked down.
   asio::awaitable<Result<std::string>> away(transport::Caller caller, std::string payload);
+  // Renews the lease of a locked manager, which shows its presence token instead of a certificate.
+  asio::awaitable<Result<std::string>> locked(transport::Caller caller, std::string payload);
   // Handles a node's announcement that it is leaving the cluster, by marking the node down.
   asio::awaitable<Result<std::string>> leave(transport::Caller caller, std::string payload);
   // Tells a node which of its images are used by a service's current or previous spec.

@@ -87,6 +87,8 @@ inline model::Node node() {
   n.status = {
       model::NodeState::disconnected, "heartbeat failure", "10.0.0.7", {1'700'000'000}, {9}};
   n.status.may_be_rebooting = true;
+  n.status.locked = true;
+  n.description.presence_token = "token";
   n.role = model::NodeRole::manager;
   n.manager = model::ManagerStatus{42, "10.0.0.7:2377", model::Reachability::reachable};
   n.certificate_expires_at = {123};

@@ -8,9 +8,10 @@
 using namespace skep::identity;
 using skep::model::NodeRole;
 
-TEST_CASE("anyone may fetch the root and ask for a certificate, and nothing else") {
+TEST_CASE(
+    "anyone may fetch the root, ask for a certificate or say that it is locked, and nothing else") {
   const std::set<Method> open = {Method::get_root, Method::issue_certificate,
-                                 Method::certificate_status};
+                                 Method::certificate_status, Method::locked};
   for (const MethodInfo& method : all_methods()) {
     CHECK(may_call(access_of(std::nullopt), method.method) == open.contains(method.method));
   }

@@ -135,6 +135,24 @@ TEST_CASE("a gracefully stopped node is expected back until it returns") {
   });
 }
 
+TEST_CASE("a locked manager keeps its lease for ten minutes, however often it calls") {
+  World world(1);
+  world.ask([&](store::Draft& d) {
+    const auto calls_after = [&](int minutes) {
+      return requests::node_locked(d, world.node(0), {},
+                                   world.now() + std::chrono::minutes(minutes))
+          .has_value();
+    };
+    CHECK(calls_after(0));
+    CHECK(calls_after(9));
+    CHECK_FALSE(calls_after(10));
+    CHECK(requests::node_ready(d, world.node(0), {}, "10.77.0.1"));
+    CHECK(calls_after(10));
+    requests::node_silent(d, world.node(0), world.now(), {});
+    CHECK_FALSE(calls_after(11));
+  });
+}
+
 TEST_CASE("a spec change puts an update out of sequence, but a status change does not") {
   World world(1);
   const model::ServiceId web = world.create("web", 1);
