@@ -216,7 +216,30 @@ class Joiner {
 // Reads a container's log files in order, from older to newer.
 class Reader {
  public:
-  explicit Reader(std::string folder) : folder_(std::move(folder)) {}
+  explicit Reader(const LogSource& source) : folder_(source.folder), disk_(source.disk) {}
+
+  // Calls one of the methods below off the event loop, because the disk may hang. BlockingWork
+  // waits for its job even after a cancellation, so the job may use references.
+  template <class Method, class... Arguments>
+  asio::awaitable<Result<bool>> on_disk(Method method, Arguments... arguments) {
+    if (disk_ == nullptr) co_return (this->*method)(arguments...);
+    Result<bool> result = false;
+    std::function<Status()> job = [&] {
+      result = (this->*method)(arguments...);
+      return Status();
+    };
+    SKEP_CO_TRY(co_await disk_->run(std::move(job)));
+    co_return result;
+  }
+
+  // Prepares for reading, and sets `end` to the bytes_read() at the log's present end. Returns false
+  // if there is no file.
+  bool begin(uint64_t* end) {
+    if (!is_open() && !open_next()) return false;
+    rewind_if_truncated();
+    *end = bytes_read() + bytes_ahead();
+    return true;
+  }
 
   // Opens the file after the current one (or the oldest). Returns false if there is none.
   bool open_next() {
@@ -358,6 +381,7 @@ class Reader {
   }
 
   std::string folder_;
+  async::BlockingWork* disk_;
   // The decompressor for the open file; nullopt if the file isn't compressed. It holds a null
   // pointer if gzdopen() failed, and the file is then skipped.
   std::optional<std::unique_ptr<gzFile_s, int (*)(gzFile)>> unpacked_;
@@ -414,12 +438,12 @@ constexpr auto kNothing = [] {};
 template <class Take, class Between = decltype(kNothing)>
 asio::awaitable<Result<bool>> drain(Reader& reader, Take take, Between between = kNothing) {
   std::deque<LogLine> lines;
-  if (!reader.is_open() && !reader.open_next()) co_return true;
-  reader.rewind_if_truncated();
-  const uint64_t end = reader.bytes_read() + reader.bytes_ahead();
+  uint64_t end = 0;
+  SKEP_CO_TRY_ASSIGN(const bool exists, co_await reader.on_disk(&Reader::begin, &end));
+  if (!exists) co_return true;
   bool rotated = false;  // this file no longer grows
   while (true) {
-    SKEP_CO_TRY_ASSIGN(const bool more, reader.read_chunk(&lines));
+    SKEP_CO_TRY_ASSIGN(const bool more, co_await reader.on_disk(&Reader::read_chunk, &lines));
     for (LogLine& line : lines) {
       const bool go_on = co_await take(std::move(line));
       if (!go_on) co_return false;
@@ -431,11 +455,12 @@ asio::awaitable<Result<bool>> drain(Reader& reader, Take take, Between between =
       co_await yield_to_loop();
     } else if (!rotated) {
       // If the file was rotated, read it once more: it may have grown between EOF and rotation.
-      rotated = reader.has_next();
+      SKEP_CO_TRY_ASSIGN(rotated, co_await reader.on_disk(&Reader::has_next));
       if (!rotated) co_return true;
     } else {
       rotated = false;
-      if (!reader.open_next()) co_return true;
+      SKEP_CO_TRY_ASSIGN(const bool opened, co_await reader.on_disk(&Reader::open_next));
+      if (!opened) co_return true;
     }
   }
 }
@@ -463,7 +488,8 @@ asio::awaitable<Result<uint64_t>> find_last(Reader& reader, const std::string& f
       choice.takes(line);
       co_return true;
     };
-    if (!reader.open_back(back)) co_return 0;  // there is no log yet
+    SKEP_CO_TRY_ASSIGN(const bool opened, co_await reader.on_disk(&Reader::open_back, back));
+    if (!opened) co_return 0;  // there is no log yet
     const bool skipped = back == 0 && reader.skip_to_last(bytes);
     mark();
     SKEP_CO_TRY(co_await drain(reader, look, mark));
@@ -516,7 +542,7 @@ std::string current_log_file(const std::string& folder) {
 
 asio::awaitable<Status> read_log(LogSource source, LogQuery query, LogSink sink) {
   if (!query.follow && source.ended()) co_await await_writer_end(source.folder);
-  Reader reader(source.folder);
+  Reader reader(source);
   uint64_t passed_over = 0;
   if (query.tail) {
     SKEP_CO_TRY_ASSIGN(passed_over, co_await find_last(reader, source.folder, query, *query.tail));

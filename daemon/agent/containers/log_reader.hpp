@@ -32,6 +32,7 @@
 
 #include "core/base/result.hpp"
 #include "daemon/agent/containers/containers.hpp"
+#include "daemon/base/async/blocking_work.hpp"
 #include "daemon/base/async/signal.hpp"
 
 namespace skep::agent {
@@ -78,6 +79,7 @@ struct LogSource {
   // Waits until the container's state changes, so that `ended` may give a different answer.
   std::function<asio::awaitable<void>()> change;
   std::shared_ptr<FolderWatch::Shared> watches;  // required to follow
+  async::BlockingWork* disk = nullptr;           // reads the files; null: the loop reads them
 };
 
 // The path of the current file in a container's log folder: ID-json.log, as in Docker.

@@ -148,6 +148,7 @@ class NodeContainers final : public Containers {
     };
     source.change = [this, full] { return node_.table.changed(full); };
     source.watches = watches_;
+    source.disk = &log_disk_;
     co_return co_await read_log(std::move(source), query, std::move(sink));
   }
 
@@ -325,6 +326,7 @@ class NodeContainers final : public Containers {
   NodeContext& node_;
   std::map<std::string, std::shared_ptr<ExecProgress>, std::less<>> execs_;
   std::deque<std::string> exec_order_;  // oldest first, for eviction
+  async::BlockingWork log_disk_;  // apart from the node's, so that logs don't wait for flushes
   const std::shared_ptr<FolderWatch::Shared> watches_ =
       std::make_shared<FolderWatch::Shared>(node_.loop);
 };
