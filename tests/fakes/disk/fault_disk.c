@@ -7,11 +7,15 @@
 //   hang PART    flushes of such files wait until the line is gone
 //   full PART    writes to such files are refused with ENOSPC while the line is there
 //
+// The line `freeze` affects all files under SKEP_FAULT_BELOW: their reads, writes and flushes wait
+// until it is gone.
+//
 // A failed flush rolls back all writes to the file since the last successful flush, like a kernel
 // that drops the pages it couldn't write. Later reads see what "the disk" holds. Calls that aren't
 // intercepted (mmap, io_uring) aren't used on these files.
 // SPDX-License-Identifier: Apache-2.0
 #define _GNU_SOURCE
+#undef _FORTIFY_SOURCE  // it would define read()
 #include <dlfcn.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -22,6 +26,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <sys/syscall.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -46,8 +51,8 @@ static WriteAt real_write_at(void) {
   return (WriteAt)dlsym(RTLD_NEXT, "pwrite64");
 }
 
-// True for a raft log file. Sets `path` to its relative path.
-static bool is_log_file(int fd, char* path) {
+// True for a file under SKEP_FAULT_BELOW. Sets `path` to its relative path.
+static bool is_data_file(int fd, char* path) {
   const char* below = getenv("SKEP_FAULT_BELOW");
   if (below == NULL) return false;
   char link[64], target[PATH_MAX];
@@ -58,7 +63,12 @@ static bool is_log_file(int fd, char* path) {
   const size_t prefix = strlen(below);
   if (strncmp(target, below, prefix) != 0 || target[prefix] != '/') return false;
   strcpy(path, target + prefix + 1);
-  return strncmp(path, "raft.", 5) == 0 || strncmp(path, "snapshots", 9) == 0;
+  return true;
+}
+
+static bool is_log_file(int fd, char* path) {
+  return is_data_file(fd, path) &&
+         (strncmp(path, "raft.", 5) == 0 || strncmp(path, "snapshots", 9) == 0);
 }
 
 // True if the control file requests this fault for this file.
@@ -75,6 +85,12 @@ static bool asked(const char* fault, const char* path) {
   char word[16] = "", part[64] = "";
   if (sscanf(line, "%15s %63s", word, part) < 1) return false;
   return strcmp(word, fault) == 0 && strstr(path, part) != NULL;
+}
+
+static void wait_while_frozen(int fd) {
+  char path[PATH_MAX];
+  const struct timespec moment = {0, 20 * 1000 * 1000};
+  while (is_data_file(fd, path) && asked("freeze", path)) nanosleep(&moment, NULL);
 }
 
 static void remember(int fd, off_t offset, size_t count) {
@@ -114,6 +130,7 @@ static void settle(int fd, bool take_back) {
 
 static ssize_t write_at(int fd, const void* bytes, size_t count, off_t offset) {
   char path[PATH_MAX];
+  wait_while_frozen(fd);
   if (!is_log_file(fd, path)) return real_write_at()(fd, bytes, count, offset);
   if (asked("full", path)) {
     errno = ENOSPC;
@@ -129,6 +146,7 @@ static ssize_t write_at(int fd, const void* bytes, size_t count, off_t offset) {
 static int flush(int fd, const char* name) {
   const Sync real = (Sync)dlsym(RTLD_NEXT, name);
   char path[PATH_MAX];
+  wait_while_frozen(fd);
   if (!is_log_file(fd, path)) return real(fd);
   const struct timespec moment = {0, 20 * 1000 * 1000};
   while (asked("hang", path)) nanosleep(&moment, NULL);
@@ -142,6 +160,14 @@ static int flush(int fd, const char* name) {
   return result;
 }
 
+ssize_t read(int fd, void* bytes, size_t count) {
+  wait_while_frozen(fd);
+  return syscall(SYS_read, fd, bytes, count);
+}
+ssize_t write(int fd, const void* bytes, size_t count) {
+  wait_while_frozen(fd);
+  return syscall(SYS_write, fd, bytes, count);
+}
 ssize_t pwrite(int fd, const void* bytes, size_t count, off_t offset) {
   return write_at(fd, bytes, count, offset);
 }
