@@ -30,7 +30,6 @@
 #include "daemon/agent/session/status_queue.hpp"
 #include "daemon/agent/session/tunnel_dialer.hpp"
 #include "daemon/base/async/signal.hpp"
-#include "daemon/base/async/sleep.hpp"
 #include "daemon/base/async/spawn.hpp"
 #include "daemon/base/clock.hpp"
 #include "daemon/transport/join.hpp"
@@ -415,9 +414,7 @@ void AgentSession::State::take_trust(const LinkPtr& link, const rpc::SessionItem
 
 asio::awaitable<void> AgentSession::State::adopt_roots(std::string roots_pem) {
   const pki::NodeCredentials& mine = options.credentials;
-  if (roots_pem == mine.root_pem) co_return;
-  Result<pki::NodeCredentials> fresh =
-      pki::check_credentials(roots_pem, mine.certificate_pem, mine.key_pem);
+  auto fresh = pki::check_credentials(roots_pem, mine.certificate_pem, mine.key_pem);
   Status taken = fresh ? Status() : fail(fresh.error());
   if (fresh) taken = co_await adopt(std::move(*fresh));
   if (taken) co_return;
@@ -431,8 +428,9 @@ asio::awaitable<void> AgentSession::State::renewals(LinkPtr link) {
       co_await link->renewal_wake.changed();
       continue;
     }
-    if (!link->roots_pem.empty()) {
-      co_await adopt_roots(std::exchange(link->roots_pem, ""));
+    const std::string roots = std::exchange(link->roots_pem, "");
+    if (!roots.empty() && roots != options.credentials.root_pem) {
+      co_await adopt_roots(roots);
       continue;
     }
     const model::Nanoseconds left = plan.renewal.due() - plan.now();
@@ -479,8 +477,7 @@ asio::awaitable<Status> AgentSession::State::renew(RpcClient& client, std::strin
 }
 
 asio::awaitable<Status> AgentSession::State::adopt(pki::NodeCredentials fresh) {
-  if (std::exchange(saving, true))
-    co_return fail(ErrorKind::busy, "other credentials are still being saved");
+  if (std::exchange(saving, true)) co_return fail(ErrorKind::busy, "the disk is busy");
   Status saved;
   if (events.certificate_changed && !stopped) saved = co_await events.certificate_changed(fresh);
   saving = false;
@@ -797,19 +794,6 @@ asio::awaitable<Status> AgentSession::away(uint32_t keep_ms) {
 asio::awaitable<Status> AgentSession::leave() {
   std::string payload = rpc::LeaveRequest().SerializeAsString();
   SKEP_CO_TRY(co_await call(Method::leave, std::move(payload), kCallDeadline));
-  co_return Status{};
-}
-
-// Tells the leader that this daemon is restarting, retrying for up to kAnnounceMax. Frequent
-// retries are cheap: while disconnected, away() fails at once and sends nothing.
-asio::awaitable<Status> announce_restart(const std::unique_ptr<AgentSession>& session) {
-  constexpr std::chrono::milliseconds kRetryPause{50};
-  const base::MonoTime end = base::mono_time() + dispatcher::kAnnounceMax;
-  while (session) {
-    const Status told = co_await session->away(dispatcher::kRestartLease.count());
-    if (told || base::mono_time() >= end) co_return told;
-    co_await async::sleep_for(kRetryPause);
-  }
   co_return Status{};
 }
 
