@@ -28,6 +28,28 @@ constexpr std::chrono::seconds kAddressPeriod{1};  // well below a node's lease
 constexpr std::chrono::seconds kMoveWaitMax{60};
 constexpr std::chrono::milliseconds kShutdownPollPause{50};
 
+std::string locked_request(model::NodeId self, TaskHost& host) {
+  rpc::LockedRequest request;
+  request.set_node(codec::encode_id(self));
+  request.set_token(host.description().presence_token);
+  for (const agent::TaskReport& task : host.agent().reports()) {
+    if (task.status.state == model::TaskState::running && !task.status.unhealthy)
+      request.add_running(codec::encode_id(task.id));
+  }
+  return request.SerializeAsString();
+}
+
+// Dials for each call, because a manager soon closes a connection that has no certificate.
+asio::awaitable<Status> call_locked(std::string address, transport::ClientOptions dial,
+                                    std::string request) {
+  const asio::any_io_executor loop = co_await asio::this_coro::executor;
+  SKEP_CO_TRY_ASSIGN(const auto client,
+                     co_await transport::RpcClient::connect(loop, address, std::move(dial)));
+  SKEP_CO_TRY(co_await client->call(transport::Method::locked, std::move(request),
+                                    dispatcher::kBeatDeadlineMin));
+  co_return Status();
+}
+
 }  // namespace
 
 NodeSession::NodeSession(asio::any_io_executor loop, State& state, AddressBook& addresses,
@@ -97,23 +119,12 @@ asio::awaitable<void> NodeSession::announce_lock(agent::ManagerAddress manager) 
   dial.root_pem =
       std::visit([](const auto& own) { return own.root_pem; }, state_.locked()->credentials);
   if (dial.root_pem.empty()) co_return;  // the credentials were lost
+  dial.connect_timeout = dispatcher::kSearchMax;
   dial.cluster = state_.identity().cluster;
-  rpc::LockedRequest request;
-  request.set_node(codec::encode_id(state_.identity().node));
-  request.set_token(host_.description().presence_token);
   while (state_.locked() && !stopped_) {
-    request.clear_running();
-    for (const agent::TaskReport& task : host_.agent().reports()) {
-      if (task.status.state == model::TaskState::running && !task.status.unhealthy)
-        request.add_running(codec::encode_id(task.id));
-    }
-    const auto client = co_await transport::RpcClient::connect(loop_, manager.address, dial);
-    Result<std::string> answer;
-    if (!client) answer = fail(client.error());
-    if (client)
-      answer = co_await (*client)->call(transport::Method::locked, request.SerializeAsString(),
-                                        dispatcher::kBeatDeadlineMin);
-    if (!answer) base::log_debug("session", manager.address + ": " + answer.error().message);
+    const Status told =
+        co_await call_locked(manager.address, dial, locked_request(state_.identity().node, host_));
+    if (!told) base::log_debug("session", manager.address + ": " + told.error().message);
     co_await async::sleep_for(dispatcher::Timing().beat);
   }
 }

@@ -63,6 +63,25 @@ TEST_CASE_METHOD(HostileWorker, "a description changes within a session, under t
   CHECK(is_rate_limited([&] { return call(worker, Method::status, request); }));
 }
 
+TEST_CASE_METHOD(HostileWorker, "only its own token marks a manager as locked, and none a worker") {
+  const Client stranger = connect(std::nullopt);
+  const auto claim = [&](uint64_t number, const std::string& token) {
+    rpc::LockedRequest request;
+    request.set_node(codec::encode_id(id(number)));
+    request.set_token(token);
+    return call(stranger, Method::locked, request);
+  };
+  CHECK(failed_with(ErrorKind::denied, claim(1, "")));
+  rpc::SessionRequest hello;
+  hello.mutable_description()->set_presence_token("secret");
+  REQUIRE(first_item(connect(node(1, Role::manager)), Method::session, hello));
+  REQUIRE(first_item(worker, Method::session, hello));
+  CHECK(failed_with(ErrorKind::denied, claim(1, "secreT")));
+  CHECK(failed_with(ErrorKind::denied, claim(2, "secret")));
+  CHECK(claim(1, "secret"));
+  CHECK(row(1)->status.locked);
+}
+
 TEST_CASE_METHOD(HostileWorker, "sessions are rate limited for each node, across its connections") {
   const Client other = add_node(3);
   const pki::NodeCredentials credentials = node(2, Role::worker);

@@ -1,0 +1,34 @@
+// Tests that a job that hangs doesn't block the loop, and that its result isn't lost.
+// SPDX-License-Identifier: Apache-2.0
+#include "daemon/base/async/disk_queue.hpp"
+
+#include <boost/asio/co_spawn.hpp>
+#include <boost/asio/io_context.hpp>
+#include <catch2/catch.hpp>
+
+namespace skep::async {
+
+TEST_CASE("each caller gets the result of its own job after the disk has hung") {
+  boost::asio::io_context loop;
+  std::promise<void> answers;
+  DiskQueue disk;
+  const auto expect = [&](boost::asio::awaitable<Status> result, const std::string& error) {
+    boost::asio::co_spawn(loop, std::move(result), [error](std::exception_ptr, Status done) {
+      CHECK_THAT(done ? std::string("none") : done.error().message, Catch::Contains(error));
+    });
+  };
+  const Status submitted = disk.submit([answered = answers.get_future().share()]() -> Status {
+    answered.wait();
+    return fail(ErrorKind::exhausted, "full");
+  });
+  CHECK(disk.is_behind());
+  expect(disk.confirm(submitted, base::mono_time()), "doesn't answer");
+  expect(disk.confirm(submitted), "full");
+  expect(disk.run([] { return Status(); }), "none");
+  loop.poll();
+  answers.set_value();
+  loop.run();
+  CHECK_FALSE(disk.is_behind());
+}
+
+}  // namespace skep::async
