@@ -107,12 +107,13 @@ std::string replica_counts(const Json& service) {
   const int64_t desired = integer_at(service, "/ServiceStatus/DesiredTasks");
   std::string counts =
       fmt::format("{}/{}", integer_at(service, "/ServiceStatus/RunningTasks"), desired);
+  const int64_t completed = integer_at(service, "/ServiceStatus/CompletedTasks");
   if (value_at(service, "/JobStatus").is_object()) {
-    const int64_t completed = integer_at(service, "/ServiceStatus/CompletedTasks");
     const Json& total = value_at(service, "/Spec/Mode/ReplicatedJob/TotalCompletions");
     return fmt::format("{} ({}/{} completed)", counts, completed,
                        total.is_number() ? total.get<int64_t>() : desired + completed);
   }
+  if (completed > 0) counts += fmt::format(" ({}/{} completed)", completed, desired);
   const int64_t most = integer_at(service, "/Spec/TaskTemplate/Placement/MaxReplicas");
   if (most > 0) counts += fmt::format(" (max {} per node)", most);
   return counts;

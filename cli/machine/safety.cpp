@@ -77,7 +77,8 @@ Health parse_health(const Json& services, const Json& status) {
     const std::string condition = text_at(policy, "/Condition");
     health.services[text_at(service, "/ID")] = {
         text_at(service, "/Spec/Name"), integer_at(service, "/ServiceStatus/RunningTasks"),
-        integer_at(service, "/ServiceStatus/DesiredTasks"),
+        integer_at(service, "/ServiceStatus/DesiredTasks") -
+            integer_at(service, "/ServiceStatus/CompletedTasks"),
         condition == "none" || condition == "on-failure" ||
             integer_at(policy, "/Delay") >= kPeriodicDelayMin.count()};
   }

@@ -166,10 +166,17 @@ void Progress::draw_tasks(const ProgressView& view, std::vector<ProgressLine>& l
     }
   }
   const auto chosen = tasks_by_slot(view);
-  const auto is_running = [](const auto& entry) { return entry.second->state == "running"; };
+  // A task that has exited with 0 and has no successor is done, so there is nothing to wait for.
+  const auto is_done = [](const ProgressTask& task) {
+    return task.state == "complete" && task.desired == "shutdown";
+  };
+  const auto is_running = [&](const auto& entry) {
+    return entry.second->state == "running" || is_done(*entry.second);
+  };
   uint64_t running = 0;
   for (const auto& [key, task] : chosen) {
-    if (!is_terminal(task->desired) && task->state == "running") running += task->slots;
+    if ((!is_terminal(task->desired) && task->state == "running") || is_done(*task))
+      running += task->slots;
   }
   if (complete_ && !std::ranges::all_of(chosen, is_running)) complete_ = false;
   for (const auto& [key, task] : chosen) {

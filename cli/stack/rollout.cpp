@@ -105,10 +105,10 @@ Rollout::Verdict Rollout::judge(const Json& service, const Json& tasks, Watched&
     return {ProgressEnd::waiting, message};
 
   const Json& total = value_at(service, "/Spec/Mode/ReplicatedJob/TotalCompletions");
-  const int64_t desired = total.is_number()
-                              ? total.get<int64_t>()
-                              : integer_at(service, "/ServiceStatus/DesiredTasks") +
-                                    integer_at(service, "/ServiceStatus/CompletedTasks");
+  const int64_t desired =
+      total.is_number() ? total.get<int64_t>()
+                        : integer_at(service, "/ServiceStatus/DesiredTasks") +
+                              (is_job ? integer_at(service, "/ServiceStatus/CompletedTasks") : 0);
   if (const int64_t confirmed = integer_at(service, "/ServiceStatus/RunningTasks");
       confirmed < running) {
     running = confirmed;  // the manager doesn't count the tasks of a node that is down

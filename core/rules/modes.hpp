@@ -36,7 +36,9 @@ bool fit_may_differ(const Node& before, const Node& after);
 struct TaskCounts {
   uint64_t running = 0;
   uint64_t desired = 0;
-  uint64_t completed = 0;  // of a job; 0 for other services
+  // The slots that are done: their task has exited with 0, and isn't restarted. Always 0 for a
+  // global service, whose `desired` leaves such slots out.
+  uint64_t completed = 0;
   bool operator==(const TaskCounts&) const = default;
 };
 

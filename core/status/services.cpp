@@ -5,6 +5,8 @@
 
 #include <fmt/core.h>
 
+#include <algorithm>
+
 #include "core/base/text.hpp"
 #include "core/orchestrator/modes.hpp"
 #include "core/orchestrator/restart.hpp"
@@ -214,6 +216,14 @@ bool fits_any_node(const store::View& view, const model::ServiceSpec& spec) {
   return view.first<model::Node>(fits) != nullptr;
 }
 
+// Whether the task is the last one of its slot in a replicated service: the restart policy allowed
+// no successor, and no update has created one since.
+bool ends_its_replica(const store::View& view, const Task& task) {
+  if (!task.gave_up || task.slot.node || task.desired == TaskState::remove) return false;
+  return std::ranges::none_of(view.tasks_of_slot(task.service, task.slot),
+                              [](const store::Row<Task>& other) { return other->wanted(); });
+}
+
 // Counts the tasks of one service. They may be passed to add() in any order.
 struct Tally {
   void add(const store::View& view, const std::set<model::NodeId>& down, const Task& task) {
@@ -222,7 +232,8 @@ struct Tally {
     const bool wanted =
         task.wanted() && !down.contains(task.slot.node ? task.slot.node : task.node);
     running += wanted && task.status.state == TaskState::running;
-    if (service->job && task.status.state == TaskState::complete) completed.insert(task.slot);
+    if (task.status.state == TaskState::complete && (service->job || ends_its_replica(view, task)))
+      completed.insert(task.slot);
     const auto node = task.slot.node ? view.node(task.slot.node) : nullptr;
     // Count the desired slots of a global service or job. For a job, an eligible node counts even
     // if its task has failed and is no longer meant to run.

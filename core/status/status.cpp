@@ -170,7 +170,7 @@ class Assessment {
     view_.each_service([&](const store::Row<model::Service>& service) {
       const TaskCounts counts = report_.counts.at(service->id);
       all += !service->job;
-      full += !service->job && counts.running >= counts.desired;
+      full += !service->job && counts.running + counts.completed >= counts.desired;
       for (Problem& problem : problems_of(view_, *service, counts, facts_.now))
         report_.problems.push_back(std::move(problem));
     });

@@ -146,7 +146,8 @@ const std::map<std::string, Setting> kSettings = {
                  const std::string& v) { s.task.container.stop_grace_period = duration(v); }},
     {"restart",
      SKEP_SETS(s.task.restart.emplace().condition =
-           v == "none" ? model::RestartCondition::none : model::RestartCondition::any)},
+           v == "none" ? model::RestartCondition::none :
+           v == "on-failure" ? model::RestartCondition::on_failure : model::RestartCondition::any)},
     {"attempts",
      SKEP_SETS(s.task.restart.emplace().max_attempts = std::stoull(v))},
     {"parallelism",

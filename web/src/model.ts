@@ -70,8 +70,9 @@ export function taskState(task: Task): State {
 export function serviceState(service: Service): State {
   const { Running, Desired, Completed = 0 } = service;
   const level = problemsOf(service.ID)[0]?.Level;
-  if (isJob(service)) return { tone: level ?? (Running ? "busy" : "idle"), text: `${Completed} completed` };
-  const tone = isRolling(service) || Running !== Desired ? "busy" : Desired ? "ok" : "idle";
+  const isDone = Completed > 0 && Completed === Desired;
+  if (isJob(service) || isDone) return { tone: level ?? (Running ? "busy" : "idle"), text: `${Completed} completed` };
+  const tone = isRolling(service) || Running + Completed !== Desired ? "busy" : Desired ? "ok" : "idle";
   return { tone: level ?? tone, text: `${Running} of ${Desired}` };
 }
 

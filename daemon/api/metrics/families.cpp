@@ -56,13 +56,14 @@ void add_service_metrics(Exposition& out, const store::View& store, const model:
   MetricLabels labels = MetricLabels().with("service", service.name);
   if (const auto spec = store.spec_of(service); spec->labels.contains(model::kStackLabel))
     labels = labels.with("stack", spec->labels.at(model::kStackLabel));
+  const uint64_t not_done = counts.desired - std::min(counts.desired, counts.completed);
   // Labels: service, stack
   out.add(labels, {{"skep_service_tasks_running", counts.running,
                     "Tasks that run on nodes that aren't down."},
                    {"skep_service_tasks_pending", pending, "Tasks that the scheduler can't place."},
                    service.job ? Metric("skep_service_tasks_completed", counts.completed,
                                         "Completed tasks. Only jobs have this metric.")
-                               : Metric("skep_service_tasks_desired", counts.desired,
+                               : Metric("skep_service_tasks_desired", not_done,
                                         "Tasks that should run. Jobs lack this metric."),
                    {"skep_service_last_failure_timestamp_seconds", failure.unix_ns / 1e9,
                     "When a task last failed or was rejected, or 0."}});

@@ -82,7 +82,7 @@ nlohmann::json short_row(const ClusterSnapshot& snapshot, const model::Service& 
                          {"Version", service.meta.version}};
   const auto stack = spec->labels.find("com.docker.stack.namespace");
   if (stack != spec->labels.end()) json["Stack"] = stack->second;
-  if (service.job) json["Completed"] = counts.completed;
+  if (service.job || counts.completed > 0) json["Completed"] = counts.completed;
   for (const auto* ports : {&service.ports, &spec->task.host_ports}) {
     for (const model::PortConfig& port : *ports) {
       json["Ports"].push_back((port.address ? port.address.str() + ":" : "") +

@@ -22,9 +22,9 @@ const servicesOf = (stack: string) => [...cluster.services.values()].filter((ser
 function StackBadge({ services }: { services: Service[] }) {
   const tones = services.map((service) => serviceState(service).tone);
   const worst = (["critical", "warning", "busy", "ok"] as const).find((tone) => tones.includes(tone));
-  const sum = (field: "Running" | "Desired") =>
-    services.reduce((all, service) => all + (isJob(service) ? 0 : service[field]), 0);
-  return <Badge tone={worst ?? "idle"} text={`${sum("Running")} of ${count(sum("Desired"), "task")}`} />;
+  const sum = (field: "Running" | "Desired" | "Completed") =>
+    services.reduce((all, service) => all + (isJob(service) ? 0 : (service[field] ?? 0)), 0);
+  return <Badge tone={worst ?? "idle"} text={`${sum("Running")} of ${count(sum("Desired") - sum("Completed"), "task")}`} />;
 }
 
 const DeployButton = ({ stack = "" }) => (
