@@ -69,11 +69,14 @@ Nanoseconds pause_before_probe(const HealthCheck& check, const State& state, Nan
   return in_start_period(check, state, age) ? check.start_interval : check.interval;
 }
 
-State after_probe(const HealthCheck& check, State state, Probe probe, Nanoseconds age) {
+State after_probe(const HealthCheck& check, State state, Probe probe, Nanoseconds age,
+                  StartTime start) {
+  const bool may_fail = in_start_period(check, state, age) ||
+                        (start == StartTime::unlimited && state.condition == Condition::starting);
   if (probe.exit_code == 0) {
     state.condition = Condition::healthy;
     state.failures = 0;
-  } else if (!in_start_period(check, state, age) && ++state.failures >= check.retries) {
+  } else if (!may_fail && ++state.failures >= check.retries) {
     state.condition = Condition::unhealthy;
   }
   if (state.log.size() >= kProbesKept) state.log.erase(state.log.begin());

@@ -61,9 +61,15 @@ std::vector<std::string> probe_argv(const model::HealthCheck& check,
 model::Nanoseconds pause_before_probe(const model::HealthCheck& check, const State& state,
                                       model::Nanoseconds age);
 
+// How long a container may take until its first probe passes.
+enum class StartTime : uint8_t {
+  limited,    // the start period, and then `retries` probes
+  unlimited,  // it stays `starting` however many probes fail
+};
+
 // The state after a probe that began when the container had this age.
-State after_probe(const model::HealthCheck& check, State state, Probe probe,
-                  model::Nanoseconds age);
+State after_probe(const model::HealthCheck& check, State state, Probe probe, model::Nanoseconds age,
+                  StartTime start = StartTime::limited);
 
 // One printable line about the last probe, with the end of its output. Empty unless it failed.
 std::string last_failure(const State& state);

@@ -20,6 +20,7 @@ inline constexpr const char* kStackLabel = "com.docker.stack.namespace";
 inline constexpr const char* kStackFileLabel = "skep.stack.file";
 // Service label: Whether the service's Compose file was written for one `machine` or for a `swarm`.
 // On one machine, all tasks that mount a volume see the same data, so skep keeps them on one node.
+// A task is also not stopped for failed health checks until one has passed.
 // Without the label, `skep stack deploy` decides by the keys that the service uses.
 // Example: skep.written-for=swarm
 inline constexpr const char* kWrittenForLabel = "skep.written-for";

@@ -8,6 +8,7 @@
 #include <string>
 #include <vector>
 
+#include "core/health/health.hpp"
 #include "core/rules/docker_paths.hpp"
 #include "daemon/agent/containers/containers.hpp"
 #include "daemon/agent/identity_text.hpp"
@@ -32,6 +33,7 @@ struct ContainerConfig {
   std::string anonymous_volume_prefix{};
   std::vector<std::string> expected_volumes{};  // local volumes that this node should have
   bool awaits_expected_volumes = false;         // wait while one of them is missing
+  health::StartTime start_time = health::StartTime::limited;
 };
 
 // A secret or a config, as the container sees it.

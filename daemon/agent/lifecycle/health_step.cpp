@@ -330,7 +330,8 @@ asio::awaitable<void> probe_forever(StepContext& container, model::HealthCheck c
         if (!secrets) secrets = secret_texts(container);
         probe->output = hide_secrets(secrets, std::move(probe->output));
       }
-      set_health(container, health::after_probe(check, state, std::move(*probe), age));
+      set_health(container, health::after_probe(check, state, std::move(*probe), age,
+                                                container.config.start_time));
     } else {
       note_no_result(container, probe.error());
     }

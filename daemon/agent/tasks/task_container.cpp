@@ -142,6 +142,10 @@ TaskContainer task_container(const AssignedTask& assigned, const AgentOptions& o
       model::validate_image_reference("image", assigned.spec->container.image)};
   if (model::keeps_anonymous_volumes(assigned.service_labels))
     made.config.anonymous_volume_prefix = model::anonymous_volume_prefix(task);
+  // Compose never stops a container for its health, so files for one machine rarely have a start
+  // period that covers an installation or a migration.
+  if (model::label_value(assigned.service_labels, model::kWrittenForLabel) == "machine")
+    made.config.start_time = health::StartTime::unlimited;
   made.config.expected_volumes = task.expected_volumes;
   made.config.awaits_expected_volumes = task.awaits_expected_volumes;
   for (const SpecRewrite rewrite : kSpecRewrites) {

@@ -86,6 +86,21 @@ TEST_CASE_METHOD(CheckedNode,
   CHECK(status().container->exit_code == 143);
 }
 
+TEST_CASE_METHOD(CheckedNode, "a task for one machine may start slowly, but not become unhealthy") {
+  task.service_labels["skep.written-for"] = "machine";
+  own.retries = 1;
+  fail_with("installing");
+  assign();
+  await_probes(3);
+  world.restart_agent();
+  await_probes(3);
+  CHECK(status().state == TaskState::starting);
+  runtime.exec_exit = 0;
+  REQUIRE(world.is(task, TaskState::running));
+  fail_with("stuck");
+  CHECK(world.is(task, TaskState::failed));
+}
+
 TEST_CASE_METHOD(CheckedNode, "a health check that can't start or end fails its task") {
   std::string reason;
   SECTION("its program is missing") {
