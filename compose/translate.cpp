@@ -196,7 +196,14 @@ Status translate_restart(ServiceDraft& service) {
   const Node& condition = service.node["deploy.restart_policy.condition"];
   const Node& restart =
       service.node["deploy.restart_policy"] ? condition : service.node.take("restart");
-  if (restart.text.empty()) return {};
+  if (restart.text.empty()) {
+    // Compose would never restart this service, and Swarm always. With on-failure, a program that
+    // sets something up runs once, and a server still survives a crash or the loss of its node.
+    if (service.labels[model::kWrittenForLabel] == "machine" &&
+        !service.node["deploy.restart_policy"] && !service.task.contains("RestartPolicy"))
+      service.task["RestartPolicy"]["Condition"] = "on-failure";
+    return {};
+  }
   const std::vector<std::string> parts = split(restart.text, ':');
   Json& policy = service.task["RestartPolicy"];
   if (is_among(restart.text, "always unless-stopped any")) {

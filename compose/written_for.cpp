@@ -1,7 +1,8 @@
 // Guesses whether a Compose service was written for `docker compose` (one machine) or for Swarm.
 //
 // The same keys mean different things in the two: three replicas with a named volume share one
-// folder under Compose, and have a folder on each node under `docker stack`. No key says which was
+// folder under Compose, and have a folder on each node under `docker stack`. Swarm also restarts a
+// program that has exited with 0, and kills one that is slow to become healthy. No key says which was
 // meant, so we look for keys that only Swarm reads. The guess is stored in a service
 // label, which the file may set to override it. The rest of the translation reads only that label.
 //
@@ -43,7 +44,7 @@ std::string sign_of_swarm(const ServiceDraft& service) {
   return "";
 }
 
-// Whether the service mounts something that may hold its data. Only then is the guess printed.
+// Whether the service mounts something that may hold its data.
 bool mounts_data(const Node& service) {
   for (const Node& mount : service["volumes"]) {
     if (mount["type"].text == "volume") return true;
@@ -75,13 +76,16 @@ Status decide_written_for(ServiceDraft& service) {
   if (service.labels.contains(model::kWrittenForLabel)) return {};
   const std::string sign = sign_of_swarm(service);
   service.label(model::kWrittenForLabel, sign.empty() ? "machine" : "swarm");
-  if (!mounts_data(service.node)) return {};
-  service.note(sign.empty()
-                   ? "written for one machine, so its local data stays on one node; for separate "
-                     "data on each node, add the label skep.written-for=swarm"
-                   : "written for a swarm, as " + sign +
-                         " shows, so replicas on different nodes have separate local data; to keep "
-                         "it on one node, add the label skep.written-for=machine");
+  if (sign.empty()) {
+    service.note(
+        "written for one machine, so its local data stays on one node, a slow start isn't cut "
+        "short, and without a restart key it is done when it exits with 0; for Swarm's rules, add "
+        "the label skep.written-for=swarm");
+  } else if (mounts_data(service.node)) {
+    service.note("written for a swarm, as " + sign +
+                 " shows, so replicas on different nodes have separate local data; to keep it on "
+                 "one node, add the label skep.written-for=machine");
+  }
   return {};
 }
 

@@ -5,6 +5,7 @@
 //   config YAML        loads it, and prints the project
 //   deploy YAML        translates it, and prints the notes and what differs from the plainest stack
 //   web KEYS           the same for one service with an image and those keys
+//   policy KEYS        prints all notes and the restart policy of such a service
 //   untried            lists the specification's service keys that no command has had yet
 // SPDX-License-Identifier: Apache-2.0
 #include <nlohmann/json.hpp>
@@ -32,6 +33,7 @@ class ComposeScript {
     std::erase_if(untried_,
                   [&](const std::string& key) { return command.starts_with("web " + key + ":"); });
     if (words[0] == "web") return deploy("services: {web: {<<: {image: a}, " + from(1) + "}}");
+    if (words[0] == "policy") return policy("services: {web: {image: a, " + from(1) + "}}");
     if (words[0] == "deploy") return deploy(from(1));
     SKEP_TRY_ASSIGN(const compose::Project project, load(from(1)));
     return compose::to_yaml(to_json(project.tree, compose::Amounts::as_written));
@@ -43,13 +45,22 @@ class ComposeScript {
     return compose::load({.folder = "/app"}, disk_);
   }
 
+  Result<std::string> policy(const std::string& file) {
+    SKEP_TRY_ASSIGN(const compose::Project project, load(file));
+    SKEP_TRY_ASSIGN(const compose::Translation result, compose::translate(project, disk_));
+    std::string text;
+    for (const std::string& note : result.notes) text += "note: " + note + "\n";
+    Json request = Json::parse(result.deploy);
+    return text + request["Services"][0]["TaskTemplate"]["RestartPolicy"].dump() + "\n";
+  }
+
   Result<std::string> deploy(const std::string& file) {
     SKEP_TRY_ASSIGN(const compose::Project plainest, load("services: {web: {image: a}}"));
     SKEP_TRY_ASSIGN(const compose::Translation plain, compose::translate(plainest, disk_));
     SKEP_TRY_ASSIGN(const compose::Project project, load(file));
     SKEP_TRY_ASSIGN(const compose::Translation result, compose::translate(project, disk_));
     std::string text;
-    const std::string usual_note = "skep.written-for=swarm";  // nearly every volume causes it
+    const std::string usual_note = "skep.written-for=swarm";  // nearly every service causes it
     for (const std::string& note : result.notes) {
       if (!note.ends_with(usual_note)) text += "note: " + note + "\n";
     }
@@ -61,6 +72,11 @@ class ComposeScript {
       const std::string name = after["Services"][i].value("Name", "").substr(4);
       before["Services"][i] =
           Json::parse(model::replace_all(plain.deploy, "web", name))["Services"][0];
+      // The default restart policy follows from skep.written-for. `policy` shows it.
+      Json &usual = before["Services"][i]["TaskTemplate"],
+           &own = after["Services"][i]["TaskTemplate"];
+      if (own.value("RestartPolicy", Json()) == usual["RestartPolicy"]) own.erase("RestartPolicy");
+      usual.erase("RestartPolicy");
     }
     for (const Json& change : Json::diff(before, after)) {
       std::string path = change["path"];
