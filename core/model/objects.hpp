@@ -361,6 +361,9 @@ struct TaskSpec {
   // The clients that may connect to `host_ports` (allowed_clients.hpp). If empty, all clients may.
   // The leader sets this field, and the API never shows it.
   std::vector<std::string> allowed_clients = {};
+  // The name of the service in whose network namespace the task runs; empty if it has its own. The
+  // leader copies it from kNetworkOfLabel (networks.hpp), and the API never shows this field.
+  std::string network_of{};
   bool operator==(const TaskSpec&) const = default;
 };
 
@@ -532,7 +535,8 @@ struct TaskStatus {
   // for something else, such as the node that has its local volumes.
   bool fits_no_node = false;
   ErrorCauses causes{};
-  // The leader or the task's own node told the task to stop, because that node is shutting down.
+  // The leader or the task's own node told the task to stop, because that node is shutting down,
+  // or because the task whose network it shares (TaskSpec::network_of) is ending.
   // The task gets no new connections, and its end counts neither as a failure nor as a restart
   // attempt.
   bool interrupted = false;

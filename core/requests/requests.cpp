@@ -79,6 +79,7 @@ Status accept_spec(model::ServiceSpec& spec) {
   spec.task.allowed_clients.clear();
   if (!spec.task.host_ports.empty())
     spec.task.allowed_clients = model::stored_allowed_clients(spec.labels);
+  spec.task.network_of = model::label_value(spec.labels, model::kNetworkOfLabel);
   SKEP_TRY(model::validate_service_spec(spec));
   SKEP_TRY_ASSIGN(spec.settings, model::parse_label_settings(spec));
   return fits_an_entry(store::SpecRow{{}, std::make_shared<const model::ServiceSpec>(spec)},

@@ -272,6 +272,28 @@ Status validate_host_network(const ServiceSpec& spec) {
   return {};
 }
 
+Status validate_sidecar(const ServiceSpec& spec) {
+  if (!spec.labels.contains(std::string(kNetworkOfLabel))) return {};
+  const std::string field = "Labels: label 'skep.network-of'";
+  const std::string owner = label_value(spec.labels, kNetworkOfLabel);
+  SKEP_TRY(validate_name(field, owner));
+  if (lower_case(owner) == lower_case(spec.name))
+    return fail(ErrorKind::invalid, field + " must name another service");
+  const ContainerSpec& container = spec.task.container;
+  const std::pair<bool, const char*> own_settings[] = {
+      {!spec.task.networks.empty(), "networks"},
+      {spec.endpoint && !spec.endpoint->ports.empty(), "published ports"},
+      {!container.hostname.empty() || !container.hosts.empty(), "host names"},
+      {container.dns.value_or(DnsConfig()) != DnsConfig(), "DNS settings"},
+  };
+  for (const auto& [is_set, what] : own_settings) {
+    if (!is_set) continue;
+    return fail(ErrorKind::invalid, "a service that uses the network of " + owner + " can't have " +
+                                        what + " of its own; give them to " + owner);
+  }
+  return {};
+}
+
 bool has_balancer(const Node& node) {
   return std::ranges::count(node.description.plugins, "Balancer", &EnginePlugin::type) > 0;
 }

@@ -92,6 +92,16 @@ Status validate_endpoint(const EndpointSpec& endpoint);
 // Checks that a service on the host network asks for nothing that needs a namespace of its own.
 Status validate_host_network(const ServiceSpec& spec);
 
+// Service label: Makes the service a sidecar of the named service: its tasks run in the network
+// namespace of that service's task on their node, and have no networks or ports of their own. It
+// needs the role `admin`. In a Compose file, write `network_mode: service:NAME`.
+// Example: skep.network-of=vpn
+inline constexpr std::string_view kNetworkOfLabel = "skep.network-of";
+
+// Checks the value of kNetworkOfLabel, and that a service with that label has no network settings
+// of its own. The named service need not exist. Errors: invalid.
+Status validate_sidecar(const ServiceSpec& spec);
+
 // Checks the names under which a standalone container is found on one network.
 Status validate_overlay_endpoint_names(const std::vector<std::string>& names);
 

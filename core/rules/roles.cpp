@@ -138,6 +138,9 @@ std::string_view host_access(const TaskSpec& task) {
 
 std::string_view host_access(const ServiceSpec& service) {
   if (const std::string_view access = host_access(service.task); !access.empty()) return access;
+  // The other service is found by its name whenever a task starts, so it may have become a router
+  // by then, even if it is harmless now.
+  if (service.labels.contains(std::string(kNetworkOfLabel))) return "another service's network";
   for (const auto& label : service.labels) {
     const std::string_view key = label.first;
     if (key.starts_with("skep.") && std::ranges::count(kHarmlessLabels, key) == 0) {

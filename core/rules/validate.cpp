@@ -45,6 +45,7 @@ constexpr std::array kKnownReservedLabels = {kProgressDeadlineLabel,
                                              kPrivilegedLabel,
                                              kPidLabel,
                                              kRouterLabel,
+                                             kNetworkOfLabel,
                                              kAllowLabel,
                                              kVolumesLabel,
                                              kVolumeOverlapLabel,
@@ -542,6 +543,7 @@ Status validate_service_spec(const ServiceSpec& spec) {
   if (spec.rollback) SKEP_TRY(validate_update("RollbackConfig", *spec.rollback));
   if (spec.endpoint) SKEP_TRY(validate_endpoint(*spec.endpoint));
   SKEP_TRY(addressed_host_ports(spec));
+  SKEP_TRY(validate_sidecar(spec));
   SKEP_TRY(validate_fixed_addresses(spec));
   return validate_host_network(spec);
 }

@@ -75,6 +75,7 @@ struct StoredTask {
   model::TaskStatus status;  // as last observed here
   StoredContainer container;
   ErrorSource error_source = ErrorSource::other;
+  std::string network_of{};  // of a sidecar: the id of the container whose network it has joined
 };
 
 struct StoredStandalone {

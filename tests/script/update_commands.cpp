@@ -86,6 +86,7 @@ model::UpdateFailureAction action(const std::string& word) {
 const std::map<std::string, Setting> kSettings = {
     {"image", SKEP_SETS(s.task.container.image = v)},
     {"name", SKEP_SETS(s.name = v)},
+    {"network-of", SKEP_SETS(s.labels["skep.network-of"] = v)},
     {"needs", SKEP_SETS(s.labels["skep.depends-on"] = v)},
     {"spread", SKEP_SETS(s.task.placement.emplace().spread_over = {v})},
     {"force", SKEP_SETS(s.task.force_update = std::stoull(v))},

@@ -451,6 +451,7 @@ void fields(auto& visit, Is<model::TaskSpec> auto& value) {
   SKEP_FIELD(reads_api_only);
   SKEP_FIELD(host_ports);
   SKEP_FIELD(allowed_clients);
+  SKEP_FIELD(network_of);
 }
 
 void fields(auto& visit, Is<model::UpdateConfig> auto& value) {

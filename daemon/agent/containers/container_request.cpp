@@ -47,7 +47,10 @@ drivers::ContainerRequest container_request(const ContainerConfig& config,
   request.netns = netns_path;
   request.keep_files = config.keeps_files;
   request.cgroup_parent = options.cgroup_parent;
-  const ContainerFiles files{container_files_folder(options, request.id)};
+  // A sidecar task mounts the files of its network's owner, so it notices when a VPN client changes
+  // the name server. A standalone container has copies, because it may outlive the owner.
+  const ContainerFiles files{container_files_folder(
+      options, config.spec.network_of.empty() ? config.id : config.network_of)};
   request.mounts = {{.source = files.hosts(), .target = "/etc/hosts"},
                     {.source = files.hostname(), .target = "/etc/hostname"},
                     {.source = files.resolv(), .target = "/etc/resolv.conf"}};
@@ -118,6 +121,8 @@ Container container_record(const ContainerConfig& config, const ImageConfig& ima
   }
   container.user = container.spec.user.empty() ? image.user : container.spec.user;
   container.limits = config.spec.limits;
+  container.network_of = config.network_of;
+  container.is_sidecar_task = !config.spec.network_of.empty();
   container.log_driver = model::log_driver_of(config.spec);
   container.stop_signal = config.spec.container.stop_signal;
   if (container.stop_signal.empty()) container.stop_signal = image.stop_signal;

@@ -84,6 +84,8 @@ struct Container {
   std::vector<model::PortConfig> host_ports;  // the node's ports that lead to it now
   std::vector<ContainerMount> mounts;
   std::shared_ptr<const StandaloneRecord> standalone{};  // null for a task's container
+  std::string network_of{};  // the id of the container whose network namespace it shares, if any
+  bool is_sidecar_task = false;  // its service has the label skep.network-of
 
   bool has_process() const {
     return state == ContainerState::running || state == ContainerState::paused;

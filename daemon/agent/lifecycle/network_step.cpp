@@ -4,7 +4,8 @@
 // They stay after the process has ended, until its sockets have sent their remaining data.
 //
 // A container with `--network container:X` has no namespace or endpoints of its own. It gets copies
-// of X's /etc/hosts and resolv.conf, and its process keeps X's namespace alive.
+// of X's /etc/hosts and resolv.conf, and its process keeps X's namespace alive. A sidecar task
+// (tasks/sidecars.cpp) differs only in that it mounts X's files instead of copies.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/rules/networks.hpp"
 #include "daemon/agent/containers/container_files.hpp"
@@ -33,6 +34,7 @@ class NetworkStep final : public ContainerStep {
     if (config.network_of.empty())
       co_return co_await container_.node.sandboxes.open(config.sandbox);
     SKEP_CO_TRY(namespace_of(container_));
+    if (!config.spec.network_of.empty()) co_return Status();
     const ContainerFiles from{container_files_folder(container_.node.options, config.network_of)};
     const ContainerFiles to{container_files_folder(container_.node.options, config.id)};
     std::function<Status()> copy = [from, to] { return copy_network_files(from, to); };

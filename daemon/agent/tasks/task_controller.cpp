@@ -184,9 +184,10 @@ ContainerController::Phase phase_of(const model::TaskStatus& status) {
 
 }  // namespace
 
-TaskController::TaskController(NodeContext& node, Report report, StoredTask stored, bool adopted,
-                               TaskContainer container)
+TaskController::TaskController(NodeContext& node, const Tasks& tasks, Report report,
+                               StoredTask stored, bool adopted, TaskContainer container)
     : node_(node),
+      tasks_(tasks),
       report_(std::move(report)),
       stored_(std::move(stored)),
       usable_(std::move(container.usable)),
@@ -223,6 +224,7 @@ TaskController::TaskController(NodeContext& node, Report report, StoredTask stor
 }
 
 void TaskController::reserve_endpoints() {
+  if (is_sidecar()) return;
   stored_.container.endpoints = node_.sandboxes.reserve(sandbox_of(stored_.assigned));
   stored_.status.reserves_addresses = !stored_.assigned.task.addresses.empty();
 }
@@ -293,6 +295,7 @@ Status TaskController::save_container() {
 }
 
 asio::awaitable<void> TaskController::run() {
+  recheck_owner();
   if (was_prepared()) container_.adopt(phase_of(stored_.status));
   if (!stored_.status.host_ports.empty()) show_host_ports();
   while (listed_) {
@@ -349,6 +352,7 @@ asio::awaitable<void> TaskController::prepare_step() {
   std::ranges::copy(shared, std::back_inserter(status.nonlocal_volumes));
   if (was_prepared()) status.anonymous_volumes = kept_anonymous_volumes(container_);
   status.health_checked = stored_.container.health.has_value();
+  recheck_owner();  // its exit may be why the preparation has failed
   if (unwanted()) co_return;
   if (prepared) {
     advance(TaskState::ready, "prepared", "");
@@ -366,6 +370,10 @@ asio::awaitable<Status> TaskController::prepare() {
   if (!stored_.assigned.task.volumes.empty()) {
     SKEP_CO_TRY(co_await container_.prefetch());
     SKEP_CO_TRY(co_await await_cluster_volumes());
+  }
+  if (is_sidecar()) {
+    SKEP_CO_TRY(co_await container_.prefetch());
+    SKEP_CO_TRY(join_owner());
   }
   reserve_endpoints();
   SKEP_CO_TRY(co_await container_.prepare());
@@ -398,7 +406,7 @@ bool TaskController::has_lost_a_volume() const {
 
 bool TaskController::must_yield_to_predecessor() const {
   if (stored_.assigned.task.desired != TaskState::ready) return false;
-  return model::has_fixed_address(*stored_.assigned.spec) ||
+  return is_sidecar() || model::has_fixed_address(*stored_.assigned.spec) ||
          std::ranges::any_of(
              container_.config().spec.container.mounts,
              [this](const model::Mount& mount) { return node_.volumes.may_be_exclusive(mount); });
@@ -425,6 +433,7 @@ asio::awaitable<void> TaskController::start_step() {
   const Result<int64_t> pid = co_await start();
   if (pid) {
     stored_.status.container = model::ContainerStatus{container_.config().id, *pid, 0};
+    wake_sidecars();
     if (!stored_.status.health_checked) co_return;
     // Report the container's id and pid now: with a health check, RUNNING may be minutes away.
     stored_.status.error.clear();
@@ -451,6 +460,7 @@ asio::awaitable<void> TaskController::starting_step() {
   // Put warnings in the status's error field, which is the only text that `service ps` shows.
   const std::string warnings = container_.warnings();
   advance(TaskState::running, "started", warnings.empty() ? not_listening : warnings);
+  wake_sidecars();
   set_error_source(container_.warnings_source());
 }
 
@@ -559,6 +569,7 @@ void TaskController::note_exit_code() {
 }
 
 void TaskController::end_by_exit() {
+  interrupt_sidecars();
   note_exit_code();
   const std::string error = exit_error(*container_.exit());
   if (error.empty()) {
@@ -575,7 +586,10 @@ void TaskController::end_by_exit() {
 asio::awaitable<Status> TaskController::drain_and_stop() {
   // A task whose volume now belongs to another node is killed at once, so that it writes nothing
   // more.
-  if (has_lost_a_volume()) co_return co_await container_.stop("SIGKILL", model::Nanoseconds(0));
+  if (has_lost_a_volume()) {
+    interrupt_sidecars();
+    co_return co_await container_.stop("SIGKILL", model::Nanoseconds(0));
+  }
   if (!std::exchange(drained_, true) && stored_.status.state == TaskState::running &&
       node_.networks.cluster.is_backend(stored_.assigned.task)) {
     const Result<model::Nanoseconds> time = model::drain_time(stored_.assigned.service_labels);
@@ -593,6 +607,7 @@ asio::awaitable<Status> TaskController::drain_and_stop() {
       co_await container_.changed().changed_within(std::min(left, model::kDrainDefault));
     }
   }
+  interrupt_sidecars();
   co_return co_await container_.stop();
 }
 

@@ -29,6 +29,8 @@
 
 #include <boost/asio/awaitable.hpp>
 #include <functional>
+#include <map>
+#include <memory>
 #include <string>
 
 #include "core/base/result.hpp"
@@ -45,10 +47,13 @@ namespace skep::agent {
 class TaskController final : private ContainerOwner {
  public:
   using Report = std::function<void(TaskReport)>;
+  using Tasks = std::map<model::TaskId, std::unique_ptr<TaskController>>;
 
+  // `tasks` has all tasks of the node, and must outlive this object.
   // `adopted`: the task was stored by a previous run of the agent.
-  TaskController(NodeContext& node, Report report, const StoredTask& stored, bool adopted)
-      : TaskController(node, std::move(report), stored, adopted,
+  TaskController(NodeContext& node, const Tasks& tasks, Report report, const StoredTask& stored,
+                 bool adopted)
+      : TaskController(node, tasks, std::move(report), stored, adopted,
                        task_container(stored.assigned, node.options)) {}
 
   // Returns once the task is fully removed from this node. Run once; *this must outlive it.
@@ -56,7 +61,7 @@ class TaskController final : private ContainerOwner {
 
   void assign(const AssignedTask& assigned);  // new desired state
   void unlist();                              // no longer assigned
-  // Stops the task for the machine's shutdown, unless it is stopping already. Requires: it hasn't ended.
+  // Stops the task for the machine's shutdown, or because a sidecar loses its network, unless it is stopping already. Requires: it hasn't ended.
   void interrupt();
   // Call when the container runtime is back after an outage. Clears the outage's error from the
   // task's status at once, before the failed operation has been retried. The retry may take long,
@@ -68,8 +73,8 @@ class TaskController final : private ContainerOwner {
   bool has_ended() const { return stored_.status.state > model::TaskState::running; }
 
  private:
-  TaskController(NodeContext& node, Report report, StoredTask stored, bool adopted,
-                 TaskContainer container);
+  TaskController(NodeContext& node, const Tasks& tasks, Report report, StoredTask stored,
+                 bool adopted, TaskContainer container);
 
   Intent intent() const override;
   ImageNeed image_need() const override;
@@ -94,7 +99,8 @@ class TaskController final : private ContainerOwner {
   // Whether this task must postpone its setup because the task that it replaces may still need the
   // same resource: a fixed IP address, or a volume that may be limited to one node at a time. True
   // only while the desired state is READY. Such a task reports READY as soon as it has its image,
-  // and does the rest of its setup when told to run.
+  // and does the rest of its setup when told to run. So does a sidecar, whose owner may be replaced
+  // meanwhile.
   bool must_yield_to_predecessor() const;
   // Waits until the task listens on its published ports. Returns a warning if it listens on none of
   // them in time.
@@ -112,6 +118,21 @@ class TaskController final : private ContainerOwner {
   asio::awaitable<Status> drain_and_stop();
   asio::awaitable<Status> erase_once();
 
+  // sidecars.cpp defines the following, and explains the terms.
+  bool is_sidecar() const { return !container_.config().spec.network_of.empty(); }
+  // Whether this task is a sidecar that names the service of `other`.
+  bool is_sidecar_of(const TaskController& other) const;
+  // Whether `sidecar` may join this task's network now.
+  bool offers_network_to(const TaskController& sidecar) const;
+  // Chooses this sidecar's owner. Errors: busy while there is none; invalid if the owner has no
+  // network namespace of its own.
+  Status join_owner();
+  void use_network_of(const TaskController& owner);
+  // Finds the owner that this sidecar has joined, and interrupts the sidecar if that one has ended.
+  void recheck_owner();
+  void wake_sidecars();
+  void interrupt_sidecars();
+
   void advance(model::TaskState state, std::string_view message, std::string error);
   void report_retry(const Error& error);  // reports the error without changing the task's state
   void warn(const Error& error) const;
@@ -127,6 +148,7 @@ class TaskController final : private ContainerOwner {
   bool was_prepared() const { return stored_.status.container.has_value(); }
 
   NodeContext& node_;
+  const Tasks& tasks_;
   Report report_;
   StoredTask stored_;
   Status usable_;  // an error if this node can't run the task's spec

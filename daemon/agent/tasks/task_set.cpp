@@ -26,8 +26,8 @@ void TaskSet::start_task(const AssignedTask& assigned) {
 
 void TaskSet::add_task(const StoredTask& stored, bool adopted) {
   const model::TaskId id = stored.assigned.task.id;
-  auto task = std::make_unique<TaskController>(node_, std::bind_front(&TaskSet::collect, this),
-                                               stored, adopted);
+  auto task = std::make_unique<TaskController>(
+      node_, tasks_, std::bind_front(&TaskSet::collect, this), stored, adopted);
   if (!adopted && task->stored().container.intended) {
     // The managers say this task has a container here, but agent.db had no row for it. Store one.
     const Status kept = node_.db->put(task->stored());

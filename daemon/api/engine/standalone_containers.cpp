@@ -100,8 +100,7 @@ Status resolve_shared_network(const Context& context, const Request& request,
   if (spec.network_of.empty()) return {};
   SKEP_TRY_ASSIGN(const ContainerRow other, context.containers.find(spec.network_of));
   SKEP_TRY(may_enter(context, request, *other, "using the network of"));
-  const bool passes_on = other->standalone && !other->standalone->spec.network_of.empty();
-  spec.network_of = passes_on ? other->standalone->spec.network_of : other->id;
+  spec.network_of = other->network_of.empty() ? other->id : other->network_of;
   const std::string& hostname = other->spec.hostname;
   spec.task.container.hostname = hostname.empty() ? other->id.substr(0, 12) : hostname;
   if (!other->networks.empty() && other->networks.front().name == model::kHostNetwork) {

@@ -78,6 +78,7 @@ Status may_enter(const Context& context, const Request& request, const agent::Co
   for (const agent::ContainerNetwork& network : container.networks) {
     if (network.name == model::kHostNetwork) access = "the host network";
   }
+  if (container.is_sidecar_task) access = "another service's network";
   if (access.empty() && container.standalone && !container.standalone->spec.network_of.empty()) {
     // This container shares the network namespace of the container `owner`, so the user must be
     // allowed to enter `owner` too. The recursion ends there, because `owner` has its own

@@ -113,8 +113,7 @@ Json networks_json(const Container& container) {
 }
 
 std::string network_mode(const Container& container) {
-  if (container.standalone && !container.standalone->spec.network_of.empty())
-    return "container:" + container.standalone->spec.network_of;
+  if (!container.network_of.empty()) return "container:" + container.network_of;
   return container.networks.empty() ? "none" : container.networks.front().name;
 }
 

@@ -174,6 +174,7 @@ inline model::ServiceSpec service_spec() {
   s.task.container.cpuset_cpus = "0-1";
   s.task.container.memory_reservation_bytes = 7;
   s.task.host_ports = {kPort};
+  s.task.network_of = "vpn";
   s.task.allowed_clients = {"192.0.2.0/24"};
   s.task.networks = {{kAddress.network.str(), {"www"}, {{"k", "v"}}, true}};
   s.task.runtime = "container";
