@@ -65,7 +65,7 @@ Status translate_grants(ServiceDraft& service) {
   for (const char* key : {"pid", "ipc"}) {
     if (node[key].text.find(':') != std::string::npos)
       return node[key].at.refuse(
-          "tasks can't share a namespace; run both programs in one container");
+          "tasks can't share this namespace; run both programs in one container");
   }
   const auto grant = [&](std::string_view label, const std::string& value,
                          const std::string& name) {

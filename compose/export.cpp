@@ -15,6 +15,7 @@
 #include "core/model/stack.hpp"
 #include "core/rules/image_reference.hpp"
 #include "core/rules/network_attachments.hpp"
+#include "core/rules/networks.hpp"
 
 namespace skep::compose {
 namespace {
@@ -186,6 +187,11 @@ class Exporter {
                        : image;
     export_process(container, out);
     export_dependencies(labels, out);
+    const std::string owner = labels.value(std::string(model::kNetworkOfLabel), "");
+    if (names_.contains(owner)) {
+      out["network_mode"] = "service:" + key_of(owner);
+      labels.erase(std::string(model::kNetworkOfLabel));
+    }
     for (const Json& port : value_at(spec, "/EndpointSpec/Ports"))
       read_fields(kPortFields, port, out["ports"].emplace_back());
     for (const Json& use : value_at(task, "/Networks"))

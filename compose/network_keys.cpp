@@ -62,7 +62,38 @@ void translate_fixed_address(const Node& service, const Node& use, Json& attachm
       model::replace_all(model::lower_case(owner.take("mac_address").text), "-", ":");
 }
 
+bool is_sidecar(const ServiceDraft& service) {
+  return service.labels.contains(std::string(model::kNetworkOfLabel));
+}
+
+// Drops the settings that a sidecar gets from its network's owner. They are reported as ignored.
+void translate_sidecar(ServiceDraft& service) {
+  service.note("uses the network and the published ports of " +
+               service.labels.value(std::string(model::kNetworkOfLabel), "") +
+               ", so it runs on the same node, and restarts when that service does");
+  for (const char* field : {"Hostname", "Hosts", "DNSConfig"}) service.container.erase(field);
+  for (const Node& setting : service.node) {
+    if (is_among(setting.key, "hostname extra_hosts dns dns_search dns_opt")) setting.taken = false;
+  }
+}
+
 }  // namespace
+
+const Node& network_owner(const Translator& stack, const Node& service) {
+  const std::vector<Node>& services = stack.project.tree["services"].children;
+  const Node* owner = &service;
+  for (size_t depth = 0; depth < kDepthMax; ++depth) {
+    const std::vector<std::string> mode = split((*owner)["network_mode"].text, ':');
+    if (mode.size() != 2 || mode[1].empty()) return *owner;
+    const auto next = std::ranges::find_if(services, [&](const Node& other) {
+      return (mode[0] == "service" && other.key == mode[1]) ||
+             (mode[0] == "container" && other["container_name"].text == mode[1]);
+    });
+    if (next == services.end()) return *owner;
+    owner = &*next;
+  }
+  return service;  // the modes form a cycle
+}
 
 Status translate_networks(Translator& stack) {
   for (const Node& network : stack.project.tree["networks"]) {
@@ -98,12 +129,20 @@ Status translate_networks(Translator& stack) {
 Status translate_network_attachments(ServiceDraft& service) {
   Translator& stack = service.stack;
   std::map<std::string, Json> joined;  // by name, as Docker's client sorts them
-  const Node& mode = service.node.take("network_mode");
+  service.node.take("network_mode");
+  const Node& owner = network_owner(stack, service.node);
+  const Node& mode = owner["network_mode"];
   if (mode.text.find(':') != std::string::npos) {
-    return mode.at.refuse(
-        "network_mode: " + mode.text +
-        " doesn't work on a cluster; share a network, or run both programs in one container");
-  } else if (mode.text == "none") {
+    return mode.at.refuse("network_mode: " + mode.text +
+                          " must name a service of this file that has a network of its own");
+  }
+  if (&owner != &service.node && mode.text != "host")
+    service.label(model::kNetworkOfLabel, stack.fitted(stack.scoped(owner.key)));
+  if (is_sidecar(service)) {
+    translate_sidecar(service);
+    return {};
+  }
+  if (mode.text == "none") {
     const std::string name = stack.scoped(service.node.key + "_none");
     stack_overlay(stack, name)["Internal"] = true;
     joined[name];
@@ -144,7 +183,8 @@ Status translate_ports(ServiceDraft& service) {
   const Node& node = service.node;
   if (node["deploy.endpoint_mode"])
     service.spec["EndpointSpec"]["Mode"] = node.take("deploy.endpoint_mode").text;
-  if (node["network_mode"].text == "host") return {};
+  if (is_sidecar(service) || network_owner(service.stack, node)["network_mode"].text == "host")
+    return {};
   std::map<std::pair<int, std::string>, Json>
       ports;  // sorted as by Docker; the same port on "0.0.0.0" and "::" is one entry
   std::vector<std::string> addresses;

@@ -223,12 +223,18 @@ Status translate_restart(ServiceDraft& service) {
 }
 
 Status translate_dependencies(ServiceDraft& service) {
+  const Node& owner = network_owner(service.stack, service.node);
   std::vector<std::string> entries;
   for (const Node& dependency : service.node["depends_on"]) {
     const std::string& condition = dependency.take("condition").text;
     dependency.take("required");
     // Skip a dependency that isn't a service of this project. That is allowed for optional ones.
     if (!service.stack.project.tree["services"].find(dependency.key)) continue;
+    // A sidecar's node waits for the owner's process. The leader would wait until the owner listens
+    // on its published ports, which may be the sidecar's part.
+    if (condition == "service_started" && &owner != &service.node && dependency.key == owner.key &&
+        owner["network_mode"].text != "host")
+      continue;
     for (const auto& [word, own] : kConditions) {
       if (condition == word)
         entries.push_back(service.stack.fitted(service.stack.scoped(dependency.key)) + ":" + own);

@@ -41,6 +41,9 @@ struct ServiceDraft {
 // Whether `service` shares storage with another service of the project. That is so if both mount
 // the same named volume, or if `service` writes to a project folder that the other service mounts.
 bool mounts_volume_of_another(const Translator& stack, const Node& service);
+// The service whose network `service` uses through `network_mode: service:` or `container:`, directly
+// or through others. That is `service` itself if its mode names no service of the project.
+const Node& network_owner(const Translator& stack, const Node& service);
 // Guesses whether the service was written for Compose on one machine or for Swarm, and records that
 // in the label skep.written-for, unless the Compose file sets the label. Never fails.
 Status decide_written_for(ServiceDraft& service);
