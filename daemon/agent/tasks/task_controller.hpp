@@ -61,7 +61,8 @@ class TaskController final : private ContainerOwner {
 
   void assign(const AssignedTask& assigned);  // new desired state
   void unlist();                              // no longer assigned
-  // Stops the task for the machine's shutdown, or because a sidecar loses its network, unless it is stopping already. Requires: it hasn't ended.
+  // Stops the task for the machine's shutdown, or because a sidecar loses its network, unless it is
+  // stopping already. Requires: it hasn't ended.
   void interrupt();
   // Call when the container runtime is back after an outage. Clears the outage's error from the
   // task's status at once, before the failed operation has been retried. The retry may take long,
