@@ -12,7 +12,7 @@ skep_library(skep_model
     templates/functions.cpp templates/syntax.cpp templates/template.cpp templates/value.cpp
     model/objects.cpp model/rollout.cpp
     rules/allowed_clients.cpp rules/constraint.cpp rules/docker_paths.cpp rules/files.cpp rules/generic_resources.cpp
-    rules/host_grants.cpp rules/image_reference.cpp rules/local_volumes.cpp rules/log_drivers.cpp rules/modes.cpp
+    rules/host_grants.cpp rules/https_label.cpp rules/image_reference.cpp rules/local_volumes.cpp rules/log_drivers.cpp rules/modes.cpp
     rules/mounts.cpp rules/network_attachments.cpp rules/networks.cpp rules/platforms.cpp rules/roles.cpp
     rules/service_warnings.cpp rules/system_objects.cpp rules/task_templates.cpp rules/validate.cpp rules/volume_steps.cpp
   LINK skep_feature_level)
@@ -20,7 +20,7 @@ skep_library(skep_model
 add_subdirectory(model/codec)
 add_subdirectory(raft)
 set(SKEP_HEADERS store)
-foreach(module store allocator orchestrator scheduler dispatcher identity update endpoints probes health images status)
+foreach(module store allocator orchestrator scheduler dispatcher identity update endpoints probes health https images status)
   add_subdirectory(${module})
 endforeach()
 

@@ -12,6 +12,7 @@
 #include <vector>
 
 #include "core/base/time.hpp"
+#include "core/model/https_settings.hpp"
 
 namespace skep::model {
 
@@ -78,6 +79,7 @@ struct LabelSettings {
   std::optional<Nanoseconds> node_loss_grace;  // absent: the default depends on the task
   std::optional<VolumePolicy> volume_policy;   // absent: the default depends on the mode
   std::vector<Dependency> dependencies;        // in the label's order
+  std::vector<HttpsRoute> https{};             // see core/rules/https_label.hpp
   bool stays_on_drain = false;
   bool operator==(const LabelSettings&) const = default;
 };

@@ -145,6 +145,8 @@ struct Cluster {
   std::string user_root_pem{};
   std::string user_root_key_pem{};    // secret
   std::vector<StoredImage> images{};  // oldest first
+  HttpsSettings https{};
+  HttpsKeys https_keys{};
   bool operator==(const Cluster&) const = default;
 };
 

@@ -12,6 +12,7 @@
 #include "core/allocator/capacity.hpp"
 #include "core/allocator/networks.hpp"
 #include "core/allocator/ports.hpp"
+#include "core/https/routes.hpp"
 #include "core/identity/renewal.hpp"
 #include "core/identity/rotation.hpp"
 #include "core/model/codec/required_level.hpp"
@@ -286,6 +287,7 @@ Result<model::ServiceId> create_service(store::Draft& draft, model::ServiceSpec 
   SKEP_TRY(update::check_dependencies(draft, spec));
   SKEP_TRY(allocator::check_stored_bytes(draft, allocator::Storing::more));
   SKEP_TRY(allocator::check_capacity(draft, nullptr, spec));
+  SKEP_TRY(https::check_routes(draft, spec));
   model::Service service;
   service.id = model::ServiceId{ids.next()};
   service.name = spec.name;
@@ -357,6 +359,11 @@ void begin_run(model::Service& job, const model::ServiceSpec& before, model::Ser
 
 Status update_service(store::Draft& draft, model::ServiceId id, uint64_t version,
                       model::ServiceSpec spec) {
+  return update_service_among(draft, id, version, std::move(spec), {});
+}
+
+Status update_service_among(store::Draft& draft, model::ServiceId id, uint64_t version,
+                            model::ServiceSpec spec, const std::set<std::string>& changing) {
   SKEP_TRY_ASSIGN(const store::Row<model::Service> service, service_of_version(draft, id, version));
   SKEP_TRY(accept_spec(spec));
   const store::Row<model::ServiceSpec> present = draft.spec_of(*service);
@@ -379,6 +386,7 @@ Status update_service(store::Draft& draft, model::ServiceId id, uint64_t version
     SKEP_TRY(update::check_dependencies(draft, spec));
   SKEP_TRY(allocator::check_stored_bytes(draft, *present, spec));
   SKEP_TRY(allocator::check_capacity(draft, present.get(), spec));
+  SKEP_TRY(https::check_routes(draft, spec, changing));
   SKEP_TRY(canary_allows(draft, *service, spec.task));
   model::Service updated = *service;
   SKEP_TRY_ASSIGN(updated.ports, allocator::allocate_ports(draft, id, spec));

@@ -49,6 +49,10 @@ Result<model::ServiceId> create_service(store::Draft& draft, model::ServiceSpec 
 // replicated or global) would change.
 Status update_service(store::Draft& draft, model::ServiceId id, uint64_t version,
                       model::ServiceSpec spec);
+// Like update_service(), for a deploy that will also update the services in `changing`. The service
+// may take their HTTPS names, so that two services can swap them.
+Status update_service_among(store::Draft& draft, model::ServiceId id, uint64_t version,
+                            model::ServiceSpec spec, const std::set<std::string>& changing);
 // Checks that all managers run a version of skep that supports every setting in `spec`. Errors:
 // those of needs_level().
 Status spec_is_readable(const store::View& view, const model::ServiceSpec& spec);

@@ -118,6 +118,7 @@ class StackSwitch {
   void make_way_for(const model::ServiceSpec& spec) {
     const store::Row<model::Service> service = own(spec.name);
     if (!service) return;
+    changing_.insert(spec.name);
     const store::Row<model::ServiceSpec> present = draft_.spec_of(*service);
     if (present->mode.index() != spec.mode.index()) return draft_.erase(service->id);
     const std::vector<model::PortConfig> asked = model::ingress_ports_of(*present);
@@ -141,6 +142,7 @@ class StackSwitch {
       const size_t done = std::erase_if(left, [&](const model::ServiceSpec& spec) {
         if (template_steps_ > kStepsMax) return false;
         const Status put = put_service(spec);
+        if (put) changing_.erase(spec.name);
         if (!put && first) first = fail(put.error().within("service " + spec.name));
         return put.has_value();
       });
@@ -169,7 +171,7 @@ class StackSwitch {
     if (const store::Row<model::Service> service = own(spec.name)) {
       SKEP_TRY_ASSIGN(const bool needed, needs_update(*service, spec));
       if (!needed) return {};
-      SKEP_TRY(update_service(draft_, service->id, service->meta.version, spec));
+      SKEP_TRY(update_service_among(draft_, service->id, service->meta.version, spec, changing_));
     } else {
       SKEP_TRY(create_service(draft_, spec, ids_));
     }
@@ -207,7 +209,7 @@ class StackSwitch {
   Result<bool> needs_update(const model::Service& service, const model::ServiceSpec& spec) const {
     if (model::is_paused(service) && !(service.job && change_.skips_jobs)) return true;
     store::Draft scratch = scratch_on(draft_);  // a trial update fills in the derived fields
-    SKEP_TRY(update_service(scratch, service.id, service.meta.version, spec));
+    SKEP_TRY(update_service_among(scratch, service.id, service.meta.version, spec, changing_));
     return *scratch.spec_of(*scratch.service(service.id)) != *draft_.spec_of(service);
   }
 
@@ -246,6 +248,7 @@ class StackSwitch {
   const model::StackChange& change_;
   model::IdSource& ids_;
   const Stack before_;
+  std::set<std::string> changing_;  // the existing services that have yet to get their new specs
   size_t template_steps_ = 0;
 };
 

@@ -11,6 +11,7 @@
 #include "core/model/stack.hpp"
 #include "core/rules/allowed_clients.hpp"
 #include "core/rules/encryption.hpp"
+#include "core/rules/https_label.hpp"
 #include "core/rules/local_volumes.hpp"
 #include "core/rules/log_drivers.hpp"
 #include "core/rules/network_attachments.hpp"
@@ -28,6 +29,7 @@ constexpr std::array kHarmlessLabels = {kProgressDeadlineLabel,
                                         kDrainLabel,
                                         kNodeLossGraceLabel,
                                         kApiLabel,
+                                        kHttpsLabel,
                                         kAllowLabel,
                                         kAddressLabel,
                                         kVolumesLabel,

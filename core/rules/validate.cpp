@@ -21,6 +21,7 @@
 #include "core/rules/encryption.hpp"
 #include "core/rules/generic_resources.hpp"
 #include "core/rules/host_grants.hpp"
+#include "core/rules/https_label.hpp"
 #include "core/rules/image_reference.hpp"
 #include "core/rules/local_volumes.hpp"
 #include "core/rules/log_drivers.hpp"
@@ -41,6 +42,7 @@ constexpr std::array kKnownReservedLabels = {kProgressDeadlineLabel,
                                              kDrainLabel,
                                              kNodeLossGraceLabel,
                                              kApiLabel,
+                                             kHttpsLabel,
                                              kDeviceLabel,
                                              kPrivilegedLabel,
                                              kPidLabel,
@@ -434,6 +436,7 @@ Result<LabelSettings> parse_label_settings(const ServiceSpec& spec) {
   LabelSettings settings;
   SKEP_TRY_ASSIGN(settings.progress_deadline, progress_deadline(spec.labels));
   SKEP_TRY_ASSIGN(settings.drain_time, drain_time(spec.labels));
+  SKEP_TRY_ASSIGN(settings.https, parse_https_label(spec));
   SKEP_TRY_ASSIGN(settings.node_loss_grace, duration_label(spec.labels, kNodeLossGraceLabel));
   SKEP_TRY_ASSIGN(settings.volume_policy, parse_volume_policy(spec));
   SKEP_TRY_ASSIGN(settings.dependencies, parse_dependencies(spec.labels));

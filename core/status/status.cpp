@@ -6,7 +6,9 @@
 
 #include <tuple>
 
+#include "core/base/text.hpp"
 #include "core/base/time_text.hpp"
+#include "core/https/names.hpp"
 #include "core/identity/expiry.hpp"
 #include "core/model/limits.hpp"
 #include "core/status/services.hpp"
@@ -60,6 +62,7 @@ class Assessment {
                          {Check::services, services()}, {Check::updates, updates()},
                          {Check::volumes, volumes()},   {Check::certificates, certificates()},
                          {Check::disks, disks()},       {Check::networks, networks()}};
+    if (std::string sites = https_names(); !sites.empty()) report_.summaries[Check::https] = sites;
     if (asks_only_managers(view_)) {
       for (const Check check : {Check::disks, Check::networks})
         report_.summaries[check] +=
@@ -239,6 +242,34 @@ class Assessment {
     }
     const std::string time = model::time_text(first);
     return first ? "the first expires on " + time.substr(0, time.find('T')) : "not known";
+  }
+
+  // Lists the names whose certificates end first. Empty if no service has a name.
+  std::string https_names() {
+    constexpr size_t kNamesShownMax = 5;
+    std::vector<https::NameState> names = https::name_states(view_, facts_.now);
+    std::ranges::stable_sort(names, {}, &https::NameState::expires_at);
+    std::string text;
+    size_t count = 0;
+    for (const https::NameState& one : names) {
+      if (one.routes.empty()) continue;
+      const std::string day = model::split(model::time_text(one.expires_at), 'T')[0];
+      if (++count <= kNamesShownMax)
+        model::append_item(text, ", ", one.name + (one.expires_at ? " until " + day : " pending"));
+      const bool expired = one.state == "expired";
+      if (one.trouble.empty() && !expired) continue;
+      const model::Service& service = *one.routes.back().service;
+      const std::string what = expired          ? " has an expired certificate"
+                               : one.expires_at ? " needs attention"
+                                                : " has no certificate";
+      report_.problems.push_back({expired ? Level::critical : Level::warning,
+                                  Check::https,
+                                  {"service", service.id.str(), service.name},
+                                  one.name + what,
+                                  one.trouble});
+    }
+    return count > kNamesShownMax ? fmt::format("{} and {} more", text, count - kNamesShownMax)
+                                  : text;
   }
 
   std::string disks() {

@@ -28,10 +28,12 @@ enum class Check : uint8_t {
   volumes,
   certificates,
   disks,
-  networks
+  networks,
+  https  // has a summary only while a service has the label skep.https
 };
-inline constexpr std::array<std::string_view, 8> kCheckNames = {
-    "quorum", "nodes", "services", "updates", "volumes", "certificates", "disks", "networks"};
+inline constexpr std::array<std::string_view, 9> kCheckNames = {
+    "quorum",       "nodes", "services", "updates", "volumes",
+    "certificates", "disks", "networks", "https"};
 
 // What a problem is about.
 struct Subject {

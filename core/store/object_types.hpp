@@ -18,11 +18,13 @@
 #include <tuple>
 #include <type_traits>
 
+#include "core/model/certificate.hpp"
 #include "core/model/cluster_volume.hpp"
 #include "core/model/objects.hpp"
 #include "core/model/stack.hpp"
 
 namespace skep::proto {
+class Certificate;
 class Cluster;
 class ClusterVolume;
 class Config;
@@ -54,6 +56,7 @@ enum class Kind : uint8_t {
   volume_lease = 11,
   stack_revision = 12,
   removed_node = 13,
+  certificate = 14,
 };
 
 // The traits of an object type T:
@@ -139,15 +142,18 @@ struct ObjectType<model::StackRevision> : StoredAs<Kind::stack_revision, proto::
 template <>
 struct ObjectType<model::RemovedNode> : StoredAs<Kind::removed_node, proto::RemovedNode> {};
 
+template <>
+struct ObjectType<model::Certificate> : StoredAs<Kind::certificate, proto::Certificate> {};
+
 template <class... T>
 struct ObjectTypeList {};
 
 // All object types, in the order in which a transaction writes their rows: a type comes after the
 // types that it refers to. Rows are erased in reverse order.
 using ObjectTypes =
-    ObjectTypeList<model::Cluster, model::Network, model::Config, model::Secret, model::Node,
-                   model::RemovedNode, model::Service, model::StackRevision, model::VolumeClaim,
-                   model::VolumeLease, model::ClusterVolume, model::Task>;
+    ObjectTypeList<model::Cluster, model::Network, model::Config, model::Secret, model::Certificate,
+                   model::Node, model::RemovedNode, model::Service, model::StackRevision,
+                   model::VolumeClaim, model::VolumeLease, model::ClusterVolume, model::Task>;
 
 template <class T>
 using IdOf = decltype(T::id);

@@ -19,6 +19,10 @@ std::string stack_tag(std::string_view stack) {
   return "stack " + std::string(stack);
 }
 
+std::string https_host_tag(std::string_view host) {
+  return "https " + std::string(host);
+}
+
 std::string port_tag(model::Port port) {
   return "port " + model::port_text(port);
 }
@@ -52,6 +56,9 @@ Tags tags_of(const View& view, const model::Service& service) {
   for (const model::PortConfig& port : service.ports) tags.push_back(port_tag(port.on_node()));
   const Row<model::ServiceSpec> spec = view.spec_of(service);
   if (!spec) return tags;
+  if (!spec->settings.https.empty()) tags.emplace_back(kHttpsTag);
+  for (const model::HttpsRoute& route : spec->settings.https)
+    tags.push_back(https_host_tag(route.host));
   for (const model::PortConfig& port : spec->task.host_ports)
     tags.push_back(port.published ? port_tag(port.on_node()) : std::string(kNodeChoosesPortTag));
   for (const model::NetworkAttachment& network : spec->task.networks) {
@@ -99,6 +106,12 @@ Tags tags_of(const View&, const model::Network& network) {
 
 Tags tags_of(const View&, const model::StackRevision& revision) {
   return {stack_tag(revision.stack)};
+}
+
+Tags tags_of(const View&, const model::Certificate& certificate) {
+  Tags tags;
+  for (const std::string& host : certificate.hosts) tags.push_back(https_host_tag(host));
+  return tags;
 }
 
 }  // namespace skep::store

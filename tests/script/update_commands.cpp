@@ -25,7 +25,7 @@
 //   pass DURATION                      advances time
 //   leader                             another manager takes over
 //
-// volume_commands.hpp and status_command.hpp have more.
+// volume_commands.hpp, https_command.hpp and status_command.hpp have more.
 //
 // Each command answers with the state of the update and a line per slot, unless nothing changed. A
 // task is IMAGE@NODE and its state; "held" is desired READY, "stopping" desired SHUTDOWN. Tasks
@@ -42,6 +42,7 @@
 #include "core/requests/rollout_requests.hpp"
 #include "core/rules/local_volumes.hpp"
 #include "core/rules/modes.hpp"
+#include "tests/script/https_command.hpp"
 #include "tests/script/status_command.hpp"
 #include "tests/script/transcript.hpp"
 #include "tests/script/volume_commands.hpp"
@@ -89,6 +90,8 @@ const std::map<std::string, Setting> kSettings = {
     {"network-of", SKEP_SETS(s.labels["skep.network-of"] = v)},
     {"needs", SKEP_SETS(s.labels["skep.depends-on"] = v)},
     {"spread", SKEP_SETS(s.task.placement.emplace().spread_over = {v})},
+    {"https", SKEP_SETS(s.labels["skep.https"] = v; s.task.networks = {{.target = "net"}})},
+    {"stack", SKEP_SETS(s.labels[model::kStackLabel] = v)},
     {"force", SKEP_SETS(s.task.force_update = std::stoull(v))},
     {"auth", SKEP_SETS(s.task.registry_auth = v)},
     {"replicas",
@@ -180,6 +183,7 @@ class UpdateScript {
       return {};
     }
     if (!world_) return "error: `nodes N` comes first\n";
+    if (verb == "https") return https_.run(*world_, words);
     if (verb == "tasks") return history();
     if (verb == "claims") return claims();
     if (verb == "status") return show_status(*world_, words);
@@ -436,6 +440,7 @@ class UpdateScript {
 
   std::unique_ptr<test::World> world_;
   std::optional<VolumeScript> volumes_;
+  HttpsScript https_;
   model::ServiceId service_;
   std::string shown_;
 };

@@ -16,6 +16,7 @@
 #pragma once
 
 #include "core/base/result.hpp"
+#include "core/model/certificate.hpp"
 #include "core/model/cluster_volume.hpp"
 #include "core/model/objects.hpp"
 #include "core/model/stack.hpp"
@@ -24,10 +25,12 @@
 // The types that have public codec functions, as X(struct and message name, name in error texts).
 #define SKEP_ENCODED_TYPES(X)            \
   SKEP_FILE_KINDS(X)                     \
+  X(Certificate, "certificate")          \
   X(Cidr, "subnet")                      \
   X(Cluster, "cluster")                  \
   X(ClusterVolume, "volume")             \
   X(FileSpec, "spec")                    \
+  X(HttpsChange, "HTTPS change")         \
   X(Issuer, "issuer")                    \
   X(Network, "network")                  \
   X(StoredImage, "image")                \

@@ -144,6 +144,56 @@ void fields(auto& visit, Is<model::StoredImage> auto& value) {
   SKEP_FIELD(extends);
 }
 
+void fields(auto& visit, Is<model::HttpsSettings> auto& value) {
+  SKEP_FIELD(directory);
+  SKEP_FIELD(directory_ca);
+  SKEP_FIELD(email);
+  SKEP_FIELD(skip_check);
+  SKEP_FIELD(private_domains);
+  SKEP_FIELD(image);
+  SKEP_FIELD(entry_nodes);
+}
+
+void fields(auto& visit, Is<model::HttpsKeys> auto& value) {
+  SKEP_FIELD(account_key_pem);
+  SKEP_FIELD(thumbprint);
+  SKEP_FIELD(root_pem);
+  SKEP_FIELD(root_key_pem);
+}
+
+void fields(auto& visit, Is<model::Certificate> auto& value) {
+  SKEP_FIELD(id);
+  SKEP_FIELD(meta);
+  SKEP_FIELD(hosts);
+  SKEP_FIELD(issuer);
+  SKEP_FIELD_AS(not_before, not_before_unix_ns);
+  SKEP_FIELD_AS(not_after, not_after_unix_ns);
+  SKEP_FIELD_AS(stored_at, stored_at_unix_ns);
+  SKEP_FIELD_AS(ordered_at, ordered_at_unix_ns);
+  SKEP_FIELD(orders);
+  SKEP_FIELD(renewal_asked);
+  SKEP_FIELD(trouble);
+  visit(OrNone{value.secret}, SKEP_WIRE(secret));
+}
+
+template <>
+Status check(const model::Certificate& value) {
+  if (value.hosts.empty()) return fail(ErrorKind::invalid, "hosts: there is none");
+  return {};
+}
+
+void fields(auto& visit, Is<model::HttpsChange> auto& value) {
+  SKEP_FIELD(kind);
+  SKEP_FIELD(settings);
+  SKEP_FIELD(keys);
+  SKEP_FIELD(name);
+  SKEP_FIELD(hosts);
+  SKEP_FIELD(issuer);
+  SKEP_FIELD_AS(not_before, not_before_unix_ns);
+  SKEP_FIELD_AS(not_after, not_after_unix_ns);
+  SKEP_FIELD(pem);
+}
+
 void fields(auto& visit, Is<model::Cluster> auto& value) {
   SKEP_FIELD(id);
   SKEP_FIELD(meta);
@@ -164,6 +214,8 @@ void fields(auto& visit, Is<model::Cluster> auto& value) {
   SKEP_FIELD(users);
   SKEP_FIELD(user_root_pem);
   SKEP_FIELD(user_root_key_pem);
+  SKEP_FIELD(https);
+  SKEP_FIELD(https_keys);
   SKEP_FIELD(images);
   SKEP_FIELD(feature_level);
 }

@@ -45,6 +45,9 @@ inline model::Cluster cluster() {
   c.users = {{"alice", model::Role::deploy, "digest", {98}}};
   c.user_root_pem = "users' root";
   c.user_root_key_pem = "users' key";
+  c.https = {"https://ca.test", "roots",   "a@b.test",           true,
+             {"lan"},           "proxy:1", {"node.role==worker"}};
+  c.https_keys = {"account key", "thumbprint", "sites' root", "sites' key"};
   const model::PlatformManifest manifest{"amd64", "sha256:b", "manifest", 3};
   c.images = {{"docker.io/library/app:1", "sha256:a", "index", 1, 2, {manifest}, {97}, true, "c"}};
   c.unlock_key = "SWMKEY-1-k";

@@ -255,3 +255,16 @@ TEST_CASE_METHOD(StackWorld,
   }
   CHECK(requests::read_stack(follower, "app").fingerprint == after);
 }
+
+TEST_CASE_METHOD(StackWorld, "one deploy can swap two HTTPS names, but not give one out twice") {
+  db().task.networks = web().task.networks;
+  web().labels["skep.https"] = "www.test";
+  db().labels["skep.https"] = "next.test";
+  REQUIRE(deploy() == "");
+  std::swap(web().labels, db().labels);
+  REQUIRE(deploy() == "");
+  CHECK(stored("app_db").settings.https.at(0).host == "www.test");
+  web().labels = db().labels;
+  CHECK(deploy().ends_with("already serves www.test"));
+  CHECK(roll_back() == "");
+}

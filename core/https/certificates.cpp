@@ -1,0 +1,222 @@
+// Keeps one row for each host's orders, and one for each imported certificate.
+// SPDX-License-Identifier: Apache-2.0
+#include "core/https/certificates.hpp"
+
+#include <algorithm>
+
+#include "core/base/printable.hpp"
+#include "core/base/text.hpp"
+#include "core/rules/constraint.hpp"
+#include "core/rules/https_label.hpp"
+#include "core/rules/image_reference.hpp"
+
+namespace skep::https {
+namespace {
+
+using model::Certificate;
+
+// The wait after the first order, after the second, and so on.
+constexpr int kWaitMinutes[] = {1, 4, 16, 64, 256};
+constexpr uint32_t kOrdersWhenLimited = 4;
+constexpr model::Nanoseconds kOrderTimeMax = std::chrono::minutes(5);
+constexpr size_t kTroubleBytesMax = 600;
+
+model::Nanoseconds wait_after(uint32_t orders) {
+  const size_t step = std::min<size_t>(orders, std::size(kWaitMinutes));
+  return std::chrono::minutes(step == 0 ? 0 : kWaitMinutes[step - 1]);
+}
+
+// The row that a certificate of `issuer` for `hosts` replaces, or a new one.
+Certificate row_for(const store::View& view, const std::vector<std::string>& hosts,
+                    const std::string& issuer, model::IdSource& ids) {
+  for (const auto& one : view.tagged<Certificate>(store::https_host_tag(hosts.front()))) {
+    if (one->hosts == hosts && (one->issuer == model::kOwnIssuer) == (issuer == model::kOwnIssuer))
+      return *one;
+  }
+  return {.id = {ids.next()}, .hosts = hosts};
+}
+
+void erase_certificate(store::Draft& draft, const Certificate& certificate) {
+  draft.erase(certificate.secret);
+  draft.erase(certificate.id);
+}
+
+Status check_settings(const model::HttpsSettings& settings) {
+  const auto refuse = [](const std::string& text, const char* what) {
+    return fail(ErrorKind::invalid, "'" + model::printable(text) + "' isn't " + what);
+  };
+  const std::string &url = settings.directory, &email = settings.email;
+  if (!url.empty() && !(url.starts_with("https://") && model::is_alphanumeric(url, "-._~:/[]?=&%")))
+    return refuse(url, "a URL that begins with https://");
+  if (!email.empty() && (std::ranges::count(email, '@') != 1 || email.starts_with('-') ||
+                         !model::is_alphanumeric(email, "@-._+")))
+    return refuse(email, "an email address");
+  for (const std::string& domain : settings.private_domains) {
+    if (!model::is_domain_name(domain)) return refuse(domain, "a domain, such as home.arpa");
+  }
+  if (!settings.image.empty()) SKEP_TRY(model::parse_image_reference(settings.image));
+  SKEP_TRY(model::parse_constraints(settings.entry_nodes));
+  return {};
+}
+
+Status set_up(store::Draft& draft, const model::HttpsChange& change) {
+  SKEP_TRY(check_settings(change.settings));
+  model::Cluster cluster = *draft.cluster();
+  // Failures with one CA say nothing about another.
+  std::vector<Certificate> moved;
+  draft.each<Certificate>([&](const store::Row<Certificate>& one) {
+    if (issuer_for(cluster.https, one->hosts[0]) != issuer_for(change.settings, one->hosts[0]))
+      moved.push_back(*one);
+  });
+  for (Certificate& one : moved) {
+    one.orders = 0;
+    one.trouble.clear();
+    draft.put(std::move(one));
+  }
+  cluster.https = change.settings;
+  if (cluster.https_keys.thumbprint.empty()) cluster.https_keys = change.keys;
+  draft.put(std::move(cluster));
+  return {};
+}
+
+Status store_certificate(store::Draft& draft, const model::HttpsChange& made, model::IdSource& ids,
+                         model::WallTime now) {
+  if (made.hosts.empty())
+    return fail(ErrorKind::invalid, "the certificate has no host among its alternative names");
+  if (made.issuer == model::kOwnIssuer && (now < made.not_before || made.not_after <= now))
+    return fail(ErrorKind::invalid, "the certificate has expired, or isn't valid yet");
+  const Certificate old = row_for(draft, made.hosts, made.issuer, ids);
+  Certificate next{old.id, old.meta, made.hosts, made.issuer, made.not_before, made.not_after, now};
+  next.secret = {ids.next()};
+  const std::string name = std::string(kProxyService) + "-cert-" + next.secret.str();
+  draft.erase(old.secret);
+  draft.put(model::Secret{next.secret, {}, {.name = name, .data = made.pem}});
+  draft.put(std::move(next));
+  return {};
+}
+
+Status ask_for_renewal(store::Draft& draft, const std::string& host) {
+  const store::Row<Certificate> found = certificate_for(draft, host);
+  if (!found || found->issuer == model::kOwnIssuer)
+    return fail(ErrorKind::not_found, "skep orders no certificate for " + model::printable(host));
+  Certificate asked = *found;
+  asked.renewal_asked = true;
+  asked.orders = 0;
+  draft.put(std::move(asked));
+  return {};
+}
+
+Status remove_own(store::Draft& draft, const std::string& name) {
+  auto own = draft.tagged<Certificate>(store::https_host_tag(name));
+  std::erase_if(own, [](const auto& one) { return one->issuer != model::kOwnIssuer; });
+  if (own.empty())
+    return fail(ErrorKind::not_found, "no imported certificate lists " + model::printable(name));
+  for (const auto& one : own) erase_certificate(draft, *one);
+  return {};
+}
+
+}  // namespace
+
+std::string issuer_for(const model::HttpsSettings& settings, const std::string& host) {
+  for (const std::string& domain : settings.private_domains) {
+    if (host == domain || host.ends_with("." + domain)) return model::kPrivateIssuer;
+  }
+  return settings.directory;
+}
+
+bool needs_certificate(const store::View& view, const std::string& host, model::WallTime now) {
+  const store::Row<Certificate> held = certificate_for(view, host);
+  if (held && held->issuer == model::kOwnIssuer) return false;
+  if (!held || !view.get(held->secret) || held->renewal_asked) return true;
+  if (held->issuer != issuer_for(view.cluster()->https, host)) return true;
+  // The private CA has signed it while the leader's clock was ahead.
+  if (held->issuer == model::kPrivateIssuer && now < held->not_before) return true;
+  const model::Nanoseconds third = (held->not_after - held->not_before) / 3;
+  const model::Nanoseconds age = now - held->stored_at;
+  return age >= 2 * third || (std::chrono::abs(age) >= third && held->not_after - now <= third);
+}
+
+model::WallTime next_order_at(const Certificate& certificate, model::WallTime now) {
+  const model::Nanoseconds wait = wait_after(certificate.orders);
+  // An order that lies far in the future was dated by a wrong clock, and holds nothing up.
+  if (std::chrono::abs(now - certificate.ordered_at) >= wait) return {};
+  return certificate.ordered_at + wait;
+}
+
+std::string proxy_trouble(const store::View& view) {
+  bool runs = false;
+  model::TaskStatus last;
+  if (const store::Row<model::Service> proxy = view.service_by_name(kProxyService)) {
+    view.each_task_of_service(proxy->id, [&](const store::Row<model::Task>& task) {
+      runs = runs || (task->wanted() && task->status.state == model::TaskState::running);
+      if (!task->status.error.empty() && task->status.applied_at >= last.applied_at)
+        last = task->status;
+    });
+  }
+  if (runs) return "";
+  return "the proxy runs on no entry node" + (last.error.empty() ? "" : ": " + last.error);
+}
+
+std::set<std::string> due_hosts(const store::View& view, model::WallTime now) {
+  std::set<std::string> due;
+  const bool answers_challenges = proxy_trouble(view).empty();
+  for (const Route& route : routes(view)) {
+    const std::string issuer = issuer_for(view.cluster()->https, route.host);
+    if (issuer.empty() || !needs_certificate(view, route.host, now)) continue;
+    const store::Row<Certificate> held = certificate_for(view, route.host);
+    if (held && next_order_at(*held, now)) continue;
+    if (answers_challenges || issuer == model::kPrivateIssuer) due.insert(route.host);
+  }
+  return due;
+}
+
+std::vector<store::Row<Certificate>> useless(const store::View& view, model::WallTime now) {
+  std::vector<store::Row<Certificate>> found;
+  view.each<Certificate>([&](const store::Row<Certificate>& one) {
+    if (one->issuer != model::kPrivateIssuer && now < one->not_after) return;
+    if (one->issuer == model::kOwnIssuer || now - one->ordered_at < wait_after(UINT32_MAX)) return;
+    if (view.tagged<model::Service>(store::https_host_tag(one->hosts[0])).empty())
+      found.push_back(one);
+  });
+  return found;
+}
+
+void erase_useless(store::Draft& draft, model::WallTime now) {
+  for (const auto& one : useless(draft, now)) erase_certificate(draft, *one);
+}
+
+Result<model::Nanoseconds> begin_order(store::Draft& draft, const std::string& host,
+                                       model::IdSource& ids, model::WallTime now) {
+  if (!due_hosts(draft, now).contains(host))
+    return fail(ErrorKind::conflict, "no order for " + host + " is due");
+  Certificate ordered = row_for(draft, {host}, "", ids);
+  if (++ordered.orders == 1) ordered.trouble.clear();
+  ordered.ordered_at = now;
+  draft.put(ordered);
+  return std::min(wait_after(ordered.orders) * 9 / 10, kOrderTimeMax);
+}
+
+void note_trouble(store::Draft& draft, const std::string& host, const Error& why,
+                  model::IdSource& ids) {
+  Certificate failed = row_for(draft, {host}, "", ids);
+  failed.trouble = model::printable(why.message.substr(0, kTroubleBytesMax));
+  if (why.kind == ErrorKind::exhausted) failed.orders = std::max(failed.orders, kOrdersWhenLimited);
+  draft.put(std::move(failed));
+}
+
+Status apply_change(store::Draft& draft, const model::HttpsChange& change, model::IdSource& ids,
+                    model::WallTime now) {
+  switch (change.kind) {
+    case model::HttpsChange::Kind::setup:
+      return set_up(draft, change);
+    case model::HttpsChange::Kind::store:
+      return store_certificate(draft, change, ids, now);
+    case model::HttpsChange::Kind::renew:
+      return ask_for_renewal(draft, change.name);
+    case model::HttpsChange::Kind::remove:
+      return remove_own(draft, change.name);
+  }
+  return fail(ErrorKind::unimplemented, "the leader doesn't know this request about HTTPS");
+}
+
+}  // namespace skep::https

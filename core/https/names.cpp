@@ -1,0 +1,66 @@
+// Explains each name's trouble, beginning with what the user must mend first.
+// SPDX-License-Identifier: Apache-2.0
+#include "core/https/names.hpp"
+
+#include <fmt/core.h>
+
+#include <algorithm>
+
+#include "core/https/certificates.hpp"
+
+namespace skep::https {
+namespace {
+
+// How long before its end an imported certificate is reported; at most a third of its life.
+constexpr model::Nanoseconds kOwnNotice = std::chrono::days(21);
+
+std::string certificate_trouble(const store::View& view, const std::string& host,
+                                model::WallTime now) {
+  const store::Row<model::Certificate> held = certificate_for(view, host);
+  if (held && held->issuer == model::kOwnIssuer) {
+    const auto notice = std::min(kOwnNotice, (held->not_after - held->not_before) / 3);
+    if (view.get(held->secret) && held->not_after - now > notice) return "";
+    return "skep can't renew an imported certificate; replace it with `skep https import`";
+  }
+  if (issuer_for(view.cluster()->https, host).empty())
+    return "there is no ACME account; run `skep https setup --agree-tos`";
+  if (!needs_certificate(view, host, now)) {
+    const bool agrees = held->not_before <= now + std::chrono::hours(1) && now < held->not_after;
+    return agrees ? "" : "this manager's clock disagrees with the CA's; set it right";
+  }
+  if (!held || held->trouble.empty()) return "";
+  const model::WallTime next = next_order_at(*held, now);
+  if (!next) return held->trouble;
+  return fmt::format("{}; the next order is in {} min", held->trouble,
+                     std::chrono::ceil<std::chrono::minutes>(next - now).count());
+}
+
+}  // namespace
+
+std::vector<NameState> name_states(const store::View& view, model::WallTime now) {
+  std::vector<NameState> names;
+  for (Route& route : routes(view)) {
+    if (names.empty() || names.back().name != route.host) names.push_back({route.host});
+    names.back().routes.push_back(std::move(route));
+  }
+  const std::string of_proxy = proxy_trouble(view);
+  std::set<model::CertificateId> used;
+  for (NameState& one : names) {
+    one.trouble = certificate_trouble(view, one.name, now);
+    if (!of_proxy.empty()) one.trouble = of_proxy + (one.trouble.empty() ? "" : "; ") + one.trouble;
+    const store::Row<model::Certificate> held = certificate_for(view, one.name);
+    if (!held || !view.get(held->secret)) continue;
+    used.insert(held->id);
+    one.issuer = held->issuer.starts_with("https://") ? "acme" : held->issuer;
+    one.expires_at = held->not_after;
+    one.state = now < held->not_after ? "valid" : "expired";
+  }
+  view.each<model::Certificate>([&](const store::Row<model::Certificate>& one) {
+    if (one->issuer == model::kOwnIssuer && !used.contains(one->id))
+      names.push_back({one->hosts[0], {}, one->issuer, one->not_after, "unused"});
+  });
+  std::ranges::stable_sort(names, {}, &NameState::name);
+  return names;
+}
+
+}  // namespace skep::https

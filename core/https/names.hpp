@@ -1,0 +1,21 @@
+// The state of each HTTPS name, as `skep https ls`, `skep status` and the metrics show it.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include "core/https/routes.hpp"
+
+namespace skep::https {
+
+struct NameState {
+  std::string name;
+  std::vector<Route> routes{};  // none: only an imported certificate lists the name
+  std::string issuer{};         // "acme", "private" or "own"; empty without a certificate
+  model::WallTime expires_at{};
+  std::string_view state = "pending";  // or "valid", "expired"; without routes, "unused"
+  std::string trouble{};               // a sentence; empty if all is well, or just takes a moment
+};
+
+// The names that services have, and those of the imported certificates that serve none; sorted.
+std::vector<NameState> name_states(const store::View& view, model::WallTime now);
+
+}  // namespace skep::https

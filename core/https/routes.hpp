@@ -1,0 +1,43 @@
+// Which service answers which host name, and with which certificate.
+//
+// A host name belongs to one stack, and each path under it to one service. The services outside all
+// stacks count as one stack. Only a service's current spec claims names.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <set>
+#include <string>
+#include <vector>
+
+#include "core/base/result.hpp"
+#include "core/store/view.hpp"
+
+namespace skep::https {
+
+// The name of the service that runs the proxy.
+inline constexpr std::string_view kProxyService = "skep-system-https";
+// The most routes of a cluster. The leader reads all of them whenever one changes.
+inline constexpr size_t kRoutesMax = 500;
+
+struct Route : model::HttpsRoute {
+  store::Row<model::Service> service;
+};
+
+// The routes of all services, sorted by host. A host's longer paths come first.
+std::vector<Route> routes(const store::View& view);
+
+// The certificate for `host`: an administrator's own if one covers it, or else the row of the
+// host's orders, which may have no secret yet. Null if there is neither.
+store::Row<model::Certificate> certificate_for(const store::View& view, const std::string& host);
+
+// The secret with the chain and the key for `host`, in PEM; null if there is none yet. Several
+// hosts may share one. A renewal replaces it with a new secret.
+store::Row<model::Secret> secret_for(const store::View& view, const std::string& host);
+
+// Checks that a service may have the routes of `spec`. The present routes of the services in
+// `changing` don't count. Errors: conflict if a name, a path or a port of the proxy is taken;
+// too_large beyond kRoutesMax.
+Status check_routes(const store::View& view, const model::ServiceSpec& spec,
+                    const std::set<std::string>& changing = {});
+
+}  // namespace skep::https

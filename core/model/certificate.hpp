@@ -1,0 +1,48 @@
+// The certificates of HTTPS sites, and the requests that change them (core/https/certificates.hpp).
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include "core/model/objects.hpp"
+
+namespace skep::model {
+
+// The values of Certificate::issuer for one that an administrator has imported, and for one that
+// the private CA has signed.
+inline constexpr const char* kOwnIssuer = "own";
+inline constexpr const char* kPrivateIssuer = "private";
+
+using CertificateId = Id<struct CertificateTag>;
+
+// What is public about a site's certificate, and the state of the order for the next one.
+struct Certificate {
+  CertificateId id{};
+  Meta meta{};
+  std::vector<std::string> hosts{};  // sorted; only an own one has several, or a wildcard
+  std::string issuer{};              // see above, or an ACME directory's URL; empty: none yet
+  WallTime not_before{};             // these two are by the issuer's clock
+  WallTime not_after{};
+  WallTime stored_at{};        // this and `ordered_at` are by the leader's clock
+  WallTime ordered_at{};       // when the last order began
+  uint32_t orders = 0;         // begun since `stored_at`
+  bool renewal_asked = false;  // by `skep https renew`
+  std::string trouble{};       // why the last try failed; may quote the CA
+  SecretId secret{};           // with the chain and the key; none until one was issued
+  bool operator==(const Certificate&) const = default;
+};
+
+// A request about HTTPS. Each kind reads only the members that name it.
+struct HttpsChange {
+  enum class Kind : uint32_t { setup, store, renew, remove };
+  Kind kind = Kind::setup;
+  HttpsSettings settings{};          // setup
+  HttpsKeys keys{};                  // setup; ignored if the cluster has its keys
+  std::string name{};                // renew, remove
+  std::vector<std::string> hosts{};  // store, as are all that follow; see Certificate
+  std::string issuer{};
+  WallTime not_before{};
+  WallTime not_after{};
+  std::string pem{};  // the chain and the key; secret
+  bool operator==(const HttpsChange&) const = default;
+};
+
+}  // namespace skep::model

@@ -1,0 +1,78 @@
+// Reads the entries of skep.https from the last to the first, since a port also holds for the names
+// before it.
+// SPDX-License-Identifier: Apache-2.0
+#include "core/rules/https_label.hpp"
+
+#include <algorithm>
+
+#include "core/base/printable.hpp"
+#include "core/base/text.hpp"
+#include "core/rules/modes.hpp"
+
+namespace skep::model {
+namespace {
+
+constexpr size_t kHttpsLabelBytesMax = 4096;
+constexpr size_t kDomainBytesMax = 253, kDomainPartBytesMax = 63;  // RFC 1035
+constexpr size_t kPathPrefixBytesMax = 200;
+
+tl::unexpected<Error> refuse_https(const std::string& why) {
+  return fail(ErrorKind::invalid, "label skep.https: " + printable(why));
+}
+
+// Parses one entry. `port` is the default.
+Result<HttpsRoute> parse_https_route(std::string entry, uint16_t port) {
+  entry.erase(entry.find_last_not_of(' ') + 1).erase(0, entry.find_first_not_of(' '));
+  const size_t slash = std::min(entry.find('/'), entry.size());
+  const size_t colon = std::min(entry.find(':'), slash);
+  HttpsRoute route{lower_case(entry.substr(0, colon)), entry.substr(slash), port};
+  if (colon < slash)
+    route.port = parse_number<uint16_t>(entry.substr(colon + 1, slash - colon - 1)).value_or(0);
+  if (route.path.ends_with('/')) route.path.pop_back();
+  if (!is_domain_name(route.host) || route.host.find('.') == std::string::npos)
+    return refuse_https("'" + entry + "' doesn't begin with a host name, as example.com:8000 does");
+  if (route.port == 0) return refuse_https("the port in '" + entry + "' must be from 1 to 65535");
+  const auto has = [&](const char* part) {
+    return (route.path + "/").find(part) != std::string::npos;
+  };
+  if (!is_alphanumeric(route.path, "/-._~") || route.path.size() > kPathPrefixBytesMax ||
+      has("//") || has("/./") || has("/../")) {
+    return refuse_https("'" + entry +
+                        "' must end in a plain path of up to 200 letters, digits and -._~, as "
+                        "example.com:8000/api does");
+  }
+  return route;
+}
+
+}  // namespace
+
+bool is_domain_name(std::string_view text) {
+  if (text.size() > kDomainBytesMax || text != lower_case(text)) return false;
+  const auto is_part = [](const std::string& part) {
+    return !part.empty() && part.size() <= kDomainPartBytesMax && is_alphanumeric(part, "-") &&
+           part.front() != '-' && part.back() != '-';
+  };
+  const std::vector<std::string> parts = split(text, '.');
+  return std::ranges::all_of(parts, is_part) && parts.back().front() >= 'a';
+}
+
+Result<std::vector<HttpsRoute>> parse_https_label(const ServiceSpec& spec) {
+  std::vector<HttpsRoute> routes;
+  const auto label = spec.labels.find(std::string(kHttpsLabel));
+  if (label == spec.labels.end()) return routes;
+  if (is_job(spec.mode)) return refuse_https("a job can't serve a site");
+  if (label->second.size() > kHttpsLabelBytesMax) return refuse_https("it is over 4096 bytes");
+  for (auto entries = split(label->second, ','); !entries.empty(); entries.pop_back()) {
+    SKEP_TRY_ASSIGN(HttpsRoute route,
+                    parse_https_route(entries.back(), routes.empty() ? 80 : routes.back().port));
+    for (const HttpsRoute& other : routes) {
+      if (other.host == route.host && other.path == route.path)
+        return refuse_https("it names " + route.host + route.path + " twice");
+    }
+    routes.push_back(std::move(route));
+  }
+  std::reverse(routes.begin(), routes.end());
+  return routes;
+}
+
+}  // namespace skep::model
