@@ -12,7 +12,7 @@ namespace skep::base {
 
 // The user and group ids of the sandboxed processes; Debian assigns them to no account. If these
 // processes ran as `nobody`, any other process of that user could kill them.
-enum class SandboxUser : uint16_t { resolver = 65'053, relay = 65'062 };
+enum class SandboxUser : uint16_t { resolver = 65'053, relay = 65'062, acme = 65'080 };
 
 // Switches to `user` and installs the seccomp filter, irreversibly. Requires: the process is root,
 // has one thread, and has already created its event loop.

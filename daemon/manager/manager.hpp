@@ -13,6 +13,7 @@
 //   NodeLimits             how often each node may call those two
 //   Tunnels                connections to the nodes' Engine APIs
 //   GroupHandlers          calls from other managers
+//   SiteCertificates       orders and renews the certificates for HTTPS
 //
 // Everything runs on the daemon's loop.
 // SPDX-License-Identifier: Apache-2.0
@@ -41,6 +42,7 @@ class LeaderClient;
 class Members;
 class Peers;
 class Roster;
+class SiteCertificates;
 class Tunnels;
 
 struct ManagerOptions {
@@ -173,6 +175,7 @@ class Manager {
   std::unique_ptr<CertificateAuthority> authority_;
   std::unique_ptr<Tunnels> tunnels_;
   std::unique_ptr<GroupHandlers> group_;
+  std::unique_ptr<SiteCertificates> sites_;
   Queue::Request founding_;
   std::unique_ptr<transport::RpcServer> server_;
   async::Signal readiness_;  // wakes ready()

@@ -18,7 +18,12 @@
 #include <algorithm>
 #include <ctime>
 #include <memory>
+#include <set>
 #include <vector>
+
+#include "core/base/base64.hpp"
+#include "core/base/text.hpp"
+#include "core/rules/https_label.hpp"
 
 namespace skep::pki {
 namespace {
@@ -57,6 +62,9 @@ constexpr int kRsaBitsMin = 2048;
 constexpr size_t kCertificatesMax = 8;  // in one text
 constexpr size_t kSerialBytes = 16;
 constexpr size_t kPemBytesMax = 256 * 1024;
+constexpr size_t kSitePemBytesMax = 16 * 1024;
+constexpr int kSiteSecurityBitsMin = 112;  // of the level that OpenSSL has in the proxy
+constexpr std::chrono::days kSiteLifetime{90};
 
 tl::unexpected<Error> openssl_error(std::string_view doing) {
   std::string message = "can't " + std::string(doing);
@@ -380,12 +388,40 @@ Status check_signing_key(EVP_PKEY* key) {
   return fail(ErrorKind::invalid, "SigningCAKey: the key must be EC, or RSA of at least 2048 bits");
 }
 
-}  // namespace
+std::string base64_url(std::string_view bytes) {
+  using model::replace_all;
+  return replace_all(replace_all(replace_all(model::to_base64(bytes), "+", "-"), "/", "_"), "=",
+                     "");
+}
 
-Result<KeyAndCertificate> make_root() {
+// The DNS names and wildcards among the certificate's alternative names, sorted.
+std::vector<std::string> hosts_of(X509* certificate) {
+  const std::unique_ptr<GENERAL_NAMES, Freed<GENERAL_NAMES_free>> names(static_cast<GENERAL_NAMES*>(
+      X509_get_ext_d2i(certificate, NID_subject_alt_name, nullptr, nullptr)));
+  std::set<std::string> hosts;
+  for (int i = 0; i < sk_GENERAL_NAME_num(names.get()); ++i) {
+    const GENERAL_NAME* name = sk_GENERAL_NAME_value(names.get(), i);
+    if (name->type != GEN_DNS) continue;
+    const unsigned char* text = ASN1_STRING_get0_data(name->d.dNSName);
+    const std::string host =
+        model::lower_case(std::string(text, text + ASN1_STRING_length(name->d.dNSName)));
+    if (model::is_domain_name(host.substr(host.starts_with("*.") ? 2 : 0))) hosts.insert(host);
+  }
+  return {hosts.begin(), hosts.end()};
+}
+
+bool is_strong(const Certificate& certificate) {
+  int signature_bits = 0;
+  X509_get_signature_info(certificate.get(), nullptr, nullptr, &signature_bits, nullptr);
+  const bool is_root = (X509_get_extension_flags(certificate.get()) & EXFLAG_SS) != 0;
+  return EVP_PKEY_get_security_bits(X509_get0_pubkey(certificate.get())) >= kSiteSecurityBitsMin &&
+         (is_root || signature_bits >= kSiteSecurityBitsMin);
+}
+
+Result<KeyAndCertificate> make_named_root(std::string_view name) {
   SKEP_TRY_ASSIGN(Key key, new_key());
   SKEP_TRY_ASSIGN(const Certificate root, new_certificate(key.get(), kAlways));
-  SKEP_TRY(add_name(X509_get_subject_name(root.get()), "CN", kRootName));
+  SKEP_TRY(add_name(X509_get_subject_name(root.get()), "CN", name));
   KeyAndCertificate result;
   SKEP_TRY_ASSIGN(result.key_pem, key_text(key.get()));
   SKEP_TRY_ASSIGN(result.certificate_pem,
@@ -394,6 +430,12 @@ Result<KeyAndCertificate> make_root() {
                                     {NID_key_usage, "critical,keyCertSign,cRLSign"},
                                     {NID_subject_key_identifier, "hash"}}));
   return result;
+}
+
+}  // namespace
+
+Result<KeyAndCertificate> make_root() {
+  return make_named_root(kRootName);
 }
 
 Result<KeyAndRequest> make_request() {
@@ -447,6 +489,79 @@ Result<KeyAndCertificate> make_api_certificate(const KeyAndCertificate& root,
   SKEP_TRY_ASSIGN(made.key_pem, key_text(key.get()));
   SKEP_TRY_ASSIGN(made.certificate_pem, sign_leaf(root, key.get(), leaf));
   return made;
+}
+
+Result<model::HttpsKeys> make_https_keys() {
+  SKEP_TRY_ASSIGN(const Key key, new_key());
+  std::string point(65, 0), digest(32, 0);  // a point is the byte 4, then x and y
+  const auto bytes = [](std::string& text) {
+    return reinterpret_cast<unsigned char*>(text.data());
+  };
+  size_t size = 0;
+  if (EVP_PKEY_get_octet_string_param(key.get(), "encoded-pub-key", bytes(point), point.size(),
+                                      &size) != 1)
+    return openssl_error("read a public key");
+  const std::string jwk = R"({"crv":"P-256","kty":"EC","x":")" + base64_url(point.substr(1, 32)) +
+                          R"(","y":")" + base64_url(point.substr(33)) + R"("})";
+  if (EVP_Digest(jwk.data(), jwk.size(), bytes(digest), nullptr, EVP_sha256(), nullptr) != 1)
+    return openssl_error("digest a public key");
+  // The suffix tells the roots of two clusters apart in a browser's list.
+  SKEP_TRY_ASSIGN(const auto root,
+                  make_named_root("skep private CA " + model::to_hex(digest.data(), 4)));
+  SKEP_TRY_ASSIGN(const std::string key_pem, key_text(key.get()));
+  return model::HttpsKeys{key_pem, base64_url(digest), root.certificate_pem, root.key_pem};
+}
+
+Result<std::string> sign_site(const model::HttpsKeys& keys, const std::string& host,
+                              model::WallTime now) {
+  const Leaf leaf{{{"OU", "skep-https"}},
+                  "serverAuth",
+                  "DNS:" + host,
+                  {now + (-kBackdate), now + kSiteLifetime}};
+  const KeyAndCertificate root{keys.root_key_pem, keys.root_pem};
+  SKEP_TRY_ASSIGN(const Key key, new_key());
+  SKEP_TRY_ASSIGN(const std::string certificate_pem, sign_leaf(root, key.get(), leaf));
+  SKEP_TRY_ASSIGN(const std::string key_pem, key_text(key.get()));
+  return certificate_pem + key_pem;
+}
+
+Result<model::HttpsChange> read_site(std::string_view pem, std::string issuer) {
+  const Result<std::vector<Certificate>> chain = read_certificates(pem);
+  const Result<Key> key = read_key(pem);
+  if (!chain || !key)
+    return fail(ErrorKind::invalid,
+                "a site needs a certificate and its key, in PEM format and without a passphrase");
+  X509* leaf = chain->front().get();
+  const bool matches = X509_check_private_key(leaf, key->get()) == 1;
+  const bool strong = check_signing_key(key->get()) && std::ranges::all_of(*chain, is_strong);
+  SKEP_TRY_ASSIGN(const identity::CertificateLife life, life_of(leaf));
+  model::HttpsChange site{.kind = model::HttpsChange::Kind::store,
+                          .hosts = hosts_of(leaf),
+                          .issuer = std::move(issuer),
+                          .not_before = life.not_before,
+                          .not_after = life.not_after};
+  ERR_clear_error();
+  if (!matches) return fail(ErrorKind::invalid, "the key doesn't belong to the first certificate");
+  if (!strong)
+    return fail(
+        ErrorKind::invalid,
+        "the chain is too weak: it needs EC or RSA keys, RSA of at least 2048 bits, and no SHA-1");
+  SKEP_TRY_ASSIGN(site.pem, only_certificates(pem));
+  SKEP_TRY_ASSIGN(const std::string key_pem, key_text(key->get()));
+  site.pem += key_pem;
+  if (site.pem.size() > kSitePemBytesMax)
+    return fail(ErrorKind::too_large, "the chain and the key are over 16 KiB");
+  return site;
+}
+
+Result<std::string> only_certificates(std::string_view pem) {
+  SKEP_TRY_ASSIGN(const std::vector<Certificate> all, read_certificates(pem));
+  std::string text;
+  for (const Certificate& one : all) {
+    SKEP_TRY_ASSIGN(const std::string next, certificate_text(one.get()));
+    text += next;
+  }
+  return text;
 }
 
 Result<KeyAndCertificate> check_given_root(std::string_view certificate_pem,

@@ -43,6 +43,7 @@ the precompiled headers, which would all be rebuilt if this came later: catch2
 page_packages='the web page: npm esbuild'
 run_packages='
 containers: containerd runc tini
+certificates for HTTPS: uacme
 the playground: docker-registry busybox-static iproute2 nftables procps curl ca-certificates
 volumes that nodes share: rclone fuse3
 '
@@ -59,6 +60,7 @@ the CSI plugin of the tests: python3-grpcio python3-protobuf e2fsprogs
 backups as stock tar reads and writes them: zstd
 skep over ssh, and the libraries of the unpacked sshd: openssh-client libwrap0
 certificates as a client reads them: openssl
+a CA that speaks ACME: pebble
 encrypted networks on a kernel without WireGuard: wireguard-go
 macvlan and ipvlan networks: containernetworking-plugins
 "

@@ -6,6 +6,7 @@
 
 #include <algorithm>
 
+#include "core/https/certificates.hpp"
 #include "core/planner/volumes/leases.hpp"
 #include "core/requests/feature_level.hpp"
 #include "core/requests/file_requests.hpp"
@@ -170,6 +171,9 @@ struct Performer {
   template <class File>
   Result<std::string> operator()(const RemoveFile<File>& write) {
     return nothing(requests::remove_file<File>(draft, write.id));
+  }
+  Result<std::string> operator()(const model::HttpsChange& write) {
+    return nothing(https::apply_change(draft, write, ids, now));
   }
   Result<std::string> operator()(const AddUser& write) {
     return nothing(requests::add_user(draft, write.added));

@@ -1,0 +1,190 @@
+// Every wait here is cut into short steps, so that a manager that stops needn't wait for a CA.
+// SPDX-License-Identifier: Apache-2.0
+#include "daemon/manager/https/acme.hpp"
+
+#include <netdb.h>
+#include <poll.h>
+#include <sched.h>
+#include <sys/mount.h>
+#include <sys/socket.h>
+#include <sys/stat.h>
+
+#include <future>
+#include <set>
+
+#include "core/base/text.hpp"
+#include "daemon/base/folders.hpp"
+#include "daemon/base/sandbox.hpp"
+#include "sdk/os/fail.hpp"
+#include "sdk/os/files.hpp"
+#include "sdk/os/process.hpp"
+
+namespace skep::manager {
+namespace {
+
+constexpr int kAcmeStepMs = 50;
+constexpr size_t kAcmeOutputBytesMax = 64 << 10;
+constexpr size_t kAddressesCheckedMax = 8;
+constexpr std::chrono::seconds kChallengeWait{3};
+constexpr auto kAcmeUser = static_cast<uid_t>(base::SandboxUser::acme);
+// Where Debian, Fedora, SUSE and others keep the roots that the machine trusts.
+constexpr const char* kRootBundles[] = {"/etc/ssl/certs/ca-certificates.crt",
+                                        "/etc/pki/ca-trust/extracted/pem/tls-ca-bundle.pem",
+                                        "/etc/ssl/ca-bundle.pem", "/etc/ssl/cert.pem"};
+
+bool is_over(const AcmeJob& job) {
+  return *job.stopping || base::mono_time() >= job.deadline;
+}
+
+// Runs a program as kAcmeUser. `peer` names whom it waits for, in the error at the deadline.
+Result<os::Exit> run_unprivileged(const AcmeJob& job, std::vector<std::string> words,
+                                  const std::string& peer) {
+  const std::string user = std::to_string(kAcmeUser);
+  words.insert(words.begin(), {"setpriv", "--reuid", user, "--regid", user, "--clear-groups",
+                               "--no-new-privs", "--pdeathsig", "KILL"});
+  SKEP_TRY_ASSIGN(const Descriptor output, os::memory_file());
+  SKEP_TRY_ASSIGN(os::Child child, os::spawn({words, os::kNullDevice, output.get(), output.get()}));
+  while (!child.wait_for(std::chrono::milliseconds(kAcmeStepMs))) {
+    if (is_over(job)) return fail(ErrorKind::deadline, peer + " took too long");
+  }
+  SKEP_TRY_ASSIGN(std::string text, os::read_up_to(output.get(), kAcmeOutputBytesMax, "output", 0));
+  return os::Exit{child.wait(), std::move(text)};
+}
+
+// Returns the HTTP response of `address` to the challenge "skep"; empty if there is none.
+std::string fetch_challenge(AcmeJob job, const std::string& address) {
+  job.deadline = base::mono_time() + kChallengeWait;
+  const addrinfo hints{.ai_flags = AI_NUMERICHOST, .ai_socktype = SOCK_STREAM};
+  addrinfo* to = nullptr;
+  if (getaddrinfo(address.c_str(), "80", &hints, &to) != 0) return "";
+  const Descriptor link(::socket(to->ai_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0));
+  const bool begun =
+      ::connect(link.get(), to->ai_addr, to->ai_addrlen) == 0 || errno == EINPROGRESS;
+  freeaddrinfo(to);
+  const auto ready = [&](short event) {
+    for (pollfd waited{link.get(), event, 0}; begun && !is_over(job);) {
+      if (::poll(&waited, 1, kAcmeStepMs) > 0) return true;
+    }
+    return false;
+  };
+  const std::string request = "GET /.well-known/acme-challenge/skep HTTP/1.1\r\nHost: " + job.host +
+                              "\r\nConnection: close\r\n\r\n";
+  if (!ready(POLLOUT) || ::send(link.get(), request.data(), request.size(), MSG_NOSIGNAL) < 0)
+    return "";
+  std::string response;
+  for (char piece[4096]; response.size() < kAcmeOutputBytesMax && ready(POLLIN);) {
+    const ssize_t size = ::recv(link.get(), piece, sizeof piece, 0);
+    if (size <= 0) break;
+    response.append(piece, static_cast<size_t>(size));
+  }
+  return response;
+}
+
+// Gives the calling thread its own /etc/ssl, which serves as uacme's folder.
+Status enter_acme_folder(const AcmeJob& job) {
+  std::string roots = job.settings.directory_ca;
+  for (const char* bundle : kRootBundles) {
+    if (roots.empty()) roots = os::read_or_empty(bundle);
+  }
+  if (roots.empty())
+    return fail(ErrorKind::precondition, "the leader trusts no CA; install ca-certificates there");
+  // With MS_SLAVE, a volume that the node unmounts meanwhile is unmounted here too.
+  if (unshare(CLONE_NEWNS) != 0 || mount(nullptr, "/", nullptr, MS_REC | MS_SLAVE, nullptr) != 0 ||
+      mount("acme", "/etc/ssl", "tmpfs", MS_NOSUID | MS_NODEV, "size=16m") != 0)
+    return fail_errno("can't mount a folder for uacme");
+  for (const char* folder : {"/etc/ssl/certs", "/etc/ssl/private"}) {
+    SKEP_TRY(base::make_folder(folder, base::FolderMode::closed));
+    if (chown(folder, kAcmeUser, kAcmeUser) != 0) return fail_errno("can't give uacme its folder");
+  }
+  // The proxy answers every HTTP challenge by itself, so the hook only has to choose that kind.
+  const std::pair<const char*, std::string> files[] = {
+      {kRootBundles[0], roots},
+      {"/etc/ssl/private/key.pem", job.keys.account_key_pem},
+      {"/etc/ssl/hook", "#!/bin/sh\n[ \"$2\" = http-01 ]\n"}};
+  for (const auto& [path, text] : files) {
+    SKEP_TRY(os::write_file(path, text));
+    if (chmod(path, 0555) != 0) return fail_errno("can't make a file for uacme");
+  }
+  return {};
+}
+
+// Makes one sentence of uacme's output, which has the CA's problem document if there was one.
+tl::unexpected<Error> acme_failure(const std::string& output) {
+  const auto rest_of_line = [&](std::string_view start) {
+    const size_t at = output.find(start);
+    return at == std::string::npos ? "" : model::split(output.substr(at + start.size()), '\n')[0];
+  };
+  if (const std::string detail = rest_of_line("\"detail\": \""); !detail.empty()) {
+    const bool limited = output.find("acme:error:rateLimited") != std::string::npos;
+    return fail(
+        limited ? ErrorKind::exhausted : ErrorKind::denied,
+        "the CA says: " + model::replace_all(detail.substr(0, detail.rfind('"')), "\\", ""));
+  }
+  if (const std::string why = rest_of_line(" failed: "); !why.empty())
+    return fail(ErrorKind::unavailable, "the leader can't reach the CA: " + why);
+  return fail(ErrorKind::internal, "the ACME client failed on the leader: " + rest_of_line(""));
+}
+
+// Runs `uacme VERB [ARGUMENT]`, and returns the chain and the key if it has made them.
+Result<std::string> run_uacme(const AcmeJob& job, const char* verb, const std::string& argument) {
+  const auto work = [&]() -> Result<std::string> {
+    SKEP_TRY(enter_acme_folder(job));
+    std::vector<std::string> words = model::split(
+        std::string("env UACME_CAINFO=") + kRootBundles[0] +
+            " uacme --yes --type EC --confdir /etc/ssl --hook /etc/ssl/hook --acme-url",
+        ' ');
+    words.insert(words.end(), {job.settings.directory, verb});
+    if (!argument.empty()) words.push_back(argument);
+    // uacme would take a host name for a file, if its working directory had one of that name.
+    if (chdir("/etc/ssl") != 0) return fail_errno("can't enter uacme's folder");
+    SKEP_TRY_ASSIGN(const os::Exit ended, run_unprivileged(job, words, "the CA"));
+    if (ended.status != 0) return acme_failure(ended.output);
+    return os::read_or_empty(job.host + "/cert.pem") + "\n" +
+           os::read_or_empty("private/" + job.host + "/key.pem");
+  };
+  return std::async(std::launch::async, work).get();  // the namespace ends with this new thread
+}
+
+}  // namespace
+
+Status check_name(const AcmeJob& job) {
+  // Unlike getaddrinfo(), a program can be stopped at a deadline.
+  SKEP_TRY_ASSIGN(const os::Exit found,
+                  run_unprivileged(job, {"getent", "ahosts", job.host}, "DNS"));
+  if (found.status != 0) {
+    return fail(ErrorKind::precondition,
+                found.output.empty() ? "the name has no address in DNS; point it at the entry nodes"
+                                     : "can't look up the name: " + found.output);
+  }
+  std::set<std::string> addresses;
+  for (const std::string& line : model::split(found.output, '\n')) {
+    if (!line.empty() && addresses.size() < kAddressesCheckedMax)
+      addresses.insert(line.substr(0, line.find(' ')));
+  }
+  bool answered = false;
+  for (const std::string& address : addresses) {
+    const std::string response = fetch_challenge(job, address);
+    if (!response.empty() && response.find("skep." + job.keys.thumbprint) == std::string::npos) {
+      return fail(ErrorKind::precondition,
+                  "the name points to " + address +
+                      ", where another server answers on port 80; correct its DNS record");
+    }
+    answered = answered || !response.empty();
+  }
+  if (answered) return {};
+  return fail(ErrorKind::unavailable, "nothing answers on port 80 of the name's addresses");
+}
+
+Status ensure_account(const AcmeJob& job) {
+  Result<std::string> done = run_uacme(job, "update", job.settings.email);
+  if (!done && done.error().message.find("no account associated") != std::string::npos)
+    done = run_uacme(job, "new", job.settings.email);
+  SKEP_TRY(done);
+  return {};
+}
+
+Result<std::string> order_certificate(const AcmeJob& job) {
+  return run_uacme(job, "issue", job.host);
+}
+
+}  // namespace skep::manager

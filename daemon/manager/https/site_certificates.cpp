@@ -1,0 +1,140 @@
+// One coroutine looks for due hosts every second, and starts another for each of them.
+// SPDX-License-Identifier: Apache-2.0
+#include "daemon/manager/https/site_certificates.hpp"
+
+#include "core/https/certificates.hpp"
+#include "daemon/base/async/sleep.hpp"
+#include "daemon/base/log.hpp"
+#include "daemon/pki/pki.hpp"
+
+namespace skep::manager {
+namespace {
+
+constexpr size_t kOrdersAtOnce = 8;
+constexpr std::chrono::seconds kDueLookPeriod{1};
+constexpr std::chrono::seconds kPreparationTimeMax{30};  // for the name, and again for the account
+constexpr int kPauseDoublingsMax = 5;                    // from 1 s to 32 s
+// How long the answer about the account holds, so that many names don't ask a CA that is down.
+constexpr std::chrono::seconds kAccountAnswerLife{15};
+// A name that nothing answers for is ordered all the same at this try. Behind many NAT routers the
+// cluster can't reach its own public address, although the CA can.
+constexpr int kTriesUntilBlindOrder = 3;
+// Each try waits for a leader. A certificate that isn't stored must be ordered again.
+constexpr int kStoreTriesMax = 5;
+
+}  // namespace
+
+SiteCertificates::SiteCertificates(asio::io_context& loop, Queue& queue, LeaderClient& leader,
+                                   model::IdSource& ids, const Alive& alive)
+    : queue_(queue), leader_(leader), ids_(ids), group_(loop.get_executor()) {
+  group_.start(watch(alive));
+}
+
+void SiteCertificates::stop() {
+  stopping_ = true;
+  group_.cancel();
+}
+
+asio::awaitable<void> SiteCertificates::watch(Alive alive) {
+  while (!alive.expired()) {
+    if (queue_.leading()) start_due(alive);
+    co_await async::sleep_for(kDueLookPeriod);
+  }
+}
+
+void SiteCertificates::start_due(const Alive& alive) {
+  const store::Row<model::Cluster> cluster = queue_.store().cluster();
+  if (!cluster || cluster->https_keys.thumbprint.empty()) return;
+  if (!https::useless(queue_.store(), queue_.now()).empty()) {
+    queue_.post([this](store::Draft& draft) {
+      https::erase_useless(draft, queue_.now());
+      return Status();
+    });
+  }
+  const std::set<std::string> due = https::due_hosts(queue_.store(), queue_.now());
+  std::erase_if(tries_, [&](const auto& one) { return !due.contains(one.first); });
+  // The longest wait comes first, so that names that keep failing can't starve the others.
+  std::set<std::pair<base::MonoTime, std::string>> waiting;
+  for (const std::string& host : due) waiting.emplace(tries_[host].next, host);
+  for (const auto& [next, host] : waiting) {
+    if (next > base::mono_time() || busy_.size() == kOrdersAtOnce) break;
+    if (!busy_.insert(host).second) continue;
+    const AcmeJob job{host, cluster->https, cluster->https_keys, {}, &stopping_};
+    group_.start(obtain(alive, job, ++tries_[host].count));
+  }
+}
+
+// Gets one certificate, and stores it or the reason for the failure. `tries` includes this one.
+asio::awaitable<void> SiteCertificates::obtain(Alive alive, AcmeJob job, int tries) {
+  if (alive.expired()) co_return;
+  const std::string issuer = https::issuer_for(job.settings, job.host);
+  Result<std::string> pem;
+  if (issuer == model::kPrivateIssuer) {
+    pem = pki::sign_site(job.keys, job.host, queue_.now());
+  } else {
+    pem = co_await order(alive, job, tries);
+  }
+  Result<model::HttpsChange> made = pem ? pki::read_site(*pem, issuer) : fail(pem.error());
+  if (made) made->hosts.assign(1, job.host);
+  for (int tried = 0; made && tried < kStoreTriesMax && !alive.expired(); ++tried) {
+    const Result<std::string> stored = co_await leader_.write(*made);
+    base::log_info("https",
+                   "the new certificate of " + job.host +
+                       (stored ? " is stored" : " isn't stored: " + stored.error().message));
+    if (stored) break;
+  }
+  if (alive.expired()) co_return;
+  if (!made && made.error().kind != ErrorKind::cancelled) {
+    queue_.post([this, host = job.host, why = made.error()](store::Draft& draft) {
+      https::note_trouble(draft, host, why, ids_);
+      return Status();
+    });
+  }
+  busy_.erase(job.host);
+  tries_[job.host].next =
+      base::mono_time() + std::chrono::seconds(1 << std::min(tries - 1, kPauseDoublingsMax));
+}
+
+// Checks the name and the account. Runs in a thread.
+Status SiteCertificates::prepare(AcmeJob job, int tries) {
+  job.deadline = base::mono_time() + kPreparationTimeMax;
+  const Status found = job.settings.skip_check ? Status() : check_name(job);
+  if (!found && (found.error().kind != ErrorKind::unavailable || tries < kTriesUntilBlindOrder))
+    return found;
+  const std::lock_guard lock(account_mutex_);
+  if (base::mono_time() >= account_until_ || account_settings_ != job.settings) {
+    job.deadline = base::mono_time() + kPreparationTimeMax;
+    account_ = ensure_account(job);
+    account_settings_ = job.settings;
+    const bool limited = !account_ && account_.error().kind == ErrorKind::exhausted;
+    account_until_ = base::mono_time() + (limited ? std::chrono::hours(1) : kAccountAnswerLife);
+  }
+  return account_;
+}
+
+// Returns the chain and the key from the ACME CA. Errors: cancelled if the order wasn't begun
+// because it is no longer due, or no longer this manager's to make.
+asio::awaitable<Result<std::string>> SiteCertificates::order(Alive alive, AcmeJob job, int tries) {
+  if (!threads_) threads_.emplace(kOrdersAtOnce);
+  const std::function<Status()> check = [this, job, tries] { return prepare(job, tries); };
+  SKEP_CO_TRY(co_await threads_->run(check));
+  if (alive.expired()) co_return manager_stopping();
+  const auto begun = std::make_shared<AcmeJob>(job);
+  const Queue::Request begin = [this, begun](store::Draft& draft) -> Status {
+    SKEP_TRY_ASSIGN(const auto limit, https::begin_order(draft, begun->host, ids_, queue_.now()));
+    begun->deadline = base::mono_time() + limit;
+    return {};
+  };
+  const Status recorded = co_await queue_.submit(begin);
+  if (!recorded || alive.expired()) co_return fail(ErrorKind::cancelled, "the order wasn't begun");
+  base::log_info("https", "ordering a certificate for " + job.host);
+  const auto pem = std::make_shared<std::string>();
+  const std::function<Status()> issue = [begun, pem]() -> Status {
+    SKEP_TRY_ASSIGN(*pem, order_certificate(*begun));
+    return {};
+  };
+  SKEP_CO_TRY(co_await threads_->run(issue));
+  co_return *pem;
+}
+
+}  // namespace skep::manager

@@ -1,0 +1,57 @@
+// Gets the certificates that core/https/certificates.hpp says are due, while this manager leads.
+//
+// Before an order it checks the name and the account. Those checks count against no limit of the
+// CA, so they are repeated soon, and their pauses aren't stored. A manager that loses the lead
+// during an order finishes it, and sends the certificate to the new leader.
+//
+// Runs on the daemon's loop; all that waits for the network runs in threads.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <mutex>
+
+#include "daemon/base/async/blocking_work.hpp"
+#include "daemon/base/async/coroutine_group.hpp"
+#include "daemon/manager/calls.hpp"
+#include "daemon/manager/https/acme.hpp"
+#include "daemon/manager/writes/leader_client.hpp"
+#include "daemon/manager/writes/queue.hpp"
+
+namespace skep::manager {
+
+class SiteCertificates {
+ public:
+  // Starts at once. The references must outlive this object.
+  SiteCertificates(asio::io_context& loop, Queue& queue, LeaderClient& leader, model::IdSource& ids,
+                   const Alive& alive);
+  // Ends the orders in progress. Call it when `alive` has expired, and before the destructor.
+  void stop();
+
+ private:
+  // The recent tries for a host that is due.
+  struct Tries {
+    int count = 0;
+    base::MonoTime next{};
+  };
+
+  asio::awaitable<void> watch(Alive alive);
+  void start_due(const Alive& alive);
+  asio::awaitable<void> obtain(Alive alive, AcmeJob job, int tries);
+  asio::awaitable<Result<std::string>> order(Alive alive, AcmeJob job, int tries);
+  Status prepare(AcmeJob job, int tries);
+
+  Queue& queue_;
+  LeaderClient& leader_;
+  model::IdSource& ids_;
+  std::map<std::string, Tries> tries_;
+  std::set<std::string> busy_;  // hosts for which obtain() runs
+  std::atomic<bool> stopping_ = false;
+  std::mutex account_mutex_;  // guards the next three, and lets one thread create the account
+  Status account_;            // the last result of ensure_account()
+  model::HttpsSettings account_settings_;
+  base::MonoTime account_until_{};
+  async::CoroutineGroup group_;
+  std::optional<async::BlockingWork> threads_;  // from the first order on; they use the above
+};
+
+}  // namespace skep::manager
