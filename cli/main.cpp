@@ -36,6 +36,7 @@ int main(int argc, char** argv) {
   add_volume_commands(root, daemon);
   add_file_commands(root, daemon);
   add_user_commands(root, daemon);
+  add_https_commands(root, daemon);
   add_ui_command(root, daemon);
   add_plugin_commands(root, daemon);
   add_inspect_commands(root, daemon);

@@ -126,6 +126,7 @@ extern const Routes kVolumeRoutes;
 extern const Routes kSnapshotRoutes;
 extern const Routes kPluginRoutes;
 extern const Routes kUserRoutes;
+extern const Routes kHttpsRoutes;
 extern const Routes kPageRoutes;
 extern const Routes kStoredImageRoutes;
 extern const Routes kDockerPluginRoutes;

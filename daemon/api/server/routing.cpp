@@ -269,6 +269,7 @@ Dispatcher::Dispatcher() {
                               kPluginRoutes,
                               kDockerPluginRoutes,
                               kUserRoutes,
+                              kHttpsRoutes,
                               kStandaloneContainerRoutes,
                               kStoredImageRoutes,
                               kImageTransferRoutes,

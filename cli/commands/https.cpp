@@ -1,0 +1,135 @@
+// `skep https`: sets up HTTPS for the services that have the label skep.https, and shows its state.
+// SPDX-License-Identifier: Apache-2.0
+#include <fmt/core.h>
+
+#include <cstdio>
+#include <nlohmann/json.hpp>
+
+#include "cli/commands/commands.hpp"
+#include "cli/output/listing.hpp"
+#include "sdk/os/fail.hpp"
+#include "sdk/os/files.hpp"
+
+namespace skep::cli {
+namespace {
+
+constexpr char kHttpsPath[] = "/skep/v1/https";
+constexpr char kCertificatesPath[] = "/skep/v1/https/certificates";
+
+void add_https_setup(const Command& group, const Daemon& daemon) {
+  struct Options {
+    std::optional<bool> agrees, skip_check;
+    std::optional<std::string> email, directory, directory_ca, image;
+    Strings private_domains, entry_nodes;
+  };
+  const Command command =
+      group.command("setup", "Set the ACME account, or change the settings that you name");
+  Options& options = command.own<Options>();
+  command.flag("--agree-tos", options.agrees, "Accept the CA's terms of service");
+  command.text("--email", options.email, "string", "The address at which the CA can reach you");
+  command.text("--directory", options.directory, "url", "The ACME CA (default Let's Encrypt)");
+  command.text("--directory-ca", options.directory_ca, "file",
+               "The root certificate of that URL, if the managers don't trust it");
+  command.flag("--skip-check", options.skip_check,
+               "Order certificates without checking that the names lead to this cluster");
+  command.list("--private-domain", options.private_domains, "list",
+               "A domain whose names the cluster's private CA signs");
+  command.list("--entry-nodes", options.entry_nodes, "list",
+               "A constraint for the nodes that run the proxy (default: the managers)");
+  command.text("--image", options.image, "string", "Another image of HAProxy for the proxy");
+  command.run([&](const Strings&) -> Result<int> {
+    Json body = Json::object();
+    if (options.agrees) body["AgreeTOS"] = *options.agrees;
+    if (options.skip_check) body["SkipCheck"] = *options.skip_check;
+    if (options.email) body["Email"] = *options.email;
+    if (options.directory) body["Directory"] = *options.directory;
+    if (options.image) body["Image"] = *options.image;
+    if (options.directory_ca == "") {
+      body["DirectoryCA"] = "";
+    } else if (options.directory_ca) {
+      SKEP_TRY_ASSIGN(body["DirectoryCA"], os::read_file(*options.directory_ca));
+    }
+    for (auto [key, list] : {std::pair("PrivateDomains", options.private_domains),
+                             std::pair("EntryNodes", options.entry_nodes)}) {
+      if (std::erase(list, "") > 0 || !list.empty()) body[key] = list;
+    }
+    if (body.empty())
+      return fail(ErrorKind::invalid, "name a setting; for Let's Encrypt, --agree-tos is enough");
+    SKEP_TRY(daemon.post(std::string(kHttpsPath) + "/settings", body));
+    std::puts("Saved. `skep https ls` shows the names of the services with the label skep.https.");
+    return 0;
+  });
+}
+
+void add_https_list(const Command& group, const Daemon& daemon) {
+  const Command command =
+      group.command("ls", "List the names, with their certificates and trouble").alias("list");
+  ListingOptions& options = command.own<ListingOptions>();
+  command.flag("-q,--quiet", options.quiet, "Only display names");
+  command.list_format(options.format);
+  command.run([&](const Strings&) -> Result<int> {
+    SKEP_TRY_ASSIGN(const Json all, daemon.get(kHttpsPath));
+    std::vector<Json> rows;
+    for (Json row : array_at(all, "/Names")) {
+      std::string services;
+      for (const Json& to : array_at(row, "/Routes")) {
+        model::append_item(services, ", ",
+                           fmt::format("{}:{}{}", text_at(to, "/Service"), integer_at(to, "/Port"),
+                                       text_at(to, "/Path")));
+      }
+      row["Services"] = services;
+      row["ExpiresAt"] = text_at(row, "/ExpiresAt");
+      row["ID"] = text_at(row, "/Name");
+      rows.push_back(std::move(row));
+    }
+    const std::vector<Column> columns = {{"NAME", "Name"},         {"SERVICES", "Services"},
+                                         {"STATE", "State"},       {"ISSUER", "Issuer"},
+                                         {"EXPIRES", "ExpiresAt"}, {"TROUBLE", "Trouble"}};
+    SKEP_TRY(print_listing(columns, rows, options));
+    return 0;
+  });
+}
+
+}  // namespace
+
+void add_https_commands(Command root, const Daemon& daemon) {
+  const Command group = root.group("https", "Manage HTTPS for services");
+  add_https_setup(group, daemon);
+  add_https_list(group, daemon);
+  group.command("inspect", "Display the settings").run([&](const Strings&) -> Result<int> {
+    SKEP_TRY_ASSIGN(const Json all, daemon.get(kHttpsPath));
+    std::puts(indented(value_at(all, "/Settings")).c_str());
+    return 0;
+  });
+  group.command("ca", "Print the root certificate of the private CA")
+      .run([&](const Strings&) -> Result<int> {
+        SKEP_TRY_ASSIGN(const Json all, daemon.get(kHttpsPath));
+        const std::string pem = text_at(all, "/PrivateCA");
+        if (pem.empty())
+          return fail(ErrorKind::precondition,
+                      "first run `skep https setup --private-domain NAME`");
+        std::fputs(pem.c_str(), stdout);
+        return 0;
+      });
+  group.command("import", "Use a certificate of your own for the names in it", "CHAIN [KEY]")
+      .run([&](const Strings& files) -> Result<int> {
+        std::string pem;
+        for (const std::string& file : files) {
+          SKEP_TRY_ASSIGN(const std::string text, os::read_file(file));
+          pem += text + "\n";
+        }
+        SKEP_TRY(daemon.upload(kCertificatesPath, pem));
+        return 0;
+      });
+  group.command("rm", "Remove the imported certificates that list a name", "NAME [NAME...]")
+      .alias("remove")
+      .run([&](const Strings& names) { return remove_each(daemon, kCertificatesPath, names); });
+  group.command("renew", "Order a new certificate now", "NAME [NAME...]")
+      .run([&](const Strings& names) {
+        return request_each(names, [&](const std::string& name) {
+          return daemon.post(fmt::format("{}/{}/renew", kCertificatesPath, url_escape(name)));
+        });
+      });
+}
+
+}  // namespace skep::cli
