@@ -33,13 +33,18 @@ export function resources({ NanoCPUs, MemoryBytes }: { NanoCPUs?: number; Memory
   return [NanoCPUs && count(NanoCPUs / 1e9, "core"), MemoryBytes && bytes(MemoryBytes)].filter(Boolean).join(", ");
 }
 
-/** "5 min ago", by the manager's clock. */
-export function ago(time: string): string {
-  const minutes = Math.floor((Date.now() + cluster.clockOffsetMs - Date.parse(time)) / 60_000);
-  if (minutes < 1) return "just now";
-  if (minutes < 120) return `${minutes} min ago`;
-  return minutes < 48 * 60 ? `${Math.floor(minutes / 60)} h ago` : `${Math.floor(minutes / 1440)} days ago`;
+const minutesSince = (time: string) => Math.trunc((Date.now() + cluster.clockOffsetMs - Date.parse(time)) / 60_000);
+
+function span(minutes: number): string {
+  if (minutes < 120) return `${minutes} min`;
+  return minutes < 48 * 60 ? `${Math.floor(minutes / 60)} h` : `${Math.floor(minutes / 1440)} days`;
 }
+
+/** "5 min ago", by the manager's clock. */
+export const ago = (time: string) => (minutesSince(time) < 1 ? "just now" : `${span(minutesSince(time))} ago`);
+
+/** "in 60 days", by the manager's clock. */
+export const fromNow = (time: string) => `in ${span(Math.max(1, -minutesSince(time)))}`;
 
 /** "14:05:09", in the browser's time zone. */
 export const clock = (time: string | number) => new Date(time).toTimeString().slice(0, 8);

@@ -18,6 +18,8 @@ export interface Plan<Spec> {
   /** More about the effect, which needs requests of its own. */
   details?: preact.ComponentChildren;
   command: string;
+  /** The spec that `after` is compared with, if that isn't the present one. */
+  before?: Spec;
   /** The spec after the action. Absent for a removal. */
   after?: Spec;
   /** Sends the change, and returns warnings. `lastError` is what the last attempt threw. */
@@ -132,7 +134,7 @@ function Dialog<Spec>({ action, target, onClose }: { action: Action<Spec>; targe
       )}
       <Loaded answer={answer}>{() => <p>{sentence(plan?.effect ?? String(planned))}</p>}</Loaded>
       {plan?.details}
-      {plan?.after && <Difference changes={differences(shown!.Spec, plan.after)} />}
+      {plan?.after && <Difference changes={differences(plan.before ?? shown!.Spec, plan.after)} />}
     </Confirm>
   );
 }

@@ -110,6 +110,17 @@ const rollBack: Maker = (service) => ({
   },
 });
 
+const promote: Maker = (service) => ({
+  verb: "Promote",
+  plan: ({ Spec, PreviousSpec }) => ({
+    before: PreviousSpec,
+    after: Spec,
+    effect: "this gives the canary's version to all other replicas",
+    command: command("promote", service.Name),
+    run: async () => void (await call("POST", `/skep/v1/services/${service.ID}/promote`)),
+  }),
+});
+
 const remove: Maker = (service) => ({
   verb: "Remove",
   destroys: true,
@@ -123,9 +134,10 @@ const remove: Maker = (service) => ({
   }),
 });
 
-/** The actions that the service's mode allows. */
+/** The actions that the service's mode and state allow. */
 export function serviceActions(service: Service): Action<ServiceSpec>[] {
-  return [...(service.Mode === "replicated" ? [scale] : []), changeImage, restart, rollBack, remove].map((make) =>
-    make(service),
-  );
+  const makers = [changeImage, restart, rollBack, remove];
+  if (service.Mode === "replicated") makers.unshift(scale);
+  if (service.Update?.Stage === "awaits_promotion") makers.unshift(promote);
+  return makers.map((make) => make(service));
 }

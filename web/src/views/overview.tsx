@@ -3,7 +3,9 @@
 import { cluster, knowsTasks } from "../api/cluster";
 import { count, printable } from "../format";
 import { Badge, Heading, Section, TooManyTasks } from "../parts/basics";
+import { PlacementGroups } from "../parts/groups";
 import { Hive } from "../parts/hive";
+import { HttpsNames } from "../parts/https";
 import { Problems } from "../parts/problems";
 import { Rollouts } from "../parts/rollout";
 import { ServiceTable } from "./services";
@@ -48,6 +50,8 @@ export function Overview() {
           </dl>
         </Section>
       </div>
+      <HttpsNames services={services} />
+      <PlacementGroups services={services} />
     </>
   );
 }

@@ -8,6 +8,8 @@ import type { Inspected, Service, ServiceSpec } from "../api/types";
 import { byName, count, imageName, printable, shell } from "../format";
 import { isJob, problemsOf, serviceState } from "../model";
 import { Badge, Empty, Facts, Heading, href, labelLines, Loaded, Missing, ServiceLink, Tabs, TooManyTasks } from "../parts/basics";
+import { PlacementGroups } from "../parts/groups";
+import { HttpsNames } from "../parts/https";
 import { Table, useSearch } from "../parts/lists";
 import { Logs } from "../parts/logs";
 import { ServiceMap } from "../parts/map";
@@ -98,10 +100,13 @@ export function ServiceView({ name, tab }: { name: string; tab: string }) {
   if (!service) return <Missing what={`service ${name}`} />;
   const { ID, Name, Stack } = service;
   const tasks = tasksOf(ID);
+  const role = Name.startsWith("skep-system") ? "admin" : "deploy";
   const summary = (
     <>
       <Problems problems={problemsOf(ID)} />
       <Rollout service={service} />
+      <HttpsNames services={[service]} />
+      <PlacementGroups services={[service]} />
       <Usage of="service" id={ID} />
       <TasksAndHistory tasks={tasks} empty={whyNoTask(service)} command={shell("skep", "service", "ps", Name)} />
     </>
@@ -120,7 +125,7 @@ export function ServiceView({ name, tab }: { name: string; tab: string }) {
   return (
     <div key={ID}>
       <Heading title={Name} about={about}>
-        <Actions actions={serviceActions(service)} name={Name} path={`/services/${ID}`} role="deploy" />
+        <Actions actions={serviceActions(service)} name={Name} path={`/services/${ID}`} role={role} />
       </Heading>
       <Tabs
         base={["services", name]}

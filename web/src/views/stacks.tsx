@@ -1,6 +1,7 @@
 // The list of stacks, and one stack with its map and its history. As in Docker, a label says which services belong to it.
 // SPDX-License-Identifier: Apache-2.0
 import { useState } from "preact/hooks";
+import { RemoveStack } from "../actions/remove_stack";
 import { StackDialog, stackPath, type StackRequest } from "../actions/stack";
 import { filters, refusal } from "../api/client";
 import { cluster } from "../api/cluster";
@@ -9,6 +10,8 @@ import type { Inspected, Service, ServiceSpec } from "../api/types";
 import { ago, count, naturally, printable, shell } from "../format";
 import { isJob, serviceState } from "../model";
 import { Badge, Empty, Heading, href, Loaded, Missing, Section } from "../parts/basics";
+import { PlacementGroups } from "../parts/groups";
+import { HttpsNames } from "../parts/https";
 import { Table } from "../parts/lists";
 import { ServiceMap } from "../parts/map";
 import { Problems } from "../parts/problems";
@@ -116,8 +119,18 @@ function History({ name, version }: { name: string; version: string }) {
   );
 }
 
-/** The view at #/stacks/NAME. */
+/** The view at #/stacks/NAME. The dialog outlives the stack's last service, so that it can show a later error. */
 export function StackView({ name }: { name: string }) {
+  const [removing, setRemoving] = useState(false);
+  return (
+    <>
+      <Stack name={name} onRemove={() => setRemoving(true)} />
+      {removing && <RemoveStack name={name} onClose={() => setRemoving(false)} />}
+    </>
+  );
+}
+
+function Stack({ name, onRemove }: { name: string; onRemove(): void }) {
   const services = servicesOf(name);
   const version = services.map((service) => service.ID + service.SpecVersion).join();
   const answer = useGet<Inspected<ServiceSpec>[]>(
@@ -130,6 +143,9 @@ export function StackView({ name }: { name: string }) {
     <>
       <Heading title={name} about={<StackBadge services={services} />}>
         <DeployButton stack={name} />
+        <button class={refusal("deploy") ? "muted" : "danger"} onClick={onRemove}>
+          Remove
+        </button>
       </Heading>
       <Problems problems={cluster.status.Problems.filter(({ ID = "" }) => cluster.services.get(ID)?.Stack === name)} />
       <Rollouts services={services} />
@@ -139,6 +155,8 @@ export function StackView({ name }: { name: string }) {
       <Section title="Services">
         <ServiceTable services={services} />
       </Section>
+      <HttpsNames services={services} />
+      <PlacementGroups services={services} />
       <History name={name} version={version} />
     </>
   );

@@ -1,0 +1,65 @@
+// The names that the HTTPS proxy serves: where each leads, when its certificate expires, and what is wrong with it.
+// SPDX-License-Identifier: Apache-2.0
+import { cluster } from "../api/cluster";
+import { useGet } from "../api/hooks";
+import type { Service } from "../api/types";
+import { ago, byName, fromNow, printable } from "../format";
+import { Badge, Failure, href, Message, Section } from "./basics";
+import { Table } from "./lists";
+
+const TONES = { pending: "busy", valid: "ok", expired: "critical", unused: "idle" } as const;
+const ISSUERS: Record<string, string> = { acme: "ACME", private: "private CA", own: "imported" };
+
+interface HttpsName {
+  Name: string;
+  Routes: { Path: string; Service: string; Port: number }[];
+  Issuer: string;
+  ExpiresAt: string | null;
+  State: keyof typeof TONES;
+  Trouble: string;
+}
+
+const Certificate = ({ State, Trouble, ExpiresAt, Issuer }: HttpsName) => (
+  <>
+    <Badge tone={Trouble && State !== "expired" ? "warning" : TONES[State]} text={State} />{" "}
+    {ExpiresAt && (
+      <small>
+        <time title={ExpiresAt}>{State === "expired" ? ago(ExpiresAt) : `expires ${fromNow(ExpiresAt)}`}</time>,{" "}
+        {ISSUERS[Issuer]}
+      </small>
+    )}
+    <div>{Trouble && <Message text={Trouble} />}</div>
+  </>
+);
+
+/** The names that lead to these services, beginning with those in trouble. Renders nothing if there are none. */
+export function HttpsNames({ services }: { services: Service[] }) {
+  const { data, error } = useGet<{ Names: HttpsName[] }>("/skep/v1/https", {
+    version: cluster.listsVersion, // a new certificate is a new secret
+    poll: true,
+  });
+  const wanted = new Set(services.map(({ Name }) => Name));
+  const names = (data?.Names ?? []).filter(({ Routes }) => Routes.some(({ Service }) => wanted.has(Service)));
+  if (names.length === 0 && (!error || !cluster.status.Leader || cluster.lost)) return null; // the banner says why
+  return (
+    <Section title="HTTPS">
+      <Failure error={error} />
+      <Table
+        rows={byName(names).sort((a, b) => Number(!a.Trouble) - Number(!b.Trouble))}
+        id={({ Name }) => Name}
+        step={10}
+        empty={null}
+        columns={{
+          Name: ({ Name }) => printable(Name),
+          "Leads to": ({ Routes }) =>
+            Routes.map(({ Path, Service, Port }) => (
+              <div>
+                <a href={href("services", Service)}>{Service}</a> <code>{printable(`:${Port}${Path}`)}</code>
+              </div>
+            )),
+          Certificate,
+        }}
+      />
+    </Section>
+  );
+}
