@@ -11,6 +11,7 @@
 
 #include "core/base/text.hpp"
 #include "core/rules/network_attachments.hpp"
+#include "core/rules/system_objects.hpp"
 #include "core/rules/validate.hpp"
 
 namespace skep::model {
@@ -279,6 +280,8 @@ Status validate_sidecar(const ServiceSpec& spec) {
   SKEP_TRY(validate_name(field, owner));
   if (lower_case(owner) == lower_case(spec.name))
     return fail(ErrorKind::invalid, field + " must name another service");
+  if (is_system_name(owner))
+    return fail(ErrorKind::invalid, field + " can't name one of skep's own services");
   const ContainerSpec& container = spec.task.container;
   const std::pair<bool, const char*> own_settings[] = {
       {!spec.task.networks.empty(), "networks"},
