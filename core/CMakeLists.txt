@@ -14,7 +14,7 @@ skep_library(skep_model
     rules/allowed_clients.cpp rules/constraint.cpp rules/docker_paths.cpp rules/files.cpp rules/generic_resources.cpp
     rules/host_grants.cpp rules/https_label.cpp rules/image_reference.cpp rules/local_volumes.cpp rules/log_drivers.cpp rules/modes.cpp
     rules/mounts.cpp rules/network_attachments.cpp rules/networks.cpp rules/platforms.cpp rules/roles.cpp
-    rules/service_warnings.cpp rules/system_objects.cpp rules/task_templates.cpp rules/validate.cpp rules/volume_steps.cpp
+    rules/service_warnings.cpp rules/system_objects.cpp rules/task_templates.cpp rules/ties.cpp rules/validate.cpp rules/volume_steps.cpp
   LINK skep_feature_level)
 
 add_subdirectory(model/codec)
@@ -31,7 +31,7 @@ skep_library(skep_planner
     requests/stack_plans.cpp requests/stack_requests.cpp requests/user_requests.cpp requests/volume_requests.cpp
     planner/addresses.cpp planner/data_paths.cpp planner/deadlines.cpp planner/dependencies.cpp planner/evictions.cpp
     planner/feature_level.cpp planner/node_keys.cpp planner/placement.cpp planner/planner.cpp planner/restarts.cpp
-    planner/root_rotation.cpp planner/services.cpp planner/updates.cpp
+    planner/groups.cpp planner/root_rotation.cpp planner/services.cpp planner/updates.cpp
     planner/volumes/attachments.cpp planner/volumes/claims.cpp planner/volumes/leases.cpp
   LINK skep_update skep_identity skep_orchestrator skep_scheduler skep_dispatcher skep_store_codec
        skep_allocator skep_store skep_model)

@@ -48,10 +48,12 @@ Status check_capacity(const store::View& view, const model::ServiceSpec* before,
   const size_t weight = codec::spec_weight(after);
   if (before != nullptr) asked.count(before, -static_cast<int>(codec::spec_weight(*before)));
   asked.count(&after, static_cast<int>(weight));
-  if (asked.shared_mounts > std::max(kSharedMountsMax, view.totals().shared_mounts)) {
-    return fail(ErrorKind::invalid, "with service " + after.name +
-                                        " too many tasks would share local volumes; use fewer "
-                                        "replicas, or the label skep.volumes=pin");
+  if (asked.ties > std::max(kTiesMax, view.totals().ties)) {
+    return fail(
+        ErrorKind::invalid,
+        "with service " + after.name +
+            " too many tasks would share local volumes or be in placement groups; use fewer "
+            "replicas, or the label skep.volumes=pin");
   }
   // Limit the number of global services, because whenever a node changes, the leader checks that
   // node against every global service in one step.

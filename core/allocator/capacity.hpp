@@ -15,12 +15,12 @@ namespace skep::allocator {
 inline constexpr uint64_t kSlotsMax = 2'000'000;
 // The memory that a manager needs per slot: the current task, five old tasks, and the indexes.
 inline constexpr uint64_t kManagerBytesPerSlot = 8 << 10;
-// The most mounts of shared local volumes that a cluster may have. They are limited because, to
-// place one task that has such a mount, the leader may have to read all such mounts in one step.
-inline constexpr uint64_t kSharedMountsMax = 50'000;
+// The most ties to placement groups that a cluster's slots may have. They are limited because, to
+// place one task of a group, the leader reads all tasks and ties of that group in one step.
+inline constexpr uint64_t kTiesMax = 50'000;
 
-// Checks that the cluster stays within its limits (on slots, global services and mounts of shared
-// local volumes) if a service's spec changes from `before` to `after`. `before` is null for a new
+// Checks that the cluster stays within its limits (on slots, global services and ties to
+// placement groups) if a service's spec changes from `before` to `after`. `before` is null for a new
 // service. A total that already exceeds its limit is accepted as long as it doesn't grow. Errors:
 // invalid.
 Status check_capacity(const store::View& view, const model::ServiceSpec* before,

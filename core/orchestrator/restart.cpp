@@ -245,7 +245,7 @@ void restart(store::Draft& draft, const Task& task, RestartCause cause, model::W
   if (old->status.state < TaskState::starting && awaits_last_report(draft, *old) &&
       !node_gone(draft, *old))
     return;
-  if (cause != RestartCause::volume_taken && !may_restart(draft, *old, now)) {
+  if (cause != RestartCause::displaced && !may_restart(draft, *old, now)) {
     Task last = *old;
     last.gave_up = true;
     draft.put(std::move(last));

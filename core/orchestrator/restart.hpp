@@ -30,7 +30,7 @@ enum class RestartCause : uint8_t {
   ended,
   node_gone,
   node_drained,
-  volume_taken,  // the task gets a successor whatever its restart policy says
+  displaced,  // the task gets a successor whatever its restart policy says
 };
 
 // A new task of the current version for a slot, not yet placed.

@@ -29,7 +29,6 @@
 #include "core/planner/module.hpp"
 #include "core/rules/constraint.hpp"
 #include "core/scheduler/scheduler.hpp"
-#include "core/scheduler/sharing.hpp"
 #include "core/scheduler/volume_nodes.hpp"
 #include "core/store/files.hpp"
 #include "core/store/volumes.hpp"
@@ -300,13 +299,13 @@ class Evictions final : public Module {
       if (!service || (!has_moved &&
                        model::volume_policy(*draft.spec_of(*service)) != model::VolumePolicy::move))
         return watch(task);
-      orchestrator::restart(draft, task, RestartCause::volume_taken, now, ids_);
+      orchestrator::restart(draft, task, RestartCause::displaced, now, ids_);
     } else if (const auto policy = policy_of_pending_move(draft, task)) {
       // The task is about to start on a node that lacks its slot's local volumes, which only the
       // volume policy `move` allows. Replace the task if the policy has changed since its
       // placement, as when the service was scaled down to one replica.
       if (*policy == model::VolumePolicy::move) return watch(task);
-      orchestrator::restart(draft, task, RestartCause::volume_taken, now, ids_);
+      orchestrator::restart(draft, task, RestartCause::displaced, now, ids_);
     }
   }
 

@@ -73,6 +73,7 @@ std::unique_ptr<Module> make_evictions(model::IdSource& ids);
 std::unique_ptr<Module> make_feature_level();
 std::unique_ptr<Module> make_node_keys();
 std::unique_ptr<Module> make_placement();
+std::unique_ptr<Module> make_placement_groups(model::IdSource& ids);
 std::unique_ptr<Module> make_restarts(model::IdSource& ids);
 std::unique_ptr<Module> make_root_rotation();
 std::unique_ptr<Module> make_services(model::IdSource& ids);

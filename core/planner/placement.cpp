@@ -4,6 +4,7 @@
 // group that fits on no node must not slow down other work, so its retries are cheap. When a task
 // ends, only that task's node is tested. When a node changes, the retry stops as soon as no node
 // has room; only the group's first hundred tasks then get an updated error message.
+// These groups of tasks have nothing to do with placement groups, which consist of services.
 //
 // The rules: docs/internals/semantics.md#placement
 // SPDX-License-Identifier: Apache-2.0
@@ -75,14 +76,16 @@ std::vector<store::Row<Task>> free_to_place(store::Draft& draft, const model::Se
   return tasks;
 }
 
+// Whether the service may be in a placement group, so that a change to it concerns other services.
+bool may_be_grouped(const store::View& view, const store::Row<model::Service>& service) {
+  const store::Row<model::ServiceSpec> spec = service ? view.spec_of(*service) : nullptr;
+  return spec && scheduler::has_ties(view, *spec);
+}
+
 class Placement final : public Module {
  public:
   std::string_view name() const override { return "placement"; }
   std::optional<model::WallTime> next_deadline() const override { return retry_at_; }
-
-  void load_claim(const store::View& view, const store::Row<model::VolumeClaim>& claim) override {
-    on_claim(view, {nullptr, claim});
-  }
 
   void load_task(const store::View& view, const store::Row<Task>& task) override {
     on_task(view, {nullptr, task});
@@ -94,13 +97,19 @@ class Placement final : public Module {
     } else {
       indexes_.loads.on_task(view, change);
     }
-    retry_all_ |= indexes_.shared.on_task(change);
+    // If the task's local volumes have changed, its placement group may be free to leave its node.
+    const auto& [before, after] = change;
+    if (!retry_all_ && before && after &&
+        (before->spec_version != after->spec_version ||
+         before->status.nonlocal_volumes != after->status.nonlocal_volumes))
+      retry_all_ = may_be_grouped(view, view.service(after->service));
     follow_task(view, change);
   }
 
   void on_service(const store::View& view, const Change<model::Service>& change) override {
-    retry_all_ |= indexes_.shared.on_service(view, change);
     const auto& [before, after] = change;
+    if (!before || !after || before->spec_version != after->spec_version)
+      retry_all_ |= may_be_grouped(view, before) || may_be_grouped(view, after);
     if (!before || !after) return;
     // If the service has stopped publishing ports, retry placing the pending tasks: its tasks can
     // now also run on nodes that have no load balancer.
@@ -116,8 +125,9 @@ class Placement final : public Module {
     }
   }
 
-  void on_claim(const store::View&, const Change<model::VolumeClaim>& change) override {
-    retry_all_ |= indexes_.shared.on_claim(change) || change.before;
+  void on_claim(const store::View& view, const Change<model::VolumeClaim>& change) override {
+    retry_all_ = retry_all_ || change.before ||
+                 may_be_grouped(view, view.service_by_name(change.row().service));
   }
 
   void on_volume_lease(const store::View&, const Change<model::VolumeLease>& change) override {
@@ -252,7 +262,7 @@ class Placement final : public Module {
     budget.set_weight(draft.weight(key));
     const store::TasksBySlot batch = group.take_batch(budget.writes_left());
     if (!batch.empty()) {
-      scheduler::Placed placed = scheduler::place_group(
+      scheduler::Placed placed = scheduler::place_tasks(
           draft, indexes_, free_to_place(draft, *service, batch), now, budget);
       budget.charge(batch.size() - placed.changed.size());
       std::ranges::move(placed.changed, std::back_inserter(counted_));

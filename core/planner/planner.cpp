@@ -44,6 +44,7 @@ Modules standard_modules(model::IdSource& ids) {
   modules.push_back(make_node_keys());
   modules.push_back(make_placement());
   modules.push_back(make_updates(ids));
+  modules.push_back(make_placement_groups(ids));
   modules.push_back(make_volume_leases(ids));
   modules.push_back(make_volume_attachments(ids));
   modules.push_back(make_root_rotation());

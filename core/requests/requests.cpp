@@ -28,6 +28,7 @@
 #include "core/rules/networks.hpp"
 #include "core/rules/system_objects.hpp"
 #include "core/rules/validate.hpp"
+#include "core/scheduler/groups.hpp"
 #include "core/store/files.hpp"
 #include "core/store/transaction_codec.hpp"
 #include "core/update/conditions.hpp"
@@ -272,7 +273,8 @@ void bootstrap_cluster(store::Draft& draft, model::Cluster cluster, model::Node 
 }
 
 Result<model::ServiceId> create_service(store::Draft& draft, model::ServiceSpec spec,
-                                        model::IdSource& ids) {
+                                        model::IdSource& ids,
+                                        const std::set<std::string>& changing) {
   if (spec.name.empty()) spec.name = made_up_name(draft, ids);
   SKEP_TRY(accept_spec(spec));
   if (draft.service_by_name(spec.name)) {
@@ -288,6 +290,7 @@ Result<model::ServiceId> create_service(store::Draft& draft, model::ServiceSpec 
   SKEP_TRY(allocator::check_stored_bytes(draft, allocator::Storing::more));
   SKEP_TRY(allocator::check_capacity(draft, nullptr, spec));
   SKEP_TRY(https::check_routes(draft, spec));
+  if (changing.empty()) SKEP_TRY(scheduler::check_group(scheduler::group_of(draft, spec)));
   model::Service service;
   service.id = model::ServiceId{ids.next()};
   service.name = spec.name;
@@ -388,6 +391,7 @@ Status update_service_among(store::Draft& draft, model::ServiceId id, uint64_t v
   SKEP_TRY(allocator::check_capacity(draft, present.get(), spec));
   SKEP_TRY(https::check_routes(draft, spec, changing));
   SKEP_TRY(canary_allows(draft, *service, spec.task));
+  if (changing.empty()) SKEP_TRY(scheduler::check_group(scheduler::group_of(draft, spec)));
   model::Service updated = *service;
   SKEP_TRY_ASSIGN(updated.ports, allocator::allocate_ports(draft, id, spec));
   if (updated.job) {

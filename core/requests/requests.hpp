@@ -39,8 +39,10 @@ void bootstrap_cluster(store::Draft& draft, model::Cluster cluster, model::Node 
 
 // Creates a service, with a generated name if the spec has none. Like an update, it replaces
 // network names with ids, and allocates published ports. Errors: conflict if the name is taken.
+// A deploy names the service in `changing`, and checks its placement group after the last change.
 Result<model::ServiceId> create_service(store::Draft& draft, model::ServiceSpec spec,
-                                        model::IdSource& ids);
+                                        model::IdSource& ids,
+                                        const std::set<std::string>& changing = {});
 // Stores the service's new spec. A rolling update then replaces the tasks; an update already in
 // progress starts over. A later rollback returns to the replaced spec or, if that spec never
 // finished rolling out, to the last spec that worked (decisions/0017). A job can't be rolled back,
@@ -50,7 +52,8 @@ Result<model::ServiceId> create_service(store::Draft& draft, model::ServiceSpec 
 Status update_service(store::Draft& draft, model::ServiceId id, uint64_t version,
                       model::ServiceSpec spec);
 // Like update_service(), for a deploy that will also update the services in `changing`. The service
-// may take their HTTPS names, so that two services can swap them.
+// may take their HTTPS names, so that two services can swap them. Its placement group may have
+// contradictory constraints until the last change, so the caller must check that group.
 Status update_service_among(store::Draft& draft, model::ServiceId id, uint64_t version,
                             model::ServiceSpec spec, const std::set<std::string>& changing);
 // Checks that all managers run a version of skep that supports every setting in `spec`. Errors:

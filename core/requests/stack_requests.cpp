@@ -14,6 +14,7 @@
 #include "core/requests/requests.hpp"
 #include "core/rules/networks.hpp"
 #include "core/rules/task_templates.hpp"
+#include "core/scheduler/groups.hpp"
 #include "core/store/transaction_codec.hpp"
 
 namespace skep::requests {
@@ -84,6 +85,8 @@ class StackSwitch {
     }
     for (const model::ServiceSpec& spec : change_.services) make_way_for(spec);
     SKEP_TRY(put_services());
+    for (const scheduler::PlacementGroup& group : scheduler::groups_in(draft_, change_.stack))
+      SKEP_TRY(scheduler::check_group(group));
     const uint64_t restored = change_.rollback_to;
     SKEP_TRY(record(change_.user,
                     restored == 0 ? "deploy" : "rollback to " + std::to_string(restored),
@@ -173,7 +176,7 @@ class StackSwitch {
       if (!needed) return {};
       SKEP_TRY(update_service_among(draft_, service->id, service->meta.version, spec, changing_));
     } else {
-      SKEP_TRY(create_service(draft_, spec, ids_));
+      SKEP_TRY(create_service(draft_, spec, ids_, {spec.name}));
     }
     model::Service changed = *draft_.service_by_name(spec.name);
     const bool skipped =

@@ -225,6 +225,12 @@ bool satisfies_constraints(const Node& node, const TaskSpec& task) {
   return constraints && matches_all(*constraints, node);
 }
 
+bool rules_out(const Constraint& required, const Constraint& other) {
+  if (lower_case(required.value) == lower_case(other.value)) return !other.equal;
+  // Address blocks may overlap, and an architecture has two names.
+  return other.equal && !is_among(other.key, "node.ip node.platform.arch");
+}
+
 bool matches_all(const std::vector<Constraint>& constraints, const Node& node) {
   return std::ranges::all_of(constraints, [&](const Constraint& c) { return matches(c, node); });
 }

@@ -40,6 +40,10 @@ bool satisfies_constraints(const Node& node, const TaskSpec& task);
 bool matches(const Constraint& constraint, const Node& node);
 bool matches_all(const std::vector<Constraint>& constraints, const Node& node);
 
+// Whether no node that meets `required`, a constraint with "==", can meet `other`, which has the
+// same key. False if that isn't certain.
+bool rules_out(const Constraint& required, const Constraint& other);
+
 // Whether two versions of a node differ in anything that a constraint can read.
 bool constraint_values_differ(const Node& before, const Node& after);
 

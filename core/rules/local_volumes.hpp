@@ -68,7 +68,7 @@ std::string move_warning(const VolumeClaim& claim);
 
 // Shared local volumes: all services that mount one see the same folder, as under Docker Compose.
 //
-// core/scheduler/sharing.hpp keeps those services on one node. Pure; any thread.
+// core/scheduler/groups.hpp keeps those services on one node. Pure; any thread.
 
 // Set by skep: Marks a volume that `skep stack deploy` has made for a bind such as `./data`. The
 // value is the folder's path.

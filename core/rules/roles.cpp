@@ -17,6 +17,7 @@
 #include "core/rules/network_attachments.hpp"
 #include "core/rules/networks.hpp"
 #include "core/rules/system_objects.hpp"
+#include "core/rules/ties.hpp"
 #include "core/rules/validate.hpp"
 
 namespace skep::model {
@@ -33,6 +34,7 @@ constexpr std::array kHarmlessLabels = {kProgressDeadlineLabel,
                                         kAllowLabel,
                                         kAddressLabel,
                                         kVolumesLabel,
+                                        kGroupLabel,
                                         kVolumeOverlapLabel,
                                         kAnonymousVolumesLabel,
                                         std::string_view(kWrittenForLabel),

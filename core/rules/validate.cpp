@@ -30,6 +30,7 @@
 #include "core/rules/network_attachments.hpp"
 #include "core/rules/networks.hpp"
 #include "core/rules/task_templates.hpp"
+#include "core/rules/ties.hpp"
 #include "core/templates/template.hpp"
 
 namespace skep::model {
@@ -52,6 +53,7 @@ constexpr std::array kKnownReservedLabels = {kProgressDeadlineLabel,
                                              kVolumesLabel,
                                              kVolumeOverlapLabel,
                                              kOnDrainLabel,
+                                             kGroupLabel,
                                              kAnonymousVolumesLabel,
                                              kAddressLabel,
                                              std::string_view(kWrittenForLabel),
@@ -440,6 +442,7 @@ Result<LabelSettings> parse_label_settings(const ServiceSpec& spec) {
   SKEP_TRY_ASSIGN(settings.node_loss_grace, duration_label(spec.labels, kNodeLossGraceLabel));
   SKEP_TRY_ASSIGN(settings.volume_policy, parse_volume_policy(spec));
   SKEP_TRY_ASSIGN(settings.dependencies, parse_dependencies(spec.labels));
+  SKEP_TRY(validate_group_label(spec));
   const auto on_drain = spec.labels.find(std::string(kOnDrainLabel));
   settings.stays_on_drain = on_drain != spec.labels.end() && on_drain->second == "stay";
   if (settings.stays_on_drain && !std::holds_alternative<Global>(spec.mode))

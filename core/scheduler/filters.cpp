@@ -16,6 +16,7 @@
 #include "core/rules/networks.hpp"
 #include "core/rules/platforms.hpp"
 #include "core/rules/volume_steps.hpp"
+#include "core/store/volumes.hpp"
 
 namespace skep::scheduler {
 namespace {
@@ -236,6 +237,15 @@ Demand demand_of(const store::View& view, const model::ServiceSpec& spec,
         model::parse_constraint(text).value_or(model::Constraint{"node.id", true, text}));
   }
   return demand;
+}
+
+void demand_named_volumes(const store::View& view, Demand& demand) {
+  for (const model::Mount& mount : demand.spec->task.container.mounts) {
+    const auto volume = mount.is_volume() ? store::volume_named(view, mount.source) : nullptr;
+    if (!volume) continue;
+    demand.volumes.drivers.insert(volume->spec.driver);
+    demand.volumes.zoned.push_back(volume);
+  }
 }
 
 bool Refusals::passes(const Demand& demand, const Offer& offer) {

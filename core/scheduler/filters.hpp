@@ -49,6 +49,10 @@ struct Demand {
 Demand demand_of(const store::View& view, const model::ServiceSpec& spec,
                  const model::SpecKey& key);
 
+// Adds what the cluster volumes that the spec mounts by name ask of a node: their drivers and their
+// topology. This is for judging a node before there is a task for which volumes could be chosen.
+void demand_named_volumes(const store::View& view, Demand& demand);
+
 // The facts about one node that the scheduler's filters check.
 struct Offer {
   const NodeLoad& load;

@@ -1,5 +1,5 @@
-// Assigns the pending tasks of one spec to nodes. A task goes to its volume node if it has one, or
-// else to a node where its cluster volumes are attached, or else to the best-ranked node.
+// Assigns the pending tasks of one spec to nodes. A task goes to its volume node or to the node of
+// its placement group, or else to a node where its cluster volumes are attached, or else to the best-ranked node.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/scheduler/scheduler.hpp"
 
@@ -13,7 +13,6 @@
 #include "core/rules/local_volumes.hpp"
 #include "core/rules/networks.hpp"
 #include "core/scheduler/filters.hpp"
-#include "core/scheduler/sharing.hpp"
 #include "core/scheduler/tunnels.hpp"
 #include "core/scheduler/volume_nodes.hpp"
 #include "core/store/volumes.hpp"
@@ -46,19 +45,20 @@ struct ExpectedVolumes {
   std::vector<std::string> names;
   bool are_awaited = false;
 
-  // Adds `claim.volume` to `names`. `claim.node` is the node on which that volume was recorded, and
-  // `volume_node.node` is where the task will look for it. Requires: they are the same node, or the
-  // second took over the host name after the first left. Such a replacement machine may lack the
-  // data, so with the volume policy `pin` the task waits for the volume instead of starting with an
-  // empty one.
-  void add(const model::VolumeClaim& claim, const VolumeNode& volume_node) {
+  // Adds the volume of `claim`, for a task on `node`. Requires: the claim names that node, or one
+  // whose host name it has taken over. Such a replacement machine may lack the data, so with the
+  // policy `pin` the task waits for the volume instead of starting with an empty one.
+  void add(const model::VolumeClaim& claim, model::NodeId node, model::VolumePolicy policy) {
     if (std::ranges::count(names, claim.volume) == 0) names.push_back(claim.volume);
-    are_awaited |= volume_node.policy == model::VolumePolicy::pin && claim.node &&
-                   claim.node != volume_node.node->id;
+    are_awaited |= policy == model::VolumePolicy::pin && claim.node && claim.node != node;
   }
 
-  void add_shared(const VolumeGroup& group) {
-    for (const auto& [volume, claim] : group.claims_at_volume_node) add(*claim, *group.volume_node);
+  void add_shared(const store::View& view, const Task& task, const GroupSite& site) {
+    for (const std::string& name : volumes_shared_by(view, task)) {
+      const auto volume = site.volumes.find(name);
+      if (volume != site.volumes.end() && volume->second.claim)
+        add(*volume->second.claim, volume->second.place.node->id, model::VolumePolicy::pin);
+    }
   }
 };
 
@@ -105,35 +105,34 @@ store::Row<Task> removed_sharing_service(const store::View& view, const Task& ta
   return found;
 }
 
-// Whether the task's local volumes let it run on the node.
-bool volumes_allow(const store::View& view, const Task& task, const VolumeGroup& group,
-                   const store::Row<model::Node>& node) {
+// Whether the task's local volumes and its placement group let it run on the node.
+bool may_run_on(const store::View& view, const Task& task, const PlacementGroup& group,
+                const GroupSite& site, const store::Row<model::Node>& node) {
   if (removed_sharing_service(view, task, node->id)) return false;
-  const std::optional<VolumeNode> volume_node = volume_node_in(view, group, task);
-  if (!volume_node) return suits_group(view, group, node);
-  return volume_node->policy == model::VolumePolicy::move ||
-         (!volume_node->apart && volume_node->node == node);
+  if (const auto pin = site.pin_of(view, task)) return !pin->apart && pin->node == node;
+  return site.is_settled ? site.node == node : suits_group(view, group, node);
 }
 
 // Places the tasks of one service and spec. The references must outlive this object.
-class GroupPass {
+class SpecPass {
  public:
-  GroupPass(store::Draft& draft, Indexes& indexes, Demand demand, model::WallTime now,
-            store::Budget& budget)
+  SpecPass(store::Draft& draft, Indexes& indexes, Demand demand, model::WallTime now,
+           store::Budget& budget)
       : draft_(draft),
         loads_(indexes.loads),
         pools_(indexes.pools),
-        shared_(indexes.shared),
         demand_(std::move(demand)),
         now_(now),
         reboots_(indexes.reboots),
         returns_(indexes.returns),
-        budget_(budget) {}
+        budget_(budget),
+        current_(draft.spec_of(*draft.service(demand_.key.service))),
+        group_(group_of(draft, *current_)),
+        site_(site_of(draft, group_)) {}
 
   // Places `tasks`. Those that are tied to a node by their local volumes go first, so that tasks
   // that could run anywhere don't fill that node.
   Placed run(const std::vector<store::Row<Task>>& tasks) {
-    std::optional<VolumeGroup> group;
     std::vector<store::Row<Task>> free;
     VolumeChooser chooser(draft_, now_);
     OutageShare share(draft_, returns_, loads_, demand_, tasks, now_, budget_);
@@ -150,15 +149,16 @@ class GroupPass {
       }
       budget_.charge(fit->users / kNodesPerRead);
       demand_.volumes = std::move(*fit);
-      if (!group) group = shared_.group_of(draft_, volumes_shared_by(draft_, *task));
-      if (!group->volume_node && !group->services.empty()) {
-        if (place_first_of_group(task, *group)) group.reset();  // the group has a volume node now
+      if (!group_.members.empty()) {
+        if (!site_.data && !site_.node && keep_for_missing_node(task, share)) continue;
+        place_member(task);
+        if (!site_.is_settled && draft_.task(task->id)->node) site_ = site_of(draft_, group_);
         continue;
       }
-      std::optional<VolumeNode> volume_node = volume_node_in(draft_, *group, *task);
+      std::optional<VolumeNode> volume_node = volume_node_of(draft_, *task);
       if (!volume_node) volume_node = volume_node_under_former_name(*task);
-      if (volume_node && keep_at_volume_node(task, *volume_node, *group)) continue;
-      if (!volume_node && task->returns_to && keep_for_reboot(task)) continue;
+      if (volume_node && keep_at_volume_node(task, *volume_node)) continue;
+      if (!volume_node && task->returns_to && keep_for_reboot(task, *task)) continue;
       if (keep_for_missing_node(task, share)) continue;
       Refusals ignored;
       if (demand_.volumes.is_empty()) {
@@ -180,7 +180,7 @@ class GroupPass {
  private:
   std::optional<VolumeNode> volume_node_under_former_name(const Task& task) {
     for (const std::string& volume : model::slot_volumes(task, *demand_.spec)) {
-      const auto claim = shared_.nearest_claim(draft_, task, volume, budget_);
+      const auto claim = nearest_claim(draft_, task, volume, budget_);
       if (!claim) continue;
       if (std::optional<VolumeNode> volume_node =
               inherited_volume_node(draft_, task, demand_, *claim))
@@ -189,16 +189,16 @@ class GroupPass {
     return std::nullopt;
   }
 
-  // Returns the local volumes that the task should find on the node `volume_node.node`: the volumes
-  // that were last used on that node, or were moved to it.
-  ExpectedVolumes volumes_at(const VolumeNode& volume_node, const Task& task,
-                             const VolumeGroup& group) {
+  // Returns the local volumes that the task should find on `node`: the volumes that were last used
+  // on that node, or were moved to it.
+  ExpectedVolumes volumes_at(const store::Row<model::Node>& node, const Task& task) {
     ExpectedVolumes expected;
     for (const std::string& volume : store::slot_volumes(draft_, task)) {
-      const auto claim = shared_.nearest_claim(draft_, task, volume, budget_);
-      if (claim && node_of(draft_, *claim) == volume_node.node) expected.add(*claim, volume_node);
+      const auto claim = nearest_claim(draft_, task, volume, budget_);
+      if (claim && node_of(draft_, *claim) == node)
+        expected.add(*claim, node->id, model::volume_policy(*current_));
     }
-    expected.add_shared(group);
+    expected.add_shared(draft_, task, site_);
     return expected;
   }
 
@@ -214,46 +214,52 @@ class GroupPass {
     return true;
   }
 
+  // Places the task on `node`, or lets it wait for a task there that is about to stop. Returns false
+  // if something else keeps it from that node.
+  bool place_or_queue(const store::Row<Task>& task, const store::Row<model::Node>& node,
+                      Refusals& refused) {
+    const store::Row<Task> former = removed_sharing_service(draft_, *task, node->id);
+    if (former && !store::is_silent(draft_, former->node)) {
+      leave_pending(
+          task, "waiting for a task of the removed service " + former->service_name + " to stop");
+      return true;
+    }
+    if (try_node(task, node->id, refused, volumes_at(node, *task))) return true;
+    if (!fits_soon(draft_, demand_, *task, node)) return false;
+    leave_pending(task, "waiting for a task on " + node->description.hostname + " to stop");
+    return true;
+  }
+
   // Places the task on the node that has its local volumes, or lets it wait for that node. Returns
   // false if the task must go elsewhere.
-  bool keep_at_volume_node(const store::Row<Task>& task, const VolumeNode& volume_node,
-                           const VolumeGroup& group) {
+  bool keep_at_volume_node(const store::Row<Task>& task, const VolumeNode& volume_node) {
     Refusals refused;
-    if (volume_node.node && !volume_node.is_split()) {
-      const store::Row<Task> former = removed_sharing_service(draft_, *task, volume_node.node->id);
-      if (former && !store::is_silent(draft_, former->node)) {
-        leave_pending(
-            task, "waiting for a task of the removed service " + former->service_name + " to stop");
-        return true;
-      }
-      if (try_node(task, volume_node.node->id, refused, volumes_at(volume_node, *task, group)))
-        return true;
-      if (fits_soon(draft_, demand_, *task, volume_node.node)) {
-        leave_pending(task, "waiting for a task on " + volume_node.claim->hostname + " to stop");
-        return true;
-      }
-    }
+    if (volume_node.node && !volume_node.is_split() &&
+        place_or_queue(task, volume_node.node, refused))
+      return true;
     if (volume_node.policy == model::VolumePolicy::move &&
         !wait_until(std::max(end_of_wait(volume_node, demand_, *task, now_),
                              end_of_reboot(*task, volume_node.node))))
       return false;
     // leave_pending() sets wants_room, which asks for a retry when another task ends. Undo that if
     // the node with this slot's volumes is gone or takes no tasks: freed resources can't help.
-    const bool is_away = !volume_node.claim->service.empty() &&
-                         !(volume_node.node && takes_tasks(*volume_node.node));
+    const bool is_away =
+        group_.members.empty() && !(volume_node.node && takes_tasks(*volume_node.node));
     const bool wanted_room = placed_.wants_room;
     leave_pending(task, wait_reason(draft_, volume_node, refused.reasons()), refused);
     placed_.wants_room = wanted_room || !is_away;
     return true;
   }
 
-  // Places the task on the node that it ran on before a shutdown, or lets it wait for that node.
-  // Like keep_at_volume_node(), but for data that no VolumeClaim tracks, as in a bind mount.
-  bool keep_for_reboot(const store::Row<Task>& task) {
+  // Places the task on the node that `owner` returns to after a shutdown, or lets it wait for that
+  // node. `owner` is the task itself, or one of its placement group. Like keep_at_volume_node(), but
+  // for data that no VolumeClaim tracks, as in a bind mount.
+  bool keep_for_reboot(const store::Row<Task>& task, const Task& owner) {
     Refusals refused;
-    if (try_node(task, task->returns_to, refused)) return true;
-    const store::Row<model::Node> node = draft_.node(task->returns_to);
-    if (!wait_until(end_of_reboot(*task, node))) return false;
+    const store::Row<model::Node> node = draft_.node(owner.returns_to);
+    if (!node || !group_.allows(*node)) return false;
+    if (try_node(task, node->id, refused)) return true;
+    if (!wait_until(end_of_reboot(owner, node))) return false;
     leave_pending(
         task,
         "waiting for " + node->description.hostname +
@@ -292,21 +298,35 @@ class GroupPass {
     return true;
   }
 
-  // Places the first task of a group of services that share volumes. The node chosen here becomes
-  // the node of the whole group. Returns whether the task was placed.
-  bool place_first_of_group(const store::Row<Task>& task, const VolumeGroup& group) {
-    if (!to_avoid_) to_avoid_ = nodes_to_avoid(draft_, group, loads_, demand_, unsuitable_);
+  // Places a task of a placement group, or lets it wait for the group's node.
+  void place_member(const store::Row<Task>& task) {
+    std::optional<VolumeNode> data = site_.pin_of(draft_, *task);
+    if (!data) data = site_.data;
+    if (!data && !site_.node) data = volume_node_under_former_name(*task);
+    if (data && keep_at_volume_node(task, *data)) return;
+    // If another member's constraints rule out the group's node, it is for that member to lead the
+    // move. A restart stays with the running tasks, since there may be no node that suits all.
+    const bool stays = site_.is_settled || (site_.node && task->made_for.restart &&
+                                            model::matches_all(demand_.constraints, *site_.node));
+    if (!stays) return place_first_of_group(task);
+    Refusals refused;
+    if (place_or_queue(task, site_.node, refused)) return;
+    leave_pending(task,
+                  "waiting for " + site_.node->description.hostname + " (" +
+                      obstacle_at(site_.node, refused.reasons()) +
+                      "), which has the placement group of " + group_.names(),
+                  refused);
+  }
+
+  // Places a task on a node that suits its whole group, and so makes that the group's node.
+  void place_first_of_group(const store::Row<Task>& task) {
+    if (site_.returning && keep_for_reboot(task, *site_.returning)) return;
+    if (!to_avoid_) to_avoid_ = nodes_to_avoid(draft_, group_, loads_, demand_, unsuitable_);
     const Result<std::set<model::NodeId>>& nodes = *to_avoid_;
-    if (const std::optional<VolumeNode> volume_node =
-            volume_node_of(draft_, *task)) {  // of a volume that isn't shared
-      keep_at_volume_node(task, *volume_node, group);
-    } else if (!nodes) {
-      leave_pending(task, nodes.error().message, unsuitable_, /*fits_no_node=*/true);
-    } else {
-      demand_.volumes.barred.insert(nodes->begin(), nodes->end());
-      spread({task});
-    }
-    return !draft_.task(task->id)->node.none();
+    if (!nodes)
+      return leave_pending(task, nodes.error().message, unsuitable_, /*fits_no_node=*/true);
+    demand_.volumes.barred.insert(nodes->begin(), nodes->end());
+    spread({task});
   }
 
   // Places each task on the best node that is left. Returns false if it ran out of nodes.
@@ -382,15 +402,17 @@ class GroupPass {
   store::Draft& draft_;
   NodeLoads& loads_;
   NodePools& pools_;
-  const SharedVolumes& shared_;
   Demand demand_;
   model::WallTime now_;
   const Reboots& reboots_;
   const Returns& returns_;
   store::Budget& budget_;
+  store::Row<model::ServiceSpec> current_;  // the service's spec; that of the tasks may be older
+  PlacementGroup group_;
+  GroupSite site_;
   Placed placed_;
   Refusals unsuitable_;  // from nodes_to_avoid()
-  // The cached result of nodes_to_avoid(), for placing the first task that uses a shared volume.
+  // The cached result of nodes_to_avoid(), for placing the first task of a group.
   std::optional<Result<std::set<model::NodeId>>> to_avoid_;
 };
 
@@ -406,7 +428,7 @@ bool may_fit(const store::View& view, const NodeLoads& loads, const model::SpecK
   });
 }
 
-Placed place_group(store::Draft& draft, Indexes& indexes,
+Placed place_tasks(store::Draft& draft, Indexes& indexes,
                    const std::vector<store::Row<Task>>& tasks, model::WallTime now,
                    store::Budget& budget) {
   if (tasks.empty()) return {};
@@ -415,7 +437,7 @@ Placed place_group(store::Draft& draft, Indexes& indexes,
   SKEP_ASSERT(spec != nullptr, "a task's spec is in the store as long as the task");
   Demand demand = demand_of(draft, *spec, {first->service, first->spec_version});
   demand.cut_off = cut_off_nodes(draft, first->service, spec->task);
-  return GroupPass(draft, indexes, std::move(demand), now, budget).run(tasks);
+  return SpecPass(draft, indexes, std::move(demand), now, budget).run(tasks);
 }
 
 bool share_place(store::Draft& draft, const Task& old, const Task& next, model::WallTime now) {
@@ -433,10 +455,9 @@ bool share_place(store::Draft& draft, const Task& old, const Task& next, model::
   if (!fit) return false;
   demand.volumes = std::move(*fit);
   if (!Refusals().passes(demand, {load, copies_on(draft, demand, old.node, old.id)})) return false;
-  const std::vector<std::string> shared = volumes_shared_by(draft, next);
-  const VolumeGroup group =
-      shared.empty() ? VolumeGroup() : SharedVolumes(draft).group_of(draft, shared);
-  if (!volumes_allow(draft, next, group, node)) return false;
+  const PlacementGroup group = group_of(draft, *draft.spec_of(*draft.service(next.service)));
+  const GroupSite site = site_of(draft, group);
+  if (!may_run_on(draft, next, group, site, node)) return false;
   Task placed = at_node(next, old.node, now);
   placed.generic_resources = *load.generic_share(demand.reserved);
   placed.desired = TaskState::ready;
@@ -445,7 +466,7 @@ bool share_place(store::Draft& draft, const Task& old, const Task& next, model::
   placed.volumes = demand.volumes.volumes;
   ExpectedVolumes expected{old.expected_volumes,
                            old.awaits_expected_volumes && old.status.state < TaskState::starting};
-  expected.add_shared(group);
+  expected.add_shared(draft, next, site);
   placed.expected_volumes = std::move(expected.names);
   placed.awaits_expected_volumes = expected.are_awaited;
   enroll(draft, placed);

@@ -1,13 +1,13 @@
 // Chooses a node for each task, or explains in one sentence why none fits.
 //
-// Tasks with the same service and spec are placed as a group. The nodes that pass every filter
+// Tasks with the same service and spec are placed in one pass. The nodes that pass every filter
 // (filters.hpp) are ranked by fewest recent failures of this service, fewest tasks of this service,
 // fewest tasks overall, then lowest id. There is no scoring or bin-packing, so users can predict
-// where a replica goes. Spread preferences, if any, first divide the group by a label's values.
+// where a replica goes. Spread preferences, if any, first divide the tasks by a label's values.
 //
 // A global service's task can only go to its slot's node. A task whose slot has local volumes goes
-// to its volume node, or waits for it (volume_nodes.hpp); services that share local volumes have
-// the same volume node (sharing.hpp). A task with cluster volumes goes to a node that can attach
+// to its volume node, or waits for it (volume_nodes.hpp); a member of a placement group goes to
+// the group's node (groups.hpp). A task with cluster volumes goes to a node that can attach
 // them, preferably one that already has (volume_fit.hpp).
 //
 // The rules: docs/internals/semantics.md#placement
@@ -19,9 +19,9 @@
 #include <vector>
 
 #include "core/scheduler/candidates.hpp"
+#include "core/scheduler/groups.hpp"
 #include "core/scheduler/outages.hpp"
 #include "core/scheduler/reboots.hpp"
-#include "core/scheduler/sharing.hpp"
 #include "core/store/draft.hpp"
 
 namespace skep::scheduler {
@@ -31,7 +31,6 @@ namespace skep::scheduler {
 struct Indexes {
   NodeLoads loads;
   NodePools pools;
-  SharedVolumes shared;
   Reboots reboots;
   Returns returns;
 };
@@ -49,7 +48,7 @@ struct Placed {
 // Places as many of `tasks` as fit, in their order, and sets status.error on the rest. Updates the
 // nodes' loads in `indexes` after each placement, since the next choice depends on them. Requires:
 // all tasks are unplaced, share one service and spec, and have their network addresses.
-Placed place_group(store::Draft& draft, Indexes& indexes,
+Placed place_tasks(store::Draft& draft, Indexes& indexes,
                    const std::vector<store::Row<model::Task>>& tasks, model::WallTime now,
                    store::Budget& budget);
 
@@ -68,8 +67,7 @@ void enforce(store::Draft& draft, model::NodeId node, model::WallTime now,
 // Handles a new task `next` that fits on no node: places it on the node of the task `old` if it
 // would fit there without `old`, and otherwise returns false. The node can prepare `next`, but
 // starts it only after `old` has terminated. No other task gets that capacity meanwhile. Scans the
-// node's tasks; if `next` fits and has shared local volumes, also scans all services and
-// VolumeClaims.
+// node's tasks; if `next` fits, also scans those of its placement group.
 bool share_place(store::Draft& draft, const model::Task& old, const model::Task& next,
                  model::WallTime now);
 

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "core/scheduler/groups.hpp"
 #include "core/scheduler/tunnels.hpp"
 
 namespace skep::scheduler {
@@ -121,7 +122,10 @@ Result<std::vector<model::TaskId>> tasks_to_move(const store::View& view,
                                          : "; if they only read it, make the mount read-only"));
     }
   }
-  return moves;
+  if (moves.empty() || group_of(view, *spec).members.empty()) return moves;
+  return fail(ErrorKind::precondition,
+              "service " + service.name +
+                  " is uneven, but its tasks stay on the node of its placement group");
 }
 
 }  // namespace skep::scheduler

@@ -3,9 +3,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "core/scheduler/volume_nodes.hpp"
 
-#include <set>
+#include <algorithm>
 
-#include "core/base/text.hpp"
 #include "core/store/tags.hpp"
 #include "core/store/volumes.hpp"
 
@@ -19,12 +18,7 @@ bool has_left(const store::Row<model::Node>& node) {
 std::string reason_against(const VolumeNode& volume_node, const std::string& refusal) {
   if (volume_node.is_split())
     return "volume " + volume_node.apart->volume + " is on " + volume_node.apart->hostname;
-  if (has_left(volume_node.node)) return "it has left the cluster";
-  if (volume_node.node->is_down()) return "it is down";
-  if (volume_node.node->is_shutting_down()) return "it is shutting down";
-  if (volume_node.node->is_drained()) return "it is drained";
-  if (volume_node.node->spec.availability == model::NodeAvailability::pause) return "it is paused";
-  return refusal;
+  return obstacle_at(volume_node.node, refusal);
 }
 
 // If the node that has a task's local volumes is down, and a newer node reports the same host name,
@@ -156,19 +150,36 @@ std::string wait_reason(const store::View& view, const VolumeNode& volume_node,
          volume_node.claim->service;
 }
 
-std::string drain_warning(const store::View& view, const model::Node& node) {
-  std::set<std::string> services;
-  view.each_task_of_node(node.id, [&](const store::Row<model::Task>& task) {
-    if (task->ended() || task->desired == model::TaskState::remove) return;
-    const std::optional<VolumeNode> volume_node = volume_node_of(view, *task);
-    if (volume_node && volume_node->policy == model::VolumePolicy::pin &&
-        volume_node->claim->node == node.id)
-      services.insert(task->service_name);
-  });
-  if (services.empty()) return {};
-  return "the tasks of " + model::join({services.begin(), services.end()}, ", ") + " stop until " +
-         node.description.hostname +
-         " is active again, because their local volumes are there (see skep volume move)";
+std::string obstacle_at(const store::Row<model::Node>& node, const std::string& refusal) {
+  if (has_left(node)) return "it has left the cluster";
+  if (node->is_down()) return "it is down";
+  if (node->is_shutting_down()) return "it is shutting down";
+  if (node->is_drained()) return "it is drained";
+  if (node->spec.availability == model::NodeAvailability::pause) return "it is paused";
+  return refusal;
+}
+
+store::Row<model::VolumeClaim> nearest_claim(const store::View& view, const model::Task& task,
+                                             const std::string& volume, store::Budget& budget) {
+  store::Row<model::VolumeClaim> found = view.get(model::claim_id(task, volume));
+  if (found) return found;
+  for (const auto& claim :
+       view.tagged<model::VolumeClaim>(store::claim_tag(volume, task.slot.number))) {
+    budget.charge(1);
+    if (!found || claim->meta.version > found->meta.version) found = claim;
+  }
+  return found;
+}
+
+bool may_await_volume(const model::Task& task, const std::string& volume) {
+  return task.awaits_expected_volumes && task.status.state < model::TaskState::ready &&
+         std::ranges::count(task.expected_volumes, volume) > 0;
+}
+
+std::vector<std::string> volumes_shared_by(const store::View& view, const model::Task& task) {
+  const store::Row<model::Service> service = view.service(task.service);
+  if (!service || !model::shares_volumes(*view.spec_of(*service))) return {};
+  return model::shareable_volumes(*view.spec_of(task));
 }
 
 }  // namespace skep::scheduler

@@ -13,6 +13,7 @@
 
 #include "core/rules/local_volumes.hpp"
 #include "core/scheduler/filters.hpp"
+#include "core/store/budget.hpp"
 
 namespace skep::scheduler {
 
@@ -58,10 +59,21 @@ model::WallTime end_of_wait(const VolumeNode& volume_node, const Demand& demand,
 std::string wait_reason(const store::View& view, const VolumeNode& volume_node,
                         const std::string& refusal);
 
-// Returns a warning that names the services whose tasks can't run while `node` is drained, because
-// their local volumes pin them to it. Returns "" if there are none. Scans the node's tasks. Works
-// before and after the drain is committed.
-std::string drain_warning(const store::View& view, const model::Node& node);
+// Says why a task waits for `node`, such as "it is down". For an active node, that is `refusal`.
+std::string obstacle_at(const store::Row<model::Node>& node, const std::string& refusal);
+
+// Returns the claim on `volume` of the task's slot. If the slot has none, returns the newest claim
+// on `volume` by another service's slot with the same number, or else null.
+store::Row<model::VolumeClaim> nearest_claim(const store::View& view, const model::Task& task,
+                                             const std::string& volume, store::Budget& budget);
+
+// Whether the task may be waiting for this local volume to appear on its node. That happens on a
+// replacement machine: a new node with the host name of the node that had the volume.
+bool may_await_volume(const model::Task& task, const std::string& volume);
+
+// The local volumes that the task shares with other tasks. Whether the service shares volumes at
+// all is read from its current spec. The volumes are read from the task's spec, which may be older.
+std::vector<std::string> volumes_shared_by(const store::View& view, const model::Task& task);
 
 // Returns the time at which a task stops waiting for its node, which is down. `label` is the
 // waiting time from the service's label, if any. It overrides the default. It also overrides

@@ -11,6 +11,7 @@
 #include "core/https/names.hpp"
 #include "core/identity/expiry.hpp"
 #include "core/model/limits.hpp"
+#include "core/scheduler/groups.hpp"
 #include "core/status/services.hpp"
 
 namespace skep::status {
@@ -177,6 +178,16 @@ class Assessment {
       for (Problem& problem : problems_of(view_, *service, counts, facts_.now))
         report_.problems.push_back(std::move(problem));
     });
+    for (const scheduler::PlacementGroup& group : scheduler::groups_in(view_)) {
+      const std::string why = scheduler::site_of(view_, group).why_apart(view_);
+      if (why.empty()) continue;
+      const model::Service& first = *group.members.begin()->second.service;
+      report_.problems.push_back({Level::warning,
+                                  Check::services,
+                                  {"service", first.id.str(), first.name},
+                                  "the placement group of " + group.names() + " isn't on one node",
+                                  why});
+    }
     return all == 0 ? "none"
                     : share(full, all, "run all their tasks") +
                           (all < report_.counts.size() ? ", not counting jobs" : "");

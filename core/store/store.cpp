@@ -8,7 +8,7 @@
 #include "core/base/result.hpp"
 #include "core/model/codec/codec.hpp"
 #include "core/model/codec/spec_weight.hpp"
-#include "core/rules/local_volumes.hpp"
+#include "core/rules/ties.hpp"
 #include "core/store/clock_step.hpp"
 
 namespace skep::store {
@@ -57,8 +57,7 @@ void Totals::count(const model::ServiceSpec* spec, int by) {
   } else {
     global_services += times;
   }
-  if (model::shares_volumes(*spec))
-    shared_mounts += (replicas - before) * model::shareable_volumes(*spec).size();
+  ties += (replicas - before) * model::ties_of(*spec).size();
 }
 
 void Totals::count(const model::Network* network, int by) {

@@ -7,6 +7,7 @@
 #include "core/rules/constraint.hpp"
 #include "core/rules/network_attachments.hpp"
 #include "core/rules/networks.hpp"
+#include "core/rules/ties.hpp"
 #include "core/store/view.hpp"
 
 namespace skep::store {
@@ -29,6 +30,18 @@ std::string port_tag(model::Port port) {
 
 std::string fixed_address_tag(const std::string& network, const std::string& address) {
   return "fixed " + network + " " + address;
+}
+
+std::string tie_tag(const model::Tie& tie) {
+  return "tie " + model::describe(tie);
+}
+
+std::string claim_tag(const std::string& volume) {
+  return "claim " + volume;
+}
+
+std::string claim_tag(const std::string& volume, uint64_t slot) {
+  return "slot " + std::to_string(slot) + " " + volume;
 }
 
 std::string hostname_suffix(model::NodeId id) {
@@ -69,6 +82,7 @@ Tags tags_of(const View& view, const model::Service& service) {
   }
   const std::string stack = model::stack_name(spec->labels);
   if (!stack.empty()) tags.push_back(stack_tag(stack));
+  for (const model::Tie& tie : model::ties_of(*spec)) tags.push_back(tie_tag(tie));
   if (!spec->task.placement) return tags;
   for (const std::string& text : spec->task.placement->constraints) {
     const Result<model::Constraint> constraint = model::parse_constraint(text);
@@ -112,6 +126,10 @@ Tags tags_of(const View&, const model::Certificate& certificate) {
   Tags tags;
   for (const std::string& host : certificate.hosts) tags.push_back(https_host_tag(host));
   return tags;
+}
+
+Tags tags_of(const View&, const model::VolumeClaim& claim) {
+  return {claim_tag(claim.volume), claim_tag(claim.volume, claim.slot)};
 }
 
 }  // namespace skep::store

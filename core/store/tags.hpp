@@ -13,6 +13,10 @@
 #include "core/base/ids.hpp"
 #include "core/store/object_types.hpp"
 
+namespace skep::model {
+struct Tie;
+}
+
 namespace skep::store {
 
 class View;
@@ -41,6 +45,12 @@ std::string port_tag(model::Port port);
 // Returns the index key for finding the service that has the fixed IP or MAC address `address` on
 // the network whose id is `network`.
 std::string fixed_address_tag(const std::string& network, const std::string& address);
+// Returns the index key for finding the services whose specs ask for this tie.
+std::string tie_tag(const model::Tie& tie);
+// These return the index keys for finding the claims on a local volume: all of them, or those of
+// the slots with one number.
+std::string claim_tag(const std::string& volume);
+std::string claim_tag(const std::string& volume, uint64_t slot);
 
 // The leader uses the following index keys to check the names that a node reports for itself, such
 // as its host name, for conflicts (core/requests/node_claims.hpp). All of these keys ignore case.
@@ -69,6 +79,7 @@ Tags tags_of(const View& view, const model::Node& node);
 Tags tags_of(const View& view, const model::Network& network);
 Tags tags_of(const View& view, const model::StackRevision& revision);
 Tags tags_of(const View& view, const model::Certificate& certificate);
+Tags tags_of(const View& view, const model::VolumeClaim& claim);
 template <class T>
 Tags tags_of(const View&, [[maybe_unused]] const T& row) {
   if constexpr (Named<T>) return {name_tag(ObjectType<T>::name(row))};

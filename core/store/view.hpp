@@ -58,7 +58,7 @@ struct Totals {
   uint64_t nodes = 0;
   uint64_t replicas = 0;         // that the services ask for; a job asks for all its completions
   uint64_t global_services = 0;  // including global jobs
-  uint64_t shared_mounts = 0;    // of local volumes, in all slots of services that share them
+  uint64_t ties = 0;             // to placement groups (core/rules/ties.hpp), counted for each slot
   uint64_t subnets = 0;  // each KiB of a network's labels, options and addresses counts as one more
   // The memory used by the objects whose number isn't limited: services with all their specs,
   // configs, secrets, stack revisions and cluster volumes. Uncommitted rows aren't counted.

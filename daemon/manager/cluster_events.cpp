@@ -10,7 +10,7 @@
 #include "core/rules/files.hpp"
 #include "core/rules/local_volumes.hpp"
 #include "core/rules/modes.hpp"
-#include "core/scheduler/volume_nodes.hpp"
+#include "core/scheduler/groups.hpp"
 
 namespace skep::manager {
 namespace {

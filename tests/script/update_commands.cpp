@@ -126,6 +126,7 @@ const std::map<std::string, Setting> kSettings = {
      SKEP_SETS(s.task.container.mounts.at(0).read_only = true)},
     {"anonymous", SKEP_SETS(s.labels["skep.anonymous-volumes"] = v)},
     {"volumes", SKEP_SETS(s.labels["skep.volumes"] = v)},
+    {"group", SKEP_SETS(s.labels["skep.group"] = v)},
     {"volume-overlap", SKEP_SETS(s.labels["skep.volume-overlap"] = v)},
     {"on-drain", SKEP_SETS(s.labels["skep.on-drain"] = v)},
     {"written-for", SKEP_SETS(s.labels["skep.written-for"] = v)},

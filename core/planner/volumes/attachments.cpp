@@ -381,7 +381,7 @@ class VolumeAttachments final : public Module {
   void decide(store::Draft& draft, model::WallTime now, Batch&) override {
     const auto displace = [&](model::TaskId id) {
       if (const store::Row<model::Task> task = store::live_task(draft, {id}))
-        orchestrator::restart(draft, *task, orchestrator::RestartCause::volume_taken, now, ids_);
+        orchestrator::restart(draft, *task, orchestrator::RestartCause::displaced, now, ids_);
     };
     for (const model::TaskId id :
          recall_earlier_mounts(draft, driver_users_, std::exchange(created_, {}), now))

@@ -13,7 +13,7 @@
 #include "core/rules/mounts.hpp"
 #include "core/rules/volume_steps.hpp"
 #include "core/scheduler/filters.hpp"
-#include "core/scheduler/sharing.hpp"
+#include "core/scheduler/groups.hpp"
 #include "core/store/volumes.hpp"
 
 namespace skep::planner {
@@ -150,31 +150,57 @@ Status check_may_leave_bind(const model::ServiceSpec& spec, const std::string& p
                                        "the service label skep.volumes=move");
 }
 
-// `names` lists local volumes to move to `target`. Services that share a volume must run on one
-// node, so this adds those services' other volumes to `names`. `claims` records which volumes are
-// on the source node. Fails if any of the services can't run on `target`, even one that has never
-// run and so isn't in `claims`.
-Status add_shared_volumes(const store::View& view,
-                          const std::vector<store::Row<VolumeClaim>>& claims,
-                          const store::Row<model::Node>& target, std::vector<std::string>& names) {
-  const scheduler::VolumeGroup group = scheduler::SharedVolumes(view).group_of(view, names);
-  const auto has_volume_node = [&](const store::Row<VolumeClaim>& claim) {
-    return claim->node == group.volume_node->claim->node;
-  };
-  if (!group.volume_node || group.volume_node->apart ||
-      std::ranges::none_of(claims, has_volume_node))
-    return {};
-  for (const std::string& volume : group.volumes) {
-    if (std::ranges::count(claims, volume, &VolumeClaim::volume) > 0 &&
-        std::ranges::count(names, volume) == 0)
-      names.push_back(volume);
+// Returns the placement group that uses the copy of volume `name` that `claims` describe. The group
+// is empty if there is none, or if it also has a copy elsewhere: that move only settles which counts.
+scheduler::PlacementGroup group_using(const store::View& view, const std::string& name,
+                                      const std::vector<store::Row<VolumeClaim>>& claims) {
+  auto users = view.tagged<model::Service>(store::tie_tag({model::Tie::Kind::volume, name}));
+  users.resize(std::min<size_t>(users.size(), 1));  // all that share it are in one group
+  for (const store::Row<VolumeClaim>& claim : claims) {
+    const auto service = claim->volume == name ? view.service_by_name(claim->service) : nullptr;
+    if (service && std::ranges::count(users, service) == 0 &&
+        !companions_of(view, *claim, claims).empty())
+      users.push_back(service);
   }
-  for (const model::ServiceId id : group.services) {
+  for (const store::Row<model::Service>& user : users) {
+    scheduler::PlacementGroup group = scheduler::group_of(view, *view.spec_of(*user));
+    if (group.members.empty()) continue;
+    const scheduler::GroupSite site = scheduler::site_of(view, group);
+    const auto shared = site.volumes.find(name);
+    if (shared == site.volumes.end()) return group;
+    const scheduler::VolumeNode& place = shared->second.place;
+    if (!place.apart && std::ranges::count(claims, place.claim->node, &VolumeClaim::node) > 0)
+      return group;
+  }
+  return {};
+}
+
+// A placement group moves as a whole, so this adds its other volumes to `names`, which has the one
+// that the user asked for. `claims` records which volumes are on the source node. Fails if a member
+// can't run on `target`, even one that has no volume or has never run.
+Status add_volumes_of_group(const store::View& view,
+                            const std::vector<store::Row<VolumeClaim>>& claims,
+                            const store::Row<model::Node>& target,
+                            std::vector<std::string>& names) {
+  const scheduler::PlacementGroup group = group_using(view, names.front(), claims);
+  for (const store::Row<VolumeClaim>& claim : claims) {
+    if (std::ranges::count(names, claim->volume) > 0) continue;
+    const auto owner = group.members.find(claim->service);
+    const bool is_mounted =
+        owner != group.members.end() && !companions_of(view, *claim, claims).empty();
+    if (is_mounted && model::names_a_bind(claim->volume)) {
+      SKEP_TRY(check_may_leave_bind(*owner->second.spec, claim->volume));
+    } else if (is_mounted || group.ties.contains({model::Tie::Kind::volume, claim->volume})) {
+      names.push_back(claim->volume);
+    }
+  }
+  for (const auto& entry : group.members) {
+    const model::Service& service = *entry.second.service;
     bool is_there = false;  // if so, check_can_run() would count its own tasks against it
-    view.each_task_of_service(id, [&](const store::Row<Task>& task) {
+    view.each_task_of_service(service.id, [&](const store::Row<Task>& task) {
       is_there |= task->node == target->id && !task->ended();
     });
-    if (!is_there) SKEP_TRY(check_can_run(view, *view.service(id), target));
+    if (!is_there) SKEP_TRY(check_can_run(view, service, target));
   }
   return {};
 }
@@ -208,7 +234,7 @@ class VolumeLeases final : public Module {
       if (!lease->excludes_tasks()) continue;
       for (const store::Row<Task>& seen : tasks_under_lease(draft, *lease)) {
         if (const store::Row<Task> task = store::live_task(draft, {seen->id}))
-          orchestrator::restart(draft, *task, orchestrator::RestartCause::volume_taken, now, ids_);
+          orchestrator::restart(draft, *task, orchestrator::RestartCause::displaced, now, ids_);
       }
     }
   }
@@ -288,7 +314,7 @@ Result<std::vector<std::string>> volumes_to_move(const store::View& view, const 
   if (!target) return fail(ErrorKind::not_found, "node " + to.str() + " not found");
   const std::vector<store::Row<VolumeClaim>> claims = claims_on(view, from);
   std::vector<std::string> names = {name};
-  SKEP_TRY(add_shared_volumes(view, claims, target, names));
+  SKEP_TRY(add_volumes_of_group(view, claims, target, names));
   for (size_t next = 0; next < names.size(); ++next) {
     for (const store::Row<VolumeClaim>& claim : claims) {
       if (claim->volume != names[next]) continue;

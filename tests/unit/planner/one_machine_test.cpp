@@ -4,7 +4,7 @@
 
 #include "core/rules/roles.hpp"
 #include "core/rules/validate.hpp"
-#include "core/scheduler/volume_nodes.hpp"
+#include "core/scheduler/groups.hpp"
 #include "tests/unit/planner/world.hpp"
 
 namespace skep::test {
@@ -32,6 +32,17 @@ TEST_CASE("a drain warns of every service that shares a volume") {
   world.agents_obey();
   CHECK(scheduler::drain_warning(world.store(), *world.store().node(world.node(0)))
             .starts_with("the tasks of a, b stop"));
+}
+
+TEST_CASE("a drain warns of a service that the data of its placement group holds back") {
+  World world(2);
+  for (model::ServiceSpec spec : {sharing_spec("db"), World::spec("proxy", 1)}) {
+    spec.labels["skep.group"] = "shop";
+    world.create(spec);
+  }
+  world.agents_obey();
+  CHECK(scheduler::drain_warning(world.store(), *world.store().node(world.node(0)))
+            .starts_with("the tasks of db, proxy stop"));
 }
 
 TEST_CASE("a volume that its node finds to be on a server ties no service to that node") {

@@ -1,0 +1,449 @@
+// Finds a placement group by a search from services to their ties and back, and then its node.
+// SPDX-License-Identifier: Apache-2.0
+#include "core/scheduler/groups.hpp"
+
+#include <fmt/core.h>
+
+#include <algorithm>
+#include <tuple>
+
+#include "core/base/text.hpp"
+#include "core/rules/modes.hpp"
+#include "core/rules/platforms.hpp"
+#include "core/store/volumes.hpp"
+
+namespace skep::scheduler {
+namespace {
+
+using model::Task;
+using model::Tie;
+using model::VolumeClaim;
+using Claims = std::vector<store::Row<VolumeClaim>>;
+
+// Whether the claim belongs to a slot that one of `services` has now.
+bool is_current_claim(const store::View& view, const VolumeClaim& claim,
+                      const std::set<std::string>& services) {
+  const auto service =
+      services.contains(claim.service) ? view.service_by_name(claim.service) : nullptr;
+  return service && std::ranges::any_of(
+                        view.tasks_of_slot(service->id, claim.slot),
+                        [](const auto& task) { return task->desired != model::TaskState::remove; });
+}
+
+// Collects the members and the ties that can be reached from one spec.
+class GroupSearch {
+ public:
+  GroupSearch(const store::View& view, const model::ServiceSpec& first)
+      : view_(view), first_(first) {}
+
+  PlacementGroup run() {
+    add({view_.service_by_name(first_.name), &first_});
+    for (size_t next = 0; next < queue_.size(); ++next) {
+      const model::ServiceSpec& spec = *queue_[next];
+      for (const Tie& tie : model::ties_of(spec)) follow(tie, spec.name);
+      follow(model::network_tie(spec.name), spec.name);
+    }
+    if (group_.ties.empty()) return {};
+    return std::move(group_);
+  }
+
+ private:
+  void add(const PlacementGroup::Member& member) {
+    if (group_.members.emplace(member.spec->name, member).second) queue_.push_back(member.spec);
+  }
+
+  // Adds the services that `tie` binds to the member `from`.
+  void follow(const Tie& tie, const std::string& from) {
+    if (!seen_.insert(tie).second) return;
+    auto services = view_.tagged<model::Service>(store::tie_tag(tie));
+    if (tie.kind == Tie::Kind::network) services.push_back(view_.service_by_name(tie.name));
+    // The first service's stored spec doesn't count, because `first_` may be about to replace it.
+    std::erase_if(services, [&](const store::Row<model::Service>& one) {
+      return !one || one->name == first_.name || model::is_global(view_.spec_of(*one)->mode);
+    });
+    std::set<std::string> names = {from};
+    for (const auto& service : services) names.insert(service->name);
+    if (tie.kind == Tie::Kind::network && names.size() == 1) return;
+    if (tie.kind == Tie::Kind::volume && !is_on_one_node(tie.name, names)) return;
+    group_.ties[tie] = std::move(names);
+    for (const auto& service : services) add({service, view_.spec_of(*service).get()});
+  }
+
+  // False for a cluster volume, and for one that a node has found to be on a file server.
+  bool is_on_one_node(const std::string& volume, const std::set<std::string>& users) {
+    if (store::volume_named(view_, volume)) return false;
+    const auto reports = [&](const std::string& user) {
+      return nonlocal_of(user).contains(volume);
+    };
+    return std::ranges::none_of(users, reports) ||
+           std::ranges::any_of(
+               view_.tagged<VolumeClaim>(store::claim_tag(volume)),
+               [&](const auto& one) { return is_current_claim(view_, *one, users); });
+  }
+
+  const std::set<std::string>& nonlocal_of(const std::string& name) {
+    const auto entry = nonlocal_.try_emplace(name);
+    std::set<std::string>& volumes = entry.first->second;
+    if (const auto service = entry.second ? view_.service_by_name(name) : nullptr) {
+      view_.each_task_of_service(service->id, [&](const store::Row<Task>& task) {
+        volumes.insert(task->status.nonlocal_volumes.begin(), task->status.nonlocal_volumes.end());
+      });
+    }
+    return volumes;
+  }
+
+  const store::View& view_;
+  const model::ServiceSpec& first_;
+  PlacementGroup group_;
+  std::vector<const model::ServiceSpec*> queue_;
+  std::set<Tie> seen_;
+  std::map<std::string, std::set<std::string>> nonlocal_;  // by service; a cache
+};
+
+// Adds the node of `claim` to `place`. A second node makes `place` split.
+void add_claim(const store::View& view, VolumeClaim claim, std::optional<VolumeNode>& place) {
+  const store::Row<model::Node> node = node_of(view, claim);
+  if (place && (place->apart || place->node == node)) return;
+  if (!place) place = VolumeNode{.node = node, .policy = model::VolumePolicy::pin};
+  claim.service.clear();
+  (place->claim ? place->apart : place->claim) = std::make_shared<VolumeClaim>(std::move(claim));
+}
+
+// Works out a GroupSite.
+class SiteSurvey {
+ public:
+  SiteSurvey(const store::View& view, const PlacementGroup& group) : view_(view), group_(group) {}
+
+  GroupSite run() {
+    for (const auto& entry : group_.members) {
+      const model::Service& service = *entry.second.service;
+      view_.each_task_of_service(service.id, [&](const store::Row<Task>& task) { add_task(task); });
+      // A member that is scaled to zero will need its pinned data again.
+      const auto idle = volume_node_of(view_, Task{.service = service.id,
+                                                   .service_name = service.name,
+                                                   .slot = model::Slot(1),
+                                                   .spec_version = service.spec_version});
+      if (idle && idle->policy == model::VolumePolicy::pin) pins_.push_back(*idle);
+    }
+    std::vector<VolumeNode> pins;
+    for (const auto& [tie, users] : group_.ties) {
+      if (tie.kind == Tie::Kind::volume) locate(tie.name, users);
+    }
+    for (const auto& [name, volume] : site_.volumes) pins.push_back(volume.place);
+    pins.insert(pins.end(), pins_.begin(), pins_.end());
+    choose_node(pins);
+    return std::move(site_);
+  }
+
+ private:
+  // What one node has of the group.
+  struct Part {
+    std::set<std::pair<model::ServiceId, model::Slot>> slots_with_data;
+    std::set<model::ServiceId> services;
+    size_t tasks = 0;
+  };
+
+  void add_task(const store::Row<Task>& task) {
+    if (task->ended()) return;
+    const store::Row<model::Node> node = view_.node(task->node);
+    if (node) placed_[task->service_name].push_back(task);
+    if (!task->wanted()) return;
+    if (!task->node && task->returns_to) site_.returning = task;
+    if (node && !node->is_drained() && !node->is_shutting_down()) {
+      site_.tasks.push_back(task);
+      parts_[node->id].services.insert(task->service);
+      ++parts_[node->id].tasks;
+    }
+    if (store::slot_claims(view_, *task).empty()) return;
+    const std::optional<VolumeNode> own = volume_node_of(view_, *task);
+    if (own && own->policy == model::VolumePolicy::pin) pins_.push_back(*own);
+    if (own && own->node &&
+        (own->node == node ? parts_.contains(node->id) : takes_tasks(*own->node)))
+      parts_[own->node->id].slots_with_data.emplace(task->service, task->slot);
+  }
+
+  // Finds the node of a shared volume, from the first of these sources that exists:
+  //  1. the claims of the slots of `users`;
+  //  2. their tasks that have a node and haven't ended, since they may have written to the volume;
+  //  3. all other claims on that name, such as those of a service that was removed.
+  void locate(const std::string& volume, const std::set<std::string>& users) {
+    Claims claims = view_.tagged<VolumeClaim>(store::claim_tag(volume));
+    std::ranges::stable_sort(claims, {}, &VolumeClaim::slot);
+    std::optional<VolumeNode> place;
+    for (const auto& claim : claims) {
+      if (is_current_claim(view_, *claim, users)) add_claim(view_, *claim, place);
+    }
+    if (!place) place = locate_by_tasks(volume, users);
+    if (!place) {
+      for (const auto& claim : claims) add_claim(view_, *claim, place);
+    }
+    if (!place) return;
+    // A claim that names the node by its id is better than one that has only its host name.
+    store::Row<VolumeClaim> best;
+    for (const auto& claim : claims) {
+      if (!place->node || node_of(view_, *claim) != place->node) continue;
+      if (!best || !best->node || claim->node == place->node->id) best = claim;
+    }
+    site_.volumes[volume] = {*place, best};
+  }
+
+  std::optional<VolumeNode> locate_by_tasks(const std::string& volume,
+                                            const std::set<std::string>& users) {
+    std::optional<VolumeNode> place;
+    for (const std::string& user : users) {
+      for (const store::Row<Task>& task : placed_[user]) {
+        // A task that is still waiting for the volume doesn't prove that the volume is on its node:
+        // the volume may have been moved since the task was placed.
+        if (!store::mounts_volume(view_, *task, volume) || may_await_volume(*task, volume))
+          continue;
+        const store::Row<model::Node> node = view_.node(task->node);
+        add_claim(view_,
+                  {.meta = node->meta,
+                   .volume = volume,
+                   .node = node->id,
+                   .hostname = node->description.hostname},
+                  place);
+      }
+    }
+    return place;
+  }
+
+  // Moving a task to the best node never improves another node's rank, so a group can't oscillate.
+  void choose_node(const std::vector<VolumeNode>& pins) {
+    std::tuple<bool, bool, size_t, size_t, size_t> best;
+    for (const auto& [id, part] : parts_) {
+      const store::Row<model::Node> node = view_.node(id);
+      const std::tuple rank(group_.allows(*node), takes_tasks(*node), part.slots_with_data.size(),
+                            part.services.size(), part.tasks);
+      if (site_.node && rank <= best) continue;
+      best = rank;
+      site_.node = node;
+    }
+    site_.is_settled = std::get<0>(best) || !pins.empty();
+    if (pins.empty()) return;
+    const auto there = std::ranges::find(pins, site_.node, &VolumeNode::node);
+    site_.data = site_.node && there != pins.end() ? *there : pins.front();
+    site_.node = site_.data->node;
+    site_.other_data = site_.data->apart;
+    for (const VolumeNode& pin : pins) {
+      if (!site_.other_data && pin.node != site_.node) site_.other_data = pin.claim;
+    }
+  }
+
+  const store::View& view_;
+  const PlacementGroup& group_;
+  GroupSite site_;
+  std::map<model::NodeId, Part> parts_;
+  std::vector<VolumeNode> pins_;  // of single slots
+  // By service: its tasks that have a node and haven't ended.
+  std::map<std::string, std::vector<store::Row<Task>>> placed_;
+};
+
+std::vector<Demand> demands_of(const store::View& view, const PlacementGroup& group) {
+  std::vector<Demand> demands;
+  for (const auto& [name, member] : group.members) {
+    Demand demand =
+        demand_of(view, *member.spec, {member.service->id, member.service->spec_version});
+    demand_named_volumes(view, demand);
+    demands.push_back(std::move(demand));
+  }
+  return demands;
+}
+
+bool passes_all(const std::vector<Demand>& demands, const NodeLoad& load, Refusals& refused) {
+  return std::ranges::all_of(demands,
+                             [&](const Demand& demand) { return refused.passes(demand, {load}); });
+}
+
+// The sum of one resource's reservations over all replicas. A job counts as one replica.
+int64_t total_reserved(const std::vector<Demand>& demands, int64_t model::Resources::*kind) {
+  double total = 0;  // an integer could overflow
+  for (const Demand& demand : demands) {
+    const auto* mode = std::get_if<model::Replicated>(&demand.spec->mode);
+    total +=
+        static_cast<double>(demand.reserved.*kind) * static_cast<double>(mode ? mode->replicas : 1);
+  }
+  return static_cast<int64_t>(std::min(total, 1e18));
+}
+
+}  // namespace
+
+std::string PlacementGroup::names() const {
+  constexpr size_t kShownMax = 5;
+  std::string text;
+  size_t shown = 0;
+  for (const auto& [name, member] : members) {
+    if (shown++ == kShownMax)
+      return fmt::format("{} and {} more", text, members.size() - kShownMax);
+    model::append_item(text, ", ", name);
+  }
+  return text;
+}
+
+bool PlacementGroup::only_shares_volumes() const {
+  return std::ranges::all_of(ties,
+                             [](const auto& one) { return one.first.kind == Tie::Kind::volume; });
+}
+
+bool PlacementGroup::allows(const model::Node& node) const {
+  return std::ranges::all_of(members, [&](const auto& entry) {
+    const model::TaskSpec& task = entry.second.spec->task;
+    return !task.placement ||
+           (model::satisfies_constraints(node, task) &&
+            model::allows_platform(task.placement->platforms, node.description.platform));
+  });
+}
+
+bool has_ties(const store::View& view, const model::ServiceSpec& spec) {
+  if (model::is_global(spec.mode)) return false;
+  return !model::ties_of(spec).empty() ||
+         !view.tagged<model::Service>(store::tie_tag(model::network_tie(spec.name))).empty();
+}
+
+PlacementGroup group_of(const store::View& view, const model::ServiceSpec& spec) {
+  return has_ties(view, spec) ? GroupSearch(view, spec).run() : PlacementGroup();
+}
+
+std::vector<PlacementGroup> groups_in(const store::View& view, const std::string& stack) {
+  std::vector<PlacementGroup> groups;
+  std::set<std::string> seen;
+  const auto add = [&](const store::Row<model::Service>& service) {
+    if (seen.contains(service->name)) return;
+    PlacementGroup group = group_of(view, *view.spec_of(*service));
+    for (const auto& entry : group.members) seen.insert(entry.first);
+    if (!group.members.empty()) groups.push_back(std::move(group));
+  };
+  if (stack.empty()) {
+    view.each_service(add);
+  } else {
+    for (const auto& service : view.tagged<model::Service>(store::stack_tag(stack))) add(service);
+  }
+  return groups;
+}
+
+Status check_group(const PlacementGroup& group) {
+  if (group.members.size() < 2) return {};
+  struct Need {
+    model::Constraint constraint;
+    std::string service, text;
+  };
+  std::vector<Need> needs;
+  std::map<std::string, Need> required;  // by key: the first constraint with "=="
+  for (const auto& [name, member] : group.members) {
+    store::Totals asked;
+    asked.count(member.spec, 1);
+    if (asked.replicas > kTasksPerNodeMax) {
+      return fail(ErrorKind::invalid,
+                  fmt::format("{} must run on one node, so {} can have at most {} replicas",
+                              group.names(), name, kTasksPerNodeMax));
+    }
+    if (!member.spec->task.placement) continue;
+    for (const std::string& text : member.spec->task.placement->constraints) {
+      SKEP_TRY_ASSIGN(const model::Constraint constraint, model::parse_constraint(text));
+      needs.push_back({constraint, name, text});
+      if (constraint.equal) required.emplace(constraint.key, needs.back());
+    }
+  }
+  for (const Need& need : needs) {
+    const auto found = required.find(need.constraint.key);
+    if (found == required.end() || !model::rules_out(found->second.constraint, need.constraint))
+      continue;
+    const Need& other = found->second;
+    const auto direct = std::ranges::find_if(group.ties, [&](const auto& tie) {
+      return tie.second.contains(other.service) && tie.second.contains(need.service);
+    });
+    return fail(
+        ErrorKind::invalid,
+        fmt::format("{} needs {} and {} needs {}, but they must run on one node, because "
+                    "they {}; remove one of these constraints",
+                    other.service, other.text, need.service, need.text,
+                    direct == group.ties.end() ? "are in the placement group of " + group.names()
+                                               : model::describe(direct->first)));
+  }
+  return {};
+}
+
+std::optional<VolumeNode> GroupSite::pin_of(const store::View& view, const Task& task) const {
+  std::optional<VolumeNode> pin;
+  const auto add = [&](const VolumeNode& place) {
+    add_claim(view, *place.claim, pin);
+    if (place.apart) add_claim(view, *place.apart, pin);
+  };
+  for (const std::string& name : volumes_shared_by(view, task)) {
+    if (const auto shared = volumes.find(name); shared != volumes.end()) add(shared->second.place);
+  }
+  const std::optional<VolumeNode> own = volume_node_of(view, task);
+  if (!own || own->policy != model::VolumePolicy::pin) return pin;
+  if (!pin) return own;
+  add(*own);
+  return pin;
+}
+
+std::string GroupSite::why_apart(const store::View& view) const {
+  if (other_data) {
+    return fmt::format("volume {} is on {}, but volume {} is on {}; see `skep volume move`",
+                       data->claim->volume, data->claim->hostname, other_data->volume,
+                       other_data->hostname);
+  }
+  for (const store::Row<Task>& task : tasks) {
+    if (!node || task->node == node->id) continue;
+    return fmt::format("{} is still on {}, and moves to {} when it can run there",
+                       task->service_name, view.node(task->node)->description.hostname,
+                       node->description.hostname);
+  }
+  return {};
+}
+
+GroupSite site_of(const store::View& view, const PlacementGroup& group) {
+  return SiteSurvey(view, group).run();
+}
+
+bool suits_group(const store::View& view, const PlacementGroup& group,
+                 const store::Row<model::Node>& node) {
+  Refusals ignored;
+  return passes_all(demands_of(view, group), {.node = node}, ignored);
+}
+
+// Normally avoids the nodes that lack the free resources for all members of the group.
+// If that would rule out every node, free resources are ignored instead: a node may look full only
+// because it still runs older tasks of these same services.
+Result<std::set<model::NodeId>> nodes_to_avoid(const store::View& view, const PlacementGroup& group,
+                                               const NodeLoads& loads, Demand own,
+                                               Refusals& refused) {
+  const std::vector<Demand> demands = demands_of(view, group);
+  for (const auto kind : {&model::Resources::nano_cpus, &model::Resources::memory_bytes})
+    own.reserved.*kind = std::max(own.reserved.*kind, total_reserved(demands, kind));
+  std::set<model::NodeId> unsuitable, full;
+  Refusals ignored;
+  for (const auto& [id, load] : loads.all()) {
+    if (!passes_all(demands, {.node = load.node}, refused)) unsuitable.insert(id);
+    if (!passes_all(demands, load, ignored) || !ignored.passes(own, {load})) full.insert(id);
+  }
+  if (full.size() < loads.all().size()) return full;
+  if (unsuitable.size() < loads.all().size() || demands.size() == 1) return unsuitable;
+  return fail(ErrorKind::busy, refused.explain() + " for the placement group of " + group.names());
+}
+
+std::string drain_warning(const store::View& view, const model::Node& node) {
+  std::set<std::string> present, pinned, held;
+  view.each_task_of_node(node.id, [&](const store::Row<Task>& task) {
+    if (task->ended() || task->desired == model::TaskState::remove) return;
+    present.insert(task->service_name);
+    const std::optional<VolumeNode> own = volume_node_of(view, *task);
+    if (own && own->policy == model::VolumePolicy::pin && own->claim->node == node.id)
+      pinned.insert(task->service_name);
+  });
+  for (const std::string& name : pinned) {
+    if (!held.insert(name).second) continue;
+    const PlacementGroup group = group_of(view, *view.spec_of(*view.service_by_name(name)));
+    for (const auto& entry : group.members) {
+      if (present.contains(entry.first)) held.insert(entry.first);
+    }
+  }
+  if (held.empty()) return {};
+  return "the tasks of " + model::join({held.begin(), held.end()}, ", ") + " stop until " +
+         node.description.hostname +
+         " is active again, because their local volumes are there (see skep volume move)";
+}
+
+}  // namespace skep::scheduler
