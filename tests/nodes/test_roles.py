@@ -168,3 +168,13 @@ def test_deploy_only_stops_a_privileged_container(node, deploy):
         deploy(f"{command} vpn", fails="needs the role admin")
     deploy("kill vpn")
     deploy("stop vpn")
+
+
+def test_deploy_cannot_move_an_administrators_service_through_its_placement_group(node, deploy):
+    node.docker(f"{CREATE} --name gate --label skep.group=gate --network host busybox")
+    node.docker(f"{CREATE} --name behind --label skep.group=gate busybox")
+    deploy(f"{CREATE} --name intruder --label skep.group=gate busybox", fails="this may move gate")
+    deploy("service update -d --constraint-add node.role==worker behind", fails="this may move gate")
+    deploy("service update -d --env-add A=1 behind")
+    deploy(f"{CREATE} --name apart --label skep.group=own busybox")
+    node.docker("service rm gate behind apart")

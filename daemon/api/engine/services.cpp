@@ -47,6 +47,7 @@ Answer create_service(Context& context, const Request& request, Exchange&) {
   SKEP_CO_TRY(model::refuse_system_name(spec.name));
   SKEP_CO_TRY(login_is_usable(request.registry_auth.value_or("")));
   spec.task.registry_auth = request.registry_auth.value_or("");
+  SKEP_CO_TRY(may_steer_group(request.principal, *store, spec, nullptr));
   pin_stored_image(*store, nullptr, spec.task);
   std::vector<std::string> warnings =
       co_await context.image_lookups.complete(context.images, nullptr, &spec.task);
@@ -159,6 +160,7 @@ Answer update_service(Context& context, const Request& request, Exchange&) {
     attachment.target = network->id.str();
   }
   const store::Row<model::Cluster> cluster = store->cluster();
+  SKEP_CO_TRY(may_steer_group(request.principal, *store, after, before.get()));
   pin_stored_image(*store, &before->task, after.task);
   // Don't use `store` below: the pointer is valid only until this coroutine is next suspended.
   std::vector<std::string> warnings =

@@ -99,6 +99,7 @@ extern const Routes kStatusRoutes;
 extern const Routes kSwarmRoutes;
 extern const Routes kNodeRoutes;
 extern const Routes kServiceRoutes;
+extern const Routes kPlacementGroupRoutes;
 extern const Routes kRolloutRoutes;
 extern const Routes kStackRoutes;
 extern const Routes kComposeRoutes;

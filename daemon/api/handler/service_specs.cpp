@@ -15,6 +15,7 @@
 #include "core/rules/log_drivers.hpp"
 #include "core/rules/roles.hpp"
 #include "core/rules/service_warnings.hpp"
+#include "core/scheduler/groups.hpp"
 #include "core/update/match.hpp"
 #include "daemon/agent/containers/log_request.hpp"
 #include "daemon/agent/images/task_images.hpp"
@@ -119,6 +120,25 @@ Status may_change_service(const model::Principal& principal, const store::View& 
   if (model::has_reached_spec(service) || !previous) return {};
   const Status may = model::may_change(principal, *previous);
   return may ? may : fail(may.error().within("until its last update has succeeded"));
+}
+
+Status may_steer_group(const model::Principal& principal, const store::View& store,
+                       const model::ServiceSpec& spec, const model::ServiceSpec* before) {
+  const auto wishes = [](const model::ServiceSpec& one) {
+    return std::pair(model::ties_of(one),
+                     one.task.placement.value_or(model::Placement()).constraints);
+  };
+  if (principal.role == model::Role::admin || (before && wishes(*before) == wishes(spec)))
+    return {};
+  const scheduler::PlacementGroup group = scheduler::group_of(store, spec);
+  if (group.only_shares_volumes()) return {};  // such a group stays with its data
+  for (const auto& [name, member] : group.members) {
+    const Status may = model::may_change(principal, *member.spec);
+    if (!may)
+      return fail(
+          may.error().within("this may move " + name + ", which is in the same placement group"));
+  }
+  return {};
 }
 
 Status keep_data_settings(model::ServiceSpec& spec, const model::ServiceSpec& before,

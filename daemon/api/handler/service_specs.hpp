@@ -29,6 +29,12 @@ std::string inherited_login(const model::TaskSpec& stored, const std::string& im
 Status may_change_service(const model::Principal& principal, const store::View& store,
                           const model::Service& service);
 
+// Checks that the user's role allows `spec` to join its placement group, or to change where the group
+// may run. Either can move the other members, so the user must be allowed to change each of them.
+// `before` is the service's current spec, or null. Errors: denied.
+Status may_steer_group(const model::Principal& principal, const store::View& store,
+                       const model::ServiceSpec& spec, const model::ServiceSpec* before);
+
 // Keeps an update from losing data. Copies the labels that control volumes from `before` if `spec`
 // lacks them, because `docker stack deploy` drops labels that aren't in its file. Errors: conflict,
 // if a bind mount replaces a volume that `skep stack deploy` made for a path such as ./data.

@@ -16,6 +16,7 @@
 #include "core/rules/platforms.hpp"
 #include "core/rules/roles.hpp"
 #include "core/rules/system_objects.hpp"
+#include "core/scheduler/groups.hpp"
 #include "core/store/view.hpp"
 #include "core/update/match.hpp"
 #include "daemon/api/docker_json/docker_json.hpp"
@@ -199,9 +200,16 @@ Result<StackPreview> preview_change(const store::View& store, const model::Princ
     Status may = model::admin_only(principal, model::host_access(spec));
     if (const auto& present = before.services[spec.name]; may && present)
       may = may_change_service(principal, store, *present);
+    if (const auto& present = before.services[spec.name]; may)
+      may = may_steer_group(principal, draft, spec,
+                            present ? store.spec_of(*present).get() : nullptr);
     if (!may) return fail(may.error().within("service " + spec.name));
     if (change.rollback_to != 0 && service.job)
       warnings.push_back("the job " + spec.name + " isn't run again, and what it did isn't undone");
+  }
+  for (const scheduler::PlacementGroup& group : scheduler::groups_in(draft, change.stack)) {
+    if (const scheduler::GroupSite site = scheduler::site_of(draft, group); site.other_data)
+      warnings.push_back(group.names() + " can't run on one node yet: " + site.why_apart(draft));
   }
   json["Revision"] = after.newest();
   json["Before"] = after.newest() - (switches ? 1 : 0);
