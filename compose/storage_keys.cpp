@@ -383,6 +383,7 @@ void place_with_volumes(Translator& stack) {
       if (!own.empty()) constraints[volume].insert(own);
     }
   }
+  std::map<std::string, std::set<std::string>> sharing;  // by volume: the services that share it
   auto next = stack.deploy["Services"].begin();
   for (const Node& node : stack.project.tree["services"]) {
     Json& spec = *next++;
@@ -401,9 +402,16 @@ void place_with_volumes(Translator& stack) {
         .notes[spread ? "each replica stays with its volumes; each node has its own"
                       : "stays on the node that has its volumes, with all tasks that share them"]
         .insert(node.key);
+    for (const std::string& volume : volumes) {
+      if (!spread && !is_per_replica(volume)) sharing[volume].insert(node.key);
+    }
     if (!spread && node["deploy.replicas"].amount > 1)
       stack.notes["all its replicas write to the same volumes, which a database doesn't survive"]
           .insert(node.key);
+  }
+  std::set<std::set<std::string>> noted;  // one volume is reason enough for the same services
+  for (const auto& [volume, members] : sharing) {
+    if (noted.insert(members).second) note_group(stack, members, "they share the volume " + volume);
   }
 }
 

@@ -22,7 +22,6 @@ namespace {
 // Unsupported keys, each with advice. They are refused, because a service that ignored them
 // wouldn't do what its author meant.
 constexpr std::pair<const char*, const char*> kRefusedKeys[] = {
-    {"volumes_from", "mount the same named volumes in both services"},
     {"gpus", "list the GPU's files under devices, or use generic_resources"},
     {"deploy.resources.reservations.devices",
      "list the GPU's files under devices, or use generic_resources"},
@@ -324,7 +323,7 @@ void ServiceDraft::label(std::string_view name, const std::string& value) const 
   if (!value.empty()) labels.emplace(std::string(name), value);
 }
 
-Result<Translation> translate(const Project& project, const Disk& disk) {
+Result<Translation> translate(Project project, const Disk& disk) {
   const Node& services = project.tree["services"];
   if (services.children.empty())
     return fail(ErrorKind::invalid, project.inactive.empty()
@@ -336,10 +335,12 @@ Result<Translation> translate(const Project& project, const Disk& disk) {
   Json deploy;
   Translator stack{project, disk, deploy};
   Translation result{{}, {project.warnings.begin(), project.warnings.end()}, {}};
+  SKEP_TRY(expand_volumes_from(stack, *project.tree.find("services")));
   SKEP_TRY(translate_networks(stack));
   for (const Node& service : services) SKEP_TRY(translate_service(stack, service, result.builds));
   SKEP_TRY(translate_files(stack));
   place_with_volumes(stack);
+  group_services(stack);
   for (const std::string& name : project.inactive) {
     deploy["Keep"] += stack.fitted(stack.scoped(name));
     stack.notes["not deployed without --profile"].insert(name);

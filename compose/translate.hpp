@@ -29,6 +29,6 @@ struct Translation {
 };
 
 // Builds the deploy request for `project`. Errors: invalid, with file, line and what to change.
-Result<Translation> translate(const Project& project, const Disk& disk);
+Result<Translation> translate(Project project, const Disk& disk);
 
 }  // namespace skep::compose

@@ -61,4 +61,13 @@ Status translate_mounts(ServiceDraft& service);
 // services have been translated.
 void place_with_volumes(Translator& stack);
 
+// Adds to each service's `volumes` the mounts that its `volumes_from` stands for. `services` is part
+// of the tree that `stack` translates, so call this first. Errors: invalid.
+Status expand_volumes_from(Translator& stack, Node& services);
+// Sets the label skep.group on the services that need each other's machine. Call this after all
+// services have been translated.
+void group_services(Translator& stack);
+// Tells the user that `members` stay on one node, and why. Does nothing for a single service.
+void note_group(Translator& stack, const std::set<std::string>& members, const std::string& reason);
+
 }  // namespace skep::compose
