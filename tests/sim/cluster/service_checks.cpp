@@ -263,6 +263,46 @@ Status check_shared_volumes(const Decision& decision, const model::Task& task) {
   return {};
 }
 
+bool is_grouped(const store::View& view, model::ServiceId id) {
+  const store::Row<model::Service> service = view.service(id);
+  return service && view.spec_of(*service)->labels.contains("skep.group");
+}
+
+// The nodes of the tasks that pass `counts`, in the one placement group that the users make.
+std::set<model::NodeId> nodes_of_group(const store::View& view, const auto& counts) {
+  std::set<model::NodeId> nodes;
+  view.each_task([&](const TaskRow& task) {
+    if (task->node && !task->ended() && is_grouped(view, task->service) && counts(*task))
+      nodes.insert(task->node);
+  });
+  return nodes;
+}
+
+Status check_placement_group(const Decision& decision, const TaskRow& task) {
+  const store::View& view = decision.after;
+  const TaskRow before = decision.before.task(task->id);
+  if (!task->node || !is_live(task) || (before && before->node) || !is_grouped(view, task->service))
+    return {};
+  const auto has_data = [&](const model::Service& one) {
+    return is_grouped(view, one.id) && has_local_volume(*view.spec_of(one));
+  };
+  if (view.first<model::Service>(has_data)) return {};
+  const auto is_other = [&](const model::Task& one) { return one.id != task->id; };
+  const auto stays = [&](const model::Task& one) {
+    return is_other(one) && one.wanted() && may_stay(view, one);
+  };
+  if (nodes_of_group(view, stays).empty() || nodes_of_group(view, is_other).contains(task->node))
+    return {};
+  return broken(short_name(*task) + " is placed away from its placement group");
+}
+
+// Whether the service's placement group is on several nodes. Its tasks are then moved, whatever its
+// settings for updates are.
+bool is_being_gathered(const Decision& decision) {
+  return is_grouped(decision.after, decision.service.id) &&
+         nodes_of_group(decision.after, [](const model::Task&) { return true; }).size() > 1;
+}
+
 }  // namespace
 
 bool is_down(const store::Row<model::Node>& node) {
@@ -282,6 +322,7 @@ Status ServiceChecks::check(const Decision& decision) {
       SKEP_TRY(check_lost_node(decision, task, tasks));
       SKEP_TRY(check_host_port(decision, task));
       SKEP_TRY(check_shared_volumes(decision, *task));
+      SKEP_TRY(check_placement_group(decision, task));
     }
   }
   if (decision.service.job) SKEP_TRY(check_job(decision, slots));
@@ -290,6 +331,10 @@ Status ServiceChecks::check(const Decision& decision) {
   });
   SKEP_TRY(check_slots(decision, slots));
   if (decision.service.job || may_lose_volume(*decision.after.spec_of(decision.service))) return {};
+  if (is_being_gathered(decision)) {
+    floor_.reset();
+    return {};
+  }
   SKEP_TRY(check_parallelism(decision, slots));
   return check_floor(decision, slots);
 }
@@ -374,6 +419,11 @@ Status check_at_rest(const store::View& view, const model::Service& service) {
   if (status && !status->completed_at)
     return broken("it stays at: " + model::rollout_message(service));
   if (is_uneven(view, service)) return broken("it stays uneven");
+  const auto has_no_data = [&](const model::Task& task) {
+    return !has_local_volume(*view.spec_of(task));
+  };
+  if (nodes_of_group(view, has_no_data).size() > 1)
+    return broken("the placement group stays apart");
   const auto good = [&](const TaskRow& task) {
     return is_current(view, service, *task) && (service.job ? is_complete(task) : serves(task));
   };

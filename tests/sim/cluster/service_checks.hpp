@@ -4,6 +4,8 @@
 //     runs more of them than its limit. No task is told to run where another has its host port.
 //   - A task that shares a local volume is placed where the other sharing tasks run, and have their
 //     data.
+//   - A task of a placement group without volumes is placed on a node that has another of its tasks.
+//     At rest, all members that mount no volume are on one node.
 //   - A job runs no more slots at a time than it may, and none again that has completed.
 //   - An update begins no more slots at a time than its parallelism, and stops no more.
 //   - It stays above its floor: all replicas serve with start-first, and all but the parallelism

@@ -57,6 +57,7 @@ inline bool is_uneven(const store::View& view, const model::Service& service) {
   const model::ServiceSpec& spec = *view.spec_of(service);
   if (!std::holds_alternative<model::Replicated>(spec.mode) || !spec.task.container.mounts.empty())
     return false;
+  if (spec.labels.contains("skep.group")) return false;
   std::map<model::NodeId, uint64_t> tasks;
   view.each_task_of_service(service.id,
                             [&](const auto& task) { tasks[task->node] += task->wanted(); });

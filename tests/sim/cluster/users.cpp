@@ -58,6 +58,11 @@ bool waits_in_vain(const store::View& view, const model::Service& service) {
           service.wait->dependency.condition == model::Dependency::Condition::completed);
 }
 
+// Whether all of the service's tasks can run on any one node.
+bool fits_any_one_node(const model::ServiceSpec& spec) {
+  return !spec.task.placement && !spec.endpoint && !model::is_global(spec.mode);
+}
+
 // Two volumes, so that a service with both can tie two others together.
 void draw_shared_volumes(Random& random, model::ServiceSpec& spec) {
   spec.labels["skep.volumes"] = "share";
@@ -86,7 +91,8 @@ Users::Users(Machines& machines, Nodes& nodes, Checks& checks, bool has_volumes)
       bad_images_(one_of<uint64_t>(random_, {0, 150, 400})),
       node_changes_(one_of<uint64_t>(random_, {0, 100, 300})),
       has_volumes_(has_volumes),
-      shares_volumes_(!has_volumes && random_.per_mille(300)) {}
+      shares_volumes_(!has_volumes && random_.per_mille(300)),
+      has_group_(!has_volumes && random_.per_mille(300)) {}
 
 void Users::begin(Time end) {
   for (uint64_t i = 1; i <= services_max_; ++i) {
@@ -144,6 +150,8 @@ Users::Change Users::change_service(const store::View& view, const model::Servic
   if (kind >= 8 && kind <= 12) draw_secrets(view, spec);
   if (kind >= 15 && kind <= 18 && !service.job) spec.update = draw_config();
   if (kind == 19) draw_grace(random_, spec);
+  const bool joins_or_leaves = has_group_ && fits_any_one_node(spec) && random_.per_mille(300);
+  if (joins_or_leaves && spec.labels.erase("skep.group") == 0) spec.labels["skep.group"] = "all";
   const uint64_t canary = !service.job && random_.per_mille(200) ? random_.between(1, 2) : 0;
   return {"update " + service.name,
           manager::UpdateService{service.id, service.meta.version, spec, canary}};
@@ -221,8 +229,10 @@ model::ServiceSpec Users::draw_spec(std::string name) {
     spec.task.placement.emplace().constraints = {"node.id==" + node.str()};
   }
   if (has_volumes_) draw_volumes(spec);
-  const bool fits_one_node = !spec.task.placement && !spec.endpoint && !model::is_global(spec.mode);
-  if (shares_volumes_ && fits_one_node) draw_shared_volumes(random_, spec);
+  if (!fits_any_one_node(spec)) return spec;
+  if (has_group_) spec.labels["skep.group"] = "all";
+  if (shares_volumes_ && (!has_group_ || random_.per_mille(500)))
+    draw_shared_volumes(random_, spec);
   return spec;
 }
 
@@ -343,7 +353,8 @@ void Users::repair() {
     const bool bad = !spec.task.container.image.starts_with(kGoodImage) || !has_room(view, spec);
     const bool paused = model::is_paused(*service);
     const bool stranded = has_lost_its_data(view, *service) &&
-                          std::exchange(spec.labels["skep.volumes"], "move") != "move";
+                          (std::exchange(spec.labels["skep.volumes"], "move") != "move" ||
+                           spec.labels.erase("skep.group") > 0);
     if (model::has_canary(*service) && !paused)
       return submit(*leader, {"promote " + service->name, manager::PromoteCanary{service->id}});
     if (model::has_canary(*service)) {

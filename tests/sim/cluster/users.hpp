@@ -57,6 +57,7 @@ class Users {
   uint64_t node_changes_;  // per mille
   bool has_volumes_;
   bool shares_volumes_;  // local volumes
+  bool has_group_;       // some services are in one placement group
   uint64_t images_ = 0;
   uint64_t writes_ = 0;
 };
