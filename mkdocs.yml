@@ -40,6 +40,7 @@ nav:
       - guides/update.md
       - guides/why-does-it-fail.md
       - guides/database.md
+      - guides/placement-groups.md
       - guides/recipes.md
       - guides/machines.md
       - guides/install.md
