@@ -93,7 +93,7 @@ def test_an_nfs_volume_works_beside_a_dead_cifs_server_and_swap_is_limited():
         one.put(NFS_SERVER / program, program)
     one.shell("""set -e; chmod +x exportfs rpc.*; mkdir -p /export /var/lib/nfs/v4recovery; echo hello >/export/greeting
         touch /var/lib/nfs/etab /var/lib/nfs/rmtab; modprobe nfsd; mount -t nfsd nfsd /proc/fs/nfsd
-        ./exportfs -i -o rw,fsid=0,no_root_squash '*:/export'; ./rpc.mountd -N 3; ./rpc.nfsd -N 3 --grace-time 10 1
+        ./exportfs -i -o rw,fsid=0,no_root_squash '*:/export'; ./rpc.mountd -N 3; ./rpc.nfsd -N 3 --port 2049 --grace-time 10 1
         nft 'table inet dead { chain in { type filter hook input priority 0; tcp dport 445 drop; }; }'""")
     create("cifs", f"//{one}/share", "username=me,password=hunter2")
     create("nfs", ":/", f"addr={one},vers=4", "--limit-memory 64m --memory-swap 16m --memory-swappiness 10")
