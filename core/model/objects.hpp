@@ -366,7 +366,14 @@ struct TaskSpec {
   // The name of the service in whose network namespace the task runs; empty if it has its own. The
   // leader copies it from kNetworkOfLabel (networks.hpp), and the API never shows this field.
   std::string network_of{};
+  // If not 0, the task *reloads*: a change of its configs, secrets or networks doesn't replace it.
+  // Its node applies the change to the running container, and sends it the signal with this number.
+  // All its files are in /run/secrets, and it runs even if it can't join some of its networks. Only
+  // skep's own services have this (docs/internals/decisions/0136).
+  uint32_t reload_signal = 0;
   bool operator==(const TaskSpec&) const = default;
+
+  bool reloads() const { return reload_signal != 0; }
 };
 
 enum class UpdateFailureAction : uint8_t { pause, proceed, rollback };

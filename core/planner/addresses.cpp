@@ -40,8 +40,11 @@ using model::NetworkAddress;
 using model::Task;
 
 bool needs_addresses(const store::View& view, const Task& task) {
-  if (task.node || task.ended() || !task.wanted()) return false;
-  return !model::has_addresses_for(task, view.spec_of(task)->task);
+  if (task.ended() || !task.wanted()) return false;
+  const store::Row<model::ServiceSpec> spec = view.spec_of(task);
+  if (!spec->task.reloads()) return !task.node && !model::has_addresses_for(task, spec->task);
+  return !std::ranges::equal(task.addresses, model::overlays_of(spec->task), {},
+                             &NetworkAddress::network);
 }
 
 // Whether an ended task's addresses can be freed: its node has released them, or was removed. A
@@ -384,6 +387,7 @@ class Addresses final : public Module {
     }
     if (!needs_addresses(draft, task)) return;
     const store::Row<model::ServiceSpec> spec = draft.spec_of(task);
+    if (spec->task.reloads()) return serve_reloading_task(draft, std::move(task), spec->task);
     task.addresses.clear();  // an update may have changed its spec before placement
     for (const model::NetworkAttachment& attachment : spec->task.networks) {
       if (model::is_node_network(attachment.target)) continue;
@@ -403,6 +407,19 @@ class Addresses final : public Module {
       }
     }
     task.status.set_pending_error();
+    draft.put(std::move(task));
+  }
+
+  // A task that reloads gains and loses addresses while it runs, and gets as many as there are.
+  void serve_reloading_task(store::Draft& draft, Task task, const model::TaskSpec& spec) {
+    const List held = std::exchange(task.addresses, {});
+    for (const model::NetworkId network : model::overlays_of(spec)) {
+      if (const NetworkAddress* kept = model::address_on(held, network)) {
+        task.addresses.push_back(*kept);
+      } else if (available(network, Claim(task))) {
+        task.addresses.push_back(take(draft, network));
+      }
+    }
     draft.put(std::move(task));
   }
 

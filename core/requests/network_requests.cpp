@@ -55,6 +55,7 @@ Result<store::Row<model::Network>> find_target(const store::View& view,
 
 bool uses_network(const store::View& view, const model::Service& service, model::NetworkId id) {
   const store::Row<model::ServiceSpec> spec = view.spec_of(service);
+  if (spec->task.reloads()) return false;  // its tasks run on without the network
   for (const model::NetworkAttachment& attachment : spec->task.networks) {
     if (model::network_of(attachment) == id) return true;
   }

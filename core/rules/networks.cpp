@@ -363,7 +363,12 @@ NetworkId network_of(const NetworkAttachment& attachment) {
   return NetworkId::parse(attachment.target).value_or(NetworkId{});
 }
 
+std::vector<NetworkId> required_overlays_of(const TaskSpec& spec) {
+  return spec.reloads() ? std::vector<NetworkId>() : overlays_of(spec);
+}
+
 bool has_addresses_for(const Task& task, const TaskSpec& spec) {
+  if (spec.reloads()) return true;  // it needs none to run
   for (const NetworkAttachment& network : spec.networks) {
     if (!network.address) continue;
     const NetworkAddress* held = address_on(task.addresses, network_of(network));

@@ -117,6 +117,8 @@ bool joins(const TaskSpec& spec, std::string_view node_network);
 // Returns the ids of the spec's networks in order, leaving out the node-local networks "host" and
 // "bridge". `spec` must come from the store, where networks are referred to by id.
 std::vector<NetworkId> overlays_of(const TaskSpec& spec);
+// The overlays without which a task can't run: all of its spec, or none if the task reloads.
+std::vector<NetworkId> required_overlays_of(const TaskSpec& spec);
 
 // The ports of the spec that all nodes publish, in order.
 std::vector<PortConfig> ingress_ports_of(const ServiceSpec& spec);

@@ -148,7 +148,7 @@ void demand_networks(const store::View& view, Demand& demand) {
     const store::Row<model::Network> ingress = allocator::ingress_network(view);
     demand.encrypted = ingress ? is_encrypted(ingress->spec) : is_encrypted(model::NetworkSpec());
   }
-  for (const model::NetworkId id : model::overlays_of(demand.spec->task)) {
+  for (const model::NetworkId id : model::required_overlays_of(demand.spec->task)) {
     const store::Row<model::Network> network = view.network(id);
     if (!network) continue;
     demand.network_drivers.emplace(network->spec.driver, network->scope);

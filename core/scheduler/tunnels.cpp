@@ -48,7 +48,7 @@ std::set<model::NodeId> cut_off_nodes(const store::View& view, model::ServiceId 
     if (network && cluster && model::uses_overlay_tunnels(network->spec))
       tunnels.insert(model::is_encrypted(network->spec, cluster->spec));
   };
-  for (const model::NetworkId id : model::overlays_of(task)) use(view.network(id));
+  for (const model::NetworkId id : model::required_overlays_of(task)) use(view.network(id));
   const store::Row<model::Service> row = view.service(service);
   if (row && !row->ports.empty()) use(allocator::ingress_network(view));
   std::set<model::NodeId> blamed;

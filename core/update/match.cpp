@@ -15,6 +15,14 @@ namespace {
 using model::TaskSpec;
 using model::TaskState;
 
+TaskSpec without_reloaded_parts(TaskSpec task) {
+  if (!task.reloads()) return task;
+  task.container.configs.clear();
+  task.container.secrets.clear();
+  task.networks.clear();
+  return task;
+}
+
 TaskSpec without_constraints_and_credentials(TaskSpec task) {
   task.registry_auth.clear();
   if (task.placement) task.placement->constraints.clear();
@@ -46,7 +54,8 @@ bool must_move_for_ports(const store::View& view, const model::Service& service,
 }  // namespace
 
 bool replaces_tasks(const TaskSpec& before, const TaskSpec& after) {
-  return without_constraints_and_credentials(before) != without_constraints_and_credentials(after);
+  return without_constraints_and_credentials(without_reloaded_parts(before)) !=
+         without_constraints_and_credentials(without_reloaded_parts(after));
 }
 
 Match::Match(const store::View& view, const model::Service& service)
@@ -60,11 +69,12 @@ Match::Difference Match::difference(uint64_t spec_version) {
   if (!first) return known->second;
   const store::Row<model::ServiceSpec> spec = view_.spec({service_.id, spec_version});
   if (!spec) return known->second;
-  if (spec->task == present_->task) {
-    known->second = spec->endpoint.value_or(model::EndpointSpec()).ports ==
-                            present_->endpoint.value_or(model::EndpointSpec()).ports
-                        ? Difference::none
-                        : Difference::ports;
+  if (spec->task == present_->task && spec->settings.drain_time == present_->settings.drain_time &&
+      spec->endpoint.value_or(model::EndpointSpec()).ports ==
+          present_->endpoint.value_or(model::EndpointSpec()).ports) {
+    known->second = Difference::none;
+  } else if (without_reloaded_parts(spec->task) == without_reloaded_parts(present_->task)) {
+    known->second = Difference::adoptable;
   } else if (!replaces_tasks(spec->task, present_->task)) {
     known->second = Difference::constraints_or_credentials;
   }
@@ -80,7 +90,7 @@ Match::Verdict Match::judge(const model::Task& task) {
   switch (difference(task.spec_version)) {
     case Difference::none:
       return Verdict::current;
-    case Difference::ports:
+    case Difference::adoptable:
       if ((!task.ended() || task.stops_for.successor) && must_move_for_ports(view_, service_, task))
         return Verdict::outdated;
       return task.ended() ? Verdict::current : Verdict::takes_over;

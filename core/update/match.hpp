@@ -4,6 +4,8 @@
 // replaces nothing. A running task adopts the new spec in place if only these have changed:
 //  - placement constraints, if its node still meets them;
 //  - registry credentials, if the image is already pulled;
+//  - the drain time, which its node reads from the task's own spec;
+//  - configs, secrets and networks, if the task reloads (TaskSpec::reload_signal);
 //  - ingress ports, if its node has a balancer. The task must adopt them because, during a later
 //    update, its own spec says on which ports it serves (core/endpoints/entries.hpp).
 //
@@ -20,7 +22,8 @@
 namespace skep::update {
 
 // Whether changing a service's task spec from `before` to `after` replaces all its tasks, wherever
-// they run. False if only placement constraints or registry credentials differ.
+// they run. False if only placement constraints or registry credentials differ, or the
+// files and networks of tasks that reload.
 bool replaces_tasks(const model::TaskSpec& before, const model::TaskSpec& after);
 
 class Match {
@@ -37,7 +40,7 @@ class Match {
   bool outdated(const model::Task& task) { return judge(task) == Verdict::outdated; }
 
  private:
-  enum class Difference : uint8_t { none, ports, constraints_or_credentials, template_ };
+  enum class Difference : uint8_t { none, adoptable, constraints_or_credentials, template_ };
   Difference difference(uint64_t spec_version);
 
   const store::View& view_;

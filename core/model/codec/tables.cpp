@@ -500,6 +500,7 @@ void fields(auto& visit, Is<model::TaskSpec> auto& value) {
   SKEP_FIELD(runtime);
   SKEP_FIELD(registry_auth);
   SKEP_FIELD(binds_host_paths);
+  SKEP_FIELD(reload_signal);
   SKEP_FIELD(reads_api_only);
   SKEP_FIELD(host_ports);
   SKEP_FIELD(allowed_clients);

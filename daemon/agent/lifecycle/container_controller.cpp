@@ -17,6 +17,7 @@
 #include "daemon/base/clock.hpp"
 #include "sdk/os/backoff.hpp"
 #include "sdk/os/descriptor.hpp"
+#include "sdk/os/files.hpp"
 
 namespace skep::agent {
 
@@ -33,6 +34,16 @@ asio::awaitable<Status> both(asio::awaitable<Status> first, asio::awaitable<Stat
   std::tuple<Status, Status> done = co_await (std::move(first) && std::move(second));
   SKEP_CO_TRY(std::move(std::get<0>(done)));
   co_return std::get<1>(std::move(done));
+}
+
+// Whether the process has a handler for the signal now. True if /proc doesn't tell.
+bool catches_signal(int64_t pid, uint32_t signal) {
+  constexpr std::string_view kField = "\nSigCgt:\t";
+  const std::string status = os::read_or_empty("/proc/" + std::to_string(pid) + "/status");
+  const size_t at = status.find(kField);
+  if (at == std::string::npos) return true;
+  std::string_view mask = std::string_view(status).substr(at + kField.size());
+  return ((model::take_number<uint64_t>(mask, 16).value_or(0) >> (signal - 1)) & 1) != 0;
 }
 
 }  // namespace
@@ -139,6 +150,23 @@ asio::awaitable<Result<int64_t>> ContainerController::start() {
   publish("start");
   begin_watch();
   co_return started->pid;
+}
+
+asio::awaitable<Status> ContainerController::reload() {
+  constexpr std::chrono::milliseconds kHandlerPause{20};
+  constexpr std::chrono::seconds kHandlerWaitMax{5};
+  for (const auto& step : steps_) SKEP_CO_TRY(co_await step->reload());
+  // A program may ignore the signal while it is starting or reloading, as HAProxy does. It would
+  // then keep the files that it has read before this change.
+  const uint32_t signal = config().spec.reload_signal;
+  SKEP_CO_TRY_ASSIGN(const drivers::ContainerState state, co_await node_.runtime.inspect(id_));
+  const auto limit = base::mono_time() + kHandlerWaitMax;
+  while (!catches_signal(state.pid, signal)) {
+    if (base::mono_time() > limit)
+      co_return fail(ErrorKind::busy, "the program ignores its reload signal");
+    co_await changed().changed_within(kHandlerPause);
+  }
+  co_return co_await node_.runtime.signal(id_, std::to_string(signal));
 }
 
 asio::awaitable<Status> ContainerController::stop(std::string signal,

@@ -62,6 +62,9 @@ class ContainerController {
   // Starts the process and returns its PID, which is above 0. Errors: a temporary error, or the
   // reason why the container will never start.
   asio::awaitable<Result<int64_t>> start();
+  // Gives the running container its owner's current files, and sends it TaskSpec::reload_signal.
+  // Errors: the runtime's or a step's; busy if the process has had no handler for the signal for 5 s.
+  asio::awaitable<Status> reload();
   // Stops the process, if any, and waits for its exit. `signal` and `grace` default to the spec's
   // values. Errors: the runtime's.
   asio::awaitable<Status> stop(std::string signal = {},

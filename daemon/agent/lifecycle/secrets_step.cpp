@@ -3,6 +3,9 @@
 //
 // Nothing is written to a disk. The tmpfs outlives skepd, so a running container keeps its files
 // through a restart of the daemon. It is removed when the container has ended.
+//
+// A container that reloads gets one folder of the tmpfs as /run/secrets instead, in which files can
+// come and go while it runs.
 // SPDX-License-Identifier: Apache-2.0
 #include <sys/mount.h>
 #include <sys/stat.h>
@@ -12,6 +15,7 @@
 #include <cerrno>
 #include <filesystem>
 #include <functional>
+#include <set>
 #include <system_error>
 
 #include "core/rules/files.hpp"
@@ -25,8 +29,14 @@
 namespace skep::agent {
 namespace {
 
-// Mounts a tmpfs at `folder`. MS_NOEXEC is left out, because configs are often scripts.
+// The folder in the tmpfs that a container sees if it reloads.
+constexpr const char* kSharedFolder = "/shared";
+
+// Mounts a new tmpfs at `folder`, in place of any earlier one. MS_NOEXEC is left out, because
+// configs are often scripts.
 Status mount_memory(const std::string& folder) {
+  SKEP_TRY(remove_secret_files(folder));
+  SKEP_TRY(base::make_folder(folder, base::FolderMode::closed));
   // Fall back to mounting without "noswap", which needs Linux 6.4.
   for (const char* options : {"mode=0700,noswap", "mode=0700"}) {
     if (mount("tmpfs", folder.c_str(), "tmpfs", MS_NOSUID | MS_NODEV, options) == 0) return {};
@@ -39,21 +49,40 @@ std::string secret_file_path(const std::string& folder, size_t index) {
   return folder + "/" + std::to_string(index);
 }
 
-// Mounts a new tmpfs at `folder`, in place of any earlier one, and fills it. Owners and modes are
-// as given, whatever the umask. Blocks. Errors: internal.
+// The file's owner and mode are as given, whatever the umask.
+Status write_secret_file(const std::string& path, const SecretFile& file) {
+  if (const os::Result<> written = os::write_file(path, *file.data); !written)
+    return fail_errno("can't make the file for " + file.target, written.error().number);
+  if (chown(path.c_str(), file.uid, file.gid) != 0 || chmod(path.c_str(), file.mode) != 0)
+    return fail_errno("can't make the file for " + file.target);
+  return {};
+}
+
+// Mounts a new tmpfs at `folder`, and fills it. Blocks. Errors: internal.
 Status write_secret_files(const std::string& folder, const std::vector<SecretFile>& files) {
-  SKEP_TRY(remove_secret_files(folder));
-  SKEP_TRY(base::make_folder(folder, base::FolderMode::closed));
   SKEP_TRY(mount_memory(folder));
-  for (size_t i = 0; i < files.size(); ++i) {
-    const SecretFile& file = files[i];
-    const std::string path = secret_file_path(folder, i);
-    if (const os::Result<> written = os::write_file(path, *file.data); !written)
-      return fail_errno("can't make the file for " + file.target, written.error().number);
-    if (chown(path.c_str(), file.uid, file.gid) != 0 || chmod(path.c_str(), file.mode) != 0) {
-      return fail_errno("can't make the file for " + file.target);
-    }
+  for (size_t i = 0; i < files.size(); ++i)
+    SKEP_TRY(write_secret_file(secret_file_path(folder, i), files[i]));
+  return {};
+}
+
+// Leaves exactly `files` in kSharedFolder of the tmpfs at `folder`, which the first call mounts. A
+// reader never sees a part of a file. Blocks. Errors: internal.
+Status update_shared_folder(const std::string& folder, const std::vector<SecretFile>& files) {
+  namespace fs = std::filesystem;
+  const fs::path shared = folder + kSharedFolder;
+  if (access(shared.c_str(), F_OK) != 0) SKEP_TRY(mount_memory(folder));
+  SKEP_TRY(base::make_folder(shared, base::FolderMode::passable));
+  std::set<fs::path> outdated;
+  for (const fs::directory_entry& entry : fs::directory_iterator(shared))
+    outdated.insert(entry.path());
+  for (const SecretFile& file : files) {
+    const fs::path path = shared / fs::path(file.target).filename();
+    SKEP_TRY(write_secret_file(folder + "/draft", file));
+    fs::rename(folder + "/draft", path);  // BlockingWork turns an exception into an error
+    outdated.erase(path);
   }
+  for (const fs::path& path : outdated) fs::remove(path);
   return {};
 }
 
@@ -70,6 +99,12 @@ class SecretsStep final : public ContainerStep {
 
   asio::awaitable<Status> prepare() override {
     if (!has_files()) co_return Status();
+    if (container_.config.spec.reloads()) {
+      container_.mounts.push_back({.source = folder() + kSharedFolder,
+                                   .target = std::string(model::kSecrets.folder),
+                                   .read_only = true});
+      co_return co_await reload();
+    }
     SKEP_CO_TRY_ASSIGN(const std::vector<SecretFile> files, co_await expand_files());
     std::function<Status()> write = [files, in = folder()] {
       return write_secret_files(in, files);
@@ -80,6 +115,14 @@ class SecretsStep final : public ContainerStep {
           {.source = secret_file_path(folder(), i), .target = files[i].target, .read_only = true});
     }
     co_return Status();
+  }
+
+  asio::awaitable<Status> reload() override {
+    SKEP_CO_TRY_ASSIGN(const std::vector<SecretFile> files, co_await expand_files());
+    std::function<Status()> write = [files, in = folder()] {
+      return update_shared_folder(in, files);
+    };
+    co_return co_await container_.node.disk.run(std::move(write));
   }
 
   asio::awaitable<Status> undo(Undo extent) override {

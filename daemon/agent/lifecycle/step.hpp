@@ -87,6 +87,8 @@ class ContainerStep {
   virtual asio::awaitable<Status> prepare() { co_return Status(); }
   // Runs after this step's prepare(), at the same time as the later steps.
   virtual asio::awaitable<Status> prepare_concurrently() { co_return Status(); }
+  // Brings this step's part of a running container up to date (TaskSpec::reload_signal).
+  virtual asio::awaitable<Status> reload() { co_return Status(); }
   // Reverses this setup step. All steps of a container are undone concurrently, so one slow driver
   // delays no other. With Undo::remove, the container was already removed from the runtime.
   virtual asio::awaitable<Status> undo(Undo) { co_return Status(); }

@@ -235,6 +235,12 @@ void TaskController::assign(const AssignedTask& assigned) {
   const bool same = listed_ && desired == stored_.assigned.task.desired;
   if ((assigned.files && !stored_.assigned.files) || awaits_volumes_)
     container_.changed().notify();  // the task may be waiting for its files or volumes
+  if (assigned.spec->reloads() &&
+      (assigned.task.spec_version != stored_.assigned.task.spec_version ||
+       assigned.task.addresses != stored_.assigned.task.addresses)) {
+    reload_due_ = true;
+    container_.changed().notify();
+  }
   stored_.assigned = assigned;
   stored_.assigned.task.desired = desired;
   listed_ = true;
@@ -282,7 +288,8 @@ ImageNeed TaskController::image_need() const {
 }
 
 Result<std::vector<SecretFile>> TaskController::secret_files() const {
-  return task_files(stored_.assigned, container_.config().spec.container,
+  const model::TaskSpec& first = container_.config().spec;
+  return task_files(stored_.assigned, (first.reloads() ? *stored_.assigned.spec : first).container,
                     template_context(stored_.assigned, node_.options));
 }
 
@@ -336,6 +343,8 @@ asio::awaitable<void> TaskController::step() {
     co_await start_step();
   } else if (state == TaskState::starting) {
     co_await starting_step();
+  } else if (reload_due_ && stored_.assigned.spec->reloads() && stored_.assigned.files) {
+    co_await reload_step();
   } else {
     co_await running_step();
   }
@@ -515,6 +524,33 @@ asio::awaitable<void> TaskController::running_step() {
     co_await container_.changed().changed_within(node_.options.log_problem_period);
   } else {
     co_await container_.changed().changed();
+  }
+}
+
+asio::awaitable<void> TaskController::reload_step() {
+  constexpr const char* kFailure = "can't apply a change";
+  reload_due_ = false;
+  const uint64_t version = stored_.assigned.task.spec_version;
+  Status done = co_await node_.sandboxes.follow_addresses(sandbox_of(stored_.assigned));
+  reserve_endpoints();
+  warn_on_error(save_container(), "task " + id().str());
+  // A network that can't be joined doesn't hold back the files.
+  if (version != reloaded_version_) {
+    const Status reloaded = co_await container_.reload();
+    if (reloaded) reloaded_version_ = version;
+    if (done) done = reloaded;
+  }
+  if (done) {
+    delay_.reset();
+    retried_error_.clear();
+    if (!stored_.status.error.starts_with(kFailure)) co_return;
+    stored_.status.error.clear();
+    publish_status();
+  } else if (!std::exchange(reload_due_, true) && goes_on()) {
+    stored_.status.error = std::string(kFailure) + ": " + done.error().message;
+    if (std::exchange(retried_error_, stored_.status.error) != stored_.status.error)
+      publish_status();
+    co_await pause();
   }
 }
 

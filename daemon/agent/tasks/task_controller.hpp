@@ -87,6 +87,8 @@ class TaskController final : private ContainerOwner {
   asio::awaitable<void> start_step();
   asio::awaitable<void> starting_step();
   asio::awaitable<void> running_step();
+  // Applies the newest assignment to a running task that reloads (TaskSpec::reload_signal).
+  asio::awaitable<void> reload_step();
   asio::awaitable<void> shut_down_step();
   asio::awaitable<void> ended_step();
   asio::awaitable<void> erase();
@@ -159,6 +161,9 @@ class TaskController final : private ContainerOwner {
   bool erased_ = false;          // nothing is left on the node
   bool awaits_volumes_ = false;
   bool drained_ = false;
+  // What reload_step() has applied. Neither is stored: a restarted skepd applies everything again.
+  uint64_t reloaded_version_ = 0;  // the spec version whose files the program was told to read
+  bool reload_due_ = true;
   std::string retried_error_;  // what report_retry() last reported in the present state
   Backoff delay_{node_.options.retry_first, node_.options.retry_max};
   base::MonoTime next_probe_report_;

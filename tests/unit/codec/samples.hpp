@@ -169,6 +169,7 @@ inline model::ServiceSpec service_spec() {
   s.task.cluster_log_driver = model::LogDriver{"syslog", {{"tag", "x"}}};
   s.task.force_update = 3;
   s.task.binds_host_paths = true;
+  s.task.reload_signal = 12;
   s.task.reads_api_only = true;
   s.task.container.devices = {{"/dev/sda", "/dev/xvda", "r"}};
   s.task.container.privileged = s.task.container.host_pid = true;

@@ -46,8 +46,8 @@ drivers::JoinEndpoint bridge_join(const SandboxState& sandbox) {
   return {.netns = sandbox.client.netns,
           .interface = sandbox.interfaces.front().name,
           .default_route = default_route,
-          .isolated =
-              sandbox.endpoints.size() > 1 && !model::joins(*sandbox.spec, model::kBridgeNetwork),
+          .isolated = (sandbox.endpoints.size() > 1 || sandbox.spec->reloads()) &&
+                      !model::joins(*sandbox.spec, model::kBridgeNetwork),
           .confined = sandbox.client.confined};
 }
 
@@ -216,6 +216,14 @@ void Sandboxes::describe(SandboxState& sandbox) {
     if (endpoint.overlay() && has_resolver())
       cluster_.network(*endpoint.overlay()).add_user(sandbox.id);
   }
+  if (spec.reloads()) {
+    // Each interface is named after its network, so it keeps its name when others come and go.
+    constexpr size_t kIdCharacters = 12;
+    sandbox.interfaces = model::task_interfaces({});
+    for (const std::string& network : client.zones)
+      sandbox.interfaces.push_back({"net" + network.substr(0, kIdCharacters)});
+    return;
+  }
   if (!sandbox.standalone) {
     sandbox.interfaces = model::task_interfaces(spec.networks);
     // Endpoints beyond those of the spec's networks get default interface names.
@@ -335,6 +343,7 @@ asio::awaitable<Status> Sandboxes::attach_networks(SandboxState& sandbox) {
         endpoint.overlay() ? &Sandboxes::join_cluster_network : &Sandboxes::join_user_network;
     const Status joined = co_await (this->*join)(sandbox, number);
     if (joined) continue;
+    if (!again && sandbox.spec->reloads()) continue;  // follow_addresses() retries, and reports
     if (!again || !has_other_driver(endpoint)) co_return joined;
     // One broken driver must not cut a running container off from its other networks, or from DNS.
     // The periodic drift check (NetworkAudit) reports and repairs this endpoint.
@@ -384,6 +393,39 @@ asio::awaitable<Status> Sandboxes::join_cluster_network(SandboxState& sandbox, s
   co_return co_await plane.balancer()->endpoint_attach(balanced);
 }
 
+asio::awaitable<Status> Sandboxes::follow_addresses(Sandbox wanted) {
+  const async::NameLocks::Guard lock = co_await locks_.hold(wanted.id.str());
+  SandboxState& sandbox = sandboxes_.at(wanted.id);
+  SKEP_CO_TRY(mark_resolver(wanted.id));  // it stays attached even if it leaves all its networks
+  Status outcome;
+  for (size_t number = sandbox.endpoints.size() - 1; number > 0; --number) {
+    const model::NetworkAddress held{sandbox.endpoints[number].overlay().value(),
+                                     sandbox.endpoints[number].cidr()};
+    if (std::ranges::count(wanted.addresses, held) > 0) continue;
+    const Status dropped = co_await drop_endpoint(wanted.id, number);
+    if (!dropped) outcome = dropped;
+  }
+  static_cast<Sandbox&>(sandbox) = wanted;
+  for (const model::NetworkId network : model::overlays_of(*wanted.spec)) {
+    const model::NetworkAddress* given = model::address_on(wanted.addresses, network);
+    if (given == nullptr) {
+      outcome =
+          fail(ErrorKind::exhausted, "no address left in network " + cluster_.name_of(network));
+    } else if (std::ranges::count(sandbox.endpoints, network.str(), &StoredEndpoint::network) ==
+               0) {
+      sandbox.endpoints.push_back(planned_on(network.str(), wanted.id));
+      set_address(sandbox, sandbox.endpoints.back(), given->address);
+    }
+  }
+  describe(sandbox);
+  for (size_t number = 1; number < sandbox.endpoints.size(); ++number) {
+    const Status joined = co_await join_cluster_network(sandbox, number);
+    if (!joined) outcome = joined;
+  }
+  if (has_resolver()) SKEP_CO_TRY(co_await cluster_.plane().resolver().attach(sandbox.client));
+  co_return outcome;
+}
+
 asio::awaitable<Status> Sandboxes::release(SandboxId id) {
   const async::NameLocks::Guard lock = co_await locks_.hold(id.str());
   if (!knows(id)) co_return Status();
@@ -428,7 +470,7 @@ asio::awaitable<Status> Sandboxes::drop_endpoint(SandboxId id, size_t number) {
     if (sandbox.standalone) overlay_addresses_.drop(sandbox.standalone->id, *overlay);
   }
   sandbox.endpoints.erase(sandbox.endpoints.begin() + static_cast<std::ptrdiff_t>(number));
-  if (sandbox.standalone) describe(sandbox);
+  if (sandbox.standalone || sandbox.spec->reloads()) describe(sandbox);
   if (!endpoint.default_route || !sandbox.attached) co_return Status();
   co_return co_await bridge_.replace_interface(sandbox.endpoints.front(), bridge_join(sandbox));
 }

@@ -75,6 +75,10 @@ class Sandboxes {
   // Removes the sandbox's endpoints and namespace. If a driver fails, call this again to finish.
   asio::awaitable<Status> release(SandboxId id);
 
+  // Connects the attached sandbox of a task that reloads to exactly the overlays in which `wanted`
+  // has addresses. Continues after a failure. Errors: the last one, as attach(); exhausted if a
+  // network of the spec has no address.
+  asio::awaitable<Status> follow_addresses(Sandbox wanted);
   // Connects an attached standalone container to exactly the networks of `spec`. Returns its
   // endpoints. Errors: as attach(); on error the container keeps its previous networks.
   asio::awaitable<Result<Endpoints>> change_networks(SandboxId id, model::TaskSpec spec);
