@@ -62,7 +62,7 @@ struct NodeContext {
   NodeNetworks networks;
   Sandboxes& sandboxes = networks.sandboxes;
   NodeVolumes volumes;
-  NodeImages images{runtime, events, background, options};
+  NodeImages images{runtime, events, background, disk, options};
   TaskImages task_images{loop, images, options};
   OwnedContainers owned;
   std::set<std::string> file_copies;  // the ids under which `docker cp` has borrowed volumes now

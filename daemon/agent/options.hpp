@@ -40,6 +40,7 @@ struct AgentOptions {
   std::string read_api_socket;  // the API socket for containers with the label skep.api=read
   std::string local_volumes;
   std::string archive_program;      // the path of skep-archive; empty: no restores
+  std::string proxy_image_file;     // the archive with model::kShippedProxyImage
   std::vector<std::string> grants;  // those of model::kHostGrants that tasks may use
   // The ranges for the subnets of user-defined bridges.
   std::vector<model::Cidr> bridge_pools = model::default_bridge_pools();

@@ -225,6 +225,7 @@ asio::awaitable<Status> TaskHost::start_agent() {
   options.read_api_socket = config_.read_api_socket();
   std::string local_name(model::kLocalVolumePlugin);
   options.archive_program = program_among_plugins("skep-archive");
+  options.proxy_image_file = program_among_plugins("proxy-image.tar.gz");
   options.bridge_pools = config_.bridge_pools;
   options.grants = config_.services_may_use;
   options.clock = base::wall_now;

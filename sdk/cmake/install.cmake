@@ -41,4 +41,4 @@ foreach(program skep skepd skep-dns skep-plugin-host skep-ports skep-socket skep
   endif()
 endforeach()
 install(DIRECTORY ${SKEP_PLUGIN_OUTPUT_DIRECTORY}/ DESTINATION lib/skep/plugins COMPONENT sdk
-  USE_SOURCE_PERMISSIONS)
+  USE_SOURCE_PERMISSIONS PATTERN proxy-image.* EXCLUDE)

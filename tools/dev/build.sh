@@ -31,7 +31,14 @@ build() {
   fi
   configure
   say "building ${*:-everything}"
+  local image_maker=''
+  if [[ " ${*:-skepd} " == *" skepd "* && ! out/lib/skep/plugins/proxy-image.tar.gz -nt packaging/proxy_image.py ]]; then
+    make_proxy_image "$(dpkg --print-architecture)" out/lib/skep/plugins >out/proxy-image.log 2>&1 &  # mostly downloads
+    image_maker=$!
+  fi
   $step "$@"
+  [[ -z $image_maker ]] || wait $image_maker ||
+    echo "dev: can't make the image of the proxy, so the label skep.https won't work; see out/proxy-image.log" >&2
 }
 
 compile() { cmake --build out/build --parallel "$(nproc)" ${1:+--target "$@"}; }

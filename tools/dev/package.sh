@@ -9,6 +9,7 @@ package() {
   native=$(dpkg --print-architecture)
   if [[ ${architecture:=$native} == "$native" ]]; then
     SKEP_PAGE=ON build_programs skep-plugin-test
+    make_proxy_image "$architecture" out/lib/skep/plugins
     cpack --config out/build/CPackConfig.cmake -B out/package
     fetch_sysroot "$architecture"
   else
@@ -17,8 +18,14 @@ package() {
     configure_cross "$architecture"
     cmake --build "$folder" --target page
     cmake --build "$folder" --parallel "$(nproc)" --target "${programs[@]}" skep-plugin-test
+    make_proxy_image "$architecture" "$folder/plugins"
   fi
   packaging/archive/pack.py "$folder" "out/sysroot-$architecture" out/package
+}
+
+# make_proxy_image ARCH FOLDER: puts the image of the HTTPS proxy, with Debian's current HAProxy, beside the drivers in FOLDER.
+make_proxy_image() {
+  tools/sysroot.sh "$1" "out/proxy-$1" haproxy && packaging/proxy_image.py "out/proxy-$1" "$2/proxy-image.tar.gz"
 }
 
 # fetch_sysroot ARCH: the libraries that we link, and the programs that the archive brings along.

@@ -37,6 +37,7 @@ the driver of the bridge network: libnl-route-3-dev libnftables-dev
 the eBPF balancer: libbpf-dev
 the IPVS balancer: libnl-genl-3-dev
 telling systemd that skepd is ready: libsystemd-dev
+the image of the HTTPS proxy: binutils
 scripts of the build and of the tests: python3
 the precompiled headers, which would all be rebuilt if this came later: catch2
 "

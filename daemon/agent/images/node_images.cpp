@@ -11,6 +11,8 @@
 #include "core/rules/image_reference.hpp"
 #include "daemon/base/async/sleep.hpp"
 #include "daemon/base/log.hpp"
+#include "sdk/os/fail.hpp"
+#include "sdk/os/files.hpp"
 
 namespace skep::agent {
 namespace {
@@ -60,10 +62,13 @@ asio::awaitable<Result<ImageRemoval>> remove_whole(Images& store, const Image& i
 }
 
 NodeImages::NodeImages(drivers::RuntimeDriver& runtime, NodeEvents& events,
-                       async::CoroutineGroup& background, const AgentOptions& options)
+                       async::CoroutineGroup& background, async::BlockingWork& disk,
+                       const AgentOptions& options)
     : runtime_(runtime),
       content_(runtime.plugin(), options.fifo_folder()),
       events_(events),
+      disk_(disk),
+      proxy_image_file_(options.proxy_image_file),
       from_managers_(options.pull_from_managers) {
   subscription_ = events_.subscribe([this, &background](const NodeEvent& event) {
     if (event.type == "image") background.start(recount());
@@ -145,11 +150,29 @@ asio::awaitable<Result<Image>> NodeImages::look_up(std::string reference) {
   co_return no_such_image(reference);
 }
 
+asio::awaitable<Result<Image>> NodeImages::load_proxy_image() {
+  const auto archive = std::make_shared<std::optional<std::string>>();  // under 10 MB
+  std::function<Status()> read = [archive, path = proxy_image_file_]() -> Status {
+    SKEP_TRY_ASSIGN(*archive, or_error(ErrorKind::precondition, os::read_file(path)));
+    return {};
+  };
+  SKEP_CO_TRY(co_await disk_.run(std::move(read)));
+  drivers::Source source = [archive]() -> asio::awaitable<Result<std::optional<std::string>>> {
+    co_return std::exchange(*archive, std::nullopt);
+  };
+  SKEP_CO_TRY(co_await content_.load(std::move(source), drivers::Keep::yes));
+  const std::string name = model::kShippedProxyImage;
+  publish("load", name);
+  co_return co_await find(name);
+}
+
 asio::awaitable<Result<Image>> NodeImages::pull(std::string reference,
                                                 std::optional<RegistryAuth> auth,
                                                 std::function<void(const PullProgress&)> progress) {
   SKEP_CO_TRY_ASSIGN(const model::ImageReference name, model::parse_image_reference(reference));
   const std::string full = name.full();
+  if (full == model::full_image_name(model::kShippedProxyImage))
+    co_return co_await load_proxy_image();
   StoredByManagers stored = StoredByManagers::no;
   if (from_managers_) {
     SKEP_CO_TRY_ASSIGN(stored, co_await from_managers_(name, progress));

@@ -15,6 +15,7 @@
 #include "daemon/agent/images/images.hpp"
 #include "daemon/agent/node_events.hpp"
 #include "daemon/agent/options.hpp"
+#include "daemon/base/async/blocking_work.hpp"
 #include "daemon/base/async/coroutine_group.hpp"
 #include "daemon/base/clock.hpp"
 #include "daemon/drivers/runtime_driver.hpp"
@@ -25,7 +26,7 @@ class NodeImages final : public Images {
  public:
   // The arguments must outlive this object, and it must outlive the coroutines of `background`.
   NodeImages(drivers::RuntimeDriver& runtime, NodeEvents& events, async::CoroutineGroup& background,
-             const AgentOptions& options);
+             async::BlockingWork& disk, const AgentOptions& options);
   ~NodeImages() override;
   NodeImages(const NodeImages&) = delete;
   NodeImages& operator=(const NodeImages&) = delete;
@@ -51,10 +52,13 @@ class NodeImages final : public Images {
  private:
   asio::awaitable<Result<Image>> by_id(std::string reference);
   asio::awaitable<Result<Image>> look_up(std::string reference);
+  asio::awaitable<Result<Image>> load_proxy_image();
 
   drivers::RuntimeDriver& runtime_;
   drivers::ContentDriver content_;
   NodeEvents& events_;
+  async::BlockingWork& disk_;
+  std::string proxy_image_file_;
   PullFromManagers from_managers_;  // tried before a registry; may be empty
   uint64_t subscription_ = 0;
   size_t count_ = 0;
