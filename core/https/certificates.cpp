@@ -154,6 +154,9 @@ std::string proxy_trouble(const store::View& view) {
     });
   }
   if (runs) return "";
+  if (view.tagged<model::Network>(store::kIngressTag).empty())
+    return "the proxy needs an ingress network; run `skep network create --ingress -d overlay "
+           "ingress`";
   return "the proxy runs on no entry node" + (last.error.empty() ? "" : ": " + last.error);
 }
 

@@ -48,6 +48,11 @@ std::vector<NameState> name_states(const store::View& view, model::WallTime now)
   for (NameState& one : names) {
     one.trouble = certificate_trouble(view, one.name, now);
     if (!of_proxy.empty()) one.trouble = of_proxy + (one.trouble.empty() ? "" : "; ") + one.trouble;
+    for (const Route& route : one.routes) {
+      if (!route.service->virtual_ips.empty()) continue;
+      one.trouble = "service " + route.service->name +
+                    " has no virtual IP; attach it to an overlay network that has free addresses";
+    }
     const store::Row<model::Certificate> held = certificate_for(view, one.name);
     if (!held || !view.get(held->secret)) continue;
     used.insert(held->id);

@@ -22,10 +22,12 @@ namespace skep::model {
 inline constexpr std::string_view kProgressDeadlineLabel = "skep.progress-deadline";
 inline constexpr Nanoseconds kProgressDeadlineDefault = std::chrono::minutes(10);
 // Service label: How long before its stop signal a task stops getting new connections. The default
-// is 250 ms, or 20 s for a service behind Traefik.
+// is 250 ms, 2 s for a service with `skep.https`, and 20 s for one behind Traefik.
 // Example: skep.drain=5s
 inline constexpr std::string_view kDrainLabel = "skep.drain";
 inline constexpr Nanoseconds kDrainDefault = std::chrono::milliseconds(250);
+// The drain time for a service behind the HTTPS proxy, which reuses a connection for half of it.
+inline constexpr Nanoseconds kDrainBehindProxy = std::chrono::seconds(2);
 // The drain time for a service behind the Traefik proxy. Traefik polls the list of tasks every 15
 // s, and may take 2 s more to stop sending connections to a task.
 inline constexpr Nanoseconds kDrainBehindTraefik = std::chrono::seconds(20);

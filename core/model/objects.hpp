@@ -562,6 +562,8 @@ struct TaskStatus {
 // How TaskStatus::error begins for a running task that accepts no connections on its published
 // ports. The task's node writes this warning, and `skep status` looks for it.
 inline constexpr std::string_view kNotListening = "listened on none of its published ports";
+// The same for a running task that reloads, while a change of its files or networks fails.
+inline constexpr std::string_view kReloadFails = "can't apply a change";
 
 // Identifies one replica of a service: by a number or, in the global modes, by a node.
 struct Slot {

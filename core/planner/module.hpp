@@ -42,6 +42,7 @@ class Module {
   virtual void on_cluster(const store::View&, const Change<model::Cluster>&) {}
   virtual void on_network(const store::View&, const Change<model::Network>&) {}
   virtual void on_node(const store::View&, const Change<model::Node>&) {}
+  virtual void on_secret(const store::View&, const Change<model::Secret>&) {}
   virtual void on_service(const store::View&, const Change<model::Service>&) {}
   virtual void on_claim(const store::View&, const Change<model::VolumeClaim>&) {}
   virtual void on_volume_lease(const store::View&, const Change<model::VolumeLease>&) {}
@@ -71,6 +72,7 @@ std::unique_ptr<Module> make_data_paths();
 std::unique_ptr<Module> make_dependencies();
 std::unique_ptr<Module> make_evictions(model::IdSource& ids);
 std::unique_ptr<Module> make_feature_level();
+std::unique_ptr<Module> make_https_proxy(model::IdSource& ids);
 std::unique_ptr<Module> make_node_keys();
 std::unique_ptr<Module> make_placement();
 std::unique_ptr<Module> make_placement_groups(model::IdSource& ids);

@@ -41,6 +41,7 @@ Modules standard_modules(model::IdSource& ids) {
   modules.push_back(make_services(ids));
   modules.push_back(make_dependencies());  // after services, which gives a job its next slots
   modules.push_back(make_addresses());
+  modules.push_back(make_https_proxy(ids));  // after addresses, which gives a site its virtual IP
   modules.push_back(make_node_keys());
   modules.push_back(make_placement());
   modules.push_back(make_updates(ids));
@@ -129,6 +130,7 @@ bool Planner::notify_modules(store::Draft& draft) {
     notify(modules_, &Module::on_cluster, draft, change);
     notify(modules_, &Module::on_network, draft, change);
     notify(modules_, &Module::on_node, draft, change);
+    notify(modules_, &Module::on_secret, draft, change);
     notify(modules_, &Module::on_service, draft, change);
     notify(modules_, &Module::on_claim, draft, change);
     notify(modules_, &Module::on_volume_lease, draft, change);

@@ -313,26 +313,6 @@ Result<store::Row<model::Service>> service_of_version(const store::Draft& draft,
   return service;
 }
 
-// Begins a rolling update from the spec `before` to `after`, if one is needed. Call it while
-// service.spec_version is still the version of `before`.
-void begin_update(model::Service& service, const model::ServiceSpec& before,
-                  const model::ServiceSpec& after) {
-  if (model::is_rebalancing(service)) service.rollout.reset();  // its plan is out of date
-  // The spec being replaced becomes the rollback target, unless it never ran. In that case the
-  // existing target is kept (decisions/0017).
-  if (model::has_reached_spec(service)) service.previous_spec_version = service.spec_version;
-  const auto last = std::exchange(service.rollout, std::nullopt);
-  // If the last rollout hasn't succeeded, some slots may still have outdated tasks. So start a new
-  // rollout to finish its work, even if this spec change alone would replace no task.
-  const bool goes_on = last && !(last->reached && last->completed_at);
-  if (update::replaces_tasks(before.task, after.task)) {
-    begin_wait(service, after);
-    service.rollout = model::Rollout{};
-  } else if (goes_on) {
-    service.rollout = model::Rollout{.canary = last->canary};
-  }
-}
-
 // Fails if the service is in a canary update, and `task` is neither its current nor its previous
 // task template. Any other template would start an ordinary update, which would spread the changes
 // under test to all replicas without `skep service promote`.
@@ -359,6 +339,24 @@ void begin_run(model::Service& job, const model::ServiceSpec& before, model::Ser
 }
 
 }  // namespace
+
+void begin_update(model::Service& service, const model::ServiceSpec& before,
+                  const model::ServiceSpec& after) {
+  if (model::is_rebalancing(service)) service.rollout.reset();  // its plan is out of date
+  // The spec being replaced becomes the rollback target, unless it never ran. In that case the
+  // existing target is kept (decisions/0017).
+  if (model::has_reached_spec(service)) service.previous_spec_version = service.spec_version;
+  const auto last = std::exchange(service.rollout, std::nullopt);
+  // If the last rollout hasn't succeeded, some slots may still have outdated tasks. So start a new
+  // rollout to finish its work, even if this spec change alone would replace no task.
+  const bool goes_on = last && !(last->reached && last->completed_at);
+  if (update::replaces_tasks(before.task, after.task)) {
+    begin_wait(service, after);
+    service.rollout = model::Rollout{};
+  } else if (goes_on) {
+    service.rollout = model::Rollout{.canary = last->canary};
+  }
+}
 
 Status update_service(store::Draft& draft, model::ServiceId id, uint64_t version,
                       model::ServiceSpec spec) {

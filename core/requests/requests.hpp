@@ -56,6 +56,10 @@ Status update_service(store::Draft& draft, model::ServiceId id, uint64_t version
 // contradictory constraints until the last change, so the caller must check that group.
 Status update_service_among(store::Draft& draft, model::ServiceId id, uint64_t version,
                             model::ServiceSpec spec, const std::set<std::string>& changing);
+// Begins a rolling update from the spec `before` to `after`, if one is needed. Call it while
+// service.spec_version is still the version of `before`.
+void begin_update(model::Service& service, const model::ServiceSpec& before,
+                  const model::ServiceSpec& after);
 // Checks that all managers run a version of skep that supports every setting in `spec`. Errors:
 // those of needs_level().
 Status spec_is_readable(const store::View& view, const model::ServiceSpec& spec);

@@ -8,6 +8,7 @@
 #include "core/base/printable.hpp"
 #include "core/base/text.hpp"
 #include "core/rules/modes.hpp"
+#include "core/rules/network_attachments.hpp"
 
 namespace skep::model {
 namespace {
@@ -56,11 +57,10 @@ bool is_domain_name(std::string_view text) {
   return std::ranges::all_of(parts, is_part) && parts.back().front() >= 'a';
 }
 
-Result<std::vector<HttpsRoute>> parse_https_label(const ServiceSpec& spec) {
+Result<std::vector<HttpsRoute>> parse_https_routes(const Labels& labels) {
   std::vector<HttpsRoute> routes;
-  const auto label = spec.labels.find(std::string(kHttpsLabel));
-  if (label == spec.labels.end()) return routes;
-  if (is_job(spec.mode)) return refuse_https("a job can't serve a site");
+  const auto label = labels.find(std::string(kHttpsLabel));
+  if (label == labels.end()) return routes;
   if (label->second.size() > kHttpsLabelBytesMax) return refuse_https("it is over 4096 bytes");
   for (auto entries = split(label->second, ','); !entries.empty(); entries.pop_back()) {
     SKEP_TRY_ASSIGN(HttpsRoute route,
@@ -72,6 +72,21 @@ Result<std::vector<HttpsRoute>> parse_https_label(const ServiceSpec& spec) {
     routes.push_back(std::move(route));
   }
   std::reverse(routes.begin(), routes.end());
+  return routes;
+}
+
+Result<std::vector<HttpsRoute>> parse_https_label(const ServiceSpec& spec) {
+  SKEP_TRY_ASSIGN(std::vector<HttpsRoute> routes, parse_https_routes(spec.labels));
+  if (routes.empty()) return routes;
+  if (is_job(spec.mode)) return refuse_https("a job can't serve a site");
+  if (!spec.task.network_of.empty())
+    return refuse_https("put it on " + spec.task.network_of + ", whose network this service uses");
+  if (user_networks_of(spec.task).empty())
+    return refuse_https(
+        "the proxy reaches a site over an overlay network; create one with `skep network create -d "
+        "overlay`, and attach the service with --network");
+  if (spec.endpoint && spec.endpoint->mode != EndpointMode::vip)
+    return refuse_https("the proxy reaches a site at its virtual IP; use the endpoint mode vip");
   return routes;
 }
 

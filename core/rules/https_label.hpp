@@ -18,6 +18,8 @@ inline constexpr std::string_view kHttpsLabel = "skep.https";
 bool is_domain_name(std::string_view text);
 
 // The routes in the label's order; none without the label. Errors: invalid.
+Result<std::vector<HttpsRoute>> parse_https_routes(const Labels& labels);
+// As parse_https_routes(), but also refuses a service that the proxy could never reach.
 Result<std::vector<HttpsRoute>> parse_https_label(const ServiceSpec& spec);
 
 }  // namespace skep::model

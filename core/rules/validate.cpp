@@ -430,8 +430,9 @@ bool traefik_routes_to_tasks(const Labels& service_labels) {
 
 Result<Nanoseconds> drain_time(const Labels& service_labels) {
   SKEP_TRY_ASSIGN(const auto time, duration_label(service_labels, kDrainLabel));
-  return time.value_or(traefik_routes_to_tasks(service_labels) ? kDrainBehindTraefik
-                                                               : kDrainDefault);
+  if (time) return *time;
+  if (traefik_routes_to_tasks(service_labels)) return kDrainBehindTraefik;
+  return service_labels.contains(std::string(kHttpsLabel)) ? kDrainBehindProxy : kDrainDefault;
 }
 
 Result<LabelSettings> parse_label_settings(const ServiceSpec& spec) {

@@ -68,7 +68,8 @@ SlotStory story_of(const store::View& view, const model::ServiceSpec& spec,
     const TaskState state = task->status.state;
     if (task->wanted() && state == TaskState::running && !store::is_silent(view, task->node)) {
       story.runs = true;
-      if (task->status.error.starts_with(model::kNotListening))
+      if (task->status.error.starts_with(model::kNotListening) ||
+          task->status.error.starts_with(model::kReloadFails))
         story.closed = Reason{"a task " + task->status.error, task->id};
     } else if (!task->ended()) {
       if (task->wanted() || (task->stops_for.lost_node && !story.waiting &&

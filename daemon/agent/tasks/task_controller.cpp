@@ -8,6 +8,7 @@
 #include <boost/asio/experimental/awaitable_operators.hpp>
 #include <utility>
 
+#include "core/rules/https_label.hpp"
 #include "core/rules/local_volumes.hpp"
 #include "core/rules/network_attachments.hpp"
 #include "core/rules/validate.hpp"
@@ -128,13 +129,17 @@ asio::awaitable<std::vector<std::string>> shared_binds(std::vector<std::string> 
   co_return shared;
 }
 
-// The container's ports to which the task's published TCP ports lead.
+// The container's ports to which the task's published TCP ports and the HTTPS proxy lead.
 std::set<model::Port> tcp_targets(NodeContext& node, const AssignedTask& assigned) {
   std::set<model::Port> targets;
   std::vector<model::PortConfig> ports = node.networks.cluster.ports_of(assigned.task);
   std::ranges::copy(assigned.spec->host_ports, std::back_inserter(ports));
   for (const model::PortConfig& port : ports) {
     if (port.protocol == model::PortProtocol::tcp) targets.insert({port.target, port.protocol});
+  }
+  if (const auto routes = model::parse_https_routes(assigned.service_labels)) {
+    for (const model::HttpsRoute& route : *routes)
+      targets.insert({route.port, model::PortProtocol::tcp});
   }
   return targets;
 }
@@ -528,7 +533,6 @@ asio::awaitable<void> TaskController::running_step() {
 }
 
 asio::awaitable<void> TaskController::reload_step() {
-  constexpr const char* kFailure = "can't apply a change";
   reload_due_ = false;
   const uint64_t version = stored_.assigned.task.spec_version;
   Status done = co_await node_.sandboxes.follow_addresses(sandbox_of(stored_.assigned));
@@ -543,11 +547,11 @@ asio::awaitable<void> TaskController::reload_step() {
   if (done) {
     delay_.reset();
     retried_error_.clear();
-    if (!stored_.status.error.starts_with(kFailure)) co_return;
+    if (!stored_.status.error.starts_with(model::kReloadFails)) co_return;
     stored_.status.error.clear();
     publish_status();
   } else if (!std::exchange(reload_due_, true) && goes_on()) {
-    stored_.status.error = std::string(kFailure) + ": " + done.error().message;
+    stored_.status.error = std::string(model::kReloadFails) + ": " + done.error().message;
     if (std::exchange(retried_error_, stored_.status.error) != stored_.status.error)
       publish_status();
     co_await pause();

@@ -1,0 +1,212 @@
+// Keeps the HTTPS proxy in step with the routes of the label skep.https.
+//
+// The proxy is a global service that exists only while there is a site to reach. Its settings are
+// configs, its certificates are secrets, and it joins one network of each site. Its tasks reload
+// (TaskSpec::reload_signal), so a change of those closes no connection.
+//
+// Only the fields that are set here are kept in step. An administrator may set others, such as
+// limits or a log driver. The cluster's limits on its size don't apply, since they would stop renewals.
+// SPDX-License-Identifier: Apache-2.0
+#include <algorithm>
+#include <set>
+#include <utility>
+
+#include "core/allocator/ports.hpp"
+#include "core/https/haproxy.hpp"
+#include "core/https/routes.hpp"
+#include "core/planner/module.hpp"
+#include "core/requests/requests.hpp"
+#include "core/rules/constraint.hpp"
+#include "core/rules/image_reference.hpp"
+#include "core/rules/networks.hpp"
+
+namespace skep::planner {
+namespace {
+
+constexpr const char* kProxyUser = "99";
+constexpr uint32_t kHaproxyReloadSignal = 12;  // SIGUSR2
+
+template <class File>
+model::FileReference proxy_file(const File& file, const std::string& name) {
+  return {file.id.str(), file.spec.name, "/run/secrets/" + name, kProxyUser, kProxyUser, 0400};
+}
+
+std::string proxy_config_name(const std::string& file) {
+  return std::string(https::kProxyService) + "-" + file;
+}
+
+// Sets the fields of the proxy's spec that don't depend on the sites.
+void describe_proxy(const model::HttpsSettings& settings, model::ServiceSpec& spec) {
+  spec.name = https::kProxyService;
+  spec.mode = model::Global();
+  spec.labels[std::string(model::kOnDrainLabel)] = "stay";  // managers are often drained
+  spec.settings.stays_on_drain = true;
+  spec.update = model::UpdateConfig{.order = model::UpdateOrder::start_first};
+  spec.endpoint = model::EndpointSpec{.ports = {{.target = https::kClearPort, .published = 80},
+                                                {.target = https::kTlsPort, .published = 443}}};
+  spec.task.placement = model::Placement{.constraints = settings.entry_nodes};
+  if (settings.entry_nodes.empty()) spec.task.placement->constraints = {"node.role==manager"};
+  spec.task.restart = model::RestartPolicy{.delay = std::chrono::seconds(1)};
+  spec.task.reload_signal = kHaproxyReloadSignal;
+  model::ContainerSpec& container = spec.task.container;
+  container.image = settings.image.empty() ? model::kShippedProxyImage : settings.image;
+  container.command = {"haproxy", "-W", "-db", "-f", "/run/secrets/haproxy.cfg"};
+  container.user = std::string(kProxyUser) + ":" + kProxyUser;
+  container.read_only = true;
+  container.capability_drop = {"ALL"};
+  container.privileges.no_new_privileges = true;
+  container.init.reset();  // only HAProxy itself shows whether it is ready for the reload signal
+  container.stop_signal = "SIGUSR1";  // lets the open requests finish
+}
+
+// The shipped image changes with skep. So its tasks are replaced, by a change of this label, once
+// all entry nodes have been upgraded.
+void label_with_release(const store::View& view, model::TaskSpec& task) {
+  if (task.container.image != model::kShippedProxyImage) return;
+  std::set<std::string> versions;
+  view.each_node([&](const store::Row<model::Node>& node) {
+    if (model::satisfies_constraints(*node, task))
+      versions.insert(node->description.engine_version);
+  });
+  versions.erase("");  // of a node that is still joining
+  if (versions.size() == 1)
+    task.container.labels["org.opencontainers.image.version"] = *versions.begin();
+}
+
+// Chooses the virtual IP at which the proxy reaches `site`, and adds the networks that it needs for
+// that to `networks`. Returns no address if the site has none. `proxy` is the present template.
+model::Ipv4 reach_site(const store::View& view, const model::Service& site,
+                       const model::TaskSpec& proxy, std::set<model::NetworkId>& networks) {
+  const model::NetworkAddress* chosen = nullptr;
+  for (const model::NetworkAddress& one : site.virtual_ips) {
+    // The proxy stays on a network as long as the site's old tasks do, to keep their connections.
+    const bool joined = model::joins(proxy, one.network.str());
+    if (joined) networks.insert(one.network);
+    if ((joined || chosen == nullptr) && model::joins(view.spec_of(site)->task, one.network.str()))
+      chosen = &one;
+  }
+  if (chosen == nullptr) return {};
+  networks.insert(chosen->network);
+  return chosen->address.address;
+}
+
+// Sets the proxy's networks and secrets, and returns the sites for its configuration.
+std::vector<https::Site> gather_sites(const store::View& view, model::TaskSpec& proxy) {
+  std::vector<https::Site> sites;
+  std::set<model::NetworkId> networks;
+  std::set<model::SecretId> secrets;
+  proxy.container.secrets.clear();
+  for (const https::Route& route : https::routes(view)) {
+    const model::Service& service = *route.service;
+    sites.push_back({route, service.name, view.spec_of(service)->settings.drain_time,
+                     reach_site(view, service, proxy, networks)});
+    const store::Row<model::Secret> secret = https::secret_for(view, route.host);
+    if (!secret) continue;
+    sites.back().certificate = secret->id.str() + ".pem";
+    if (secrets.insert(secret->id).second)
+      proxy.container.secrets.push_back(proxy_file(*secret, sites.back().certificate));
+  }
+  proxy.networks.clear();
+  // All count as internal, so the proxy can connect to nothing else. If it failed to join one, the
+  // requests for that virtual IP would otherwise leave by the node's default route.
+  for (const model::NetworkId id : networks)
+    proxy.networks.push_back({.target = id.str(), .internal = true});
+  return sites;
+}
+
+class HttpsProxy final : public Module {
+ public:
+  explicit HttpsProxy(model::IdSource& ids) : ids_(ids) {}
+
+  std::string_view name() const override { return "HTTPS proxy"; }
+
+  void on_cluster(const store::View&, const Change<model::Cluster>& change) override {
+    const auto& [before, after] = change;
+    due_ |= before && after &&
+            (before->https != after->https || before->https_keys != after->https_keys);
+  }
+
+  void on_node(const store::View&, const Change<model::Node>& change) override {
+    const auto& [before, after] = change;
+    due_ |= before &&
+            (!after || before->description.engine_version != after->description.engine_version);
+  }
+
+  void on_service(const store::View& view, const Change<model::Service>& change) override {
+    const auto& [before, after] = change;
+    if (before && after && before->spec_version == after->spec_version &&
+        before->virtual_ips == after->virtual_ips)
+      return;
+    due_ |= watched_.erase(change.row().id) > 0 || lacks_ports_;
+    if (!after ||
+        (view.spec_of(*after)->settings.https.empty() && after->name != https::kProxyService))
+      return;
+    watched_.insert(after->id);
+    due_ = true;
+  }
+
+  void on_network(const store::View&, const Change<model::Network>& change) override {
+    due_ |= change.row().ingress;
+  }
+  void on_secret(const store::View&, const Change<model::Secret>&) override { due_ = true; }
+
+  void decide(store::Draft& draft, model::WallTime, Batch&) override {
+    if (!std::exchange(due_, false) || !draft.cluster()) return;
+    lacks_ports_ = false;
+    const store::Row<model::Service> present = draft.service_by_name(https::kProxyService);
+    model::ServiceSpec spec = present ? *draft.spec_of(*present) : model::ServiceSpec();
+    const auto files = https::haproxy_files(gather_sites(draft, spec.task),
+                                            draft.cluster()->https_keys.thumbprint);
+    if (spec.task.networks.empty()) {
+      if (present) draft.erase(present->id);
+      for (const auto& file : files) {
+        if (const auto old = draft.by_name<model::Config>(proxy_config_name(file.first)))
+          draft.erase(old->id);
+      }
+      return;
+    }
+    describe_proxy(draft.cluster()->https, spec);
+    label_with_release(draft, spec.task);
+    model::Service service =
+        present ? *present : model::Service{.id = {ids_.next()}, .name = spec.name};
+    const auto ports = allocator::allocate_ports(draft, service.id, spec);
+    lacks_ports_ = !ports;  // https::proxy_trouble() tells the user
+    if (!ports) return;
+    service.ports = *ports;
+    spec.task.container.configs.clear();
+    for (const auto& [file, text] : files)
+      spec.task.container.configs.push_back(store_config(draft, file, text));
+    if (present) {
+      if (spec == *draft.spec_of(*present)) return;
+      requests::begin_update(service, *draft.spec_of(*present), spec);
+      ++service.spec_version;
+    }
+    draft.put_spec({service.id, service.spec_version}, std::move(spec));
+    draft.put(std::move(service));
+  }
+
+ private:
+  // A config's data never changes, so new text makes a new config, which takes the old one's name.
+  model::FileReference store_config(store::Draft& draft, const std::string& file,
+                                    const std::string& text) {
+    const store::Row<model::Config> old = draft.by_name<model::Config>(proxy_config_name(file));
+    if (old && old->spec.data == text) return proxy_file(*old, file);
+    if (old) draft.erase(old->id);
+    const model::Config config{{ids_.next()}, {}, {.name = proxy_config_name(file), .data = text}};
+    draft.put(config);
+    return proxy_file(config, file);
+  }
+
+  model::IdSource& ids_;
+  std::set<model::ServiceId> watched_;  // the sites and the proxy
+  bool due_ = false;
+  bool lacks_ports_ = false;  // port 80 or 443 can't be published
+};
+
+}  // namespace
+
+std::unique_ptr<Module> make_https_proxy(model::IdSource& ids) {
+  return std::make_unique<HttpsProxy>(ids);
+}
+
+}  // namespace skep::planner

@@ -1,0 +1,113 @@
+// Tests how the HTTPS proxy follows the sites, and that its tasks outlast those changes.
+// SPDX-License-Identifier: Apache-2.0
+#include <catch2/catch.hpp>
+
+#include "core/https/names.hpp"
+#include "tests/unit/planner/world.hpp"
+
+namespace skep::test {
+namespace {
+
+// A manager and a worker with the running site a.test, on the network a.
+struct ProxyWorld : World {
+  ProxyWorld() : World(2) {}
+
+  static model::ServiceSpec site(const std::string& name, const std::string& network,
+                                 uint64_t replicas = 1) {
+    model::ServiceSpec made = attached(name, replicas, {network});
+    made.labels["skep.https"] = name + ".test";
+    return made;
+  }
+  store::Row<model::Service> proxy() const { return store().service_by_name(https::kProxyService); }
+  // The proxy's one running task.
+  model::Task proxy_task() const {
+    auto all = tasks(proxy()->id);
+    std::erase_if(all,
+                  [](const auto& one) { return one->status.state != model::TaskState::running; });
+    REQUIRE(all.size() == 1);
+    REQUIRE(all[0]->spec_version == proxy()->spec_version);
+    return *all[0];
+  }
+
+  const model::NetworkId first_network = add_network("a").value();
+  const model::ServiceId first_site = start(site("a", "a"));
+  const model::Task first_task = proxy_task();
+};
+
+TEST_CASE_METHOD(ProxyWorld, "the proxy's task joins and leaves the networks of sites") {
+  const model::NetworkId network = add_network("b").value();
+  const model::ServiceId second = start(site("b", "b"));
+  REQUIRE(proxy_task().addresses.size() == 2);
+  CHECK(proxy_task().addresses[0] == first_task.addresses.at(0));
+  ask([&](store::Draft& draft) {
+    REQUIRE(requests::remove_service(draft, second));
+    REQUIRE(requests::remove_network(draft, network));
+  });
+  settle();
+  CHECK(proxy_task().addresses == first_task.addresses);
+  CHECK(proxy_task().id == first_task.id);
+}
+
+TEST_CASE_METHOD(ProxyWorld, "the proxy comes back if it is removed, and goes with the last site") {
+  REQUIRE(remove(proxy()->id));
+  CHECK(proxy() != nullptr);
+  REQUIRE(remove(first_site));
+  CHECK(proxy() == nullptr);
+  store().each<model::Config>([](const auto& left) { FAIL(left->spec.name); });
+}
+
+TEST_CASE_METHOD(ProxyWorld, "neither scaling a site nor a new leader changes the proxy") {
+  REQUIRE(scale(first_site, 3));
+  forget_and_replan();
+  settle();
+  CHECK(proxy()->spec_version == first_task.spec_version);
+}
+
+TEST_CASE_METHOD(ProxyWorld, "a site on a full network doesn't keep a new proxy from running") {
+  REQUIRE(add_network("full", "192.168.0.0/29"));
+  const model::ServiceId crowd = start(site("b", "full", 4));
+  report(first_task, model::TaskState::failed);
+  settle();
+  CHECK(proxy_task().addresses.size() == 1);
+  create(site("c", "full", 0));
+  CHECK(
+      https::name_states(store(), now()).at(2).trouble.starts_with("service c has no virtual IP"));
+  REQUIRE(scale(crowd, 1));
+  settle();
+  CHECK(proxy_task().addresses.size() == 2);
+}
+
+TEST_CASE_METHOD(ProxyWorld, "the proxy stays on a site's old network as long as its tasks do") {
+  const model::NetworkId network = add_network("b").value();
+  REQUIRE(update(first_site, site("a", "b")));
+  CHECK(proxy_task().addresses.size() == 2);
+  settle();
+  REQUIRE(proxy_task().addresses.size() == 1);
+  CHECK(proxy_task().addresses[0].network == network);
+}
+
+TEST_CASE_METHOD(ProxyWorld, "an upgrade of the entry nodes replaces the proxy") {
+  for (const size_t index : {size_t{1}, size_t{0}}) {
+    CHECK(proxy_task().id == first_task.id);
+    edit(node(index), [](model::Node& one) { one.description.engine_version = "99"; });
+    settle();
+  }
+  CHECK(proxy_task().id != first_task.id);
+}
+
+TEST_CASE_METHOD(ProxyWorld, "a running task drains for longer once its service is a site") {
+  const model::ServiceId id = start(attached("b", 1, {"a"}));
+  REQUIRE(update(id, site("b", "a")));
+  REQUIRE(tasks(id).size() == 1);
+  CHECK(store().spec_of(*tasks(id)[0])->settings.drain_time == std::chrono::seconds(2));
+}
+
+TEST_CASE_METHOD(ProxyWorld, "a site without a virtual IP is told what it needs") {
+  CHECK(message_of(add_service(site("b", "bridge"))).ends_with("with --network"));
+  model::ServiceSpec by_dns = site("b", "a");
+  by_dns.endpoint->mode = model::EndpointMode::dnsrr;
+  CHECK(message_of(add_service(by_dns)).ends_with("endpoint mode vip"));
+}
+
+}  // namespace
+}  // namespace skep::test
