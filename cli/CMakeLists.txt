@@ -71,7 +71,7 @@ target_compile_definitions(skep_cli_commands PUBLIC SKEP_VERSION="${SKEP_VERSION
 
 skep_library(skep_cli_stack
   SOURCES stack/commands.cpp stack/project_files.cpp stack/rollout.cpp
-    stack/builds.cpp stack/image_files.cpp
+    stack/builds.cpp stack/image_files.cpp stack/folder_archive.cpp stack/folders.cpp
   LINK skep_cli_commands skep_compose PRIVATE_LINK nlohmann_json::nlohmann_json LibArchive::LibArchive OpenSSL::Crypto)
 
 skep_library(skep_cli_import

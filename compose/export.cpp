@@ -126,6 +126,8 @@ class Exporter {
           entry["bind"]["recursive"] = word;
       }
       read_fields(kVolumeFields, value_at(mount, "/VolumeOptions"), volume);
+      if (!entry.contains("source") && volume.contains("labels"))
+        entry["volume"]["labels"] = volume["labels"];
       if (!volume.is_null())
         volume["labels"][model::kStackLabel] = name_;  // with options, the volume isn't external
       if (entry["type"] == "volume" && entry.contains("source"))

@@ -58,13 +58,11 @@ Status read_env_files(Node& service, const char* files, const char* into, const 
   return {};
 }
 
-// The services that `service` depends on through `links`, `volumes_from` or a shared namespace.
-std::vector<std::string> implied_dependencies(const Node& service) {
+// The services whose mounts or namespaces `service` uses.
+std::vector<std::string> services_shared_with(const Node& service) {
   std::vector<std::string> names;
-  for (const char* key : {"links", "volumes_from"}) {
-    for (const Node& entry : service[key]) {
-      if (!entry.text.starts_with("container:")) names.push_back(split(entry.text, ':')[0]);
-    }
+  for (const Node& entry : service["volumes_from"]) {
+    if (!entry.text.starts_with("container:")) names.push_back(split(entry.text, ':')[0]);
   }
   for (const char* key : {"network_mode", "ipc", "pid"}) {
     if (service[key].text.starts_with("service:"))
@@ -84,7 +82,11 @@ Status add_defaults(Node& service, const Scope& scope) {
   if (service["networks"].children.empty()) {
     if (service["network_mode"].text.empty()) service.member("networks").member("default");
   } else if (!service["network_mode"].text.empty()) {
-    return service["network_mode"].at.refuse("network_mode and networks exclude each other");
+    const Node mode = service.erase("network_mode");
+    // Ignoring these modes would let out traffic that was meant for a VPN, or for nobody.
+    if (mode.text == "none" || mode.text.find(':') != mode.text.npos)
+      return mode.at.refuse("network_mode and networks exclude each other");
+    scope.warnings.insert(mode.at.say("beside networks, network_mode is ignored as in Swarm"));
   }
   if (Node scale = service.erase("scale")) {
     Node& replicas = service.member("deploy").member("replicas");
@@ -94,8 +96,9 @@ Status add_defaults(Node& service, const Scope& scope) {
     scale.was_scale = true;
     replicas = std::move(scale);
   }
-  for (const std::string& name : implied_dependencies(service))
-    service.member("depends_on").member(name);
+  std::vector<std::string> implied = services_shared_with(service);
+  for (const Node& link : service["links"]) implied.push_back(split(link.text, ':')[0]);
+  for (const std::string& name : implied) service.member("depends_on").member(name);
   for (Node& dependency : service.member("depends_on").children) {
     dependency.fill("condition", "service_started");
     dependency.fill("required", "true", Node::Kind::literal);
@@ -145,26 +148,42 @@ Status keep_used(Project& project, const std::string& section) {
   return {};
 }
 
-// Searches depth-first for cycles and unknown names in depends_on. `done` has the services from
-// which no cycle can be reached.
-Status check_dependencies(const Project& project, const Node& service,
-                          std::vector<std::string>& trail, std::set<std::string>& done) {
+// Whether the service can run without that dependency. `docker stack` ignores `depends_on` and
+// `links`, so files for Swarm name services of other stacks there, and even have cycles.
+bool only_orders(const Node& service, const Node& dependency) {
+  return dependency["condition"].text == "service_started" &&
+         std::ranges::count(services_shared_with(service), dependency.key) == 0;
+}
+
+// Searches depth-first for cycles and unknown names in depends_on, and drops those that it can.
+// `done` has the services from which no cycle can be reached.
+Status check_dependencies(Project& project, Node& service, std::vector<std::string>& trail,
+                          std::set<std::string>& done) {
   if (done.contains(service.key)) return {};
   trail.push_back(service.key);
+  std::vector<std::string> dropped;
   for (const Node& dependency : service["depends_on"]) {
     const std::string& name = dependency.key;
-    if (std::ranges::count(trail, name) > 0)
-      return dependency.at.refuse("depends_on has a cycle: " + join(trail, " -> ") + " -> " + name +
-                                  "; remove one of these dependencies");
-    if (const Node* other = project.tree["services"].find(name)) {
+    if (std::ranges::count(trail, name) > 0) {
+      if (!only_orders(service, dependency))
+        return dependency.at.refuse("depends_on has a cycle: " + join(trail, " -> ") + " -> " +
+                                    name + "; remove one of these dependencies");
+      project.warnings.insert(dependency.at.say("depends_on has a cycle, so " + service.key +
+                                                " doesn't wait for " + name));
+      dropped.push_back(name);
+    } else if (Node* other = project.tree.member("services").find(name)) {
       SKEP_TRY(check_dependencies(project, *other, trail, done));
     } else if (dependency["required"].is_true()) {
-      if (std::ranges::count(project.inactive, name) == 0)
+      if (std::ranges::count(project.inactive, name) > 0)
+        return dependency.at.refuse(service.key + " depends on " + name +
+                                    ", whose profile is off; add --profile");
+      if (!only_orders(service, dependency))
         return undefined(dependency.at, name, project.tree, "services");
-      return dependency.at.refuse(service.key + " depends on " + name +
-                                  ", whose profile is off; add --profile");
+      project.warnings.insert(dependency.at.say(name + " isn't in this file, so " + service.key +
+                                                " doesn't wait for it"));
     }
   }
+  for (const std::string& name : dropped) service.member("depends_on").erase(name);
   trail.pop_back();
   done.insert(service.key);
   return {};
@@ -216,7 +235,7 @@ Status complete(Project& project, const std::vector<std::string>& profiles, cons
     SKEP_TRY(keep_used(project, section));
   std::vector<std::string> trail;
   std::set<std::string> done;
-  for (const Node& service : tree["services"])
+  for (Node& service : tree.member("services").children)
     SKEP_TRY(check_dependencies(project, service, trail, done));
   return {};
 }

@@ -28,9 +28,6 @@ Result<std::vector<std::string>> host_names(const ServiceDraft& service) {
   const Node& node = service.node;
   std::vector<std::string> names = {node.key};
   if (const Node& name = node.take("container_name"); !name.text.empty()) {
-    if (node["deploy.replicas"].amount > 1)
-      return name.at.refuse(
-          "several replicas can't have one container_name; make it an alias under networks");
     service.note("container_name becomes a name on the service's networks");
     names.push_back(name.text);
   }
@@ -207,8 +204,11 @@ Status translate_ports(ServiceDraft& service) {
     write_fields(kPortFields, port, json);
     json["PublishedPort"] = range->first;
     if (!address.empty() && !is_among(address, "0.0.0.0 ::")) {
-      if (!model::Ipv4::parse(address))
-        return port.at.refuse("a port can be tied to an IPv4 address only, not to " + address);
+      if (std::ranges::count(address, ':') > 1) {
+        service.note("its ports on " + address + " aren't published there: use an IPv4 address");
+        continue;
+      }
+      if (!model::Ipv4::parse(address)) return port.at.refuse(address + " isn't an IP address");
       json["PublishMode"] = "host";
       addresses.push_back(address + ":" + number + "/" + port["protocol"].text);
       service.note("its ports on " + address +

@@ -228,7 +228,7 @@ Status decode(Node& node, std::string_view type, const Scope& scope) {
                           : is_among(type, "command test") ? kCommandBytesMax
                                                            : kValueBytesMax))
     return node.at.refuse("this value is too long");
-  SKEP_TRY(expand_short_form(node, type));
+  SKEP_TRY(expand_short_form(node, type, scope.warnings));
   if (node.children.size() > kChildrenMax) return node.at.refuse("this has too many entries");
   if (is_among(type, "command test hosts")) {
     SKEP_TRY(scope.budget.spend_on_copy(node.at, node));

@@ -31,7 +31,7 @@ Status make_list(Node& node, const std::vector<std::string>& texts) {
 }
 
 // Expands [SOURCE:]TARGET[:OPTION,...].
-Status expand_mount(Node& node) {
+Status expand_mount(Node& node, std::set<std::string>& warnings) {
   const std::string text = open_up(node);
   const std::vector<std::string> parts = split(text, ':');
   const std::string source = parts.size() > 1 ? parts[0] : "";
@@ -40,19 +40,24 @@ Status expand_mount(Node& node) {
   node.fill("type", source.find_first_of("./~") == 0 ? "bind" : "volume");
   node.fill("source", source);
   node.fill("target", parts[source.empty() ? 0 : 1]);
-  for (const std::string& option : split(parts.size() > 2 ? parts[2] : "rw", ',')) {
-    if (option == "ro") {
-      node.fill("read_only", "true");
+  std::string unknown;
+  for (const std::string& option : split(parts.size() > 2 ? parts[2] : "", ',')) {
+    if (is_among(option, "ro rw")) {
+      node.erase("read_only");
+      node.fill("read_only", option == "ro" ? "true" : "false");
     } else if (option == "nocopy") {
       node.member("volume").fill("nocopy", "true");
     } else if (is_among(option, "z Z")) {
       node.member("bind").fill("selinux", option);
     } else if (is_among(option, "private rprivate shared rshared slave rslave")) {
       node.member("bind").fill("propagation", option);
-    } else if (!is_among(option, "rw cached delegated consistent")) {  // no effect on Linux
-      return node.at.refuse("a mount has no option '" + option + "'");
+    } else if (!option.empty() && !is_among(option, "cached delegated consistent")) {  // for macOS
+      model::append_item(unknown, ",", option);
     }
   }
+  if (!unknown.empty())
+    warnings.insert(
+        node.at.say("the mount option " + unknown + " is unknown, and ignored as in Compose"));
   return {};
 }
 
@@ -96,14 +101,14 @@ std::string last_field(std::string& text, char separator) {
 
 }  // namespace
 
-Status expand_short_form(Node& node, std::string_view type) {
+Status expand_short_form(Node& node, std::string_view type, std::set<std::string>& warnings) {
   if (type == "hosts") return expand_hosts(node);
   if (node["external"].kind == Node::Kind::map) {  // version 3.4 and older
     node.fill("name", node.erase("external")["name"].text);
     node.fill("external", "true");
   }
   if (!node.is_scalar()) return {};
-  if (type == "mount") return expand_mount(node);
+  if (type == "mount") return expand_mount(node, warnings);
   if (type == "device") return expand_device(node);
   if (type == "test") return make_list(node, {"CMD-SHELL", node.text});
   if (type == "command") {

@@ -4,12 +4,15 @@
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
+#include <set>
+
 #include "compose/tree.hpp"
 
 namespace skep::compose {
 
-// Expands `node` to Compose's long syntax for the schema type `type`, if needed. Errors: invalid.
-Status expand_short_form(Node& node, std::string_view type);
+// Expands `node` to Compose's long syntax for the schema type `type`, if needed. What it
+// ignores is added to `warnings`. Errors: invalid.
+Status expand_short_form(Node& node, std::string_view type, std::set<std::string>& warnings);
 
 // Expands the short forms in a list of ports. A range becomes several entries.
 Status expand_ports(Node& list, Budget& budget);

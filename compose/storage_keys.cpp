@@ -1,11 +1,7 @@
 // Translates a Compose file's volumes, bind mounts, configs and secrets into the deploy request.
-//
-// A bind mount with a relative path refers to files on the client, which no node has. So its files
-// are sent as configs, and an empty folder becomes a volume. Such a mount is refused if the
-// container may store data in it, because writes to a copy would be lost.
+// relative_binds.cpp handles the bind mounts of the project's own files.
 // SPDX-License-Identifier: Apache-2.0
 #include <algorithm>
-#include <filesystem>
 #include <nlohmann/json.hpp>
 
 #include "compose/schema.hpp"
@@ -17,193 +13,12 @@
 namespace skep::compose {
 namespace {
 
-using EntryKind = Disk::Entry::Kind;
-
-constexpr size_t kFolderFilesMax = 100;
-constexpr size_t kPathInNameMax = 40;  // bytes; a config's whole name may have 64, a volume's 128
-
-bool starts_with_any(const std::string& path, std::string_view prefixes) {
-  return std::ranges::any_of(split(prefixes, ' '),
-                             [&](const auto& prefix) { return path.starts_with(prefix); });
-}
-
-std::string extension_of(const std::string& path) {
-  return path.substr(std::min(path.find_last_of("./"), path.size()));
-}
-
-// The path relative to the project's folder, such as "./conf/site.conf".
-std::string in_project(const Translator& stack, const std::string& path) {
-  const std::string relative = std::filesystem::path(path).lexically_relative(stack.project.folder);
-  return relative == "." || relative.starts_with("..") ? relative : "./" + relative;
-}
-
-// Names the config or volume that replaces a bind mount of `path`. The name ends in a hash of the
-// path, as in "app_conf-site-conf-1a2b3c". Existing volumes have such names, so never change the
-// scheme.
-std::string name_for_path(const Translator& stack, const std::string& path) {
-  std::string name;
-  for (const unsigned char c : in_project(stack, path)) {
-    if (std::isalnum(c) || !name.empty()) name += std::isalnum(c) ? static_cast<char>(c) : '-';
-  }
-  return stack.scoped(name.substr(0, kPathInNameMax) + hash_suffix(in_project(stack, path)));
-}
-
-// Sets the data of a config or a secret. Empty data is not allowed, so it is sent as a template
-// that expands to nothing.
-void set_data(Json& file, const std::string& data) {
-  file["Data"] = model::to_base64(data.empty() ? "{{\"\"}}" : data);
-  if (data.empty()) file["Templating"]["Name"] = "golang";
-}
-
-// Gives the service a config or a secret at `target`. `object_type` is "Config" or "Secret".
-Json& add_reference(ServiceDraft& service, const std::string& object_type, const std::string& name,
-                    const std::string& target) {
-  Json& reference = service.container[object_type + "s"].emplace_back();
-  reference[object_type + "Name"] = name;
-  reference["File"] = Json::parse(R"({"UID":"0","GID":"0","Mode":292})");
-  reference["File"]["Name"] = target;
-  return reference;
-}
-
-Json& add_mount(ServiceDraft& service, const char* type, const std::string& target) {
-  Json& mount = service.container["Mounts"].emplace_back();
-  mount["Type"] = type;
-  mount["Target"] = target;
-  return mount;
-}
-
-class RelativeBind {
- public:
-  RelativeBind(ServiceDraft& service, const Node& mount)
-      : service_(service),
-        stack_(service.stack),
-        mount_(mount),
-        source_(mount.take("source").text),
-        target_(mount.take("target").text),
-        shown_(in_project(stack_, source_)),
-        writable_(!mount.take("read_only").is_true()) {}
-
-  Status translate() {
-    mount_.take("type");
-    mount_.take("bind");
-    SKEP_TRY_ASSIGN(Disk::Entry entry, stack_.disk.inspect(source_));
-    std::erase_if(entry.names, [](const std::string& name) {
-      return is_among(name, ".gitkeep .keep .gitignore");
-    });
-    const bool names_a_file = is_among(extension_of(source_),
-                                       ".conf .cfg .cnf .ini .json .toml .xml .yaml .yml .env .sh "
-                                       ".sql .py .js .php .pem .key .crt .db .txt /Caddyfile");
-    if (entry.kind == EntryKind::missing &&
-        (names_a_file || mount_["bind.create_host_path"].text == "false"))
-      return fail(ErrorKind::invalid, shown_ + " doesn't exist; create it, or remove this mount");
-    if (entry.kind == EntryKind::missing ||
-        (entry.kind == EntryKind::folder && entry.names.empty()))
-      return use_volume();
-    if (entry.kind == EntryKind::folder) {
-      if (writable_ && !is_only_read())
-        return refuse("is a writable folder with files in it", "add :ro to send a copy, ");
-      // The folder's bind mount is replaced by copies of its files, which are mounted on top of a
-      // read-only tmpfs. The tmpfs hides the image's own files in that folder, as the bind mount
-      // would. It also makes writes fail, which would otherwise be silently lost.
-      add_mount(service_, "tmpfs", target_)["ReadOnly"] = true;
-    }
-    SKEP_TRY(send(source_, target_));
-    service_.note(shown_ +
-                  " is sent as a read-only copy; a deploy after an edit rolls the service");
-    return {};
-  }
-
- private:
-  // Guesses whether the container only reads the bind-mounted folder, although the mount lacks :ro.
-  // Compose files often omit :ro for settings, and for the source code that the service is built
-  // from.
-  bool is_only_read() const {
-    const Node& context = service_.node["build.context"];
-    return (context && (source_ == context.text || source_ == context.text + "/src")) ||
-           starts_with_any(target_, "/etc/ /usr/local/etc/ /usr/share/nginx/ /docker-entrypoint");
-  }
-
-  Status refuse(const std::string& what, const std::string& first_way) const {
-    return fail(ErrorKind::invalid, shown_ + " " + what + ", and the nodes don't have it; " +
-                                        first_way +
-                                        "use a named volume (`skep volume restore` fills it), or "
-                                        "an absolute path and a placement constraint");
-  }
-
-  Status use_volume() {
-    Json& json = add_mount(service_, "volume", target_);
-    json["Source"] = name_for_path(stack_, source_);
-    json["ReadOnly"] = !writable_;
-    json["VolumeOptions"]["Labels"][model::kStackLabel] = stack_.project.name;
-    json["VolumeOptions"]["Labels"][model::kStackFolderLabel] = shown_;
-    service_.note(shown_ + " has no files here, so it becomes the volume " +
-                  name_for_path(stack_, source_));
-    for (const Node& other : stack_.project.tree["services"]) {
-      for (const Node& inner : other["volumes"]) {
-        if (inner["source"].text.starts_with(source_ + "/"))
-          service_.note(in_project(stack_, inner["source"].text) +
-                        " is a volume of its own, and isn't seen inside " + shown_);
-      }
-    }
-    return {};
-  }
-
-  Status send(const std::string& path, const std::string& target) {
-    for (const Node& other : service_.node["volumes"]) {
-      if (&other != &mount_ && other["target"].text == target) return {};  // another mount hides it
-    }
-    if (++entries_ > kFolderFilesMax)
-      return refuse("has more than 100 files and folders", "put them into the image, ");
-    SKEP_TRY_ASSIGN(const Disk::Entry entry, stack_.disk.inspect(path));
-    in_private_folder_ |= entry.kind == EntryKind::folder && (entry.mode & 01) == 0;
-    for (const std::string& name : entry.names)
-      SKEP_TRY(send(path + "/" + name, target + "/" + name));
-    if (entry.kind == EntryKind::folder) return {};
-    if (entry.kind != EntryKind::file) return refuse("has a socket, a device or a broken link", "");
-    const Result<std::string> data = stack_.disk.read(path);
-    if (!data && data.error().kind != ErrorKind::too_large) return fail(data.error());
-    if (!data) return refuse("has a file over 1000 KiB", "put it into the image, ");
-    if (writable_ && ((data->empty() && path == source_) || data->starts_with("SQLite format")))
-      return refuse("looks like data that the program writes", "add :ro to send a copy, ");
-    SKEP_TRY(stack_.budget.spend({}, 1, data->size()));
-    // Send a file that looks confidential as a secret instead of a config, because the API lets
-    // clients read a config's data.
-    const bool is_private = (entry.mode & 04) == 0;
-    const bool is_secret = is_private || in_private_folder_ || extension_of(path) == ".env" ||
-                           path.find("/.env.") != path.npos ||
-                           data->find("PRIVATE KEY-----") != data->npos;
-    const std::string object_type = is_secret ? "Secret" : "Config",
-                      name = name_for_path(stack_, path);
-    if (stack_.sent_paths.insert(path).second) {
-      Json& file = stack_.deploy[object_type + "s"].emplace_back();
-      file["Name"] = name;
-      set_data(file, *data);
-    }
-    // A world-readable file gets a fixed owner and mode. Otherwise deploying the same files from a
-    // checkout with another owner or umask would change the service's spec, and so restart its
-    // tasks.
-    Json& file = add_reference(service_, object_type, name, target)["File"];
-    file["Mode"] = is_private ? entry.mode & 0555 : (entry.mode & 0100) != 0 ? 0555 : 0444;
-    file["UID"] = std::to_string(is_private ? entry.uid : 0);
-    file["GID"] = std::to_string(is_private ? entry.gid : 0);
-    return {};
-  }
-
-  ServiceDraft& service_;
-  Translator& stack_;
-  const Node& mount_;
-  const std::string source_, target_, shown_;
-  const bool writable_;
-  size_t entries_ = 0;
-  bool in_private_folder_ = false;  // send() has met a folder that other users can't enter
-};
-
 Status translate_mount(ServiceDraft& service, const Node& mount) {
   const std::string &type = mount["type"].text, &source = mount["source"].text;
   if (is_among(type, "npipe image"))
     return mount.at.refuse("there are no mounts of the type " + type + "; use a volume");
   if (mount["source"].was_relative) {
-    const Status done = RelativeBind(service, mount).translate();
+    const Status done = translate_relative_bind(service, mount);
     return done ? done : mount.at.refuse(done.error().message);
   }
   Json& json = service.container["Mounts"].emplace_back();
@@ -225,6 +40,10 @@ Status translate_mount(ServiceDraft& service, const Node& mount) {
                      : source +
                            " must exist on whichever node runs it; a placement constraint keeps it "
                            "with its data");
+  }
+  if (type == "volume" && source.empty()) {
+    for (const Node& label : mount.take("volume.labels"))
+      json["VolumeOptions"]["Labels"][label.key] = label.text;
   }
   const Node* volume = service.stack.project.tree["volumes"].find(source);
   if (!volume || !is_among(type, "volume cluster")) return {};
@@ -328,6 +147,32 @@ bool mounts_external_volume(const Translator& stack, const Node& service) {
 }
 
 }  // namespace
+
+bool starts_with_any(const std::string& path, std::string_view prefixes) {
+  return std::ranges::any_of(split(prefixes, ' '),
+                             [&](const auto& prefix) { return path.starts_with(prefix); });
+}
+
+void set_data(Json& file, const std::string& data) {
+  file["Data"] = model::to_base64(data.empty() ? "{{\"\"}}" : data);
+  if (data.empty()) file["Templating"]["Name"] = "golang";
+}
+
+Json& add_reference(ServiceDraft& service, const std::string& object_type, const std::string& name,
+                    const std::string& target) {
+  Json& reference = service.container[object_type + "s"].emplace_back();
+  reference[object_type + "Name"] = name;
+  reference["File"] = Json::parse(R"({"UID":"0","GID":"0","Mode":292})");
+  reference["File"]["Name"] = target;
+  return reference;
+}
+
+Json& add_mount(ServiceDraft& service, const char* type, const std::string& target) {
+  Json& mount = service.container["Mounts"].emplace_back();
+  mount["Type"] = type;
+  mount["Target"] = target;
+  return mount;
+}
 
 Status translate_mounts(ServiceDraft& service) {
   const Node& node = service.node;

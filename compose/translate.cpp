@@ -339,6 +339,7 @@ Result<Translation> translate(Project project, const Disk& disk) {
   SKEP_TRY(translate_networks(stack));
   for (const Node& service : services) SKEP_TRY(translate_service(stack, service, result.builds));
   SKEP_TRY(translate_files(stack));
+  for (const auto& [path, upload] : stack.uploads) result.uploads.push_back(upload);
   place_with_volumes(stack);
   group_services(stack);
   for (const std::string& name : project.inactive) {

@@ -22,10 +22,20 @@ struct Build {
   std::vector<std::string> bases{};      // the images of other services that the build uses
 };
 
+// A folder or file of the project that must reach the nodes as a stored image. Its mounts have the
+// label kStackFilesLabel with the value `shown`, which the client replaces with that image's name.
+struct Upload {
+  std::string path;     // absolute; if nothing is there, it stands for an empty file
+  std::string shown;    // relative to the project: "./dags"
+  std::string volume;   // the volume that it fills once; empty if each task gets a read-only copy
+  std::string subpath;  // a file's name in the image; empty for a folder
+};
+
 struct Translation {
   std::string deploy;              // the request's body, as JSON: docs/reference/api.md#stacks
   std::vector<std::string> notes;  // the project's warnings, and then each choice that was made
   std::vector<Build> builds;
+  std::vector<Upload> uploads{};
 };
 
 // Builds the deploy request for `project`. Errors: invalid, with file, line and what to change.

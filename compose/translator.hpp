@@ -18,6 +18,10 @@ struct Translator {
   // Maps each message for the user to the names of the services, networks etc. that it is about.
   std::map<std::string, std::set<std::string>> notes{};
   std::set<std::string> sent_paths{};  // files that are in the body already
+  size_t sent_bytes = 0,
+         sent_mounts = 0;  // the size of those files, and how often they are mounted
+  std::map<std::string, Upload> uploads{};   // by path
+  std::map<std::string, bool> is_written{};  // by path: decided once, for all of its mounts
   Budget budget{};
 
   // Returns the name, shortened if it is too long for a service or a network. If it is shortened, a
@@ -38,6 +42,17 @@ struct ServiceDraft {
   void label(std::string_view name, const std::string& value) const;
 };
 
+// Whether `path` begins with one of `prefixes`, which are separated by spaces.
+bool starts_with_any(const std::string& path, std::string_view prefixes);
+// Sets the data of a config or a secret. Empty data is not allowed, so it is sent as a template
+// that expands to nothing.
+void set_data(Json& file, const std::string& data);
+// Gives the service a config or a secret at `target`. `object_type` is "Config" or "Secret".
+Json& add_reference(ServiceDraft& service, const std::string& object_type, const std::string& name,
+                    const std::string& target);
+// Gives the service a mount at `target`, and returns it for the caller to complete.
+Json& add_mount(ServiceDraft& service, const char* type, const std::string& target);
+
 // Whether `service` shares storage with another service of the project. That is so if both mount
 // the same named volume, or if `service` writes to a project folder that the other service mounts.
 bool mounts_volume_of_another(const Translator& stack, const Node& service);
@@ -56,6 +71,7 @@ Status translate_network_attachments(ServiceDraft& service);
 Status translate_ports(ServiceDraft& service);
 Status translate_files(Translator& stack);
 Status translate_mounts(ServiceDraft& service);
+Status translate_relative_bind(ServiceDraft& service, const Node& mount);
 // Sets the label skep.volumes on each service with local volumes: "share" keeps all tasks that use
 // a volume on one node, and "pin" keeps each replica with its own volumes. Call this after all
 // services have been translated.

@@ -14,6 +14,7 @@
 #include "cli/output/converge.hpp"
 #include "cli/output/terminal.hpp"
 #include "cli/stack/builds.hpp"
+#include "cli/stack/folders.hpp"
 #include "cli/stack/project_files.hpp"
 #include "cli/stack/rollout.hpp"
 #include "cli/values.hpp"
@@ -68,6 +69,7 @@ struct WaitOptions {
 struct DeployOptions {
   ProjectOptions project;
   WaitOptions wait;
+  Strings refill;
   bool prune = false, with_login = false, build = false, no_rollback = false;
   std::optional<std::string> resolve_image, builder;
 };
@@ -182,6 +184,7 @@ class StackClient {
       SKEP_TRY(daemon_.del("/" + text_at(*change, "/Kind") + "s/" +
                            url_escape(text_at(*change, "/Name"))));
     SKEP_TRY(wait_until_gone());
+    remove_unused_folders(daemon_, name_);
     return "the new stack was removed, except for its volumes; --no-rollback keeps it";
   }
 
@@ -198,6 +201,7 @@ class StackClient {
         code = removed ? code.value_or(0) : 1;
       }
     }
+    remove_unused_folders(daemon_, name_);
     if (!code) say("Nothing found in stack: " + name_, stderr);
     if (!options_.detach) SKEP_TRY(wait_until_gone());
     return code.value_or(0);
@@ -319,15 +323,19 @@ Result<int> deploy_project(const DeployOptions& options, const Strings& argument
   body["RegistryAuth"] = logins;
   body["Prune"] = options.prune;
   body["ResolveImage"] = "never";
-  if (!translation.builds.empty())  // a mistake should show before a long build
+  // A mistake should show before a long build or upload.
+  if (!translation.builds.empty() || !translation.uploads.empty())
     SKEP_TRY(
         daemon.post("/skep/v1/stacks/" + url_escape(project.name) + "/deploy?dry-run=1", body));
   SKEP_TRY(build_missing_images(daemon, options, translation.builds, body["Services"]));
   body["ResolveImage"] = options.resolve_image.value_or("always");
 
   if (!options.wait.dry_run) SKEP_TRY(find_filled_volumes(daemon, body["Services"]));
+  SKEP_TRY(send_folders(daemon, project, translation.uploads,
+                        {options.refill, options.wait.dry_run}, body["Services"]));
   StackClient stack(daemon, project.name, options.wait);
   SKEP_TRY(stack.send("deploy?", body));
+  if (!options.wait.dry_run) remove_unused_folders(daemon, project.name);
   const Result<int> code = stack.watch(Rollout::Kind::deploy);
   if (code || code.error().kind != ErrorKind::conflict || options.no_rollback) return code;
   const Result<std::string> undone = stack.undo();
@@ -345,6 +353,8 @@ void add_deploy(const Command& group, const Daemon& daemon) {
   options.wait.declare(command);
   command.flag("--dry-run", options.wait.dry_run, "Only show what would change");
   command.flag("--prune", options.prune, "Remove the services that aren't in the file");
+  command.list("--refill", options.refill, "list",
+               "Replace all data in the volume of this writable ./path with your files");
   command.flag("--no-rollback", options.no_rollback, "Leave a failed deploy as it is");
   command.flag("--with-registry-auth", options.with_login,
                "Send your registry logins to the nodes");

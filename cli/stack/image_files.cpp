@@ -26,7 +26,13 @@ namespace {
 constexpr size_t kBlobPieceBytes = 256 << 10;
 constexpr size_t kImageDocumentBytesMax = 4 << 20;  // of a config, or the archive's manifest.json
 
-// Creates a file without a name. /tmp isn't the default, because it is often in memory.
+// The end of a layer's media type, from its first four bytes.
+std::string compression_suffix(std::string_view magic) {
+  return magic.starts_with("\x1f\x8b") ? "+gzip" : magic == "\x28\xb5\x2f\xfd" ? "+zstd" : "";
+}
+
+}  // namespace
+
 Result<Descriptor> unnamed_file() {
   std::string folder = environment_value("TMPDIR");
   if (folder.empty()) folder = "/var/tmp";
@@ -36,29 +42,37 @@ Result<Descriptor> unnamed_file() {
   return Result<Descriptor>(std::move(file));
 }
 
-// The end of a layer's media type, from its first four bytes.
-std::string compression_suffix(std::string_view magic) {
-  return magic.starts_with("\x1f\x8b") ? "+gzip" : magic == "\x28\xb5\x2f\xfd" ? "+zstd" : "";
+Sha256::Sha256() : context_(EVP_MD_CTX_new(), &EVP_MD_CTX_free) {
+  EVP_DigestInit(context_.get(), EVP_sha256());
 }
 
-}  // namespace
+void Sha256::add(std::string_view bytes) {
+  EVP_DigestUpdate(context_.get(), bytes.data(), bytes.size());
+}
+
+std::string Sha256::finish() {
+  unsigned char sum[32];
+  EVP_DigestFinal(context_.get(), sum, nullptr);
+  return model::to_hex(sum, sizeof sum);
+}
+
+Result<std::string> ImageFiles::add_document(const Json& document) {
+  std::string text = compact(document);
+  return add_blob([&]() -> Result<std::string> { return std::exchange(text, std::string()); });
+}
 
 Result<std::string> ImageFiles::add_blob(const std::function<Result<std::string>()>& next) {
   Blob blob;
   SKEP_TRY_ASSIGN(blob.file, unnamed_file());
-  const std::unique_ptr<EVP_MD_CTX, decltype(&EVP_MD_CTX_free)> hash(EVP_MD_CTX_new(),
-                                                                     &EVP_MD_CTX_free);
-  EVP_DigestInit(hash.get(), EVP_sha256());
+  Sha256 hash;
   for (;;) {
     SKEP_TRY_ASSIGN(const std::string piece, next());
     if (piece.empty()) break;
     SKEP_TRY(os::write_all(blob.file.get(), piece, "a temporary file in TMPDIR or /var/tmp"));
-    EVP_DigestUpdate(hash.get(), piece.data(), piece.size());
+    hash.add(piece);
     blob.bytes += piece.size();
   }
-  unsigned char sum[32];
-  EVP_DigestFinal(hash.get(), sum, nullptr);
-  const std::string digest = "sha256:" + model::to_hex(sum, sizeof sum);
+  const std::string digest = "sha256:" + hash.finish();
   blobs_.emplace(digest, std::move(blob));
   return digest;
 }
@@ -104,12 +118,20 @@ Result<std::string> ImageFiles::start_of(const std::string& digest, size_t bytes
 
 Result<PlatformImage> ImageFiles::read_archive(int input) {
   SKEP_TRY_ASSIGN(auto digests, add_files(input));
-  SKEP_TRY_ASSIGN(std::string text, start_of(digests["manifest.json"], kImageDocumentBytesMax));
+  SKEP_TRY_ASSIGN(const std::string text,
+                  start_of(digests["manifest.json"], kImageDocumentBytesMax));
   const Json listed = parse_json<Json>(text);
   if (!listed.is_array() || listed.size() != 1)
     return fail(ErrorKind::invalid, "its archive doesn't have exactly one image");
-  const std::string config = digests[text_at(listed.front(), "/Config")];
-  SKEP_TRY_ASSIGN(text, start_of(config, kImageDocumentBytesMax));
+  std::vector<std::string> layers;
+  for (const Json& path : array_at(listed.front(), "/Layers"))
+    layers.push_back(digests[text_at(path, "")]);
+  return add_image(digests[text_at(listed.front(), "/Config")], layers);
+}
+
+Result<PlatformImage> ImageFiles::add_image(const std::string& config,
+                                            const std::vector<std::string>& layers) {
+  SKEP_TRY_ASSIGN(const std::string text, start_of(config, kImageDocumentBytesMax));
   PlatformImage image;
   image.architecture = model::normal_architecture(text_at(parse_json<Json>(text), "/architecture"));
 
@@ -121,16 +143,13 @@ Result<PlatformImage> ImageFiles::read_archive(int input) {
   Json manifest;
   manifest["config"] = use_blob(config, "config.v1+json");
   manifest["layers"] = Json::array();
-  for (const Json& path : array_at(listed.front(), "/Layers")) {
-    const std::string layer = digests[text_at(path, "")];
+  for (const std::string& layer : layers) {
     SKEP_TRY_ASSIGN(const std::string magic, start_of(layer, 4));
     manifest["layers"].push_back(use_blob(layer, "layer.v1.tar" + compression_suffix(magic)));
   }
   manifest["mediaType"] = oci + "manifest.v1+json";
   manifest["schemaVersion"] = 2;
-  text = compact(manifest);
-  const auto whole = [&]() -> Result<std::string> { return std::exchange(text, std::string()); };
-  SKEP_TRY_ASSIGN(image.manifest, add_blob(whole));
+  SKEP_TRY_ASSIGN(image.manifest, add_document(manifest));
   image.blobs.push_back(image.manifest);
   return image;
 }

@@ -13,7 +13,24 @@
 #include "cli/client/daemon.hpp"
 #include "sdk/os/descriptor.hpp"
 
+struct evp_md_ctx_st;
+
 namespace skep::cli {
+
+// Creates a file without a name, in TMPDIR or else /var/tmp: /tmp is often in memory.
+Result<Descriptor> unnamed_file();
+
+// Computes the SHA-256 of bytes that come in pieces.
+class Sha256 {
+ public:
+  Sha256();
+  void add(std::string_view bytes);
+  // The hash as 64 hex digits. Call once.
+  std::string finish();
+
+ private:
+  std::shared_ptr<evp_md_ctx_st> context_;
+};
 
 // The API's list of the blobs that a manager stores. A blob is a layer, a config or a manifest.
 inline constexpr char kStoredBlobsPath[] = "/skep/v1/blobs";
@@ -30,6 +47,13 @@ class ImageFiles {
   // Reads an archive with one image from the descriptor `input`, up to its end. Errors: invalid;
   // internal if the disk is full.
   Result<PlatformImage> read_archive(int input);
+  // Stores the pieces that `next` returns, up to an empty one. Returns their digest.
+  Result<std::string> add_blob(const std::function<Result<std::string>()>& next);
+  // Stores a JSON document as a blob, and returns its digest.
+  Result<std::string> add_document(const Json& document);
+  // Writes the manifest for a config and its layers, which are digests of blobs added before.
+  Result<PlatformImage> add_image(const std::string& config,
+                                  const std::vector<std::string>& layers);
 
   // Stores `platforms` on the managers as the image `name`, and prints how many bytes that took.
   // Errors: those of the daemon.
@@ -42,8 +66,6 @@ class ImageFiles {
     uint64_t bytes = 0;
   };
 
-  // Stores the pieces that `next` returns, up to an empty one. Returns their digest.
-  Result<std::string> add_blob(const std::function<Result<std::string>()>& next);
   // Stores the archive's files, and returns their digests by path.
   Result<std::map<std::string, std::string>> add_files(int input);
   // The first `bytes` of a blob, or all of it if it is shorter.

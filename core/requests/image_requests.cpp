@@ -10,17 +10,30 @@
 
 #include "core/base/text.hpp"
 #include "core/rules/image_reference.hpp"
+#include "core/rules/mounts.hpp"
 #include "core/rules/platforms.hpp"
 
 namespace skep::requests {
 namespace {
+
+// The images that a node needs for the service's tasks: the container's, and those that fill volumes.
+std::vector<std::string> images_of(const model::ServiceSpec& spec) {
+  std::vector<std::string> images = {spec.task.container.image};
+  for (const model::Mount& mount : spec.task.container.mounts) {
+    if (std::string image = model::files_image_of(mount); !image.empty())
+      images.push_back(std::move(image));
+  }
+  return images;
+}
 
 // The stored images in use. Maps each image reference, as a spec has it, to one service using it.
 std::map<std::string, std::string> used_images(const store::View& view, ImageUse use) {
   std::map<std::string, std::string> used;
   view.each_service([&](const store::Row<model::Service>& service) {
     const auto is_held = [&](const store::Row<model::ServiceSpec>& spec) {
-      return find_stored_image(view.cluster()->images, spec->task.container.image) != nullptr;
+      return std::ranges::any_of(images_of(*spec), [&](const std::string& image) {
+        return find_stored_image(view.cluster()->images, image) != nullptr;
+      });
     };
     if (std::ranges::none_of(view.specs_of(service->id), is_held))
       return;  // spares reading its tasks
@@ -31,14 +44,15 @@ std::map<std::string, std::string> used_images(const store::View& view, ImageUse
     });
     for (const uint64_t version : versions) {
       if (const auto spec = view.spec({service->id, version})) {
-        used.emplace(spec->task.container.image, service->name);
+        for (const std::string& image : images_of(*spec)) used.emplace(image, service->name);
       }
     }
   });
   if (use == ImageUse::present) return used;
   view.each<model::StackRevision>([&](const store::Row<model::StackRevision>& revision) {
-    for (const model::ServiceSpec& spec : revision->services)
-      used.emplace(spec.task.container.image, spec.name);
+    for (const model::ServiceSpec& spec : revision->services) {
+      for (const std::string& image : images_of(spec)) used.emplace(image, spec.name);
+    }
   });
   return used;
 }
@@ -73,9 +87,10 @@ bool has_task_with_image(const store::View& view, model::NodeId node, const std:
   view.each_task_of_node(node, [&](const store::Row<model::Task>& task) {
     const store::Row<model::ServiceSpec> spec = has ? nullptr : view.spec_of(*task);
     if (!spec) return;
-    const model::StoredImage* image =
-        find_stored_image(cluster->images, spec->task.container.image);
-    has = image != nullptr && image->digest == digest;
+    has = std::ranges::any_of(images_of(*spec), [&](const std::string& reference) {
+      const model::StoredImage* image = find_stored_image(cluster->images, reference);
+      return image != nullptr && image->digest == digest;
+    });
   });
   return has;
 }

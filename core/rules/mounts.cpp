@@ -52,13 +52,14 @@ Status validate_volume(const Mount& mount) {
   if (is_absolute(mount.source)) {
     return refuse("invalid volume mount source, must not be an absolute path: " + mount.source);
   }
-  if (mount.source.empty() && mount.read_only) {
+  const bool starts_empty = mount.source.empty() && files_image_of(mount).empty();
+  if (starts_empty && mount.read_only) {
     return refuse_for(mount, "must not set ReadOnly mode when using anonymous volumes");
   }
   if (!mount.source.empty()) SKEP_TRY(validate_volume_name(mount.source));
   if (!mount.volume || mount.volume->subpath.empty()) return {};
   const std::string& subpath = mount.volume->subpath;
-  if (mount.source.empty()) return refuse_for(mount, "an anonymous volume can't have a Subpath");
+  if (starts_empty) return refuse_for(mount, "an anonymous volume can't have a Subpath");
   if (is_absolute(subpath) || has_zero_byte(subpath) ||
       ("/" + subpath + "/").find("/../") != std::string::npos) {
     return refuse_for(mount, "the Subpath must be a relative path without '..'");
@@ -120,6 +121,10 @@ Status validate_mount(const Mount& mount) {
 std::string_view mount_type_name(MountType type) {
   constexpr std::string_view kTypeNames[] = {"bind", "volume", "tmpfs", "cluster"};
   return kTypeNames[static_cast<size_t>(type)];
+}
+
+std::string files_image_of(const Mount& mount) {
+  return mount.volume ? label_value(mount.volume->labels, kStackFilesLabel) : "";
 }
 
 std::string volume_driver_name(std::string_view name) {

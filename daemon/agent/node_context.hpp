@@ -62,6 +62,7 @@ struct NodeContext {
   NodeNetworks networks;
   Sandboxes& sandboxes = networks.sandboxes;
   NodeVolumes volumes;
+  async::NameLocks filling{loop};  // by volume, while it gets the files of a stack's folder
   NodeImages images{runtime, events, background, disk, options};
   TaskImages task_images{loop, images, options};
   OwnedContainers owned;

@@ -9,6 +9,7 @@
 //   verify    like unpack, but before `staged` it compares the disk with the archive's digest
 //   tidy      cleans up after any interrupted unpack with this ID, and sends `room` (free space)
 //   recover   cleans up after every interrupted unpack. Requires: no other node is unpacking
+//   chown     if root owns the volume's folder, gives all of root's files to ID, which is UID:GID
 //
 // Every action ends by sending `done` or `failed`.
 // SPDX-License-Identifier: Apache-2.0

@@ -14,6 +14,7 @@
 
 #include <algorithm>
 #include <clocale>
+#include <cstdio>
 #include <memory>
 #include <string>
 #include <string_view>
@@ -306,6 +307,27 @@ Status send_room() {
   return send_message(room);
 }
 
+// Gives root's files to `user`, which is UID:GID, unless the volume's folder has another owner. That
+// folder comes last, so an interrupted run is repeated.
+Status hand_over(const Tree& volume, const std::string& user) {
+  uid_t uid = 0;
+  gid_t gid = 0;
+  if (std::sscanf(user.c_str(), "%u:%u", &uid, &gid) != 2)
+    return fail(ErrorKind::invalid, "'" + user + "' isn't UID:GID");
+  struct stat top {};
+  SKEP_TRY(must(fstat(volume.root.get(), &top), "its owner"));
+  if (top.st_uid != 0) return {};
+  const auto give = [&](const std::string& name) -> Status {
+    const Descriptor file = volume.find(name, O_NOFOLLOW);
+    if (!file && errno == ENOENT) return {};  // a container has just removed it
+    return must(file ? fchownat(file.get(), "", uid, gid, AT_EMPTY_PATH) : -1, name);
+  };
+  SKEP_TRY(Scan().run(volume, {Detail::basic}, [&](const Entry& entry) {
+    return entry.about.st_uid == 0 && entry.name != "." ? give(entry.name) : Status();
+  }));
+  return give(".");
+}
+
 Status volume_job(const std::string& action, const std::string& folder, const std::string& id) {
   std::vector<std::string> interrupted;
   if (action == "recover") {
@@ -320,6 +342,7 @@ Status volume_job(const std::string& action, const std::string& folder, const st
   SKEP_TRY_ASSIGN(volume.root, isolate(folder, reads ? Access::read : Access::write));
   SKEP_TRY(enter_sandbox(volume.root));
   if (action == "pack") return pack(volume);
+  if (action == "chown") return hand_over(volume, id);
   if (action == "measure")
     return Scan().run(volume, {Detail::basic}, [](const Entry&) { return Status(); });
   for (const std::string& other : interrupted) SKEP_TRY(tidy(other));

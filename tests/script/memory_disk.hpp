@@ -25,6 +25,7 @@ struct MemoryDisk final : compose::Disk {
                  .names = {names.begin(), names.end()}};
   }
   Result<std::string> read(const std::string& path) const override {
+    if (path.ends_with(".large")) return fail(ErrorKind::too_large, path + " is over 1000 KiB");
     if (files.contains(path)) return files.at(path);
     return fail(ErrorKind::invalid, "can't read " + path);
   }

@@ -67,6 +67,7 @@ std::vector<model::Mount> all_mounts(const ContainerConfig& config,
   if (config.anonymous_volume_prefix.empty()) return mounts;
   for (model::Mount& mount : mounts) {
     if (mount.type != model::MountType::volume || !mount.source.empty()) continue;
+    if (!model::files_image_of(mount).empty()) continue;  // the next task gets a fresh copy
     mount.source = model::anonymous_volume_name(config.anonymous_volume_prefix, mount.target);
     // If the mount names no volume driver, use the local one. Without a driver name, the node would
     // first ask each of its drivers whether it has this volume.

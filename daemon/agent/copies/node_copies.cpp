@@ -139,6 +139,9 @@ asio::awaitable<Status> NodeCopies::write(const VolumeCopy& copy, CopyRecord& re
   if (done) done = co_await process.commit();
   co_await process.end();
   if (done) record.created = record.staging = false;
+  if (done && !copy.filled_from.empty())
+    done =
+        co_await node_.volumes.set_label(record.volume, model::kStackFilledLabel, copy.filled_from);
   co_return done;
 }
 

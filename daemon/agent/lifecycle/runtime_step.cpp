@@ -1,4 +1,4 @@
-// The last container setup step: asks the runtime driver to create the container, with the image,
+// The container setup step that asks the runtime driver to create the container, with the image,
 // mounts and network namespace that the earlier steps prepared. ContainerController itself removes
 // the container, because that must succeed before any step is undone.
 // SPDX-License-Identifier: Apache-2.0

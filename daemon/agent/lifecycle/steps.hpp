@@ -1,7 +1,7 @@
 // Lists the steps that set up a container (files, network, image, mounts and so on) in the order in
 // which they run. Each has its own file, such as image_step.cpp.
 //
-// runtime_step comes last, because it creates the container from what the others have prepared.
+// runtime_step creates the container from what the steps before it have prepared.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -14,15 +14,18 @@ namespace skep::agent {
 // Creates a step. The context must outlive the step.
 using MakeStep = std::unique_ptr<ContainerStep>(StepContext& container);
 MakeStep files_step, network_step, image_step, mounts_step, secrets_step, health_step, runtime_step;
+MakeStep fill_step, owner_step;  // both in folder_steps.cpp
 
 inline constexpr MakeStep* kContainerSteps[] = {
     files_step,    // /etc/hosts, /etc/hostname, /etc/resolv.conf; the log folder
     network_step,  // its namespace and interfaces
     image_step,    // pulls if need be
     mounts_step,   // binds, volumes and tmpfs
+    fill_step,     // copies a stack's folders into new volumes
     secrets_step,  // its secrets and configs, in memory
     health_step,   // decides whether it has a check
     runtime_step,  // creates the container
+    owner_step,    // gives the files of those folders to its user
 };
 
 // Finds or pulls the image, sets StepContext::image and stores the image's configuration. Does

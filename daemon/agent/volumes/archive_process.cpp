@@ -114,10 +114,16 @@ asio::awaitable<Status> ArchiveProcess::stage(const drivers::Source& source) {
   for (bool more = true; more;) {
     SKEP_CO_TRY_ASSIGN(std::optional<std::string> piece, co_await source());
     more = piece.has_value();
-    asio::awaitable<Status> sending = send(archiver::Kind::data, std::move(piece).value_or(""));
-    SKEP_CO_TRY(co_await unless_silent(std::move(sending), kStepMax));
+    SKEP_CO_TRY(co_await stage_piece(std::move(piece).value_or("")));
   }
-  SKEP_CO_TRY(co_await wait_for(archiver::Kind::staged, kFlushMax));
+  co_return Status();
+}
+
+asio::awaitable<Status> ArchiveProcess::stage_piece(std::string piece) {
+  const bool is_end = piece.empty();
+  asio::awaitable<Status> sending = send(archiver::Kind::data, std::move(piece));
+  SKEP_CO_TRY(co_await unless_silent(std::move(sending), kStepMax));
+  if (is_end) SKEP_CO_TRY(co_await wait_for(archiver::Kind::staged, kFlushMax));
   co_return Status();
 }
 

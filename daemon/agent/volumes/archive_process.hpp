@@ -32,6 +32,8 @@ class ArchiveProcess {
   // waits until the process has handled all of it. Unpacked files stay in a staging folder until
   // commit().
   asio::awaitable<Status> stage(const drivers::Source& source);
+  // Like stage(), for a caller that has the archive piece by piece. An empty piece ends it.
+  asio::awaitable<Status> stage_piece(std::string piece);
   asio::awaitable<Status> commit();
   // Reads skep-archive's messages until one has this `kind`. `limit` is the timeout for each read.
   asio::awaitable<Result<archiver::Head>> wait_for(archiver::Kind kind, std::chrono::minutes limit);

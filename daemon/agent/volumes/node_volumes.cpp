@@ -494,6 +494,13 @@ asio::awaitable<Status> NodeVolumes::relabel(std::string name, model::Labels lab
   co_return Status();
 }
 
+asio::awaitable<Status> NodeVolumes::set_label(std::string name, std::string key,
+                                               std::string value) {
+  SKEP_CO_TRY_ASSIGN(Volume volume, find(name));
+  volume.labels[key] = std::move(value);
+  co_return co_await relabel(name, volume.labels);
+}
+
 asio::awaitable<Status> NodeVolumes::admit(std::string holder, model::Mount mount) {
   const std::string name = name_of(holder, mount);
   if (const auto at = reserved_.find(name); at != reserved_.end() && at->second != holder)

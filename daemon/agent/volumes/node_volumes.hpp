@@ -77,6 +77,8 @@ class NodeVolumes final : public Volumes {
   void unreserve(const std::string& name) { reserved_.erase(name); }
   // Replaces a volume's labels, and waits until the change is synced to disk.
   asio::awaitable<Status> relabel(std::string name, model::Labels labels);
+  // Like relabel(), but sets one label and keeps the others.
+  asio::awaitable<Status> set_label(std::string name, std::string key, std::string value);
 
   // Finishes interrupted creations and removals of volumes. May take minutes.
   asio::awaitable<void> settle();

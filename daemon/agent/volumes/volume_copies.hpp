@@ -59,6 +59,7 @@ struct VolumeCopy {
   // replace an old copy that an earlier move left on this node. The destination volume gets the
   // labels in `volume.labels`, and its options must equal `volume.options`.
   bool is_move = false;
+  std::string filled_from;  // if not empty, the volume's label kStackFilledLabel after the restore
 };
 
 class VolumeCopies {

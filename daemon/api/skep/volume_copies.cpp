@@ -2,7 +2,7 @@
 //
 //   POST /backup?users=&lease=   sends the volume's files as an archive
 //   POST /measure?users=         like /backup, but only counts the bytes and files
-//   POST /restore?users=&lease=&replace=&move=&bytes=&files=   extracts the archive in the body
+//   POST /restore?users=&lease=&replace=&move=&bytes=&files=&filled-from=   extracts the body
 //   POST /check                  runs only the initial checks of /restore, with the same query
 //   POST /spare, DELETE /spare   marks or unmarks the volume as an old copy left by a move
 //
@@ -77,6 +77,7 @@ Answer write_volume(Context& context, const Request& request, Exchange& exchange
   SKEP_CO_TRY_ASSIGN(const std::optional<int64_t> files, request.query_number("files"));
   copy.needs = {static_cast<uint64_t>(bytes.value_or(0)), static_cast<uint64_t>(files.value_or(0))};
   copy.replace = request.query_flag("replace");
+  copy.filled_from = request.query_value("filled-from");
   copy.is_move = !request.query_value("move").empty();
   if (copy.is_move) {
     SKEP_CO_TRY_ASSIGN(const docker_json::VolumeCreate like,

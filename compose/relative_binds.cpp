@@ -1,0 +1,266 @@
+// Translates a bind mount with a relative path. It refers to files on the client, which no node has.
+//
+// If any service writes there, the path becomes a volume, which is filled from it once. Otherwise
+// each task gets a read-only copy, which every deploy renews: as configs and secrets if the files are
+// few and small, or else from a stored image.
+//
+// The rules: docs/reference/compose.md#bind-mounts
+// SPDX-License-Identifier: Apache-2.0
+#include <algorithm>
+#include <filesystem>
+#include <nlohmann/json.hpp>
+
+#include "compose/translator.hpp"
+#include "core/model/stack.hpp"
+#include "core/rules/files.hpp"
+#include "core/rules/local_volumes.hpp"
+#include "core/rules/mounts.hpp"
+
+namespace skep::compose {
+namespace {
+
+using EntryKind = Disk::Entry::Kind;
+
+// How much is sent as configs and secrets: the entries of one folder, and the mounts and bytes of a
+// stack. The last two leave room for the file's own configs within the limits of one deploy.
+constexpr size_t kFolderFilesMax = 100;
+constexpr size_t kSentMountsMax = 800;
+constexpr size_t kSentBytesMax = 2560 << 10;
+constexpr size_t kPathInNameMax = 40;  // bytes; a config's whole name may have 64, a volume's 128
+
+// A missing path with one of these endings is taken for a file, and any other for a folder.
+constexpr std::string_view kDataEndings = ".db .sqlite .sqlite3";
+constexpr std::string_view kOtherFileEndings =
+    ".conf .cfg .cnf .ini .json .toml .xml .yaml .yml .env .sh .sql .py .js .php .pem .key .crt "
+    ".txt .properties /Caddyfile";
+
+std::string extension_of(const std::string& path) {
+  return path.substr(std::min(path.find_last_of("./"), path.size()));
+}
+
+// The path relative to the project's folder, such as "./conf/site.conf".
+std::string in_project(const Translator& stack, const std::string& path) {
+  const std::string relative = std::filesystem::path(path).lexically_relative(stack.project.folder);
+  return relative == "." || relative.starts_with("..") ? relative : "./" + relative;
+}
+
+// Names the config or volume that replaces a bind mount of `path`. The name ends in a hash of the
+// path, as in "app_conf-site-conf-1a2b3c". Existing volumes have such names, so never change the
+// scheme.
+std::string name_for_path(const Translator& stack, const std::string& path) {
+  std::string name;
+  for (const unsigned char c : in_project(stack, path)) {
+    if (std::isalnum(c) || !name.empty()) name += std::isalnum(c) ? static_cast<char>(c) : '-';
+  }
+  return stack.scoped(name.substr(0, kPathInNameMax) + hash_suffix(in_project(stack, path)));
+}
+
+class RelativeBind {
+ public:
+  RelativeBind(ServiceDraft& service, const Node& mount)
+      : service_(service),
+        stack_(service.stack),
+        mount_(mount),
+        source_(mount.take("source").text),
+        target_(mount.take("target").text),
+        shown_(in_project(stack_, source_)),
+        read_only_(mount.take("read_only").is_true()) {}
+
+  Status translate() {
+    mount_.take("type");
+    mount_.take("bind");
+    SKEP_TRY_ASSIGN(Disk::Entry entry, stack_.disk.inspect(source_));
+    std::erase_if(entry.names, [](const std::string& name) {
+      return is_among(name, ".gitkeep .keep .gitignore");
+    });
+    const bool is_missing = entry.kind == EntryKind::missing;
+    if (is_missing && mount_["bind.create_host_path"].text == "false")
+      return fail(ErrorKind::invalid, shown_ + " doesn't exist; create it, or remove this mount");
+    if (entry.kind == EntryKind::special)
+      return fail(ErrorKind::invalid,
+                  shown_ +
+                      " is a socket, a device or a broken link, which can't be sent to the nodes; "
+                      "use an absolute path and a placement constraint");
+    const std::string ending = extension_of(source_);
+    is_file_ =
+        entry.kind == EntryKind::file ||
+        (is_missing && (is_among(ending, kDataEndings) || is_among(ending, kOtherFileEndings)));
+    if (!is_file_ && entry.names.empty()) {
+      use_volume(" has no files here, so it becomes the volume " + name_for_path(stack_, source_));
+      return {};
+    }
+    if (is_missing) {
+      service_.note(shown_ + " doesn't exist, so an empty file takes its place");
+      files_.push_back({source_, {.mode = 0444}});
+      looks_like_data_ = true;
+    } else {
+      SKEP_TRY(survey(source_));
+    }
+    if (!stack_.is_written.emplace(source_, is_written()).first->second) {
+      send_copy();
+      return {};
+    }
+    const std::string volume = name_for_path(stack_, source_);
+    upload(use_volume(" is writable, so it becomes the volume " + volume +
+                      ", which is filled once; with :ro, each deploy would renew it"),
+           volume);
+    return {};
+  }
+
+ private:
+  struct File {
+    std::string path;
+    Disk::Entry entry;
+    std::string data{};
+    bool is_secret = false;
+  };
+
+  std::string target_of(const std::string& path) const {
+    return target_ + path.substr(source_.size());
+  }
+
+  // Reads the files at and below `path`, until it is clear that they don't fit into configs.
+  Status survey(const std::string& path) {
+    for (const Node& other : service_.node["volumes"]) {
+      if (&other != &mount_ && other["target"].text == target_of(path)) return {};  // it is hidden
+    }
+    fits_ = fits_ && ++entries_ <= kFolderFilesMax;
+    if (!fits_) return {};
+    SKEP_TRY_ASSIGN(const Disk::Entry entry, stack_.disk.inspect(path));
+    in_private_folder_ |= entry.kind == EntryKind::folder && (entry.mode & 01) == 0;
+    for (const std::string& name : entry.names) SKEP_TRY(survey(path + "/" + name));
+    if (entry.kind == EntryKind::folder) return {};
+    fits_ = entry.kind == EntryKind::file;
+    if (!fits_) return {};
+    const Result<std::string> data = stack_.disk.read(path);
+    if (!data) {
+      fits_ = false;
+      looks_like_data_ |= is_among(extension_of(path), kDataEndings);
+      return data.error().kind == ErrorKind::too_large ? Status() : fail(data.error());
+    }
+    looks_like_data_ |= (data->empty() && is_file_) || data->starts_with("SQLite format");
+    // Send a file that looks confidential as a secret instead of a config, because the API lets
+    // clients read a config's data.
+    const bool is_secret = (entry.mode & 04) == 0 || in_private_folder_ ||
+                           extension_of(path) == ".env" || path.find("/.env.") != path.npos ||
+                           data->find("PRIVATE KEY-----") != data->npos;
+    fits_ = !is_secret || data->size() < model::kSecrets.data_bytes_max;
+    files_.push_back({path, entry, *data, is_secret});
+    return {};
+  }
+
+  // Whether `service` writes to the files through `mount`. Without :ro or :rw, this is a guess.
+  // Compose files often omit :ro for single files, for settings, and for the source code that the
+  // service is built from.
+  bool writes(const Node& service, const Node& mount) const {
+    if (mount["read_only"]) return !mount["read_only"].is_true();
+    if (looks_like_data_ || is_file_) return looks_like_data_;
+    const std::string& target = mount["target"].text;
+    for (const Node& inner : service["volumes"]) {
+      // The runtime can't create a mount point in a read-only copy from an image.
+      if (!fits_ && inner["target"].text.starts_with(target + "/")) return true;
+    }
+    const Node& context = service["build.context"];
+    return !(context && (source_ == context.text || source_ == context.text + "/src")) &&
+           !starts_with_any(target, "/etc/ /usr/local/etc/ /usr/share/nginx/ /docker-entrypoint");
+  }
+
+  // Whether any service writes to the files. Those that only read must then see what it writes.
+  bool is_written() const {
+    for (const Node& service : stack_.project.tree["services"]) {
+      for (const Node& mount : service["volumes"]) {
+        const Node& source = mount["source"];
+        if (source.was_relative && source.text == source_ && writes(service, mount)) return true;
+      }
+    }
+    return false;
+  }
+
+  // Mounts the volume that stands in for the path. `why` continues a note that begins with the path.
+  Json& use_volume(const std::string& why) {
+    Json& json = add_mount(service_, "volume", target_);
+    json["Source"] = name_for_path(stack_, source_);
+    json["ReadOnly"] = read_only_;
+    json["VolumeOptions"]["Labels"][model::kStackLabel] = stack_.project.name;
+    json["VolumeOptions"]["Labels"][model::kStackFolderLabel] = shown_;
+    service_.note(shown_ + why);
+    for (const Node& other : stack_.project.tree["services"]) {
+      for (const Node& inner : other["volumes"]) {
+        if (inner["source"].text.starts_with(source_ + "/"))
+          service_.note(in_project(stack_, inner["source"].text) +
+                        " is stored apart, so its changes aren't seen inside " + shown_);
+      }
+    }
+    return json;
+  }
+
+  // Has the client upload the files for the volume mount `json`.
+  void upload(Json& json, const std::string& volume) {
+    const std::string subpath = is_file_ ? source_.substr(source_.rfind('/') + 1) : "";
+    json["VolumeOptions"]["Labels"][model::kStackFilesLabel] = shown_;
+    if (is_file_) json["VolumeOptions"]["Subpath"] = subpath;
+    stack_.uploads[source_] = {source_, shown_, volume, subpath};
+  }
+
+  void send_copy() {
+    service_.note(shown_ +
+                  " is sent as a read-only copy; a deploy after an edit rolls the service" +
+                  (read_only_ ? "" : "; add :rw if the program writes there"));
+    size_t bytes = stack_.sent_bytes;
+    for (const File& file : files_)
+      bytes += stack_.sent_paths.contains(file.path) ? 0 : file.data.size();
+    if (!fits_ || bytes > kSentBytesMax || stack_.sent_mounts + files_.size() > kSentMountsMax) {
+      Json& json = add_mount(service_, "volume", target_);
+      json["ReadOnly"] = true;
+      upload(json, "");
+      return;
+    }
+    stack_.sent_bytes = bytes;
+    stack_.sent_mounts += files_.size();
+    // A folder's files are mounted on top of a read-only tmpfs. The tmpfs hides the image's own files
+    // in that folder, as the bind mount would. It also makes writes fail, which would otherwise be
+    // silently lost.
+    if (!is_file_) add_mount(service_, "tmpfs", target_)["ReadOnly"] = true;
+    for (const File& file : files_) send_file(file);
+  }
+
+  void send_file(const File& file) {
+    const std::string object_type = file.is_secret ? "Secret" : "Config",
+                      name = name_for_path(stack_, file.path);
+    if (stack_.sent_paths.insert(file.path).second) {
+      Json& object = stack_.deploy[object_type + "s"].emplace_back();
+      object["Name"] = name;
+      set_data(object, file.data);
+    }
+    // A world-readable file gets a fixed owner and mode. Otherwise deploying the same files from a
+    // checkout with another owner or umask would change the service's spec, and so restart its
+    // tasks.
+    const Disk::Entry& entry = file.entry;
+    const bool is_private = (entry.mode & 04) == 0;
+    Json& json = add_reference(service_, object_type, name, target_of(file.path))["File"];
+    json["Mode"] = is_private ? entry.mode & 0555 : (entry.mode & 0100) != 0 ? 0555 : 0444;
+    json["UID"] = std::to_string(is_private ? entry.uid : 0);
+    json["GID"] = std::to_string(is_private ? entry.gid : 0);
+  }
+
+  ServiceDraft& service_;
+  Translator& stack_;
+  const Node& mount_;
+  const std::string source_, target_, shown_;
+  const bool read_only_;
+  bool is_file_ = false;
+  // What survey() has found.
+  std::vector<File> files_;
+  size_t entries_ = 0;
+  bool fits_ = true;                // into configs and secrets
+  bool looks_like_data_ = false;    // an empty file, or a database
+  bool in_private_folder_ = false;  // it has met a folder that other users can't enter
+};
+
+}  // namespace
+
+Status translate_relative_bind(ServiceDraft& service, const Node& mount) {
+  return RelativeBind(service, mount).translate();
+}
+
+}  // namespace skep::compose
