@@ -349,7 +349,8 @@ std::vector<Problem> problems_of(const store::View& view, const model::Service& 
   } else if (failure && !stuck) {
     add(Level::warning, Check::services, service.name + " keeps failing", *failure);
   } else if (closed) {
-    add(Level::warning, Check::services, service.name + " refuses connections", *closed);
+    const char* what = spec->task.reloads() ? " is out of date" : " refuses connections";
+    add(Level::warning, Check::services, service.name + what, *closed);
   } else if (model::is_global(spec->mode) && counts == TaskCounts() &&
              !fits_any_node(view, *spec)) {
     add(Level::critical, Check::services, service.name + " runs nowhere",
