@@ -123,7 +123,7 @@ def wait_for_an_update(service):
 def look_inside(clients):
     found = [container for client in clients for container in client.containers.list(filters={"name": "web"})]
     assert len(found) == 3
-    assert list(found[0].attrs["NetworkSettings"]["Networks"]) == ["bridge", "back"]
+    assert list(found[0].attrs["NetworkSettings"]["Networks"]) == ["back"]
     assert tuple(found[0].exec_run(["sh", "-c", "echo $WHO"])) == (0, b"py\n")
     assert tuple(found[0].exec_run("sh -c 'echo a; exit 3'", tty=False)) == (3, b"a\n")
     assert found[0].logs(tail=5, since=1) == b""

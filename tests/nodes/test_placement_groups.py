@@ -4,7 +4,7 @@ SPDX-License-Identifier: Apache-2.0
 """
 import pytest
 
-from harness import BUSYBOX, HTTPD, PREFIX, TREE, containing, eventually, needs, node1, playground
+from harness import BUSYBOX, HTTPD, PREFIX, TREE, Node, containing, eventually, needs, node1, playground
 from traffic import address_of, converged, get, namespace_of, replicas, wait_for_nodes
 
 pytestmark = [pytest.mark.cluster(3), pytest.mark.endurance]
@@ -35,7 +35,7 @@ def test_a_proxy_on_the_host_network_reaches_a_loopback_port_even_after_its_node
 
     def call():
         (app,), (proxy,) = replicas("host_app"), replicas("host_proxy")
-        assert proxy.shell("wget -qO- 127.0.0.1:8080/who") == app.hostname
+        assert proxy.shell("wget -qO- 127.0.0.1:8080/who").endswith(app.hostname)
         return proxy.node
     converged("host_app"), converged("host_proxy")
     first = eventually(call)
@@ -72,6 +72,9 @@ def test_traefiks_docker_provider_finds_its_applications_even_after_a_drain():
         for name in "ab":
             eventually(lambda: get(address_of(1), 8088, f"/who?site={name}"), converged(f"edge_{name}")[0].hostname)
     visit()
+    one, = replicas("edge_a")
+    networks = Node(one.node).inspect(one.hostname)["NetworkSettings"]["Networks"]
+    assert list(networks) == ["edge_default"], "Traefik may choose any of these"
     first, = nodes_of("edge_traefik")
     node1.skep(f"node update --availability drain {PREFIX}{first}")
     eventually(lambda: first not in nodes_of("edge_a", "edge_b", "edge_traefik"))

@@ -92,6 +92,10 @@ Json driver_options_json(const Container& container, const agent::ContainerNetwo
 Json networks_json(const Container& container) {
   Json networks = Json::object();
   for (const agent::ContainerNetwork& network : container.networks) {
+    // A task with an overlay uses the node's bridge only as its gateway, and other tasks can't reach
+    // it there. Traefik would choose that address at random, so it is left out, as in Docker.
+    if (!container.standalone && container.networks.size() > 1 && network.name == "bridge")
+      continue;
     Json fixed;
     if (network.fixed_address) fixed["IPv4Address"] = network.fixed_address.str();
     networks[network.name] = Json{{"IPAMConfig", std::move(fixed)},
