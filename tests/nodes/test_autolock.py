@@ -81,7 +81,7 @@ def demote_node_3():
 @pytest.fixture(scope="module", autouse=True)
 def unsealed():
     """Switches autolock on. Returns each node's certificate file from before."""
-    node1.skep("swarm update --dispatcher-heartbeat 30s")  # a locked manager can't renew its lease
+    node1.skep("swarm update --dispatcher-heartbeat 30s")  # a slow restart must not move a task
     node1.promote(node2, node3)
     node1.skep(f"service create -d --name web --label purpose=a-word-of-ours --replicas 6 {HTTPD}")
     eventually(node1.count_running, 6)

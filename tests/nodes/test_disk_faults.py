@@ -8,27 +8,22 @@ SPDX-License-Identifier: Apache-2.0
 """
 import itertools
 import os
-import shutil
 import time
 from pathlib import Path
 
 import pytest
 
+import faulty_disk
 import raft_files
-from harness import (DIR, TREE, Lost, Reality, Repeated, all_nodes, containing, eventually, needs, node1, node2, node3,
+from harness import (Lost, Reality, Repeated, all_nodes, containing, eventually, needs, node1, node2, node3,
                      node_numbers, service_spec)
-from traffic import converged, wait_for_nodes
+from traffic import converged
 
-LIBRARY = os.environ.get("SKEP_FAULT_DISK", TREE / "out/build/tests/fakes/disk/skep_fault_disk.so")
-pytestmark = [pytest.mark.cluster(3), pytest.mark.endurance, needs(LIBRARY)]
+pytestmark = [pytest.mark.cluster(3), pytest.mark.endurance, needs(faulty_disk.LIBRARY)]
 STALL_MAX_S = 8  # one election, plus slack for a slow machine
 RECOVERY_S = 30
 UNWRITABLE, INTACT = "the raft log can't be written", "the raft log was read again and is intact"
 HANGS = "the disk of this manager does not answer"
-WITH_FAULTS = f"""#!/bin/bash
-export LD_PRELOAD={DIR}/bin/fault_disk.so SKEP_FAULT_BELOW=${{2%/*}}/data SKEP_FAULT_CONTROL=${{2%/*}}/fault
-exec -a skepd {DIR}/bin/skepd.real "$@"
-"""
 attempted, acknowledged = [], {}  # the names of the services that `write` has made; the second has the times
 log_starts = {}  # the size of each node's log when the test began
 
@@ -41,14 +36,7 @@ def processes():
 def first_processes():
     """Every skepd preloads the fault library, which is inactive until a fault is requested. Then a service starts."""
     node1.skep("swarm update --dispatcher-heartbeat 10s")  # a slow restart must not move a task
-    shutil.copy(LIBRARY, f"{DIR}/bin/fault_disk.so")
-    skepd = Path(DIR, "bin/skepd")
-    skepd.rename(f"{skepd}.real")
-    skepd.write_text(WITH_FAULTS)
-    skepd.chmod(0o755)
-    for node in all_nodes():
-        node.restart()
-    wait_for_nodes()
+    faulty_disk.install()
     node1.post("/services/create", service_spec("web", 3))
     converged("web")
     return processes()

@@ -1,5 +1,5 @@
 # An LD_PRELOAD library that injects disk faults into a daemon
-# (tests/nodes/test_disk_faults.py).
+# (tests/nodes/faulty_disk.py).
 add_library(skep_fault_disk MODULE fault_disk.c)
 set_target_properties(skep_fault_disk PROPERTIES PREFIX ""
   LIBRARY_OUTPUT_DIRECTORY ${CMAKE_CURRENT_BINARY_DIR})
