@@ -12,6 +12,7 @@
 #include "core/base/printable.hpp"
 #include "core/rules/local_volumes.hpp"
 #include "core/rules/networks.hpp"
+#include "core/rules/platforms.hpp"
 #include "core/scheduler/filters.hpp"
 #include "core/scheduler/tunnels.hpp"
 #include "core/scheduler/volume_nodes.hpp"
@@ -298,17 +299,22 @@ class SpecPass {
     return true;
   }
 
+  // If one member's constraints rule out the group's node, it is for that member to lead the move.
+  // The others' tasks still go there, since there may be no node that suits all. But a task that
+  // would create a local volume there doesn't, because that would pin the group.
+  bool stays_for_now(const Task& task) const {
+    return site_.node && model::matches_all(demand_.constraints, *site_.node) &&
+           model::allows_platform(demand_.platforms, site_.node->description.platform) &&
+           (task.made_for.restart || model::slot_volumes(task, *demand_.spec).empty());
+  }
+
   // Places a task of a placement group, or lets it wait for the group's node.
   void place_member(const store::Row<Task>& task) {
     std::optional<VolumeNode> data = site_.pin_of(draft_, *task);
     if (!data) data = site_.data;
     if (!data && !site_.node) data = volume_node_under_former_name(*task);
     if (data && keep_at_volume_node(task, *data)) return;
-    // If another member's constraints rule out the group's node, it is for that member to lead the
-    // move. A restart stays with the running tasks, since there may be no node that suits all.
-    const bool stays = site_.is_settled || (site_.node && task->made_for.restart &&
-                                            model::matches_all(demand_.constraints, *site_.node));
-    if (!stays) return place_first_of_group(task);
+    if (!site_.is_settled && !stays_for_now(*task)) return place_first_of_group(task);
     Refusals refused;
     if (place_or_queue(task, site_.node, refused)) return;
     leave_pending(task,
