@@ -1,0 +1,198 @@
+"""The HTTPS proxy on a manager, in front of sites on a worker, with certificates of the private CA.
+
+SPDX-License-Identifier: Apache-2.0
+"""
+import contextlib
+import http.client
+import json
+import re
+import socket
+import time
+
+import pytest
+
+import images
+from harness import Matching, curl, eventually, node1, node2
+from sites import PROXY, Sites, Visitor, echoes
+from traffic import OUTSIDE_ADDRESS, inside
+
+pytestmark = [pytest.mark.endurance, pytest.mark.cluster(2)]
+
+
+def site(name, label, order="start-first"):
+    return {"image": "site", "init": True, "environment": {"NAME": name}, "labels": {"skep.https": label},
+            "deploy": {"placement": {"constraints": ["node.role==worker"]}, "update_config": {"order": order, "monitor": "1s"}}}
+
+
+def deploy(stack, network=None, **services):
+    node1.skep("stack deploy -c -", stack, input=json.dumps({"services": services, "networks": {"default": network or {}}}), timeout_s=300)
+
+
+def in_proxy(*command, **options):
+    """Runs a program of the node in the proxy's network namespace."""
+    [task] = node1.running(PROXY)
+    return node1.run("nsenter -n -t", task["Status"]["ContainerStatus"]["PID"], *command, **options)
+
+
+@pytest.fixture(scope="module")
+def sites():
+    images.push("notes", "site", {"Cmd": ["python3", "/app/main.py"], "Healthcheck": None, "Volumes": None},
+                {"/app/main.py": images.source("echo_site.py")})
+    client = Sites()
+    deploy("shop", web=site("web", "shop.test,www.shop.test:8000"), api=site("api", "shop.test:8000/api,api.test:8000/v1"))
+    for host in "shop.test", "www.shop.test", "api.test":
+        client.wait_for(host, "/v1")
+    return client
+
+
+@contextlib.contextmanager
+def no_request_lost(sites, host="shop.test"):
+    with Visitor(sites, host, body="x") as posts, Visitor(sites, host, node=node2, lasting=False) as gets:
+        eventually(lambda: posts.answers and gets.answers)
+        yield posts
+    assert posts.failures + gets.failures == []
+
+
+def test_a_request_goes_to_the_longest_prefix_of_its_host(sites):
+    for path, service in ("/", "web"), ("/api", "api"), ("/api/a?b", "api"), ("/api?b", "api"), ("/apiary", "web"):
+        assert sites.get("shop.test", path) == f"{service} {path}"
+    assert sites.get("www.shop.test", "/api", headers={"Host": "WWW.shop.test:443"}) == "web /api"
+    sites.get("api.test", "/private", status=404)
+    sites.get("api.test", "/private", headers={"Host": "api.test/v1"}, status=400)
+    assert curl(f"{node2.address}/.well-known/acme-challenge/a_b") == Matching(r"^a_b\.[-\w]{43}$")
+
+
+@pytest.mark.parametrize("version", ["1.1", "2"])
+def test_a_site_learns_the_clients_address_and_no_forged_one(sites, version):
+    forged = [f"-H{name}: forged" for name in ("X-Forwarded-For", "X_Forwarded_For", "X-Forwarded-Ssl", "Forwarded", "X-Real-IP")]
+    text, spoken = curl(f"--http{version}", "-k", "--resolve", f"shop.test:443:{node2.address}", *forged,
+                        "-w", "\n%{http_version}", "https://shop.test/request").splitlines()
+    assert spoken == version and "forged" not in text
+    assert dict(json.loads(text)["headers"]).items() >= {"x-forwarded-for": OUTSIDE_ADDRESS, "x-forwarded-proto": "https"}.items()
+
+
+def test_a_connection_to_a_site_is_reused_but_not_for_long(sites):
+    with Visitor(sites, "shop.test", "/request") as visitor:  # each answer has the proxy's port
+        eventually(lambda: len(visitor.answers) > 4)
+    assert visitor.answers.total() > 2 * len(visitor.answers)
+
+
+def test_uploads_and_answers_are_streamed_and_may_pause(sites):
+    link, piece, pieces = sites.connect("shop.test").sock, bytes(50_000), 400
+    link.sendall(b"PUT / HTTP/1.1\r\nHost: shop.test\r\nContent-Length: %d\r\n\r\nfirst" % (5 + len(piece) * pieces))
+    answer = http.client.HTTPResponse(link)
+    answer.begin()
+    assert answer.read(5) == b"first"
+    time.sleep(32)  # longer than a request's headers may take
+    for _ in range(pieces):
+        link.sendall(piece)
+        assert answer.read(len(piece)) == piece
+
+
+def test_new_stacks_renewals_and_a_restart_of_skepd_close_no_connection(sites):
+    link, idle, interfaces = sites.websocket("shop.test"), sites.connect("shop.test"), in_proxy("ip", "-br", "-4", "address")
+    idle.request("GET", "/")
+    idle.getresponse().read()
+    with no_request_lost(sites):
+        deploy("blog", web=site("blog", "blog.test:8000"))
+        assert sites.wait_for("blog.test") == "blog /"
+        idle.request("GET", "/")
+        assert idle.getresponse().status == 200
+        deploy("wiki", web=site("wiki", "wiki.test:8000"))
+        sites.wait_for("wiki.test")
+        later_link = sites.websocket("wiki.test")
+        node1.skep("stack rm blog")
+        node1.restart()
+        serial = sites.serial("shop.test")
+        eventually(lambda: node1.skep("https renew shop.test") or True)
+        eventually(lambda: sites.serial("shop.test") != serial)
+        assert echoes(later_link) and sites.get("wiki.test") == "wiki /"
+        node1.skep("stack rm wiki")
+        eventually(lambda: in_proxy("ip", "-br", "-4", "address"), interfaces)
+    assert echoes(link)
+    assert len(node1.shell(f"ls {node1.folder}/run/secrets/*/shared/*.pem").split()) == 3
+    eventually(lambda: node1.skep("net check"))
+
+
+def test_the_last_of_many_quick_changes_takes_effect(sites):
+    for last in range(10, 60, 10):
+        for number in range(last - 9, last + 1):
+            with node1.editing("/services/shop_api") as spec:
+                spec["Labels"]["skep.https"] = f"shop.test:8000/api,api.test:8000/v1,api.test:8000/{number}"
+        sites.wait_for("api.test", f"/{last}")
+
+
+@pytest.mark.parametrize("order", ["start-first", "stop-first"])
+def test_an_update_of_a_site_loses_no_request(sites, order):
+    deploy("news", web=site("old", "news.test:8000", order))
+    eventually(lambda: sites.get("news.test"), "old /")
+    with no_request_lost(sites, "news.test") as posts:
+        deploy("news", web=site("new", "news.test:8000", order))
+        eventually(lambda: posts.answers["new"] and len(node1.tasks("news_web", "running")) == 1)
+    node1.skep("stack rm news")
+
+
+def test_a_websocket_lasts_until_the_old_task_stops(sites):
+    deploy("chat", web=site("old", "chat.test:8000"))
+    sites.wait_for("chat.test")
+    link = sites.websocket("chat.test")
+    node1.skep("service update -d --label-add skep.drain=15s chat_web")
+    node1.skep("service update -d --env-add NAME=new chat_web")
+    eventually(lambda: sorted(task["DesiredState"] for task in node1.tasks("chat_web", "running")), ["running", "shutdown"])
+    eventually(lambda: sites.get("chat.test"), "new /")
+    assert echoes(link)
+    eventually(lambda: echoes(link), False)
+    node1.skep("stack rm chat")
+
+
+def test_the_proxy_has_no_privilege_and_leads_nowhere_else(sites):
+    deploy("closed", {"internal": True}, web=site("closed", "closed.test:8000"))
+    proxy_address = json.loads(sites.wait_for("closed.test", "/request"))["from"][0]
+    for port in 8080, 8443:
+        node1.exec("closed_web.1", f"wget -O- {proxy_address}:{port}", fails="refused")
+    assert in_proxy("sysctl", "-n", "net.ipv4.ip_forward") == "0"
+    in_proxy("curl", "-sS", "-m2", "--noproxy", "*", images.REGISTRY, fails="Failed to connect|[Tt]ime")
+    status = node1.run("cat", f"/proc/{node1.running(PROXY)[0]['Status']['ContainerStatus']['PID']}/status")
+    assert re.findall(r"(?:Uid|CapBnd|NoNewPrivs):\t(\w+)", status) == ["99", "0" * 16, "1"]
+    node1.skep("stack rm closed")
+
+
+def test_a_site_on_a_full_network_stops_no_other_not_even_in_a_new_proxy(sites):
+    deploy("full", {"ipam": {"config": [{"subnet": "192.168.9.0/29"}]}}, web=site("full", "full.test:8000"))
+    sites.wait_for("full.test")
+    node1.skep("service scale -d full_web=5")
+    with no_request_lost(sites):
+        node1.skep("service update --force", PROXY)
+    eventually(lambda: node1.skep("status", check=False), Matching("can't apply a change: no address left in network full_default"))
+    node1.skep("service scale -d full_web=1")
+    sites.wait_for("full.test")
+    node1.skep("stack rm full")
+
+
+def test_settings_choose_another_image_and_other_entry_nodes(sites):
+    node1.docker("tag skep-system/haproxy:shipped mine:1")
+    node1.pipeline("docker save mine:1 | skep image push -i - mine:1")
+    with no_request_lost(sites):
+        node1.skep("https setup --image mistyped")
+        eventually(lambda: node1.skep("status", check=False), Matching("No such image: mistyped"))
+        node1.skep("https setup --image mine:1 --entry-nodes node.platform.os==linux")
+        eventually(lambda: [task["Spec"]["ContainerSpec"]["Image"][:6] for task in node1.tasks(PROXY, "running")], ["mine:1"] * 2)
+
+
+def test_the_sites_are_back_after_a_power_cut(sites):
+    node1.restart("crash")
+    eventually(lambda: node1.docker("ps -q -f", f"name={PROXY}"))
+    sites.wait_for("shop.test")
+
+
+def test_a_program_on_port_80_of_a_node_is_reported(sites):
+    node1.skep("stack rm shop")
+
+    def take_port():
+        with inside(node2.namespace), contextlib.suppress(OSError):
+            return socket.create_server(("", 80))
+
+    with eventually(take_port):
+        deploy("shop", web=site("web", "shop.test:8000"))
+        sites.wait_for("shop.test")
+        eventually(lambda: node1.skep("status", check=False), Matching("node2 doesn't serve port 80/tcp"))
