@@ -34,6 +34,8 @@ bench() {
     fetch_kernel_for "tests/bench/bench_$name.py"
     ! grep -q compare_with_swarm "tests/bench/bench_$name.py" || fetch_dockerd
     ! grep -q 'import Browser' "tests/bench/bench_$name.py" || install_missing "$browser_packages"
+    ! grep -qw wrk "tests/bench/bench_$name.py" || install_missing 'load over HTTPS: wrk'
+    ! grep -q '^import images' "tests/bench/bench_$name.py" || python3 tests/apps/base_layer.py
     [[ ! -d tests/bench/$name ]] || build "tests/bench/$name/all"
     as_root env PYTHONPATH=tests/nodes:tests/bench/scale /usr/bin/python3 "tests/bench/bench_$name.py" "$@"
   elif [[ -d tests/bench/$name ]]; then

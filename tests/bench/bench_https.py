@@ -1,0 +1,71 @@
+#!/usr/bin/env python3
+"""Requests a second through the proxy of skep.https, and through an HAProxy that is configured by hand.
+
+Both run the same program as a service with a published port, in front of the same two tasks of nginx. The hand-written
+configuration names those tasks' addresses, and reuses its connections to them without limit. wrk asks for a 1 KB page
+over 64 lasting TLS connections, and the proxies take turns.
+
+SPDX-License-Identifier: Apache-2.0
+"""
+import argparse
+import re
+import statistics
+import sys
+
+from harness import FROM_OUTSIDE, TREE, node1, run
+from measuring import isolate, machine, start_cluster
+from sites import Sites
+
+sys.path.append(str(TREE / "tests/apps"))
+import images
+
+NGINX = f'server {{ listen 80; access_log off; keepalive_requests 1000000; return 200 "{"x" * 1000}"; }}\n'
+BY_HAND = """global
+  maxconn 4000
+defaults
+  mode http
+  timeout connect 5s
+  timeout client 1m
+  timeout server 1m
+listen site
+  bind :8443 ssl crt /run/secrets/pem alpn h2,http/1.1
+  option forwardfor
+  http-request set-header X-Forwarded-Proto https
+  http-reuse always
+"""
+
+
+def start_proxies():
+    sites = Sites()
+    images.push("nginx", files={"/etc/nginx/conf.d/default.conf": NGINX})
+    node1.skep("network create -d overlay site")
+    node1.skep("service create --name site --replicas 2 --network site --label skep.https=site.test nginx")
+    sites.wait_for("site.test")
+    addresses = [task["NetworksAttachments"][0]["Addresses"][0].split("/")[0] for task in node1.running("site")]
+    node1.skep("config create cfg -", input=BY_HAND + "".join(f"  server {one} {one}:80\n" for one in addresses))
+    node1.skep("secret create pem -", input=node1.shell(f"cat {node1.folder}/run/secrets/*/shared/*.pem"))
+    node1.docker("tag skep-system/haproxy:shipped by-hand")
+    node1.skep("service create --name by-hand --network site -p 8443:8443 --config cfg --secret pem by-hand haproxy -W -db -f /cfg")
+    # wrk takes the name for TLS from its URL. The mount is in the namespace of isolate().
+    (node1.folder / "hosts").write_text(f"{node1.address} site.test\n")
+    run("mount", "--bind", node1.folder / "hosts", "/etc/hosts")
+
+
+def rate(port, seconds):
+    report = run(*FROM_OUTSIDE, "wrk", "-t1", "-c64", f"-d{seconds}", "--timeout=10", f"https://site.test:{port}/")
+    assert "Non-2xx" not in report and "Socket errors" not in report, report
+    return float(re.search(r"Requests/sec: *(\S+)", report)[1])
+
+
+parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+parser.add_argument("--rounds", type=int, default=9)
+parser.add_argument("--seconds", type=int, default=5, help="of each measurement")
+options = parser.parse_args()
+isolate()
+start_cluster(1)
+start_proxies()
+rounds = [(rate(443, options.seconds), rate(8443, options.seconds)) for _ in range(options.rounds)]
+print(machine())
+for name, rates in zip(("skep.https", "by hand"), zip(*rounds)):
+    print(f"{name:18} {statistics.median(rates):8.0f} requests a second ({min(rates):.0f}-{max(rates):.0f})")
+print(f"{'ratio (goal 0.9)':18} {statistics.median(ours / theirs for ours, theirs in rounds):8.2f}")
