@@ -10,7 +10,7 @@ import subprocess
 
 import pytest
 
-from harness import BUSYBOX, curl, eventually, node1, node2, node3
+from harness import BUSYBOX, DOCKER, FROM_OUTSIDE, SKEP, curl, eventually, node1, node2, node3, run
 
 pytestmark = pytest.mark.endurance
 
@@ -150,6 +150,39 @@ def test_what_docker_ignores_gets_a_note(project):
         assert note in said
     eventually(lambda: curl(f"{node3.address}:8080/who"), "me")
     curl(f"{node2.address}:8081/who", fails="connect")
+
+
+def test_a_folder_that_made_the_first_deploy_fail_can_be_refilled(project):
+    project.write("bin/run", "#!/bin/sh\nsleep 600\n")
+    project.service("app", "./bin:/app", command="/app/run", restart="no")
+    project.deploy(fails="the new stack was removed")
+    (project.folder / "bin/run").chmod(0o755)
+    assert "refill volume" in project.deploy("--refill bin")
+
+
+def test_from_another_machine_only_an_upload_needs_an_administrator(project, monkeypatch):
+    monkeypatch.setenv("DOCKER_CONFIG", str(project.folder / "docker"))
+    monkeypatch.chdir(project.folder)
+    node1.configure("api", 'listen = "0.0.0.0:2376"')
+    node1.restart()
+    node1.wait_for_managers(1)
+    for role in ("admin", "deploy"):
+        node1.skep(f"user add {role} --role {role} -o {role}.tar")
+        run(DOCKER, "context", "import", role, f"{role}.tar")
+
+    def deploy(role, *flags, **options):
+        return run(*FROM_OUTSIDE, SKEP, "--context", role, "stack", "deploy", *flags, project.name, stderr=subprocess.STDOUT, **options)
+
+    project.write("data/a", "1")
+    project.service("app", "./data:/data")
+    project.deploy("--dry-run")
+    deploy("deploy", fails="can't upload ./data.*needs the role admin")
+    deploy("admin")
+    project.write("data/a", "2")
+    said = deploy("deploy")
+    assert "./data has changed" in said and "WARNING" not in said
+    deploy("admin", "--refill", "data")
+    assert project.run("app", "cat /data/a") == ["2"]
 
 
 def test_a_crash_while_a_volume_is_filled_leaves_no_half(project):
