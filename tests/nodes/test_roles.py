@@ -178,3 +178,14 @@ def test_deploy_cannot_move_an_administrators_service_through_its_placement_grou
     deploy("service update -d --env-add A=1 behind")
     deploy(f"{CREATE} --name apart --label skep.group=own busybox")
     node.docker("service rm gate behind apart")
+
+
+def test_it_gets_no_other_services_network(node, deploy):
+    refusal = "another service's network needs the role admin"
+    node.skep(f"service create -d --name router --label skep.router=true {BUSYBOX} sleep 1d")
+    deploy(f"{CREATE} --label skep.network-of=router {BUSYBOX}", fails=refusal)
+    node.skep(f"service create -d --name sidecar --label skep.network-of=router {BUSYBOX} sleep 1d")
+    sidecar = node.container("sidecar")
+    deploy("service update -d --args true sidecar", fails=refusal)
+    deploy(f"exec {sidecar} true", fails=refusal)
+    deploy(f"run --network container:{sidecar} {BUSYBOX} true", fails=refusal)
