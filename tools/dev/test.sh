@@ -64,6 +64,7 @@ usual_tests() {
     fetch_firewalls ufw firewalld python3-firewall python3-nftables
     fetch_dockerd
     fetch_prometheus
+    python3 -B tests/apps/wordpress.py
     install_missing "$browser_packages"
     install_missing "$site_packages"
     install_missing "sanitizers: libclang-rt-$clang-dev llvm-$clang"
