@@ -5,7 +5,8 @@ which the node mounts. Detaching is a true fence: it shrinks that link's loop de
 Each node is a zone. A volume with the parameter `locked` needs the secret password=sesame.
 
 The file STORE/faults/METHOD makes a method misbehave. It holds "nothing", "hang", "garbage" or "crash". If
-ControllerUnpublishVolume does nothing, any number of nodes can attach a disk.
+ControllerUnpublishVolume does nothing, any number of nodes can attach a disk. The next call that finds the file
+STORE/faults/METHOD.late renames it to STORE/faults/NODE, and does its work only once that is gone.
 
 SPDX-License-Identifier: Apache-2.0
 """
@@ -189,6 +190,10 @@ class Plugin:
     NodeUnstageVolume = NodeUnpublishVolume
 
     def answer(self, method, data, context):
+        with contextlib.suppress(FileNotFoundError):
+            held = (self.store / f"faults/{method}.late").rename(self.store / "faults" / self.node)
+            while held.exists():
+                time.sleep(0.1)
         while self.fault(method) == "hang" and context.is_active():
             time.sleep(0.1)
         if self.fault(method) == "crash":

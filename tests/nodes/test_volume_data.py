@@ -96,20 +96,24 @@ def test_the_next_mount_of_a_cluster_volume_completes_or_undoes_a_restore(new_cl
         scale_to_zero(node, "db")
 
 
-def test_a_disk_that_a_late_mount_has_taken_returns_to_its_task(new_cluster):
+@pytest.mark.parametrize("method", ["Mount", "Unmount"])
+def test_a_disk_that_a_late_call_has_taken_returns_to_its_task(new_cluster, method):
     manager, worker = cluster = new_cluster(2)
     attached = with_disk_plugin(cluster) / "node"
-    (worker.folder / "disk/data.Mount").write_text("late")
+    (worker.folder / f"disk/data.{method}").write_text("late")
     calls = worker.folder / "disk/data.calls"
     manager.docker(f"node update --availability pause {manager.name}")
     serve(manager, "db", "--label skep.node-loss-grace=1s --mount volume-driver=disk,src=data,dst=/data")
-    eventually(lambda: calls.exists() and "Mount" in calls.read_text())
+    if method == "Unmount":
+        task_in("running", manager, "db")
+        manager.docker(f"node update --availability drain {worker.name}")
+    eventually(lambda: calls.exists() and method in calls.read_text())
     manager.docker(f"node update --availability active {manager.name}")
     manager.docker(f"node update --availability pause {worker.name}")
     worker.playground("cut")
     robbed = task_in("running", manager, "db")
-    (worker.folder / "disk/data.Mount").unlink()
-    eventually(attached.resolve, worker.folder / "disk")
+    (worker.folder / f"disk/data.{method}").unlink()
+    eventually(lambda: attached.resolve() != manager.folder / "disk")
     worker.playground("heal")
     eventually(attached.resolve, manager.folder / "disk")
     assert task_in("running", manager, "db")["ID"] != robbed["ID"]
