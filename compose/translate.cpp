@@ -30,7 +30,6 @@ constexpr std::pair<const char*, const char*> kRefusedKeys[] = {
     {"pre_stop", "have the entrypoint run it on SIGTERM"},
     {"provider", "run it outside the stack, and pass its address in the environment"},
     {"models", "run the model as a service, and pass its address in the environment"},
-    {"credential_spec", "it is for Windows, so remove it"},
     {"volume_driver", "give each volume its driver under the top-level key volumes"},
     {"use_api_socket", "bind /var/run/docker.sock"},
     {"runtime", "nodes use runc, so remove it"},
@@ -43,6 +42,7 @@ constexpr std::pair<std::string_view, const char*> kHints[] = {
     {"pull_policy pull_refresh_after", "a deploy looks tags up; see --resolve-image"},
     {"cpu_shares cpuset cpu_count cpu_percent", "use cpus"},
     {"external_links", "share a network with that service, and use its name"},
+    {"credential_spec", "it is for Windows"},
     {"develop", "it is for `docker compose watch`"},
 };
 
