@@ -34,6 +34,11 @@ constexpr std::string_view kOtherFileEndings =
     ".conf .cfg .cnf .ini .json .toml .xml .yaml .yml .env .sh .sql .py .js .php .pem .key .crt "
     ".txt .properties /Caddyfile";
 
+// The folders below /etc in which well-known images keep their state, such as keys.
+constexpr std::string_view kStateFolders =
+    "/etc/letsencrypt /etc/acme.sh /etc/traefik/acme /etc/gitlab /etc/gitlab-runner /etc/gitea "
+    "/etc/pihole /etc/wireguard /etc/openvpn";
+
 std::string extension_of(const std::string& path) {
   return path.substr(std::min(path.find_last_of("./"), path.size()));
 }
@@ -124,6 +129,8 @@ class RelativeBind {
     for (const Node& other : service_.node["volumes"]) {
       if (&other != &mount_ && other["target"].text == target_of(path)) return {};  // it is hidden
     }
+    // These names count even in a folder that is too large to be read here.
+    looks_like_data_ |= path.ends_with("/acme.json") || extension_of(path).starts_with(".sqlite");
     fits_ = fits_ && ++entries_ <= kFolderFilesMax;
     if (!fits_) return {};
     SKEP_TRY_ASSIGN(const Disk::Entry entry, stack_.disk.inspect(path));
@@ -138,7 +145,11 @@ class RelativeBind {
       looks_like_data_ |= is_among(extension_of(path), kDataEndings);
       return data.error().kind == ErrorKind::too_large ? Status() : fail(data.error());
     }
-    looks_like_data_ |= (data->empty() && is_file_) || data->starts_with("SQLite format");
+    // A text file that ends in .db is usually a DNS zone.
+    const bool is_database =
+        is_among(extension_of(path), kDataEndings) && data->find('\0') != data->npos;
+    looks_like_data_ |=
+        (is_file_ && (data->empty() || is_database)) || data->starts_with("SQLite format");
     // Send a file that looks confidential as a secret instead of a config, because the API lets
     // clients read a config's data.
     const bool is_secret = (entry.mode & 04) == 0 || in_private_folder_ ||
@@ -156,6 +167,7 @@ class RelativeBind {
     if (mount["read_only"]) return !mount["read_only"].is_true();
     if (looks_like_data_ || is_file_) return looks_like_data_;
     const std::string& target = mount["target"].text;
+    if (is_among(model::clean_path(target), kStateFolders)) return true;
     for (const Node& inner : service["volumes"]) {
       // The runtime can't create a mount point in a read-only copy from an image.
       if (!fits_ && inner["target"].text.starts_with(target + "/")) return true;

@@ -198,3 +198,16 @@ def test_a_crash_while_a_volume_is_filled_leaves_no_half(project):
     assert not (volume / "0").exists()
     node2.restart("crash")
     eventually(lambda: node1.docker("service logs --raw", f"{project.name}_app"), "5000")
+
+
+def test_state_from_one_machine_stays_writable(project):
+    """Bug: these became read-only copies, so that no certificate could be renewed."""
+    for name in ("acme.json", "traefik/acme.json", "certbot/a", "zone.db"):
+        project.write(name, "{}")
+    project.write("bolt.db", "\0")
+    project.service("app", "./acme.json:/acme.json", "./traefik:/etc/traefik", "./certbot:/etc/letsencrypt/",
+                    "./bolt.db:/bolt.db", "./zone.db:/zone.db")
+    said = project.deploy("--dry-run")
+    for name in ("acme.json", "traefik", "certbot", "bolt.db"):
+        assert f"./{name} is writable" in said
+    assert "./zone.db is sent as a read-only copy" in said
