@@ -12,6 +12,7 @@
 #include "cli/stack/image_files.hpp"
 #include "cli/stack/project_files.hpp"
 #include "core/model/stack.hpp"
+#include "core/rules/local_volumes.hpp"
 #include "core/rules/mounts.hpp"
 #include "sdk/os/fail.hpp"
 #include "sdk/os/files.hpp"
@@ -47,7 +48,14 @@ class ProjectFolder {
   Status examine(const Json& deployed) {
     SKEP_TRY_ASSIGN(version_, folder_version(upload_));
     name_ = folder_image_prefix(project_.name) + version_;
-    if (upload_.volume.empty()) return {};
+    return upload_.volume.empty() ? Status() : find_sites(deployed);
+  }
+
+  // Whether a node has the volume, or may have it. Requires: find_sites() has succeeded.
+  bool may_have_volume() const { return !sites_.empty() || !all_answered_; }
+
+  // The part of examine() that needs no files.
+  Status find_sites(const Json& deployed) {
     SKEP_TRY_ASSIGN(const std::set<std::string> nodes, find_users(deployed));
     for (const std::string& node : nodes) {
       const Result<VolumeSite> site = volume_on(daemon_, node, upload_.volume);
@@ -196,6 +204,61 @@ void name_folder_images(const std::map<std::string, std::string>& images, Json& 
   }
 }
 
+// Whether the deployed `spec` has a read-only copy of a project's files at `target`.
+Result<bool> has_copy_at(const Daemon& daemon, const Json& spec, const std::string& target) {
+  for (const Json& mount : array_at(spec, kMountsPointer)) {
+    if (text_at(mount, "/Target") == target)
+      return flag_at(mount, "/ReadOnly") && text_at(mount, "/Source").empty();
+  }
+  for (const Json& secret : array_at(spec, "/TaskTemplate/ContainerSpec/Secrets")) {
+    if (text_at(secret, "/File/Name") == target) return true;
+  }
+  for (const Json& use : array_at(spec, "/TaskTemplate/ContainerSpec/Configs")) {
+    if (text_at(use, "/File/Name") != target) continue;
+    SKEP_TRY_ASSIGN(const Json config, daemon.get("/configs/" + text_at(use, "/ConfigID")));
+    return text_at(config, "/Spec/Templating/Name").empty();  // an empty file is a template
+  }
+  return false;
+}
+
+// Refuses to replace the files of the deployed spec `before` with nothing. That would happen in
+// another checkout, which lacks the settings and keys that git ignores.
+Status check_missing_files(const Daemon& daemon, const compose::Node& service, const Json& before) {
+  for (const compose::Node& mount : service["volumes"]) {
+    const compose::Node& source = mount["source"];
+    if (!source.was_relative || ::access(source.text.c_str(), F_OK) == 0) continue;
+    SKEP_TRY_ASSIGN(const bool has_copy, has_copy_at(daemon, before, mount["target"].text));
+    if (has_copy)
+      return mount.at.refuse(source.text + " doesn't exist, so " + service.key +
+                             " would lose its copy; create it, or remove this mount");
+  }
+  return {};
+}
+
+// Leaves the mounts of filled volumes as they are in `before`, if their files aren't on this
+// computer. Otherwise the tasks would restart, and a file might turn into a folder.
+Status keep_filled_mounts(const Daemon& daemon, const compose::Project& project,
+                          const Json& deployed, const Json& before, Json& spec) {
+  for (const Json& old : array_at(before, kMountsPointer)) {
+    const compose::Upload absent{"", "", text_at(old, "/Source"), ""};
+    if (absent.volume.empty() || files_label_of(old).empty() ||
+        array_at(spec, kMountsPointer).empty())
+      continue;
+    for (Json& mount : spec[Json::json_pointer(kMountsPointer)]) {
+      const bool is_folder =
+          value_at(mount, "/VolumeOptions/Labels").contains(model::kStackFolderLabel);
+      if (!is_folder || text_at(mount, "/Source") != absent.volume ||
+          !files_label_of(mount).empty())
+        continue;
+      ProjectFolder folder(daemon, project, absent);
+      SKEP_TRY(folder.find_sites(deployed));
+      // A user who has removed the volume too wants to start empty.
+      if (folder.may_have_volume()) mount["VolumeOptions"] = value_at(old, "/VolumeOptions");
+    }
+  }
+  return {};
+}
+
 }  // namespace
 
 Status send_folders(const Daemon& daemon, const compose::Project& project,
@@ -214,10 +277,19 @@ Status send_folders(const Daemon& daemon, const compose::Project& project,
                       given + "'");
     folders.at(upload->shown).refills = true;
   }
-  if (folders.empty()) return {};
   SKEP_TRY_ASSIGN(const std::string filter,
                   filters_value({std::string("label=") + model::kStackLabel + "=" + project.name}));
   SKEP_TRY_ASSIGN(const Json deployed, daemon.get("/services?filters=" + filter));
+  auto written = project.tree["services"].begin();  // in the same order as the specs
+  for (Json& spec : services) {
+    for (const Json& service : deployed) {
+      const Json& before = value_at(service, "/Spec");
+      if (text_at(before, "/Name") != text_at(spec, "/Name")) continue;
+      SKEP_TRY(check_missing_files(daemon, *written, before));
+      SKEP_TRY(keep_filled_mounts(daemon, project, deployed, before, spec));
+    }
+    ++written;
+  }
   for (auto& [shown, folder] : folders) SKEP_TRY(folder.examine(deployed));
   std::map<std::string, std::string> images;
   for (auto& [shown, folder] : folders) {

@@ -211,3 +211,19 @@ def test_state_from_one_machine_stays_writable(project):
     for name in ("acme.json", "traefik", "certbot", "bolt.db"):
         assert f"./{name} is writable" in said
     assert "./zone.db is sent as a read-only copy" in said
+
+
+def test_a_checkout_that_lacks_files_takes_nothing_away(project):
+    """Bugs: settings were replaced with an empty file, tasks restarted, and a file became a folder."""
+    for name in ("app.conf", ".env.live", "certs/a", "data/a", "state"):
+        project.write(name, "1")
+    project.service("app", "./app.conf:/app.conf", "./.env.live:/env:ro", "./certs:/certs/:ro", "./data:/data",
+                    "./state:/state:rw", "./never.conf:/never.conf:ro")
+    project.deploy()
+    for name in ("app.conf", ".env.live", "certs"):
+        hidden = (project.folder / name).rename(project.folder / "hidden")
+        project.deploy(fails=f"{name} doesn't exist, so app would lose its copy")
+        hidden.rename(project.folder / name)
+    for name in ("data", "state"):
+        (project.folder / name).rename(project.folder / f"old-{name}")
+    assert "Nothing to change" in project.deploy()
