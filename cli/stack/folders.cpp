@@ -86,7 +86,7 @@ class ProjectFolder {
           stderr);
     if ((differs_ || !all_answered_) && !refills && deployed_image_) return *deployed_image_;
     if (Result<std::string> known = stored_image(); !known || *known != name_) return known;
-    say("upload " + upload_.shown);
+    say("upload " + upload_.shown + " as a stored image, which isn't encrypted");
     if (options.dry_run) return name_;
     if (const Status pushed = push(); !pushed)
       return fail(pushed.error().within("can't upload " + upload_.shown));

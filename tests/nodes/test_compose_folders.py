@@ -64,7 +64,8 @@ def test_a_folder_is_filled_once_and_overwritten_only_on_request(project):
     (project.folder / "dags/link").symlink_to("süb/a")
     project.service("reader", "./dags:/dags:ro")
     project.service("writer", "./dags:/dags", "./logs:/logs", on=None, user="nobody", depends_on=["reader"])
-    assert "upload ./dags" in project.deploy("--dry-run") and node1.get("/skep/v1/images") == []
+    assert "upload ./dags as a stored image, which isn't encrypted" in project.deploy("--dry-run")
+    assert node1.get("/skep/v1/images") == []
     project.deploy()
     project.run("writer", "echo 2 >>/dags/link && touch /dags/new /logs/new")
     assert project.run("reader", "cat /dags/süb/a") == ["12"]
