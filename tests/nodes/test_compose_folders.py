@@ -228,3 +228,11 @@ def test_a_checkout_that_lacks_files_takes_nothing_away(project):
     for name in ("data", "state"):
         (project.folder / name).rename(project.folder / f"old-{name}")
     assert "Nothing to change" in project.deploy()
+
+
+def test_files_go_to_the_user_in_puid(project):
+    """Bug: they stayed root's, so a program that gives up root couldn't write to them."""
+    project.write("media/a", "1")
+    project.service("app", "./media:/media", environment=["PUID=1000", "PGID=100"])
+    project.deploy()
+    assert project.run("app", "stat -c %u:%g /media /media/a") == ["1000:100\n1000:100"]

@@ -10,6 +10,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include <algorithm>
 
+#include "core/base/text.hpp"
 #include "core/rules/local_volumes.hpp"
 #include "core/rules/mounts.hpp"
 #include "daemon/agent/lifecycle/steps.hpp"
@@ -101,6 +102,18 @@ class FillStep final : public ContainerStep {
   }
 };
 
+// The UID:GID as which the program works, in a container that starts as `user`. Many images, such
+// as those of linuxserver.io, start as root, and then become the user in PUID and PGID.
+std::string working_user(const std::string& user, const model::ContainerSpec& spec) {
+  if (!user.empty() && !user.starts_with("0:")) return user;
+  std::optional<uint32_t> uid, gid;
+  for (const std::string_view variable : spec.env) {
+    if (variable.starts_with("PUID=")) uid = model::parse_number<uint32_t>(variable.substr(5));
+    if (variable.starts_with("PGID=")) gid = model::parse_number<uint32_t>(variable.substr(5));
+  }
+  return std::to_string(uid.value_or(0)) + ":" + std::to_string(gid.value_or(0));
+}
+
 class OwnerStep final : public ContainerStep {
  public:
   using ContainerStep::ContainerStep;
@@ -117,10 +130,11 @@ class OwnerStep final : public ContainerStep {
       if (!writes && !is_own_copy) continue;
       SKEP_CO_TRY_ASSIGN(const drivers::ContainerState state,
                          co_await node.runtime.inspect(container_.config.id));
-      if (state.user.empty() || state.user.starts_with("0:")) break;
+      const std::string user = working_user(state.user, container_.config.spec.container);
+      if (user.starts_with("0:")) break;
       const async::NameLocks::Guard lock = co_await node.filling.hold(prepared->volume);
       const Result<archiver::Head> done =
-          co_await ask_archiver(node, "chown", prepared->source, state.user, archiver::Kind::done);
+          co_await ask_archiver(node, "chown", prepared->source, user, archiver::Kind::done);
       if (!done) co_return fail(done.error().within("setting the owner of " + mount.target));
     }
     co_return Status();
