@@ -236,3 +236,20 @@ def test_files_go_to_the_user_in_puid(project):
     project.service("app", "./media:/media", environment=["PUID=1000", "PGID=100"])
     project.deploy()
     assert project.run("app", "stat -c %u:%g /media /media/a") == ["1000:100\n1000:100"]
+
+
+def test_a_server_that_was_made_to_exit_with_0_starts_again(project):
+    """Bug: without a restart key, it was taken for a one-off task that is done."""
+    project.service("stopped", command="sh -c 'trap \"exit 0\" TERM; sleep 600 & wait'", stop_signal="TERM")
+    project.service("starved", command="sh -c 'until [ -e /go ]; do sleep 0.2; done; tail /dev/zero; exit 0'",
+                    mem_limit="16m", memswap_limit="16m")
+    project.deploy()
+
+    def containers(service):
+        return {task["Status"]["ContainerStatus"]["ContainerID"] for task in node1.running(f"{project.name}_{service}")}
+
+    first = {service: containers(service) for service in project.services}
+    node2.docker("stop", *first["stopped"])
+    node2.docker("exec -d", *first["starved"], "touch", "/go")
+    eventually(lambda: all(containers(service) - old for service, old in first.items()))
+    assert "a process was killed" in node1.skep("service ps --no-trunc", f"{project.name}_starved")

@@ -58,6 +58,11 @@ tl::unexpected<Error> no_such_exec(std::string_view id) {
   return fail(ErrorKind::not_found, "No such exec instance: " + std::string(id));
 }
 
+// Whether this is a task with the label skep.written-for=machine, which task_container() reads.
+bool is_for_one_machine(const ContainerConfig& config) {
+  return config.start_time == health::StartTime::unlimited;
+}
+
 class NodeContainers final : public Containers {
  public:
   explicit NodeContainers(NodeContext& node) : node_(node) {
@@ -81,7 +86,17 @@ class NodeContainers final : public Containers {
         grace ? std::chrono::duration_cast<std::chrono::milliseconds>(*grace).count()
               : stop_grace_ms(row->spec);
     node_.table.publish(*row, "kill", {{"signal", signal.empty() ? "SIGTERM" : signal}});
-    SKEP_CO_TRY(co_await node_.runtime.stop(row->id, signal, grace_ms));
+    // Most servers exit with 0 on their stop signal. A service that was written for one machine
+    // would then be done for good, since `docker start` can't start a task again.
+    const auto note_failure = [&](const char* reason) {
+      const auto owner = node_.owned.find(row->id);
+      if (owner != node_.owned.end() && is_for_one_machine(owner->second->config()))
+        owner->second->note_failure(reason);
+    };
+    note_failure("a user has stopped its container");
+    const Status stopped = co_await node_.runtime.stop(row->id, signal, grace_ms);
+    if (!stopped) note_failure("");
+    SKEP_CO_TRY(stopped);
     node_.table.publish(*row, "stop", {});
     co_return true;
   }

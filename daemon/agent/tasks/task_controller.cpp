@@ -8,6 +8,7 @@
 #include <boost/asio/experimental/awaitable_operators.hpp>
 #include <utility>
 
+#include "core/model/stack.hpp"
 #include "core/rules/https_label.hpp"
 #include "core/rules/local_volumes.hpp"
 #include "core/rules/network_attachments.hpp"
@@ -611,13 +612,20 @@ void TaskController::note_exit_code() {
 void TaskController::end_by_exit() {
   interrupt_sidecars();
   note_exit_code();
-  const std::string error = exit_error(*container_.exit());
+  std::string error = exit_error(*container_.exit());
+  // A start script or a supervisor may exit with 0 after the kernel has killed its server.
+  const std::optional<model::RestartPolicy>& restart = stored_.assigned.spec->restart;
+  if (error.empty() && container_.exit()->oom_killed && restart &&
+      restart->condition == model::RestartCondition::on_failure &&
+      model::label_value(stored_.assigned.service_labels, model::kWrittenForLabel) == "machine")
+    error = "a process was killed for lack of memory";
   if (error.empty()) {
     advance(TaskState::complete, "finished", "");
   } else {
     const ProcessExit ended = *container_.exit();
     if (!ended.vanished && ended.failure.empty() && ended.lost.empty())
-      stored_.status.causes = {.exit_code = true, .out_of_memory = ended.oom_killed};
+      stored_.status.causes = {.exit_code = ended.exit_code != 0,
+                               .out_of_memory = ended.oom_killed};
     advance(TaskState::failed, stored_.status.message, error);
   }
 }
