@@ -65,8 +65,17 @@ class Grouping {
   void join_host_network() {
     std::set<std::string> callers, members;
     for (const Node& service : services_) {
+      const Node& owner = network_owner(stack_, service);
+      const bool is_caller = owner["network_mode"].text == "host";
+      // A sidecar of a service on the host network is put on that network too, so its spec doesn't
+      // name that service.
+      if (is_caller && &owner != &service && !runs_on_every_node(owner) &&
+          !runs_on_every_node(service)) {
+        callers.insert(service.key);
+        members.insert(service.key);
+        members.insert(owner.key);
+      }
       if (!is_for_one_machine(service)) continue;
-      const bool is_caller = service["network_mode"].text == "host";
       if (is_caller) callers.insert(service.key);
       if (is_caller || std::ranges::any_of(service["ports"], [](const Node& port) {
             return port["host_ip"].text.starts_with("127.") || port["mode"].text == "host";
