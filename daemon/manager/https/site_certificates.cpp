@@ -133,8 +133,10 @@ asio::awaitable<Result<std::string>> SiteCertificates::order(Alive alive, AcmeJo
     SKEP_TRY_ASSIGN(*pem, order_certificate(*begun));
     return {};
   };
-  SKEP_CO_TRY(co_await threads_->run(issue));
-  co_return *pem;
+  const Status issued = co_await threads_->run(issue);
+  if (issued) co_return *pem;
+  base::log_warning("https", "the order for " + job.host + " failed: " + issued.error().message);
+  co_return fail(issued.error());
 }
 
 }  // namespace skep::manager
