@@ -24,7 +24,7 @@ constexpr char kOpenToRead[] = R"(
   GET:/skep/v1/volume-nodes POST:/skep/v1/ui/links POST:/skep/v1/ui/logout POST:/skep/v1/ui/tickets
   POST:/skep/v1/ui/connections
   GET:/secrets GET:/secrets/{id} GET:/plugins GET:/plugins/{name...}/json GET:/skep/v1/plugins
-  GET:/skep/v1/images GET:/skep/v1/logs GET:/skep/v1/stats GET:/skep/v1/stats/node
+  GET:/skep/v1/images GET:/skep/v1/https GET:/skep/v1/logs GET:/skep/v1/stats GET:/skep/v1/stats/node
   GET:/skep/v1/stats/history GET:/skep/v1/stats/history/node GET:/metrics GET:/metrics/cadvisor
 )";
 constexpr char kOpenToDeploy[] = R"(
