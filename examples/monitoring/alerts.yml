@@ -94,3 +94,10 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} hasn't renewed its certificate. Does it reach a manager?"
+
+      - alert: SkepHttpsTrouble
+        expr: max by (name) (skep_https_trouble) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "The site {{ $labels.name }} has trouble with its certificate or the proxy. `skep https ls` says why."
