@@ -1,0 +1,128 @@
+"""Certificates for the label skep.https: from pebble, from the private CA, and imported. tests/script/https has the rules.
+
+SPDX-License-Identifier: Apache-2.0
+"""
+import os
+import pathlib
+
+import pytest
+
+import pages
+from acme import DIRECTORY, OUTSIDE, Pebble, create_site, listed, point, self_signed, served
+from harness import BIN, FROM_OUTSIDE, Matching, after, background, curl, eventually, needs, node1, node2, node3, run
+
+pytestmark = [pytest.mark.cluster(3), pytest.mark.endurance, needs("pebble", "uacme")]
+
+
+@pytest.fixture(scope="module")
+def ca(marked_cluster, tmp_path_factory):
+    node1.promote(node2, node3)
+    node1.skep("network create -d overlay sites")
+    with Pebble(tmp_path_factory.mktemp("ca"), node2) as pebble:
+        yield pebble
+
+
+def wait_for_trouble(name, pattern):
+    eventually(lambda: listed(node1, name)["Trouble"], Matching(pattern), within_s=90)
+
+
+def test_the_guide_is_followed(ca, tmp_path):
+    for name in "shop.example.com", "example.com":
+        point(name, node2.address)
+    (tmp_path / "root.pem").write_text(ca.root)
+    (tmp_path / ".curlrc").write_text(f'connect-to "::{node3.address}:"\ncacert root.pem\n')
+    self_signed(tmp_path / "wildcard", "DNS:*.example.com")
+    environment = {"PATH": f"{BIN}:{os.environ['PATH']}", "DOCKER_HOST": node3.host, "HOME": tmp_path}
+    with pages.Shell(*FROM_OUTSIDE, cwd=tmp_path, env=environment) as shell:
+        def follow(*headings):
+            for heading in headings:
+                shell.follow(pages.read("guides/https.md", heading), {"--agree-tos": f"--agree-tos {ca.flags}"})
+        follow("Set the account", "Label the service", "Add names and paths", "Find out why a name has no certificate")
+        follow("Serve a private name", "Use your own certificate")
+    assert ca.orders() == len(ca.issued()) == 2
+    node1.skep("stack rm shop")
+
+
+@after(test_the_guide_is_followed)
+def test_a_site_that_comes_back_has_its_old_certificate(ca):
+    before = ca.orders()
+    create_site(node1, "shop", "shop.example.com")
+    assert served("shop.example.com", ca.root) == ca.issued()[0] and ca.orders() == before
+    assert node1.skep("status", check=False) == Matching(r"^https +ok +shop.example.com until 2")
+    assert node1.leader().api.text("/metrics") == Matching(r'expiry_timestamp_seconds\{name="shop.example.com"\} [1-9]')
+    assert "PRIVATE KEY" not in node1.api.text("/skep/v1/https") + node1.api.text("/swarm")
+
+
+@after(test_the_guide_is_followed)
+def test_a_name_that_points_elsewhere_is_ordered_once_it_is_corrected(ca, tmp_path):
+    before = ca.orders()
+    point("moved.test", OUTSIDE)
+    with background(*FROM_OUTSIDE, "busybox", "httpd", "-f", "-h", tmp_path):
+        eventually(lambda: curl(OUTSIDE))
+        create_site(node1, "moved", "moved.test")
+        wait_for_trouble("moved.test", f"points to {OUTSIDE}, where another server answers")
+        assert node1.skep("status", check=False) == Matching("^https +warning +moved.test has no certificate: the name points")
+        assert ca.orders() == before
+        point("moved.test", node3.address)
+    served("moved.test", ca.root)
+
+
+@after(test_the_guide_is_followed)
+def test_a_name_that_only_the_ca_can_reach_gets_its_certificate(ca):
+    point("nat.test", "192.0.2.1")
+    create_site(node1, "nat", "nat.test")
+    served("nat.test", ca.root)
+
+
+@after(test_the_guide_is_followed)
+def test_an_order_that_the_ca_refuses_waits_with_the_reason(ca):
+    before = ca.orders()
+    point("closed.test", node2.address)
+    curl("127.0.0.1:8055/add-a", "-d", f'{{"host": "closed.test", "addresses": ["{OUTSIDE}"]}}')  # only for the CA
+    create_site(node1, "closed", "closed.test")
+    wait_for_trouble("closed.test", "^the CA says: .*connection refused; the next order is in 1 min")
+    assert ca.orders() == before + 1 and "the order for closed.test failed" in node1.leader().log.read_text()
+    node1.skep("service rm closed")
+
+
+@after(test_a_site_that_comes_back_has_its_old_certificate)
+def test_a_ca_that_is_down_or_limits_us_is_reported_and_sites_go_on(ca, tmp_path):
+    old = served("shop.example.com", ca.root)
+    node1.skep("https setup --agree-tos", *ca.flags.replace("14000", "14001").split())
+    wait_for_trouble("shop.example.com", "^the leader can't reach the CA: Could")
+    (tmp_path / "dir").write_text("HTTP/1.0 429 Limit\r\nContent-Type: application/problem+json\r\nContent-Length: 70\r\n\r\n" +
+                                  '{"type":"urn:ietf:params:acme:error:rateLimited","detail":"too many"}'.ljust(70))
+    with background(*FROM_OUTSIDE, *"openssl s_server -HTTP -port 14001 -cert".split(), ca.tls[0], "-key", ca.tls[1], cwd=tmp_path):
+        wait_for_trouble("shop.example.com", "^the CA says: too many")
+    node1.skep(f"https setup --agree-tos {ca.flags}")
+    assert listed(node1, "shop.example.com")["Trouble"] == "" and served("shop.example.com", ca.root) == old
+
+
+@after(test_the_guide_is_followed)
+def test_bad_input_is_refused(ca, tmp_path):
+    good, weak = self_signed(tmp_path / "good", "DNS:own.test"), self_signed(tmp_path / "weak", "DNS:own.test", "rsa:1024")
+    node2.skep("https import", good[0], fails="needs a certificate and its key")
+    node2.skep("https import", good[0], weak[1], fails="doesn't belong")
+    node2.skep("https import", *weak, fails="too weak")
+    node2.skep("https import", *ca.tls, fails="has no host")
+    node2.skep(f"https setup --directory {DIRECTORY}2", fails="needs --agree-tos")
+    node2.skep("https setup --email '--hook=x@y'", fails="isn't an email address")
+    node2.skep("https setup --entry-nodes edge", fails="edge")
+    node2.skep("https setup --directory-ca", good[1], fails="can't read the certificates")
+    for body in b"[", b"[]", b"null", {"Email": 1}, {"Mail": "a@b"}:
+        assert node2.api.call("POST", "/skep/v1/https/settings", body)[0] == 400
+    create_site(node2, "bad", "a.test\n  server x 10.0.0.1:22", fails="doesn't begin with a host name")
+    node2.skep("https import", *good)
+    create_site(node2, "own", "own.test")
+    served("own.test", pathlib.Path(good[0]).read_text())
+    run("grep", "-rqF", pathlib.Path(good[1]).read_text().splitlines()[2], node2.folder / "data", status=1)
+
+
+@after(test_a_site_that_comes_back_has_its_old_certificate)
+def test_a_leader_that_is_killed_in_an_order_costs_no_second_certificate(ca):
+    old, orders, issued = served("shop.example.com", ca.root), ca.orders(), ca.issued()
+    with ca.killing_in_next_order(node1.leader()):
+        node1.skep("https renew shop.example.com")
+    assert ca.orders() == orders + 1
+    new = served("shop.example.com", ca.root, other_than=old, within_s=120)
+    assert ca.issued() == [*issued, new] and ca.orders() == orders + 2
