@@ -13,6 +13,7 @@ namespace skep::async {
 namespace {
 
 constexpr std::chrono::milliseconds kDiskPatience{100};  // far below a heartbeat's deadline
+constexpr std::chrono::milliseconds kDiskWaitPerSecondMax{200};
 constexpr std::chrono::milliseconds kDiskPollPause{20};
 constexpr std::chrono::seconds kDiskHangsAfter{5};
 constexpr size_t kDiskJobsMax = 10'000;  // each holds a row of a few kilobytes
@@ -30,6 +31,18 @@ boost::asio::awaitable<Status> result_of(std::shared_future<Status> late, Status
 
 }  // namespace
 
+bool DiskQueue::ends_in_time() {
+  const base::MonoTime now = base::mono_time();
+  if (now - second_began_ >= std::chrono::seconds(1)) {
+    second_began_ = now;
+    waited_ = {};
+  }
+  if (waited_ >= kDiskWaitPerSecondMax) return false;
+  const bool ended = late_.wait_for(kDiskPatience) == std::future_status::ready;
+  waited_ += base::mono_time() - now;
+  return ended;
+}
+
 Status DiskQueue::submit(Job job) {
   if (unfinished_ >= kDiskJobsMax)
     return fail(ErrorKind::unavailable, "too many writes are waiting for the disk");
@@ -43,8 +56,7 @@ Status DiskQueue::submit(Job job) {
     --unfinished_;
     result->set_value(std::move(done));
   });
-  if (!was_behind && late_.wait_for(kDiskPatience) == std::future_status::ready)
-    return std::exchange(late_, {}).get();
+  if (!was_behind && ends_in_time()) return std::exchange(late_, {}).get();
   boost::asio::post(thread_, [late = late_] {
     if (!late.get()) base::log_warning("node", late.get().error().message);
   });

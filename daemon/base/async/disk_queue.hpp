@@ -3,6 +3,7 @@
 //
 // Such an operation usually takes microseconds, so the loop waits briefly for its result. If the
 // result is late, the queue is *behind*: until it has caught up, jobs are added without waiting.
+// The waits of one second are limited too, because many jobs that are just in time would add up.
 // Code that may act only after a job has succeeded must therefore await run() or confirm().
 //
 // A job may outlive its caller, so it captures by value. Call all methods on the loop.
@@ -47,7 +48,11 @@ class DiskQueue {
   bool hangs() const;
 
  private:
+  bool ends_in_time();  // blocks briefly for the latest job
+
   std::shared_future<Status> late_;  // of the latest job; invalid if that was on time
+  base::MonoTime second_began_;
+  std::chrono::nanoseconds waited_{};  // by the loop, since `second_began_`
   std::atomic<size_t> unfinished_ = 0;
   std::atomic<base::MonoTime> job_began_{};
   boost::asio::thread_pool thread_{1};

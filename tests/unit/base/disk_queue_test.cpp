@@ -31,4 +31,17 @@ TEST_CASE("each caller gets the result of its own job after the disk has hung") 
   CHECK_FALSE(disk.is_behind());
 }
 
+// Regression: on a slow SD card, a burst of writes stalled the loop for longer than a lease.
+TEST_CASE("the loop doesn't wait for a long series of jobs that are each just in time") {
+  std::promise<void> burst_ends;
+  DiskQueue disk;
+  const DiskQueue::Job slow = [ended = burst_ends.get_future().share()] {
+    ended.wait_for(std::chrono::milliseconds(30));
+    return Status();
+  };
+  for (int i = 0; i < 100; ++i) CHECK(disk.submit(slow));
+  CHECK(disk.is_behind());
+  burst_ends.set_value();
+}
+
 }  // namespace skep::async
