@@ -43,17 +43,28 @@ class VolumeTable {
   }
   bool is_locked(const std::string& name) const { return locks_.is_held(name); }
 
-  // Persists the row and updates it in memory. If the write fails, nothing changes. Use it before
-  // an action that needs the row. Requires: the caller holds the volume's lock.
+  // Persists the row. Use it before an action that needs the row. The row in memory changes at once,
+  // so that nobody acts on the old one while the disk is slow, and changes back if the write fails.
+  // Requires: the caller holds the volume's lock.
   asio::awaitable<Status> commit(StoredVolume row) {
-    SKEP_CO_TRY(co_await db_.disk().confirm(db_.put(row)));
-    remember(std::move(row));
-    co_return Status();
+    std::optional<StoredVolume> before;
+    if (find(row.name)) before = at(row.name);
+    const Status kept = keep(row);
+    if (!kept) co_return kept;
+    const Status written = co_await db_.disk().confirm(kept);
+    if (written) co_return written;
+    unwritten_.erase(row.name);
+    if (before) correct(*before);
+    if (!before) rows_.erase(row.name);
+    co_return written;
   }
   // Like commit(), but doesn't wait for a slow disk. Use it to record what has already happened.
   Status keep(StoredVolume row) {
     SKEP_TRY(db_.put(row));
-    remember(std::move(row));
+    const std::string name = row.name;
+    unwritten_.erase(name);
+    rows_.insert_or_assign(name, std::move(row));
+    if (on_kept) on_kept(name);
     return {};
   }
   // Stores the row. Unlike keep(), updates it in memory even if the database write fails;
@@ -81,13 +92,6 @@ class VolumeTable {
   std::function<void(const std::string& name)> on_kept;  // called after each write of a row
 
  private:
-  void remember(StoredVolume row) {
-    const std::string name = row.name;
-    unwritten_.erase(name);
-    rows_.insert_or_assign(name, std::move(row));
-    if (on_kept) on_kept(name);
-  }
-
   AgentDb& db_;
   async::BlockingWork& disk_;
   async::NameLocks locks_;

@@ -1,7 +1,10 @@
 // A node's part in cluster volumes. The test plays the managers, and edits the rows by hand.
 // SPDX-License-Identifier: Apache-2.0
+#include <boost/asio/co_spawn.hpp>
+#include <boost/asio/detached.hpp>
 #include <catch2/catch.hpp>
 
+#include "daemon/agent/volumes/volume_table.hpp"
 #include "tests/unit/agent/volumes_world.hpp"
 
 namespace skep::agent::test {
@@ -161,6 +164,30 @@ TEST_CASE_METHOD(GrantedTask, "a node that leaves flushes its volumes only if it
   world.agent->set_managed(managed);
   REQUIRE(world.run(world.agent->remove_all(std::chrono::seconds(10))));
   CHECK(world.nfs.steps.back() == (managed ? VolumeAction::unstage : VolumeAction::discard));
+}
+
+// Regression: the volume looked unused meanwhile, and a repeated write of the old row came last.
+TEST_CASE("a volume's new holder counts while its row waits for the disk") {
+  World world;
+  const auto db = AgentDb::open(world.folder + "/agent.db").value();
+  async::BlockingWork work;
+  VolumeTable table(world.loop.get_executor(), *db, work);
+  std::promise<void> answers;
+  REQUIRE(db->disk().submit([answered = answers.get_future().share()] {
+    answered.wait();
+    return Status();
+  }));
+  StoredVolume row{"data", "nfs"};
+  table.correct(row);
+  row.holders = {"new"};
+  asio::io_context loop;
+  asio::co_spawn(loop, table.commit(row), asio::detached);
+  loop.poll();
+  CHECK(table.at("data").holders == row.holders);
+  table.retry_writes();
+  answers.set_value();
+  loop.run();
+  CHECK(db->volumes().value().at(0).holders == row.holders);
 }
 
 }  // namespace skep::agent::test
