@@ -6,8 +6,11 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/volumes/cluster_volumes.hpp"
 
+#include <boost/asio/this_coro.hpp>
+
 #include "daemon/agent/errors.hpp"
 #include "daemon/agent/identity_text.hpp"
+#include "daemon/agent/volumes/path_probes.hpp"
 #include "daemon/base/async/sleep.hpp"
 
 namespace skep::agent {
@@ -28,6 +31,18 @@ constexpr std::chrono::seconds kCallReportPause{1};  // between two attempts to 
 // Whether the driver's mount or unmount may take the disk away from another node.
 bool preempts(const model::ClusterDriver& driver) {
   return driver.single_node && !driver.attaches && driver.fence == model::VolumeFence::volume;
+}
+
+// Writes the volume's cached data to its disk, which `discard` doesn't promise. If another node has
+// taken the disk, the writes fail and harm nobody.
+asio::awaitable<void> flush_volume(StoredVolume volume) {
+  constexpr std::chrono::seconds kFlushWaitMax{60};
+  if (volume.path.empty()) co_return;  // no container has used it
+  const asio::any_io_executor loop = co_await asio::this_coro::executor;
+  PathProbes probes(loop, kFlushWaitMax);
+  const Result<PathKind> done = co_await probes.kind_of(volume.path, PathQuestion::flush);
+  if (!done)
+    base::log_warning("agent", "can't flush volume " + volume.name + ": " + done.error().message);
 }
 
 bool only_removes(VolumeAction action) {
@@ -127,6 +142,7 @@ asio::awaitable<Result<model::VolumeReport>> ClusterVolumes::call_driver(
     if (confirmed) co_return co_await call_and_confirm(driver, volume, step);
     if (step.node) co_return fail(confirmed.error());
     // The node is shutting down or leaving, and can't wait. The next mount takes the disk anyway.
+    co_await flush_volume(table_.at(volume.spec.name));
     step.action = VolumeAction::discard;
   }
   co_return co_await driver.named.driver->perform(volume, step);

@@ -56,6 +56,10 @@ constexpr uint32_t kSharedFileSystems[] = {NFS_SUPER_MAGIC,  CIFS_SUPER_MAGIC, S
       if (type == static_cast<uint32_t>(system.f_type)) syscall(SYS_exit_group, kShared);
     }
   }
+  if (question == PathQuestion::flush) {
+    const long folder = syscall(SYS_openat, AT_FDCWD, path, O_RDONLY | O_DIRECTORY);
+    if (folder < 0 || syscall(SYS_syncfs, folder) != 0) syscall(SYS_exit_group, errno);
+  }
   struct statx about {};
   // FORCE_SYNC bypasses the kernel's cache, which would hide that the file server has died.
   const long missed = syscall(SYS_statx, AT_FDCWD, path, AT_STATX_FORCE_SYNC, STATX_TYPE, &about);

@@ -29,7 +29,8 @@ namespace skep::agent {
 // `shared` is anything on a file system that several machines may mount.
 enum class PathKind { missing, folder, other, disconnected, shared };
 // `sharing` also checks for PathKind::shared, which costs a second request to the file server.
-enum class PathQuestion { kind, sharing };
+// `flush` first writes the cached data of the path's file system to its storage.
+enum class PathQuestion { kind, sharing, flush };
 
 class PathProbes {
  public:

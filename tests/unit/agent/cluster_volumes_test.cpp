@@ -1,10 +1,16 @@
 // A node's part in cluster volumes. The test plays the managers, and edits the rows by hand.
 // SPDX-License-Identifier: Apache-2.0
+#include <sys/inotify.h>
+#include <unistd.h>
+
+#include <array>
 #include <boost/asio/co_spawn.hpp>
 #include <boost/asio/detached.hpp>
 #include <catch2/catch.hpp>
+#include <filesystem>
 
 #include "daemon/agent/volumes/volume_table.hpp"
+#include "sdk/os/descriptor.hpp"
 #include "tests/unit/agent/volumes_world.hpp"
 
 namespace skep::agent::test {
@@ -164,6 +170,20 @@ TEST_CASE_METHOD(GrantedTask, "a node that leaves flushes its volumes only if it
   world.agent->set_managed(managed);
   REQUIRE(world.run(world.agent->remove_all(std::chrono::seconds(10))));
   CHECK(world.nfs.steps.back() == (managed ? VolumeAction::unstage : VolumeAction::discard));
+}
+
+// Regression: a lazy unmount flushes nothing while another mount namespace has the file system.
+TEST_CASE("a volume is flushed if it is discarded only for lack of the leader's permission") {
+  GrantedTask one(model::VolumeFence::volume);
+  one.start();
+  const std::string path = volumes(one.world).find("data").value().path;
+  std::filesystem::create_directories(path);
+  const Descriptor opens(inotify_init1(IN_NONBLOCK | IN_CLOEXEC));
+  REQUIRE(inotify_add_watch(opens.get(), path.c_str(), IN_OPEN) >= 0);  // syncfs() has no event
+  REQUIRE(one.world.run(one.world.agent->remove_all(std::chrono::seconds(10))));
+  CHECK(one.world.nfs.steps.back() == VolumeAction::discard);
+  std::array<char, 1024> events{};
+  CHECK(read(opens.get(), events.data(), events.size()) > 0);
 }
 
 // Regression: the volume looked unused meanwhile, and a repeated write of the old row came last.
