@@ -157,7 +157,7 @@ class Placement final : public Module {
   void decide(store::Draft& draft, model::WallTime now, Batch& batch) override {
     SKEP_ASSERT(counted_.empty(), "every row that the scheduler put was in the journal");
     indexes_.reboots.advance(now);
-    indexes_.returns.advance(now);
+    indexes_.returns.advance(draft, now);
     if (std::exchange(retry_all_, false) || (retry_at_ && *retry_at_ <= now)) {
       retry_at_.reset();
       for (auto& [key, group] : groups_) retry(key, group);

@@ -62,10 +62,18 @@ void Returns::on_node(const model::Node* before, const model::Node* after) {
     undated_[after->id] = before->is_down();
 }
 
-void Returns::advance(model::WallTime now) {
+void Returns::advance(const store::View& view, model::WallTime now) {
   if (!last_) {
     last_ = now;
     wait_end_ = now + kReturnGrace;
+    // The last leader may have seen these nodes boot. A boot id is the time of the boot by the
+    // node's clock; if that clock was far off, the boot is missed.
+    view.each_node([&](const store::Row<model::Node>& node) {
+      const model::WallTime boot{static_cast<int64_t>(node->description.boot_id)};
+      if (boot <= node->meta.created_at || now < boot || boot + kReturnGrace <= now) return;
+      nodes_.insert(node->id);
+      outage_end_ = std::max(outage_end_, boot + kReturnGrace);
+    });
   }
   if (wait_end_ <= now) nodes_.clear();
   for (const auto& [node, was_down] : std::exchange(undated_, {})) {

@@ -7,7 +7,7 @@
 //
 // An ordinary node failure must still be healed at once, so a task waits only if there is a sign
 // that all nodes of its service were away. Nothing is stored: a
-// new leader finds the tasks pending, and starts their wait again.
+// new leader finds the tasks pending, and starts their wait again. It learns of recent boots from the nodes' boot ids.
 //
 // The rules: docs/internals/semantics.md#after-an-outage
 // SPDX-License-Identifier: Apache-2.0
@@ -27,7 +27,7 @@ class Returns {
   // Notes a change of a node's row. A null pointer means that the row didn't or doesn't exist.
   void on_node(const model::Node* before, const model::Node* after);
   // Dates the returns that were noted since the last call. Call it before each round of placements.
-  void advance(model::WallTime now);
+  void advance(const store::View& view, model::WallTime now);
   // The time at which tasks stop waiting for missing nodes. Each node can put it off only once, so
   // a node that keeps returning can't make them wait forever.
   model::WallTime wait_end() const { return wait_end_; }

@@ -73,6 +73,7 @@ std::string machine_hostname() {
 }
 
 // Returns a number that stays the same until a reboot empties `run_dir`, or 0 if it can't be stored.
+// It is the time of the first call, which a new leader relies on (core/scheduler/outages.cpp).
 // The kernel's boot id wouldn't do for a node that is itself a container, as in the playground.
 uint64_t boot_id_in(const std::string& run_dir) {
   const std::string path = run_dir + "/boot-id";

@@ -27,7 +27,8 @@ struct OutageWorld : World {
   // The node comes back without its containers.
   void boot(size_t index) {
     regain(index);
-    edit(node(index), [](model::Node& row) { row.description.boot_id = 2; });
+    edit(node(index),
+         [&](model::Node& row) { row.description.boot_id = static_cast<uint64_t>(now().unix_ns); });
     for (const auto& task : tasks(web)) {
       if (task->node == node(index) && task->status.state == model::TaskState::running)
         report(*task, model::TaskState::failed);
@@ -58,6 +59,8 @@ TEST_CASE_METHOD(OutageWorld, "after a power cut that no leader saw, each node g
   forget_and_replan();
   boot(0);
   settle();
+  const bool leader_changes_again = GENERATE(false, true);
+  if (leader_changes_again) forget_and_replan();
   lose_from(1);
   settle();
   CHECK(spread(web) == Counts{{0, 2}});
@@ -83,6 +86,12 @@ TEST_CASE_METHOD(OutageWorld, "the first node back takes a service's only replic
 
 TEST_CASE_METHOD(OutageWorld, "a failure that is no outage of all nodes is healed at once") {
   SECTION("under a new leader") {
+    forget_and_replan();
+  }
+  SECTION("under a new leader, minutes after the others have booted") {
+    boot(0);
+    boot(1);
+    pass(2min);
     forget_and_replan();
   }
   SECTION("beside a node that has just booted") {
