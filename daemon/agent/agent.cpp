@@ -14,6 +14,7 @@
 #include <utility>
 
 #include "core/base/text.hpp"
+#include "core/dispatcher/dead_disk.hpp"
 #include "core/rules/networks.hpp"
 #include "daemon/agent/containers/container_files.hpp"
 #include "daemon/agent/copies/node_copies.hpp"
@@ -311,9 +312,9 @@ class NodeAgent final : public Agent {
       node.error =
           "the disk that holds skep's data has no space or inodes left: remove containers, volumes "
           "or files there";
-    if (disk_hangs_) {
+    if (!disk_error_.empty()) {
       node.takes_no_tasks = true;
-      node.error = "the disk that holds skep's data doesn't answer";
+      node.error = disk_error_;
     }
     node_.sandboxes.ports().describe(node);
     if (runtime_lost_at_ && base::mono_time() - *runtime_lost_at_ >= kRuntimeOutageMax) {
@@ -463,9 +464,13 @@ class NodeAgent final : public Agent {
 
   // Stops the node from accepting tasks while its disk hangs, because they couldn't start.
   asio::awaitable<void> watch_for_hanging_disk() {
+    constexpr std::chrono::seconds kDiskHangsAfter{5};
+    const async::DiskQueue& disk = node_.db->disk();
     while (true) {
-      const bool hangs = node_.db->disk().hangs();
-      if (std::exchange(disk_hangs_, hangs) != hangs) node_.options.description_changed();
+      std::string error;
+      if (disk.hangs_for(kDiskHangsAfter)) error = "the disk that holds skep's data doesn't answer";
+      if (disk.hangs_for(dispatcher::kDiskDeadAfter)) error = dispatcher::kDeadDisk;
+      if (std::exchange(disk_error_, error) != error) node_.options.description_changed();
       co_await async::sleep_for(node_.options.disk_period);
     }
   }
@@ -488,7 +493,7 @@ class NodeAgent final : public Agent {
   TaskSet tasks_;
   Sweeper sweeper_{node_, tasks_, copies_};
   bool out_of_space_ = false;  // data_dir has no room for a new container
-  bool disk_hangs_ = false;
+  std::string disk_error_;     // empty unless the disk hangs
   std::optional<base::MonoTime> runtime_lost_at_;
 };
 

@@ -9,7 +9,8 @@ import shutil
 
 import pytest
 
-from harness import BUSYBOX, TREE, after, all_nodes, containing, eventually, node1, node2, run
+import faulty_disk
+from harness import BUSYBOX, TREE, after, all_nodes, containing, eventually, needs, node1, node2, run
 from traffic import replicas
 
 pytestmark = [pytest.mark.cluster(2), pytest.mark.endurance]
@@ -139,3 +140,21 @@ def test_a_mount_from_before_the_setting_is_waited_for():
     node2.playground("heal")
     runs_on("late", node1)
     assert calls(node2, "late", "Unmount") == 1
+
+
+@needs(faulty_disk.LIBRARY)
+def test_a_drain_takes_a_volume_from_a_node_whose_own_disk_is_dead():
+    """Regression: the node kept its lease but couldn't unmount, so the volume never moved."""
+    faulty_disk.install()
+    node1.set_availability(node2, "active")
+    node1.set_availability(node1, "pause")
+    node1.skep(f"service create --name db --stop-signal KILL --mount volume-driver=taking,source=db,target=/data {BUSYBOX} sleep 900")
+    node1.set_availability(node1, "active")
+    (node2.folder / "fault").write_text("freeze")
+    try:
+        node1.set_availability(node2, "drain")
+        eventually(lambda: node1.state_of(node2), "down", within_s=90)
+        eventually(lambda: [task["NodeID"] for task in node1.running("db")], [node1.swarm()["NodeID"]])
+    finally:
+        (node2.folder / "fault").unlink()
+    eventually(lambda: node1.state_of(node2), "ready")

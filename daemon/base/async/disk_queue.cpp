@@ -15,7 +15,6 @@ namespace {
 constexpr std::chrono::milliseconds kDiskPatience{100};  // far below a heartbeat's deadline
 constexpr std::chrono::milliseconds kDiskWaitPerSecondMax{200};
 constexpr std::chrono::milliseconds kDiskPollPause{20};
-constexpr std::chrono::seconds kDiskHangsAfter{5};
 constexpr size_t kDiskJobsMax = 10'000;  // each holds a row of a few kilobytes
 
 boost::asio::awaitable<Status> result_of(std::shared_future<Status> late, Status submitted,
@@ -75,8 +74,8 @@ void DiskQueue::drain() const {
   if (late_.valid()) late_.wait();
 }
 
-bool DiskQueue::hangs() const {
-  return is_behind() && base::mono_time() - job_began_.load() >= kDiskHangsAfter;
+bool DiskQueue::hangs_for(std::chrono::seconds time) const {
+  return is_behind() && base::mono_time() - job_began_.load() >= time;
 }
 
 }  // namespace skep::async

@@ -44,8 +44,8 @@ class DiskQueue {
 
   // Whether a job is unfinished.
   bool is_behind() const { return unfinished_ > 0; }
-  // Whether the current job has been running for several seconds.
-  bool hangs() const;
+  // Whether the current job has been running for at least `time`.
+  bool hangs_for(std::chrono::seconds time) const;
 
  private:
   bool ends_in_time();  // blocks briefly for the latest job

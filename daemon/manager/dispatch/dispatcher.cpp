@@ -16,6 +16,7 @@
 #include <memory>
 
 #include "core/base/printable.hpp"
+#include "core/dispatcher/dead_disk.hpp"
 #include "core/identity/expiry.hpp"
 #include "core/identity/token.hpp"
 #include "core/images/removal.hpp"
@@ -146,6 +147,8 @@ std::set<std::string> image_keys_of_services(const store::View& view) {
   return keys;
 }
 
+constexpr const char* kGivenUp = "this node is drained, and counts as down until its disk answers";
+
 // Escapes control characters in text from a node, because clients print it unchanged.
 void escape(std::string* text) {
   *text = model::printable(*text);
@@ -237,6 +240,8 @@ asio::awaitable<Status> Dispatcher::admit(std::shared_ptr<Session> session,
                      read_description(request.description()));
   SKEP_CO_TRY_ASSIGN(const model::NodeTrust trust, codec::decode(request.trust()));
   const model::NodeId node = session->node;
+  if (const auto old = queue_.store().node(node); old && dispatcher::is_given_up(*old, description))
+    co_return fail(ErrorKind::unavailable, kGivenUp);
   end_session(node, "a newer session of this node has begun");
   sessions_[node] = session;
   std::string address = caller.remote_address;
@@ -313,6 +318,9 @@ asio::awaitable<Result<std::string>> Dispatcher::heartbeat(transport::Caller cal
                                                            std::string payload) {
   SKEP_CO_TRY_ASSIGN(const auto request, parse_request<rpc::HeartbeatRequest>(payload));
   SKEP_CO_TRY_ASSIGN(const std::shared_ptr<Session> session, session_of(caller, request.session()));
+  const store::Row<model::Node> row = queue_.store().node(session->node);
+  if (row && dispatcher::is_given_up(*row, row->description))
+    co_return fail(ErrorKind::unavailable, kGivenUp);
   // A node is marked down if it sends no heartbeat before its lease expires, and a node that
   // announces a restart gets an extra long lease. The first heartbeat of a new session shows that
   // the node is back, so return it to a normal lease.
