@@ -4,6 +4,8 @@ SPDX-License-Identifier: Apache-2.0
 """
 import os
 import pathlib
+import shutil
+import tempfile
 
 import pytest
 
@@ -126,3 +128,21 @@ def test_a_leader_that_is_killed_in_an_order_costs_no_second_certificate(ca):
     assert ca.orders() == orders + 1
     new = served("shop.example.com", ca.root, other_than=old, within_s=120)
     assert ca.issued() == [*issued, new] and ca.orders() == orders + 2
+
+
+def test_an_order_goes_on_if_uacme_stops_at_a_challenge_without_a_token(ca):
+    """Debian's pebble offers no such challenge, so a script fails once as uacme does."""
+    leader, uacme = node1.leader(), shutil.which("uacme")
+    node1.skep(f"https setup --agree-tos {ca.flags}")
+    point("shuffled.test", node2.address)
+    with tempfile.TemporaryDirectory(dir="/tmp") as folder:
+        pathlib.Path(folder, "script").write_text(f"""#!/bin/sh
+            case $* in *shuffled.test) mkdir {folder}/failed && echo uacme: failed to parse challenge && exit 2; esac
+            exec {shutil.copy(uacme, folder)} "$@"\n""")
+        leader.shell(f"chmod 1777 {folder} && chmod 755 {folder}/script && mount --bind {folder}/script {uacme}")
+        try:
+            create_site(node1, "shuffled", "shuffled.test")
+            eventually(lambda: os.path.exists(f"{folder}/failed"), within_s=60)
+            served("shuffled.test", ca.root, within_s=45)  # a second order would begin after 60 s
+        finally:
+            leader.run("umount -l", uacme)

@@ -184,7 +184,14 @@ Status ensure_account(const AcmeJob& job) {
 }
 
 Result<std::string> order_certificate(const AcmeJob& job) {
-  return run_uacme(job, "issue", job.host);
+  // uacme 1.7 gives up if a challenge without a token, such as dns-persist-01, is listed before
+  // http-01. Let's Encrypt shuffles that list for each request, and reuses the pending order.
+  constexpr int kShufflesMax = 8;
+  for (int tried = 1;; ++tried) {
+    Result<std::string> pem = run_uacme(job, "issue", job.host);
+    if (pem || tried == kShufflesMax || !pem.error().message.ends_with("failed to parse challenge"))
+      return pem;
+  }
 }
 
 }  // namespace skep::manager
