@@ -7,6 +7,7 @@
 
 #include "core/base/printable.hpp"
 #include "core/base/text.hpp"
+#include "core/rules/allowed_clients.hpp"
 #include "core/rules/modes.hpp"
 #include "core/rules/network_attachments.hpp"
 
@@ -87,6 +88,12 @@ Result<std::vector<HttpsRoute>> parse_https_label(const ServiceSpec& spec) {
         "overlay`, and attach the service with --network");
   if (spec.endpoint && spec.endpoint->mode != EndpointMode::vip)
     return refuse_https("the proxy reaches a site at its virtual IP; use the endpoint mode vip");
+  // Without a published port, the user can only have meant that label for the site.
+  if (spec.labels.contains(std::string(kAllowLabel)) &&
+      (!spec.endpoint || spec.endpoint->ports.empty()))
+    return refuse_https(
+        "skep.publish.allow limits only a service's own published ports, so the site would be "
+        "open to everybody; remove one of the two labels");
   return routes;
 }
 

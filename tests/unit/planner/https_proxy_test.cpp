@@ -109,5 +109,13 @@ TEST_CASE_METHOD(ProxyWorld, "a site without a virtual IP is told what it needs"
   CHECK(message_of(add_service(by_dns)).ends_with("endpoint mode vip"));
 }
 
+TEST_CASE_METHOD(ProxyWorld, "a list of clients that wouldn't protect a site is refused") {
+  model::ServiceSpec limited = site("b", "a");
+  limited.labels["skep.publish.allow"] = "192.0.2.0/24";
+  CHECK(message_of(add_service(limited)).ends_with("remove one of the two labels"));
+  limited.endpoint->ports = {{.target = 22, .published = 2222}};
+  CHECK(add_service(limited));
+}
+
 }  // namespace
 }  // namespace skep::test
