@@ -7,6 +7,7 @@
 #include <algorithm>
 
 #include "core/https/certificates.hpp"
+#include "core/rules/networks.hpp"
 
 namespace skep::https {
 namespace {
@@ -35,6 +36,32 @@ std::string certificate_trouble(const store::View& view, const std::string& host
                      std::chrono::ceil<std::chrono::minutes>(next - now).count());
 }
 
+// Why a running proxy may not serve `site` with the stored routes and certificates; else empty.
+std::string route_trouble(const store::View& view, const model::Service& site) {
+  if (site.virtual_ips.empty())
+    return "service " + site.name +
+           " has no virtual IP; attach it to an overlay network that has free addresses";
+  const store::Row<model::Service> proxy = view.service_by_name(kProxyService);
+  if (!proxy) return "";
+  std::string trouble;
+  view.each_task_of_service(proxy->id, [&](const store::Row<model::Task>& task) {
+    if (!task->wanted() || task->status.state != model::TaskState::running) return;
+    const auto is_joined = [&](const model::NetworkAddress& one) {
+      return model::address_on(task->addresses, one.network) != nullptr;
+    };
+    if (task->spec_version == proxy->spec_version) {
+      if (std::ranges::none_of(site.virtual_ips, is_joined))
+        trouble = "the network of service " + site.name + " has no address left for the proxy";
+    } else if (proxy->rollout && proxy->rollout->phase == model::Rollout::Phase::paused) {
+      trouble =
+          "the proxy gets no new names or certificates, because its update has failed; see "
+          "`skep service ps " +
+          proxy->name + "`";
+    }
+  });
+  return trouble;
+}
+
 }  // namespace
 
 std::vector<NameState> name_states(const store::View& view, model::WallTime now) {
@@ -49,9 +76,8 @@ std::vector<NameState> name_states(const store::View& view, model::WallTime now)
     one.trouble = certificate_trouble(view, one.name, now);
     if (!of_proxy.empty()) one.trouble = of_proxy + (one.trouble.empty() ? "" : "; ") + one.trouble;
     for (const Route& route : one.routes) {
-      if (!route.service->virtual_ips.empty()) continue;
-      one.trouble = "service " + route.service->name +
-                    " has no virtual IP; attach it to an overlay network that has free addresses";
+      if (const std::string why = route_trouble(view, *route.service); !why.empty())
+        one.trouble = why;
     }
     const store::Row<model::Certificate> held = certificate_for(view, one.name);
     if (!held || !view.get(held->secret)) continue;

@@ -69,6 +69,7 @@ TEST_CASE_METHOD(ProxyWorld, "a site on a full network doesn't keep a new proxy 
   report(first_task, model::TaskState::failed);
   settle();
   CHECK(proxy_task().addresses.size() == 1);
+  CHECK(https::name_states(store(), now()).at(1).trouble.ends_with("left for the proxy"));
   create(site("c", "full", 0));
   CHECK(
       https::name_states(store(), now()).at(2).trouble.starts_with("service c has no virtual IP"));
@@ -115,6 +116,21 @@ TEST_CASE_METHOD(ProxyWorld, "a list of clients that wouldn't protect a site is 
   CHECK(message_of(add_service(limited)).ends_with("remove one of the two labels"));
   limited.endpoint->ports = {{.target = 22, .published = 2222}};
   CHECK(add_service(limited));
+}
+
+TEST_CASE_METHOD(ProxyWorld, "a name is in trouble while a failed update keeps an old proxy") {
+  const auto is_reported = [&] {
+    return https::name_states(store(), now()).at(0).trouble.starts_with("the proxy gets no new");
+  };
+  edit(node(0), [](model::Node& one) { one.description.engine_version = "99"; });
+  CHECK(!is_reported());
+  for (const auto& task : tasks(proxy()->id)) {
+    if (task->id != first_task.id) report(*task, model::TaskState::failed);
+  }
+  CHECK(is_reported());
+  start(site("b", "a"));  // any change tries the update again
+  CHECK(proxy_task().id != first_task.id);
+  CHECK(!is_reported());
 }
 
 }  // namespace
