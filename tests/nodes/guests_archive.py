@@ -2,8 +2,11 @@
 
 SPDX-License-Identifier: Apache-2.0
 """
+import time
+
 import pytest
 
+from acme import Pebble, create_site, listed
 from harness import HTTPD, TREE, Matching, after, curl
 from machine_apps import image_file, push
 from machines import patiently
@@ -37,6 +40,24 @@ def test_a_bare_machine_runs_containers_with_the_bundled_programs(one):
     assert one.get(f"/containers/{one.container('web')}/top")["Processes"]
     assert bundled(one) == Matching(r"containerd \d.*runc \d.*tini \d")
     assert one.run("docker system dial-stdio", input="GET /_ping HTTP/1.0\r\n\r\n") == Matching("^OK$")
+
+
+@after(test_a_bare_machine_runs_containers_with_the_bundled_programs)
+def test_the_bundled_acme_client_and_proxy_serve_a_site(one, tmp_path):
+    assert "uacme" in bundled(one)
+    one.shell(f"echo {one.address} shop.test >>/etc/hosts")
+    one.skep("network create -d overlay sites")
+    with Pebble(tmp_path, one) as ca:
+        # The guest's clock is behind, so pebble's own certificate wouldn't be valid yet.
+        one.run("date -s", f"@{time.time()}")
+        one.skep(f"https setup --agree-tos {ca.flags}")
+        create_site(one, "shop", "shop.test")
+        patiently(lambda: "{State} {Trouble}".format_map(listed(one, "shop.test")), "valid ")
+    (tmp_path / "root.pem").write_text(ca.root)
+    patiently(lambda: curl("--cacert", tmp_path / "root.pem", "--connect-to", f"::{one.address}:", "https://shop.test/who"),
+              Matching("^2.4.34"))
+    one.skep("service rm shop")
+    one.skep("network rm sites")
 
 
 @after(test_a_bare_machine_runs_containers_with_the_bundled_programs)
