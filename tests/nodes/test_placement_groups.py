@@ -4,7 +4,7 @@ SPDX-License-Identifier: Apache-2.0
 """
 import pytest
 
-from harness import BUSYBOX, HTTPD, PREFIX, TREE, Node, containing, eventually, needs, node1, playground
+from harness import BUSYBOX, HTTPD, PREFIX, TREE, Node, containing, eventually, needs, node1
 from traffic import address_of, converged, get, namespace_of, replicas, wait_for_nodes
 
 pytestmark = [pytest.mark.cluster(3), pytest.mark.endurance]
@@ -45,10 +45,10 @@ def test_a_proxy_on_the_host_network_reaches_a_loopback_port_even_after_its_node
                                     "Reasons": [{"Text": "have the label skep.group=host_host-network", "Services": members}]}
     # A port on all addresses answers on a node without its task, so it needs no group.
     eventually(lambda: get("127.0.0.1", 8081, namespace=namespace_of(1)), converged("host_open")[0].hostname)
-    playground(f"crash {PREFIX}{first}")
+    Node(first).playground("crash")
     eventually(lambda: nodes_of(*members) in ([1, 1], [5 - first] * 2))
     eventually(call)
-    playground(f"start {PREFIX}{first}")
+    Node(first).playground("start")
     wait_for_nodes()
 
 
