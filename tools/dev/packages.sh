@@ -245,6 +245,17 @@ fetch_dockerd() {
   unpack docker.io dockerd && unpack iptables iptables || echo "dev: can't fetch dockerd; its side is skipped" >&2
 }
 
+# Installing Podman would enable its services.
+fetch_builders() {
+  local package libraries='libsubid5 libgpgme11t64'
+  [[ $system != *ubuntu\ 24* ]] || libraries='libsubid4 libgpgme11t64'
+  [[ $system != "debian 12 "* ]] || libraries='libsubid4 libgpgme11'
+  install_missing "the unpacked Buildah and Podman: $libraries"
+  for package in buildah podman conmon; do
+    unpack $package builders/$package || echo "dev: can't fetch $package; the tests that need it are skipped" >&2
+  done
+}
+
 # Installing Prometheus would start it too. Newer releases have promtool in a package of its own.
 fetch_prometheus() {
   unpack prometheus prometheus && { [[ -x out/prometheus/usr/bin/promtool ]] || unpack promtool promtool; } ||

@@ -63,6 +63,7 @@ usual_tests() {
     install_missing 'firewalld on a node: dbus-daemon python3-dbus python3-gi'
     fetch_firewalls ufw firewalld python3-firewall python3-nftables
     fetch_dockerd
+    fetch_builders
     fetch_prometheus
     python3 -B tests/apps/wordpress.py
     install_missing "$browser_packages"
