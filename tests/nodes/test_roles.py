@@ -1,4 +1,4 @@
-"""The role deploy changes nothing that the node itself does, and gets no login of an administrator.
+"""The role deploy changes nothing that the node itself does, gets no login of an administrator, and reaches no system object.
 
 SPDX-License-Identifier: Apache-2.0
 """
@@ -15,6 +15,7 @@ from traffic import inside
 
 pytestmark = pytest.mark.endurance
 CREATE = "service create -d --no-resolve-image --replicas 0"
+PROXY = "skep-system-https"
 
 
 @pytest.fixture
@@ -189,3 +190,57 @@ def test_it_gets_no_other_services_network(node, deploy):
     deploy("service update -d --args true sidecar", fails=refusal)
     deploy(f"exec {sidecar} true", fails=refusal)
     deploy(f"run --network container:{sidecar} {BUSYBOX} true", fails=refusal)
+
+
+@pytest.fixture
+def proxy(node, deploy):
+    """The id of the HTTPS proxy's container, with the names of its image, its config and a certificate."""
+    if not node.docker("service ls -q -f name=site"):
+        node.skep("https setup --private-domain test")
+        node.docker("network create -d overlay front")
+        node.docker(f"service create -d --name site --network front -l skep.https=site.test:80 {BUSYBOX} httpd -f")
+    secret, config = (eventually(lambda: node.docker(f"{kind} ls -f name=skep-system --format {{{{.Name}}}}")).split()[0]
+                      for kind in ("secret", "config"))
+    container = node.container(PROXY)
+    return container, node.inspect(container)["Config"]["Image"], config, secret
+
+
+def test_deploy_can_neither_change_nor_enter_nor_remove_a_system_object(node, deploy, proxy):
+    container, image, config, secret = proxy
+    for command in (f"service update -d --force {PROXY}", f"service rollback -d {PROXY}", f"service rm {PROXY.upper()}",
+                    f"secret rm {secret}", f"config rm {config}", f"pull {image}", f"rmi -f {node.inspect(container)['Image']}",
+                    f"exec {container} haproxy -v", f"cp {container}:/run/secrets -", f"stop {container}", f"kill {container}",
+                    f"kill -s HUP {container}", f"rm -f {container}", f"create --network container:{container} {BUSYBOX}"):
+        deploy(command, fails="system object")
+    deploy(f"attach --no-stdin {container}", fails="403|system object")
+    for command in (f"export {container}", f"tag {BUSYBOX} {image}"):
+        deploy(command, fails="needs the role admin")
+    deploy(f"create --pid container:{container} {BUSYBOX}", fails="PidMode")
+    deploy(f"{CREATE} -l skep.network-of={PROXY} {BUSYBOX}", fails="skep's own")
+    assert "Data" not in json.loads(deploy(f"config inspect {config}"))[0]["Spec"]
+    deploy("system prune -af --volumes")
+    assert node.container(PROXY) == container and node.docker("images -q", image)
+    assert "HAProxy" in node.docker(f"exec {container} haproxy -v")
+
+
+def test_nobody_mounts_a_system_object_or_takes_its_name(node, deploy, proxy):
+    container, image, config, secret = proxy
+    deploy(f"create --name plain {BUSYBOX}")
+    for docker in (deploy, node.docker):
+        for command in (f"{CREATE} --secret {secret} {BUSYBOX}", f"{CREATE} --config {config} {BUSYBOX}", f"{CREATE} {image}",
+                        f"service update -d --secret-add {secret} site", f"create --volumes-from {container} {BUSYBOX}",
+                        f"{CREATE} --name Skep-System-a {BUSYBOX}", f"create --name /skep-system-a {BUSYBOX}",
+                        "rename plain skep-system-a", "network create skep-system-a", "secret create skep-system-a -",
+                        "config create skep-system-a -"):
+            docker(command, input="x", fails="reserved")
+    for name, rest in (("skep-system", "}}"), ("a", f", secrets: [b]}}}}\nsecrets: {{b: {{external: true, name: {secret}}}}}"),
+                       ("a", ", configs: [b]}}\nconfigs: {b: {content: x, name: skep-system-b}}"),
+                       ("a", "}}\nnetworks: {default: {name: skep-system-b}}")):
+        node.skep(f"stack deploy -d -c - {name}", input=f"services: {{a: {{image: '{BUSYBOX}'{rest}", fails="reserved")
+    secret_id = node.get(f"/secrets/{secret}")["ID"]
+    disguised = {"SecretID": secret_id, "SecretName": "harmless", "File": {"Name": "a"}}
+    spec = {"TaskTemplate": {"ContainerSpec": {"Image": BUSYBOX, "Secrets": [disguised]}}}
+    assert "secret not found" in str(node.api.call("POST", "/services/create", spec))
+    volume = {"Name": "a", "Driver": "any", "ClusterVolumeSpec": {"AccessMode": {"MountVolume": {}},
+                                                                 "Secrets": [{"Key": "a", "Secret": secret_id}]}}
+    assert "reserved" in str(node.api.call("POST", "/volumes/create", volume))
