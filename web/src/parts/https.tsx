@@ -35,7 +35,8 @@ const Certificate = ({ State, Trouble, ExpiresAt, Issuer }: HttpsName) => (
 /** The names that lead to these services, beginning with those in trouble. Renders nothing if there are none. */
 export function HttpsNames({ services }: { services: Service[] }) {
   const { data, error } = useGet<{ Names: HttpsName[] }>("/skep/v1/https", {
-    version: cluster.listsVersion, // a new certificate is a new secret
+    // A new certificate is a new secret, and new trouble is a problem of the cluster.
+    version: JSON.stringify([cluster.listsVersion, cluster.status.Problems.filter(({ Check }) => Check === "https")]),
     poll: true,
   });
   const wanted = new Set(services.map(({ Name }) => Name));
