@@ -423,6 +423,60 @@ def test_read_sees_every_view_and_each_fits_a_phone(page):
     node1.skep("service rm shop_db")
 
 
+def is_refused_to_read(page, view, verb):
+    """Leaves the view open for the role deploy."""
+    page.log_in(link("--role", "read"))
+    page.go(view)
+    page.click(verb)
+    page.sees("needs the role deploy", "dialog")
+    page.counts(1, "dialog .primary:disabled")
+    page.log_in(link("--role", "deploy"))
+    page.go(view)
+
+
+def test_a_canary_is_promoted(page):
+    create("bird", "--replicas 2 --update-monitor 1s", "sleep 999")
+    node1.skep("service update -q --canary 1 --env-add SONG=new bird")
+    is_refused_to_read(page, "services/bird", "Promote")
+    page.click("Promote")
+    page.sees("SONG=new", "dialog")
+    confirm(page, "Promote")
+    soon(lambda: [task["Spec"]["ContainerSpec"].get("Env") for task in node1.running("bird")], [["SONG=new"]] * 2)
+    assert "Promote" not in page.text(".heading")
+    node1.skep("service rm bird")
+
+
+def test_a_stack_shows_its_groups_and_names_and_is_removed(page):
+    node1.skep("https setup --private-domain test")
+    node1.skep("stack deploy -d -c - blog", input="""
+services:
+  app: {image: "httpd:2.4.34", volumes: [posts:/a], configs: [c], labels: {skep.https: "blog.test:80,blog.example.com:80/news"}}
+  cron: {image: "httpd:2.4.34", volumes: [posts:/a]}
+volumes: {posts: }
+configs: {c: {content: x}}""")
+    page.emulate(360, 740)
+    for view in ("", "services/blog_app", "stacks/blog"):
+        page.go(view)
+        for text in ("blog_app, blog_cron", "share the volume blog_posts", "blog.test", "expires in", "pending", "skep https setup"):
+            page.sees(text, "table")
+        assert page.execute_script("return document.documentElement.scrollWidth <= innerWidth"), view
+
+    is_refused_to_read(page, "stacks/blog", "Remove")
+    page.click("Remove")
+    page.sees("blog_app, blog_cron", "dialog")
+    create("blog_late", "--replicas 0 --label com.docker.stack.namespace=blog", "true")
+    create("guest", "--replicas 0 --network blog_default", "true")
+    page.click("Remove", "dialog button")
+    page.sees("has just added", "dialog")
+    assert len(node1.skep("stack services -q blog").split()) == 3
+    page.click("Remove", "dialog button")
+    page.sees("Not everything was removed", "dialog")
+    node1.skep("service rm guest")
+    confirm(page, "Remove")
+    page.sees("Stacks", "h1")
+    assert not [kind for kind in ("service", "config", "network") if "blog" in node1.skep(kind, "ls")]
+
+
 # The hostile page has a token and a ticket, so only its origin stops the first two attempts. The third would work with a cookie.
 ATTACK = """
 const [origin, token, ticket, done] = arguments;
