@@ -175,6 +175,7 @@ TEST_CASE_METHOD(GrantedTask, "a node that leaves flushes its volumes only if it
 // Regression: a lazy unmount flushes nothing while another mount namespace has the file system.
 TEST_CASE("a volume is flushed if it is discarded only for lack of the leader's permission") {
   GrantedTask one(model::VolumeFence::volume);
+  one.world.nfs.path_prefix = one.world.folder;
   one.start();
   const std::string path = volumes(one.world).find("data").value().path;
   std::filesystem::create_directories(path);
