@@ -64,7 +64,7 @@ nav:
       - Applications:
           [reference/compose.md, reference/stacks.md, reference/secrets.md, reference/registries.md, reference/images.md,
            reference/run.md, reference/containers.md]
-      - Networks: [reference/networks.md, reference/https.md, reference/node-networks.md, reference/macvlan.md]
+      - Networks: [reference/networks.md, reference/https.md, reference/https-proxy.md, reference/node-networks.md, reference/macvlan.md]
       - Storage:
           [reference/volumes.md, reference/backups.md, reference/cluster-volumes.md, reference/ceph.md, reference/csi.md,
            reference/volume-plugins.md]
