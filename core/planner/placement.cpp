@@ -166,14 +166,23 @@ class Placement final : public Module {
     }
     freed_.clear();
     due_.work_off(draft, batch, [&](const auto& key, store::Budget& budget) {
-      return place(draft, key.second, now, budget);
+      return place(draft, key.second, key.first, now, budget);
     });
   }
 
  private:
+  // The order of placement. Tasks with a choice of nodes come late, so that they don't take the room
+  // of a task that needs one certain node, even if that task has another spec or service.
+  enum class Turn {
+    tied,        // one batch of each group's tasks whose data is already on a node
+    restricted,  // the other tasks that have local volumes, and those of global services
+    anywhere,
+  };
+
   struct Group {
     bool goes_anywhere = true;  // its tasks are neither pinned nor have local volumes
     bool has_volumes = false;
+    bool may_be_tied = false;    // some of its tasks may have data on a node
     store::TasksBySlot tasks;    // low slots first, so that a partial placement fills 1..n
     store::TasksBySlot untried;  // the tasks that the scheduler hasn't tried yet
     // The outcome of the scheduler's last attempt. `full`: no node has room for another task of
@@ -223,15 +232,22 @@ class Placement final : public Module {
                             store::slot_volumes(view, *after).empty();
       group.has_volumes = std::ranges::any_of(mounts, &model::Mount::is_volume);
     }
+    group.may_be_tied |= after->returns_to || (!group.goes_anywhere && !after->slot.node);
     group.tasks.emplace_hint(group.tasks.end(), after->slot, after->id);
     group.untried.emplace_hint(group.untried.end(), after->slot, after->id);
-    due_.insert({group.goes_anywhere, key});
+    enqueue(key, group);
+  }
+
+  void enqueue(const model::SpecKey& key, const Group& group) {
+    if (group.may_be_tied) due_.insert({Turn::tied, key});
+    due_.insert({group.goes_anywhere ? Turn::anywhere : Turn::restricted, key});
   }
 
   void retry(const model::SpecKey& key, Group& group) {
     group.retry = true;
-    if (group.goes_anywhere && groups_.size() > kUrgentRetriesMax) due_.defer({true, key});
-    due_.insert({group.goes_anywhere, key});
+    if (group.goes_anywhere && groups_.size() > kUrgentRetriesMax)
+      due_.defer({Turn::anywhere, key});
+    enqueue(key, group);
   }
 
   void offer_freed_nodes(const model::SpecKey& key, Group& group) {
@@ -241,16 +257,16 @@ class Placement final : public Module {
       for (const model::NodeId node : freed_)
         group.untried.insert(group.tasks.lower_bound({node, {}}),
                              group.tasks.upper_bound({node, store::kAfterAllTasks}));
-      return due_.insert({group.goes_anywhere, key});
+      return enqueue(key, group);
     }
     if (!group.full || group.freed.size() + freed_.size() > kFreedNodesMax)
       return retry(key, group);
     group.freed.insert(freed_.begin(), freed_.end());
-    due_.insert({group.goes_anywhere, key});
+    enqueue(key, group);
   }
 
-  // Places pending tasks of one spec, within the budget. Returns whether none is left to try.
-  bool place(store::Draft& draft, const model::SpecKey& key, model::WallTime now,
+  // Places pending tasks of one spec, within the budget. Returns whether its turn is finished.
+  bool place(store::Draft& draft, const model::SpecKey& key, Turn turn, model::WallTime now,
              store::Budget& budget) {
     const auto found = groups_.find(key);
     const store::Row<model::Service> service = draft.service(key.service);
@@ -262,8 +278,9 @@ class Placement final : public Module {
     budget.set_weight(draft.weight(key));
     const store::TasksBySlot batch = group.take_batch(budget.writes_left());
     if (!batch.empty()) {
+      const auto scope = turn == Turn::tied ? scheduler::Scope::tied : scheduler::Scope::all;
       scheduler::Placed placed = scheduler::place_tasks(
-          draft, indexes_, free_to_place(draft, *service, batch), now, budget);
+          draft, indexes_, free_to_place(draft, *service, batch), scope, now, budget);
       budget.charge(batch.size() - placed.changed.size());
       std::ranges::move(placed.changed, std::back_inserter(counted_));
       if (placed.retry_at && (!retry_at_ || placed.retry_at < *retry_at_))
@@ -273,14 +290,13 @@ class Placement final : public Module {
       group.full = placed.full;
       if (group.full) group.retry_from.reset();
     }
-    return group.untried.empty() && !group.retry && !group.retry_from;
+    return turn == Turn::tied || (group.untried.empty() && !group.retry && !group.retry_from);
   }
 
   scheduler::Indexes indexes_;
   std::map<model::SpecKey, Group> groups_;
-  // The task groups to place, keyed by (goes_anywhere, spec). Groups that can run on any node come
-  // last, so that they don't take the capacity of tasks that are tied to one node.
-  DueSet<std::pair<bool, model::SpecKey>> due_;
+  // The task groups to place.
+  DueSet<std::pair<Turn, model::SpecKey>> due_;
   std::set<model::NodeId> freed_;            // nodes where a task has ended or is about to
   bool retry_all_ = false;                   // any node may take more than before
   std::optional<model::WallTime> retry_at_;  // a task may stop waiting for its volume node then

@@ -133,10 +133,15 @@ class SpecPass {
 
   // Places `tasks`. Those that are tied to a node by their local volumes go first, so that tasks
   // that could run anywhere don't fill that node.
-  Placed run(const std::vector<store::Row<Task>>& tasks) {
+  Placed run(const std::vector<store::Row<Task>>& tasks, Scope scope) {
     std::vector<store::Row<Task>> free;
     VolumeChooser chooser(draft_, now_);
     OutageShare share(draft_, returns_, loads_, demand_, tasks, now_, budget_);
+    const auto postpone_untied = [&](const store::Row<Task>& task) {
+      if (scope == Scope::all) return keep_for_missing_node(task, share);
+      placed_.skipped.emplace(task->slot, task->id);
+      return true;
+    };
     size_t tried = 0;
     for (store::Row<Task>& task : by_urgency(draft_, tasks)) {
       if (tried++ > 0 && budget_.overrun()) {
@@ -151,7 +156,7 @@ class SpecPass {
       budget_.charge(fit->users / kNodesPerRead);
       demand_.volumes = std::move(*fit);
       if (!group_.members.empty()) {
-        if (!site_.data && !site_.node && keep_for_missing_node(task, share)) continue;
+        if (!site_.data && !site_.node && postpone_untied(task)) continue;
         place_member(task);
         if (!site_.is_settled && draft_.task(task->id)->node) site_ = site_of(draft_, group_);
         continue;
@@ -160,7 +165,7 @@ class SpecPass {
       if (!volume_node) volume_node = volume_node_under_former_name(*task);
       if (volume_node && keep_at_volume_node(task, *volume_node)) continue;
       if (!volume_node && task->returns_to && keep_for_reboot(task, *task)) continue;
-      if (keep_for_missing_node(task, share)) continue;
+      if (postpone_untied(task)) continue;
       Refusals ignored;
       if (demand_.volumes.is_empty()) {
         free.push_back(std::move(task));
@@ -435,7 +440,7 @@ bool may_fit(const store::View& view, const NodeLoads& loads, const model::SpecK
 }
 
 Placed place_tasks(store::Draft& draft, Indexes& indexes,
-                   const std::vector<store::Row<Task>>& tasks, model::WallTime now,
+                   const std::vector<store::Row<Task>>& tasks, Scope scope, model::WallTime now,
                    store::Budget& budget) {
   if (tasks.empty()) return {};
   const store::Row<Task>& first = tasks.front();
@@ -443,7 +448,7 @@ Placed place_tasks(store::Draft& draft, Indexes& indexes,
   SKEP_ASSERT(spec != nullptr, "a task's spec is in the store as long as the task");
   Demand demand = demand_of(draft, *spec, {first->service, first->spec_version});
   demand.cut_off = cut_off_nodes(draft, first->service, spec->task);
-  return SpecPass(draft, indexes, std::move(demand), now, budget).run(tasks);
+  return SpecPass(draft, indexes, std::move(demand), now, budget).run(tasks, scope);
 }
 
 bool share_place(store::Draft& draft, const Task& old, const Task& next, model::WallTime now) {

@@ -40,17 +40,23 @@ struct Placed {
   // The earliest time at which a task stops waiting for the node that has its local volumes; zero
   // if no task has such a deadline.
   model::WallTime retry_at;
-  store::TasksBySlot skipped;  // the budget ran out before they were tried
+  store::TasksBySlot skipped;  // left for a later call, because of the budget or the scope
   bool full = false;           // no node takes any further task of this spec
   bool wants_room = false;     // a task waits, and the end of another task may help it
+};
+
+// Which tasks place_tasks() handles.
+enum class Scope {
+  tied,  // only those that go to, or wait for, the node of their data or their placement group
+  all,
 };
 
 // Places as many of `tasks` as fit, in their order, and sets status.error on the rest. Updates the
 // nodes' loads in `indexes` after each placement, since the next choice depends on them. Requires:
 // all tasks are unplaced, share one service and spec, and have their network addresses.
 Placed place_tasks(store::Draft& draft, Indexes& indexes,
-                   const std::vector<store::Row<model::Task>>& tasks, model::WallTime now,
-                   store::Budget& budget);
+                   const std::vector<store::Row<model::Task>>& tasks, Scope scope,
+                   model::WallTime now, store::Budget& budget);
 
 // False if none of these nodes can take a task of that spec.
 bool may_fit(const store::View& view, const NodeLoads& loads, const model::SpecKey& key,
