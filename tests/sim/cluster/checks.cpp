@@ -5,6 +5,7 @@
 
 #include <algorithm>
 
+#include "core/https/routes.hpp"
 #include "core/model/codec/common.hpp"
 #include "core/store/transaction_codec.hpp"
 #include "daemon/transport/node_rpc.pb.h"
@@ -169,7 +170,9 @@ void Checks::check_item(size_t host, const std::string& payload) {
   std::set<std::string>& secrets = nodes_[host].secrets;
   if (item.full()) secrets.clear();
   for (const std::string& id : item.remove_files()) secrets.erase(id);
-  for (const rpc::AssignedFile& file : item.files()) secrets.insert(file.id());
+  for (const rpc::AssignedFile& file : item.files()) {
+    if (file.SerializeAsString().find(kSecretMark) != std::string::npos) secrets.insert(file.id());
+  }
   item.clear_files();
   if (item.SerializeAsString().find(kSecretMark) != std::string::npos) {
     fail(host_name(host) + " was sent a secret's data as part of something else");
@@ -232,6 +235,8 @@ bool Checks::is_dated_ahead() const {
 
 std::optional<std::string> Checks::unfinished() const {
   if (is_dated_ahead()) return "its writes are dated in the future";
+  if (https::routes(*rows_).empty() != !rows_->service_by_name(https::kProxyService))
+    return "there is a site without the HTTPS proxy, or the proxy without a site";
   std::optional<std::string> what;
   rows_->each_service([&](const store::Row<model::Service>& service) {
     const Status rests = check_at_rest(*rows_, *service);

@@ -217,7 +217,9 @@ Status check_lost_node(const Decision& decision, const TaskRow& task, const Slot
   const auto other = [&](const auto& test) {
     return std::ranges::any_of(slot, [&](const TaskRow& one) { return one != task && test(one); });
   };
-  if (is_live(task) && task->node && (!node || (is_drained(node) && !other(is_live)))) {
+  const bool must_leave =
+      is_drained(node) && !decision.after.spec_of(decision.service)->settings.stays_on_drain;
+  if (is_live(task) && task->node && (!node || (must_leave && !other(is_live)))) {
     return broken(short_name(*task) + " stays on a node that is drained or removed");
   }
   if (!is_down(node) || is_drained(node)) return {};

@@ -20,11 +20,12 @@ inline Slots slots_of(const store::View& view, model::ServiceId service) {
   return slots;
 }
 
-// The only constraint that users give is "node.id==ID".
+// The only constraint that users give is "node.id==ID". The HTTPS proxy runs on the managers.
 inline bool meets_constraints(const model::ServiceSpec& spec, const model::Node& node) {
   const auto& placement = spec.task.placement;
   return !placement || placement->constraints.empty() ||
-         placement->constraints[0].ends_with(node.id.str());
+         placement->constraints[0].ends_with(node.id.str()) ||
+         (placement->constraints[0] == "node.role==manager" && node.manager);
 }
 
 // How many tasks of a stored spec a node may run; 0: any number. No two services share a host port.

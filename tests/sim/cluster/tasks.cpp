@@ -98,7 +98,8 @@ std::optional<Tasks::Step> Tasks::next_step(const Container& container) {
     return Step{at_once ? TaskState::failed : TaskState::running, work};
   }
   if (crashes) return Step{TaskState::failed, 8s};
-  if (!container.assigned.spec->container.command.empty()) return Step{TaskState::complete, 8s};
+  if (std::ranges::count(container.assigned.spec->container.command, "work") > 0)
+    return Step{TaskState::complete, 8s};
   return std::nullopt;
 }
 

@@ -3,6 +3,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "tests/sim/cluster/users.hpp"
 
+#include "core/https/routes.hpp"
 #include "core/rules/validate.hpp"
 #include "daemon/base/async/spawn.hpp"
 #include "tests/sim/cluster/names.hpp"
@@ -214,6 +215,8 @@ model::ServiceSpec Users::draw_spec(std::string name) {
   }
   if (random_.per_mille(150)) draw_grace(random_, spec);
   if (random_.per_mille(400)) spec.task.networks = {{kNetworkName}};
+  if (!spec.task.networks.empty() && !model::is_job(spec.mode) && replicas % 2 == 0)
+    spec.labels["skep.https"] = spec.name + ".example.com:80";
   if (random_.per_mille(200)) spec.endpoint.emplace().ports = {{.target = 80}};
   if (random_.per_mille(150)) {
     const auto own = static_cast<uint16_t>(8000 + spec.name.back());
@@ -348,6 +351,7 @@ void Users::repair() {
   });
   view.each<model::ClusterVolume>([&](const auto& volume) { repair_volume(*leader, *volume); });
   view.each_service([&](const store::Row<model::Service>& service) {
+    if (service->name == https::kProxyService) return;
     model::ServiceSpec spec = *view.spec_of(*service);
     create_volumes(*leader, spec);
     const bool bad = !spec.task.container.image.starts_with(kGoodImage) || !has_room(view, spec);
