@@ -129,6 +129,7 @@ TEST_CASE_METHOD(ProxyWorld, "a name is in trouble while a failed update keeps a
   }
   CHECK(is_reported());
   start(site("b", "a"));  // any change tries the update again
+  settle();
   CHECK(proxy_task().id != first_task.id);
   CHECK(!is_reported());
 }
