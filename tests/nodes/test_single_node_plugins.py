@@ -146,6 +146,7 @@ def test_a_mount_from_before_the_setting_is_waited_for():
 def test_a_drain_takes_a_volume_from_a_node_whose_own_disk_is_dead():
     """Regression: the node kept its lease but couldn't unmount, so the volume never moved."""
     faulty_disk.install()
+    (node1.folder / "taking/db.Mount").write_text("preempt\n")
     node1.set_availability(node2, "active")
     node1.set_availability(node1, "pause")
     node1.skep(f"service create --name db --stop-signal KILL --mount volume-driver=taking,source=db,target=/data {BUSYBOX} sleep 900")
