@@ -10,15 +10,12 @@
 
 namespace skep::dispatcher {
 
-// After one operation has hung for this long, a node begins its description's error with kDeadDisk.
+// After one operation has hung for this long, a node sets NodeDescription::disk_is_dead.
 inline constexpr std::chrono::seconds kDiskDeadAfter{30};
-inline constexpr const char* kDeadDisk =
-    "the disk that holds skep's data doesn't answer any more: drain the node to move its tasks";
 
 // Whether the node, which describes itself as `latest`, must get no session and no lease.
 inline bool is_given_up(const model::Node& node, const model::NodeDescription& latest) {
-  return node.spec.availability == model::NodeAvailability::drain &&
-         latest.error.starts_with(kDeadDisk);
+  return node.spec.availability == model::NodeAvailability::drain && latest.disk_is_dead;
 }
 
 }  // namespace skep::dispatcher

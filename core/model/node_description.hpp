@@ -85,11 +85,14 @@ struct NodeDescription {
   // (docs/internals/semantics.md#shutdown). skepd clears this flag when it next starts.
   bool shutting_down = false;
   // Changes when the machine boots, but not when only skepd restarts. It tells the leader of a power
-  // cut that no manager was there to notice. 0: unknown.
+  // cut that no manager was there to notice. It is the time of skepd's first start after the
+  // boot, in Unix nanoseconds by the node's clock. 0: unknown.
   uint64_t boot_id = 0;
   // A secret that lasts until the machine reboots. A locked manager shows it in place of its
   // certificate to keep its lease (requests::node_locked()). The API never shows it.
   std::string presence_token{};
+  // The disk with skep's data has long stopped answering (core/dispatcher/dead_disk.hpp).
+  bool disk_is_dead = false;
   bool operator==(const NodeDescription&) const = default;
 };
 

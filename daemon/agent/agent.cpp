@@ -312,9 +312,11 @@ class NodeAgent final : public Agent {
       node.error =
           "the disk that holds skep's data has no space or inodes left: remove containers, volumes "
           "or files there";
-    if (!disk_error_.empty()) {
+    if (disk_state_ != DiskState::answers) {
       node.takes_no_tasks = true;
-      node.error = disk_error_;
+      node.disk_is_dead = disk_state_ == DiskState::dead;
+      node.error = "the disk that holds skep's data doesn't answer";
+      if (node.disk_is_dead) node.error += " any more: drain the node to move its tasks";
     }
     node_.sandboxes.ports().describe(node);
     if (runtime_lost_at_ && base::mono_time() - *runtime_lost_at_ >= kRuntimeOutageMax) {
@@ -467,10 +469,10 @@ class NodeAgent final : public Agent {
     constexpr std::chrono::seconds kDiskHangsAfter{5};
     const async::DiskQueue& disk = node_.db->disk();
     while (true) {
-      std::string error;
-      if (disk.hangs_for(kDiskHangsAfter)) error = "the disk that holds skep's data doesn't answer";
-      if (disk.hangs_for(dispatcher::kDiskDeadAfter)) error = dispatcher::kDeadDisk;
-      if (std::exchange(disk_error_, error) != error) node_.options.description_changed();
+      DiskState state = DiskState::answers;
+      if (disk.hangs_for(kDiskHangsAfter)) state = DiskState::hangs;
+      if (disk.hangs_for(dispatcher::kDiskDeadAfter)) state = DiskState::dead;
+      if (std::exchange(disk_state_, state) != state) node_.options.description_changed();
       co_await async::sleep_for(node_.options.disk_period);
     }
   }
@@ -493,7 +495,8 @@ class NodeAgent final : public Agent {
   TaskSet tasks_;
   Sweeper sweeper_{node_, tasks_, copies_};
   bool out_of_space_ = false;  // data_dir has no room for a new container
-  std::string disk_error_;     // empty unless the disk hangs
+  enum class DiskState { answers, hangs, dead };
+  DiskState disk_state_ = DiskState::answers;
   std::optional<base::MonoTime> runtime_lost_at_;
 };
 

@@ -273,6 +273,7 @@ void fields(auto& visit, Is<model::NodeDescription> auto& value) {
   SKEP_FIELD(standalone_volumes);
   SKEP_FIELD(shutting_down);
   SKEP_FIELD(boot_id);
+  SKEP_FIELD(disk_is_dead);
   SKEP_FIELD(presence_token);
   SKEP_FIELD(data_path);
   SKEP_FIELD(clear_tunnel);

@@ -69,6 +69,7 @@ inline model::Node node() {
   n.description.takes_no_tasks = true;
   n.description.low_on_disk = true;
   n.description.boot_id = 7;
+  n.description.disk_is_dead = true;
   n.description.shutting_down = true;
   n.description.feature_level = model::FeatureLevel{7};
   n.description.routes = {{{0xc0a80100}, 24}};
