@@ -78,7 +78,8 @@ std::string machine_hostname() {
 uint64_t boot_id_in(const std::string& run_dir) {
   const std::string path = run_dir + "/boot-id";
   if (os::read_or_empty(path).empty()) {
-    const os::Result<> written = os::write_file(path, std::to_string(base::wall_now().unix_ns));
+    const os::Result<> written =
+        os::replace_file(path, std::to_string(base::wall_now().unix_ns), {.sync = false});
     if (!written)
       base::log_warning("node", "can't write " + path + ": " + written.error().reason());
   }
