@@ -25,7 +25,8 @@ skep_library(skep_agent
     networks/container/network_namespace.cpp networks/container/overlay_addresses.cpp
     networks/container/sandbox_ports.cpp networks/container/sandboxes.cpp networks/container/user_networks.cpp
     standalone/node_standalone_containers.cpp standalone/standalone_container.cpp
-    tasks/shutdown.cpp tasks/sidecars.cpp tasks/task_container.cpp tasks/task_controller.cpp tasks/task_set.cpp
+    tasks/listening.cpp tasks/shutdown.cpp tasks/sidecars.cpp tasks/task_container.cpp tasks/task_controller.cpp
+    tasks/task_set.cpp
     volumes/archive_process.cpp volumes/cluster_volumes.cpp volumes/node_volumes.cpp volumes/path_probes.cpp
     volumes/volume_drivers.cpp
   LINK skep_async skep_model skep_endpoints skep_probes skep_health skep_images skep_netcheck skep_ports skep_drivers

@@ -9,7 +9,6 @@
 #include <utility>
 
 #include "core/model/stack.hpp"
-#include "core/rules/https_label.hpp"
 #include "core/rules/local_volumes.hpp"
 #include "core/rules/network_attachments.hpp"
 #include "core/rules/validate.hpp"
@@ -27,11 +26,6 @@ using namespace asio::experimental::awaitable_operators;  // || on awaitables
 
 namespace {
 
-// Interval for polling whether a task is listening. Doubles each time.
-constexpr std::chrono::milliseconds kListenPauseFirst{5};
-constexpr std::chrono::milliseconds kListenPauseMax{200};
-// How often a running task that doesn't listen is checked again.
-constexpr std::chrono::milliseconds kNotListeningPause{3000};
 // The minimum time between two status reports about failed health checks. Each report is a write on
 // every manager, and a check's output may differ every time.
 constexpr std::chrono::seconds kProbeReportPauseMin{5};
@@ -128,53 +122,6 @@ asio::awaitable<std::vector<std::string>> shared_binds(std::vector<std::string> 
     if (kind == PathKind::shared) shared.push_back(path);
   }
   co_return shared;
-}
-
-// The container's ports to which the task's published TCP ports and the HTTPS proxy lead.
-std::set<model::Port> tcp_targets(NodeContext& node, const AssignedTask& assigned) {
-  std::set<model::Port> targets;
-  std::vector<model::PortConfig> ports = node.networks.cluster.ports_of(assigned.task);
-  std::ranges::copy(assigned.spec->host_ports, std::back_inserter(ports));
-  for (const model::PortConfig& port : ports) {
-    if (port.protocol == model::PortProtocol::tcp) targets.insert({port.target, port.protocol});
-  }
-  if (const auto routes = model::parse_https_routes(assigned.service_labels)) {
-    for (const model::HttpsRoute& route : *routes)
-      targets.insert({route.port, model::PortProtocol::tcp});
-  }
-  return targets;
-}
-
-// Names those ports for a message: "container port 80 and 2 more".
-std::string targets_text(NodeContext& node, const AssignedTask& assigned) {
-  const std::set<model::Port> targets = tcp_targets(node, assigned);
-  if (targets.empty()) return "no port";  // they were removed a moment ago
-  const std::string first = fmt::format("container port {}", targets.begin()->number);
-  return targets.size() == 1 ? first : fmt::format("{} and {} more", first, targets.size() - 1);
-}
-
-std::string not_listening_warning(NodeContext& node, const AssignedTask& assigned) {
-  return fmt::format("{} ({})", model::kNotListening, targets_text(node, assigned));
-}
-
-enum class Listens : uint8_t { on_none, on_some, enough };
-
-// Whether the task listens on the container port of each of its published TCP ports. If there are
-// more than kAwaitedTargetsMax such ports, listening on one is enough, because a program with so
-// many, such as an FTP server, opens them on demand.
-asio::awaitable<Result<Listens>> listens_on_ports(NodeContext& node, const AssignedTask& assigned) {
-  constexpr size_t kAwaitedTargetsMax = 16;
-  const SandboxId sandbox{assigned.task.id.bits};
-  const std::set<model::Port> targets = tcp_targets(node, assigned);
-  // After a restart of skepd, the published ports are unknown until a manager sends them. Until
-  // then, report that the task listens on only some of its ports, so that the caller keeps waiting.
-  // The wait delays nothing: without a manager, the task's status can't be reported anyway.
-  if (targets.empty())
-    co_return node.networks.cluster.awaits_ports() ? Listens::on_some : Listens::enough;
-  SKEP_CO_TRY_ASSIGN(const auto open, co_await node.sandboxes.listening(sandbox, targets));
-  if (open.empty()) co_return Listens::on_none;
-  co_return targets.size() > kAwaitedTargetsMax || open == targets ? Listens::enough
-                                                                   : Listens::on_some;
 }
 
 bool has_process(const model::TaskStatus& status) {
@@ -479,53 +426,13 @@ asio::awaitable<void> TaskController::starting_step() {
   set_error_source(container_.warnings_source());
 }
 
-asio::awaitable<std::string> TaskController::await_listening() {
-  const base::MonoTime begun = base::mono_time();
-  Backoff backoff(kListenPauseFirst, kListenPauseMax);
-  const auto announce_after = std::min(kNotListeningPause, node_.options.listen_wait_max);
-  bool announced = false;
-  while (goes_on()) {
-    const Result<Listens> listens = co_await listens_on_ports(node_, stored_.assigned);
-    if (!listens) warn(listens.error());
-    if (listens.value_or(Listens::enough) == Listens::enough) break;
-    const bool not_listening = *listens == Listens::on_none;
-    const auto limit = not_listening && stored_.assigned.task.made_for.rollout
-                           ? node_.options.update_listen_wait_max
-                           : node_.options.listen_wait_max;
-    if (base::mono_time() - begun >= limit) {
-      if (!not_listening) break;
-      co_return not_listening_warning(node_, stored_.assigned);
-    }
-    if (!announced && base::mono_time() - begun >= announce_after) {
-      announced = true;
-      // A slow start is no error. The CLI's progress shows a message that begins with "waiting".
-      stored_.status.message =
-          fmt::format("waiting up to {} s for a listener on {}", limit.count() / 1000,
-                      targets_text(node_, stored_.assigned));
-      publish_status();
-    }
-    co_await container_.changed().changed_within(backoff.next());
-  }
-  co_return "";
-}
-
 asio::awaitable<void> TaskController::running_step() {
   note_health();
   if (!goes_on()) co_return;
   const bool watches_logs = sends_logs(container_.config().spec);
   if (watches_logs) note_log_problem();
   if (stored_.status.error.starts_with(model::kNotListening)) {
-    // Withdraw the warning when a slow program listens at last, or the ports were corrected.
-    co_await container_.changed().changed_within(kNotListeningPause);
-    if (!goes_on() || node_.networks.cluster.awaits_ports()) co_return;
-    const Result<Listens> listens = co_await listens_on_ports(node_, stored_.assigned);
-    if (!listens) warn(listens.error());
-    std::string warning;
-    if (listens.value_or(Listens::enough) == Listens::on_none)
-      warning = not_listening_warning(node_, stored_.assigned);
-    if (warning == stored_.status.error) co_return;
-    stored_.status.error = warning;
-    publish_status();
+    co_await check_ports();
   } else if (watches_logs) {
     co_await container_.changed().changed_within(node_.options.log_problem_period);
   } else {

@@ -105,9 +105,6 @@ class TaskController final : private ContainerOwner {
   // and does the rest of its setup when told to run. So does a sidecar, whose owner may be replaced
   // meanwhile.
   bool must_yield_to_predecessor() const;
-  // Waits until the task listens on its published ports. Returns a warning if it listens on none of
-  // them in time.
-  asio::awaitable<std::string> await_listening();
   // Whether the task's process is running and is meant to keep running.
   bool goes_on() const;
   // Brings the status up to date with the container's health.
@@ -120,6 +117,13 @@ class TaskController final : private ContainerOwner {
   void set_error_source(ErrorSource source);
   asio::awaitable<Status> drain_and_stop();
   asio::awaitable<Status> erase_once();
+
+  // listening.cpp defines the following.
+  // Waits until the task listens on its published ports. Returns a warning if it listens on none of
+  // them in time.
+  asio::awaitable<std::string> await_listening();
+  // Brings a running task's warning about its ports up to date.
+  asio::awaitable<void> check_ports();
 
   // sidecars.cpp defines the following, and explains the terms.
   bool is_sidecar() const { return !container_.config().spec.network_of.empty(); }
