@@ -5,8 +5,11 @@
 #include <fmt/core.h>
 
 #include <algorithm>
+#include <map>
 
+#include "core/base/text.hpp"
 #include "core/https/certificates.hpp"
+#include "core/rules/https_label.hpp"
 #include "core/rules/networks.hpp"
 
 namespace skep::https {
@@ -62,6 +65,32 @@ std::string route_trouble(const store::View& view, const model::Service& site) {
   return trouble;
 }
 
+// Adds to each name's trouble the first of its ports on which a running task doesn't listen.
+void add_closed_ports(const store::View& view, std::vector<NameState>& names) {
+  std::map<model::ServiceId, std::string> warnings;  // of each site's newest task that has one
+  for (const auto& site : view.tagged<model::Service>(store::kHttpsTag)) {
+    uint64_t newest = 0;
+    view.each_task_of_service(site->id, [&](const store::Row<model::Task>& task) {
+      if (!task->wanted() || task->spec_version <= newest ||
+          !task->status.error.starts_with(model::kSitePortsClosed))
+        return;
+      newest = task->spec_version;
+      warnings[site->id] = task->status.error;
+    });
+  }
+  for (NameState& one : names) {
+    for (const Route& route : one.routes) {
+      if (!model::is_among(std::to_string(route.port), warnings[route.service->id])) continue;
+      model::append_item(
+          one.trouble, "; ",
+          fmt::format("a task of {} doesn't listen on port {}, or only on 127.0.0.1; "
+                      "the label skep.https needs the port inside the container",
+                      route.service->name, route.port));
+      break;
+    }
+  }
+}
+
 }  // namespace
 
 std::vector<NameState> name_states(const store::View& view, model::WallTime now) {
@@ -86,6 +115,7 @@ std::vector<NameState> name_states(const store::View& view, model::WallTime now)
     one.expires_at = held->not_after;
     one.state = now < held->not_after ? "valid" : "expired";
   }
+  add_closed_ports(view, names);
   view.each<model::Certificate>([&](const store::Row<model::Certificate>& one) {
     if (one->issuer == model::kOwnIssuer && !used.contains(one->id))
       names.push_back({one->hosts[0], {}, one->issuer, one->not_after, "unused"});

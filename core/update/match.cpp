@@ -70,6 +70,7 @@ Match::Difference Match::difference(uint64_t spec_version) {
   const store::Row<model::ServiceSpec> spec = view_.spec({service_.id, spec_version});
   if (!spec) return known->second;
   if (spec->task == present_->task && spec->settings.drain_time == present_->settings.drain_time &&
+      spec->settings.https == present_->settings.https &&
       spec->endpoint.value_or(model::EndpointSpec()).ports ==
           present_->endpoint.value_or(model::EndpointSpec()).ports) {
     known->second = Difference::none;

@@ -22,17 +22,23 @@ constexpr std::chrono::milliseconds kListenPauseMax{200};
 // How often a running task that doesn't listen is checked again.
 constexpr std::chrono::milliseconds kNotListeningPause{3000};
 
+// The container's ports to which the HTTPS proxy leads.
+std::set<model::Port> site_ports(const AssignedTask& assigned) {
+  std::set<model::Port> ports;
+  if (const auto routes = model::parse_https_routes(assigned.service_labels)) {
+    for (const model::HttpsRoute& route : *routes)
+      ports.insert({route.port, model::PortProtocol::tcp});
+  }
+  return ports;
+}
+
 // The container's ports to which the task's published TCP ports and the HTTPS proxy lead.
 std::set<model::Port> tcp_targets(NodeContext& node, const AssignedTask& assigned) {
-  std::set<model::Port> targets;
+  std::set<model::Port> targets = site_ports(assigned);
   std::vector<model::PortConfig> ports = node.networks.cluster.ports_of(assigned.task);
   std::ranges::copy(assigned.spec->host_ports, std::back_inserter(ports));
   for (const model::PortConfig& port : ports) {
     if (port.protocol == model::PortProtocol::tcp) targets.insert({port.target, port.protocol});
-  }
-  if (const auto routes = model::parse_https_routes(assigned.service_labels)) {
-    for (const model::HttpsRoute& route : *routes)
-      targets.insert({route.port, model::PortProtocol::tcp});
   }
   return targets;
 }
@@ -69,6 +75,26 @@ asio::awaitable<Result<Listens>> listens_on_ports(NodeContext& node, const Assig
                                                                    : Listens::on_some;
 }
 
+// The warning about a running task's ports, or an empty string. The published ports are checked only
+// if it `was_warned` before, because a program may close them on purpose.
+asio::awaitable<Result<std::string>> ports_warning(NodeContext& node, const AssignedTask& assigned,
+                                                   bool was_warned) {
+  const SandboxId sandbox{assigned.task.id.bits};
+  const std::set<model::Port> wanted = site_ports(assigned);
+  if (!wanted.empty()) {
+    SKEP_CO_TRY_ASSIGN(const auto open, co_await node.sandboxes.listening(sandbox, wanted));
+    std::string warning(model::kSitePortsClosed);
+    for (const model::Port port : wanted) {
+      if (!open.contains(port)) warning += " " + std::to_string(port.number);
+    }
+    if (warning != model::kSitePortsClosed) co_return warning;
+  } else if (was_warned) {
+    SKEP_CO_TRY_ASSIGN(const Listens listens, co_await listens_on_ports(node, assigned));
+    if (listens == Listens::on_none) co_return not_listening_warning(node, assigned);
+  }
+  co_return std::string();
+}
+
 }  // namespace
 
 asio::awaitable<std::string> TaskController::await_listening() {
@@ -102,17 +128,26 @@ asio::awaitable<std::string> TaskController::await_listening() {
 }
 
 asio::awaitable<void> TaskController::check_ports() {
-  // Withdraw the warning when a slow program listens at last, or the ports were corrected.
-  co_await container_.changed().changed_within(kNotListeningPause);
-  if (!goes_on() || node_.networks.cluster.awaits_ports()) co_return;
-  const Result<Listens> listens = co_await listens_on_ports(node_, stored_.assigned);
-  if (!listens) warn(listens.error());
-  std::string warning;
-  if (listens.value_or(Listens::enough) == Listens::on_none)
-    warning = not_listening_warning(node_, stored_.assigned);
-  if (warning == stored_.status.error) co_return;
-  stored_.status.error = warning;
-  publish_status();
+  if (!std::exchange(ports_due_, false)) {
+    // Look again later: a slow program may listen at last.
+    co_await container_.changed().changed_within(kNotListeningPause);
+    ports_due_ = true;
+    co_return;
+  }
+  std::string& shown = stored_.status.error;
+  const bool was_warned =
+      shown.starts_with(model::kNotListening) || shown.starts_with(model::kSitePortsClosed);
+  ports_closed_ = was_warned;
+  if (was_warned && node_.networks.cluster.awaits_ports()) co_return;
+  const Result<std::string> warning = co_await ports_warning(node_, stored_.assigned, was_warned);
+  if (!warning) warn(warning.error());
+  ports_closed_ = warning && !warning->empty();
+  // An error of the health check or of the log driver comes first.
+  const bool may_show = ports_closed_ && stored_.error_source == ErrorSource::other;
+  if (!goes_on() || !(was_warned || may_show)) co_return;
+  const std::string text = ports_closed_ ? *warning : container_.warnings();
+  if (std::exchange(shown, text) != text) publish_status();
+  set_error_source(ports_closed_ ? ErrorSource::other : container_.warnings_source());
 }
 
 }  // namespace skep::agent

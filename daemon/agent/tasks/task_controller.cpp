@@ -194,6 +194,10 @@ void TaskController::assign(const AssignedTask& assigned) {
     reload_due_ = true;
     container_.changed().notify();
   }
+  if (assigned.service_labels != stored_.assigned.service_labels) {
+    ports_due_ = true;
+    container_.changed().notify();
+  }
   stored_.assigned = assigned;
   stored_.assigned.task.desired = desired;
   listed_ = true;
@@ -431,7 +435,7 @@ asio::awaitable<void> TaskController::running_step() {
   if (!goes_on()) co_return;
   const bool watches_logs = sends_logs(container_.config().spec);
   if (watches_logs) note_log_problem();
-  if (stored_.status.error.starts_with(model::kNotListening)) {
+  if (ports_due_ || ports_closed_) {
     co_await check_ports();
   } else if (watches_logs) {
     co_await container_.changed().changed_within(node_.options.log_problem_period);

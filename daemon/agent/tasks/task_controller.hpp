@@ -122,7 +122,7 @@ class TaskController final : private ContainerOwner {
   // Waits until the task listens on its published ports. Returns a warning if it listens on none of
   // them in time.
   asio::awaitable<std::string> await_listening();
-  // Brings a running task's warning about its ports up to date.
+  // Brings a running task's warning about its ports up to date, or waits until that is due.
   asio::awaitable<void> check_ports();
 
   // sidecars.cpp defines the following, and explains the terms.
@@ -165,6 +165,8 @@ class TaskController final : private ContainerOwner {
   bool erased_ = false;          // nothing is left on the node
   bool awaits_volumes_ = false;
   bool drained_ = false;
+  bool ports_due_ = true;      // check_ports() should look now
+  bool ports_closed_ = false;  // its last look led to a warning
   // What reload_step() has applied. Neither is stored: a restarted skepd applies everything again.
   uint64_t reloaded_version_ = 0;  // the spec version whose files the program was told to read
   bool reload_due_ = true;

@@ -3,6 +3,7 @@
 #include <catch2/catch.hpp>
 
 #include "core/https/names.hpp"
+#include "core/rules/https_label.hpp"
 #include "tests/unit/planner/world.hpp"
 
 namespace skep::test {
@@ -101,6 +102,19 @@ TEST_CASE_METHOD(ProxyWorld, "a running task drains for longer once its service 
   REQUIRE(update(id, site("b", "a")));
   REQUIRE(tasks(id).size() == 1);
   CHECK(store().spec_of(*tasks(id)[0])->settings.drain_time == std::chrono::seconds(2));
+}
+
+TEST_CASE_METHOD(ProxyWorld, "a running task learns a new port, and only its name is in trouble") {
+  model::ServiceSpec spec = site("a", "a");
+  spec.labels["skep.https"] = "a.test:80,b.test:8080";
+  REQUIRE(update(first_site, spec));
+  const model::Task task = *tasks(first_site).at(0);
+  CHECK(store().spec_of(task)->settings.https.size() == 2);
+  model::TaskStatus status = task.status;
+  status.error = std::string(model::kSitePortsClosed) + " 8080";
+  report_status(task, status);
+  CHECK_THAT(https::name_states(store(), now()).at(0).trouble, !Catch::Contains("listen"));
+  CHECK_THAT(https::name_states(store(), now()).at(1).trouble, Catch::Contains("on port 8080"));
 }
 
 TEST_CASE_METHOD(ProxyWorld, "a site without a virtual IP is told what it needs") {
