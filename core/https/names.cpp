@@ -17,6 +17,8 @@ namespace {
 
 // How long before its end an imported certificate is reported; at most a third of its life.
 constexpr model::Nanoseconds kOwnNotice = std::chrono::days(21);
+// How long the first proxy may take to start before that is reported.
+constexpr model::Nanoseconds kProxyStartMax = std::chrono::minutes(1);
 
 std::string certificate_trouble(const store::View& view, const std::string& host,
                                 model::WallTime now) {
@@ -65,6 +67,18 @@ std::string route_trouble(const store::View& view, const model::Service& site) {
   return trouble;
 }
 
+// Whether the proxy is new, and all its tasks are still starting, without an error.
+bool proxy_is_starting(const store::View& view, model::WallTime now) {
+  const store::Row<model::Service> proxy = view.service_by_name(kProxyService);
+  if (!proxy || std::chrono::abs(now - proxy->meta.created_at) >= kProxyStartMax) return false;
+  size_t all = 0, starting = 0;
+  view.each_task_of_service(proxy->id, [&](const store::Row<model::Task>& task) {
+    ++all;
+    starting += task->status.state < model::TaskState::running && task->status.error.empty();
+  });
+  return all > 0 && starting == all;
+}
+
 // Adds to each name's trouble the first of its ports on which a running task doesn't listen.
 void add_closed_ports(const store::View& view, std::vector<NameState>& names) {
   std::map<model::ServiceId, std::string> warnings;  // of each site's newest task that has one
@@ -99,7 +113,8 @@ std::vector<NameState> name_states(const store::View& view, model::WallTime now)
     if (names.empty() || names.back().name != route.host) names.push_back({route.host});
     names.back().routes.push_back(std::move(route));
   }
-  const std::string of_proxy = proxy_trouble(view);
+  const bool is_starting = proxy_is_starting(view, now);
+  const std::string of_proxy = is_starting ? "" : proxy_trouble(view);
   std::set<model::CertificateId> used;
   for (NameState& one : names) {
     one.trouble = certificate_trouble(view, one.name, now);
@@ -113,7 +128,7 @@ std::vector<NameState> name_states(const store::View& view, model::WallTime now)
     used.insert(held->id);
     one.issuer = held->issuer.starts_with("https://") ? "acme" : held->issuer;
     one.expires_at = held->not_after;
-    one.state = now < held->not_after ? "valid" : "expired";
+    one.state = held->not_after <= now ? "expired" : is_starting ? "pending" : "valid";
   }
   add_closed_ports(view, names);
   view.each<model::Certificate>([&](const store::Row<model::Certificate>& one) {
