@@ -117,11 +117,23 @@ Status remove_own(store::Draft& draft, const std::string& name) {
 
 }  // namespace
 
+std::string local_domain_of(const std::string& host) {
+  // Reserved by RFC 6761, 6762 and 8375 or by ICANN, or common in private networks.
+  for (const std::string domain :
+       {"test", "example", "invalid", "localhost", "local", "home.arpa", "internal", "lan", "home",
+        "corp", "intranet", "private", "localdomain"}) {
+    if (("." + host).ends_with("." + domain)) return domain;
+  }
+  return "";
+}
+
 std::string issuer_for(const model::HttpsSettings& settings, const std::string& host) {
   for (const std::string& domain : settings.private_domains) {
     if (host == domain || host.ends_with("." + domain)) return model::kPrivateIssuer;
   }
-  return settings.directory;
+  // Any other ACME CA may be a private one.
+  const bool is_public = settings.directory.find(".letsencrypt.org/") != std::string::npos;
+  return is_public && !local_domain_of(host).empty() ? "" : settings.directory;
 }
 
 bool needs_certificate(const store::View& view, const std::string& host, model::WallTime now) {

@@ -17,7 +17,11 @@
 
 namespace skep::https {
 
-// Who should issue the certificate for `host`, as in Certificate::issuer. Empty: nobody is set up.
+// The end of `host`, such as "lan", if no public CA signs names that end so; otherwise empty.
+std::string local_domain_of(const std::string& host);
+
+// Who should issue the certificate for `host`, as in Certificate::issuer. Empty if no CA that
+// would sign it is set up.
 std::string issuer_for(const model::HttpsSettings& settings, const std::string& host);
 
 // Whether `host` has no certificate, or one that skep should replace.

@@ -20,6 +20,17 @@ constexpr model::Nanoseconds kOwnNotice = std::chrono::days(21);
 // How long the first proxy may take to start before that is reported.
 constexpr model::Nanoseconds kProxyStartMax = std::chrono::minutes(1);
 
+// What the user must set up so that `host` gets a certificate.
+std::string setup_advice(const model::HttpsSettings& settings, const std::string& host) {
+  const std::string domain = local_domain_of(host);
+  if (domain.empty()) return "there is no ACME account; run `skep https setup --agree-tos`";
+  std::vector<std::string> domains = settings.private_domains;  // the flag replaces the list
+  domains.push_back(domain);
+  return fmt::format(
+      "no public CA signs names under .{}; run `skep https setup --private-domain {}`", domain,
+      model::join(domains, " --private-domain "));
+}
+
 std::string certificate_trouble(const store::View& view, const std::string& host,
                                 model::WallTime now) {
   const store::Row<model::Certificate> held = certificate_for(view, host);
@@ -29,7 +40,7 @@ std::string certificate_trouble(const store::View& view, const std::string& host
     return "skep can't renew an imported certificate; replace it with `skep https import`";
   }
   if (issuer_for(view.cluster()->https, host).empty())
-    return "there is no ACME account; run `skep https setup --agree-tos`";
+    return setup_advice(view.cluster()->https, host);
   if (!needs_certificate(view, host, now)) {
     const bool agrees = held->not_before <= now + std::chrono::hours(1) && now < held->not_after;
     return agrees ? "" : "this manager's clock disagrees with the CA's; set it right";
