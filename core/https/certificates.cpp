@@ -52,6 +52,8 @@ Status check_settings(const model::HttpsSettings& settings) {
                          !model::is_alphanumeric(email, "@-._+")))
     return refuse(email, "an email address");
   for (const std::string& domain : settings.private_domains) {
+    if (domain.starts_with('.') || domain.starts_with("*."))
+      return refuse(domain, "a domain; write it without a leading dot or star, as in home.arpa");
     if (!model::is_domain_name(domain)) return refuse(domain, "a domain, such as home.arpa");
   }
   if (!settings.image.empty()) SKEP_TRY(model::parse_image_reference(settings.image));

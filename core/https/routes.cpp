@@ -73,10 +73,13 @@ Status check_routes(const store::View& view, const model::ServiceSpec& spec,
         if (wanted.host != taken.host) continue;
         const bool same_stack = model::stack_name(other->labels) == model::stack_name(spec.labels);
         if (same_stack && wanted.path != taken.path) continue;
-        return fail(ErrorKind::conflict,
-                    fmt::format("label skep.https: service {} already serves {}{}{}", other->name,
-                                taken.host, taken.path,
-                                same_stack ? "" : ", and a host name belongs to one stack"));
+        return fail(
+            ErrorKind::conflict,
+            fmt::format("label skep.https: service {} already serves {}{}{}", other->name,
+                        taken.host, taken.path,
+                        same_stack ? ""
+                                   : ", and a host name belongs to one stack; choose another name, "
+                                     "or first remove this one from that service's label"));
       }
     }
   }

@@ -25,6 +25,12 @@ tl::unexpected<Error> refuse_https(const std::string& why) {
 // Parses one entry. `port` is the default.
 Result<HttpsRoute> parse_https_route(std::string entry, uint16_t port) {
   entry.erase(entry.find_last_not_of(' ') + 1).erase(0, entry.find_first_not_of(' '));
+  if (entry.starts_with("https://") || entry.starts_with("http://"))
+    return refuse_https("write '" + entry + "' without " + entry.substr(0, entry.find('/') + 2));
+  if (entry.starts_with('.') || entry.starts_with("*."))
+    return refuse_https(
+        "'" + entry +
+        "' can't stand for a whole domain; list each name, as in example.com,www.example.com");
   const size_t slash = std::min(entry.find('/'), entry.size());
   const size_t colon = std::min(entry.find(':'), slash);
   HttpsRoute route{lower_case(entry.substr(0, colon)), entry.substr(slash), port};
