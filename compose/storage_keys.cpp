@@ -245,7 +245,8 @@ void place_with_volumes(Translator& stack) {
       continue;
     stack
         .notes[spread ? "each replica stays with its volumes; each node has its own"
-                      : "stays on the node that has its volumes, with all tasks that share them"]
+                      : "a volume is a folder on one node, so all tasks that mount it run there, "
+                        "and wait if that node is down"]
         .insert(node.key);
     for (const std::string& volume : volumes) {
       if (!spread && !is_per_replica(volume)) sharing[volume].insert(node.key);
