@@ -80,9 +80,10 @@ class ProjectFolder {
               " with its volume: " + all_answered_.error().message,
           stderr);
     if (differs_ && !refills)
-      say("note: " + upload_.shown + " has changed since the volume " + upload_.volume +
-              " was made, which stays as it is; --refill " + upload_.shown +
-              " replaces all its data",
+      say("WARNING: " + upload_.shown + " has changed, but the volume " + upload_.volume +
+              " keeps its old files; copy single files with `docker cp`, or replace all its data "
+              "with --refill " +
+              upload_.shown,
           stderr);
     if ((differs_ || !all_answered_) && !refills && deployed_image_) return *deployed_image_;
     if (Result<std::string> known = stored_image(); !known || *known != name_) return known;
