@@ -191,6 +191,7 @@ class StackClient {
   // Removes the stack's objects, and continues after a failure. Returns the exit code.
   Result<int> remove() {
     std::optional<int> code;
+    bool has_volumes = false;
     for (const std::string kind : {"service", "secret", "config", "network"}) {
       SKEP_TRY_ASSIGN(const Json objects, stack_objects(daemon_, name_, kind + "s"));
       for (const Json& object : objects) {
@@ -199,11 +200,15 @@ class StackClient {
         say(removed ? "remove " + kind + " " + name : removed.error().message,
             removed ? stdout : stderr);
         code = removed ? code.value_or(0) : 1;
+        for (const Json& mount : array_at(object, "/Spec/TaskTemplate/ContainerSpec/Mounts"))
+          has_volumes |= text_at(mount, "/Type") == "volume" && !text_at(mount, "/Source").empty();
       }
     }
     remove_unused_folders(daemon_, name_);
     if (!code) say("Nothing found in stack: " + name_, stderr);
     if (!options_.detach) SKEP_TRY(wait_until_gone());
+    if (has_volumes)
+      say("The volumes of " + name_ + " stay, with their data; see `skep volume ls --all-nodes`.");
     return code.value_or(0);
   }
 

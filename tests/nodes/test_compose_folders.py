@@ -75,7 +75,7 @@ def test_a_folder_is_filled_once_and_overwritten_only_on_request(project):
     project.write("dags/süb/a", "3")
     said = project.deploy()
     assert "WARNING: ./dags has changed" in said and "docker cp" in said and "Nothing to change" in said
-    node1.skep("stack rm", project.name)
+    assert "stay, with their data" in node1.skep("stack rm", project.name)
     assert "./dags has changed" in project.deploy()
     project.deploy("--refill logs", fails="--refill takes a writable path")
     project.deploy("--refill dags --dry-run")
