@@ -23,6 +23,7 @@
 #include "cli/output/terminal.hpp"
 #include "cli/values.hpp"
 #include "core/base/printable.hpp"
+#include "core/base/text.hpp"
 
 namespace skep::cli {
 namespace {
@@ -283,6 +284,15 @@ Result<int> move_without_copy(const Daemon& daemon, const std::string& lost, con
   return 0;
 }
 
+// Names the node in a command that the user will paste into a shell. A worker chooses its own host
+// name, so the ID is used unless that name is harmless and leads to this node.
+std::string node_argument(const Daemon& daemon, const VolumeSite& site) {
+  if (!model::is_alphanumeric(site.hostname, "-._") || site.hostname.starts_with('-'))
+    return site.node;
+  const Result<Json> named = daemon.get("/nodes/" + site.hostname);
+  return named && text_at(*named, "/ID") == site.node ? site.hostname : site.node;
+}
+
 Result<int> move_volume(const Daemon& daemon, const CopyOptions& options,
                         const Strings& arguments) {
   SKEP_TRY_ASSIGN(const VolumeSite to, volume_on(daemon, arguments[1], arguments[0]));
@@ -316,8 +326,7 @@ Result<int> move_volume(const Daemon& daemon, const CopyOptions& options,
     if (!marked)
       return fail(
           marked.error().within("the move is done, but the old copy isn't marked as spare"));
-    // Name the node by its ID: a worker chooses its host name, and this is pasted into a shell.
-    const std::string there = "skep --node " + from.node;
+    const std::string there = "skep --node " + node_argument(daemon, from);
     std::printf(
         "To delete it, remove its stopped containers, if any, and then the volume:\n"
         "  %s rm $(%s ps -aq --filter volume=%s)\n"

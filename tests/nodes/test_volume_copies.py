@@ -14,7 +14,7 @@ pytestmark = pytest.mark.endurance
 
 def test_a_prune_leaves_a_moved_volume_until_it_was_mounted(cluster):
     cluster[2].docker(f"run --rm -v moved:/data {BUSYBOX} touch /data/file")
-    cluster[1].skep(f"volume move moved {cluster[3].name}")
+    assert f"skep --node {cluster[2].name} volume rm moved" in cluster[1].skep(f"volume move moved {cluster[3].name}")
     cluster[3].skep("volume prune --all --force")
     assert cluster[3].docker(f"run --rm -v moved:/data {BUSYBOX} ls /data") == "file"
     eventually(lambda: "moved" in cluster[3].skep("volume prune --all --force"))
