@@ -111,6 +111,13 @@ class StackClient {
   StackClient(const Daemon& daemon, std::string name, const WaitOptions& options)
       : daemon_(daemon), name_(std::move(name)), options_(options) {}
 
+  // Records which services run, so that watch() waits for those that this command takes down without
+  // changing them, such as the sidecar of a service whose volume is refilled.
+  Status note_running() {
+    SKEP_TRY_ASSIGN(services_before_, stack_objects(daemon_, name_, "services"));
+    return {};
+  }
+
   // Sends `request` ("deploy?..." or "rollback?...") and prints what it changes in the stack. Field
   // values are shown only in a dry run, because a deploy's output often goes to a CI log.
   Status send(const std::string& request, const Json& body) {
@@ -139,6 +146,7 @@ class StackClient {
     if (options_.detach || options_.dry_run) return 0;
     const model::WallTime deadline = options_.deadline();
     Rollout rollout(kind, answer_["Changes"], tasks_before_, deadline);
+    rollout.expect_back(services_before_);
     const auto poll = [&]() -> Result<ProgressStep> {
       const Result<Json> tasks = folded_tasks({"_up-to-date=true"});
       const Result<Json> services = tasks ? stack_objects(daemon_, name_, "services") : tasks;
@@ -250,7 +258,7 @@ class StackClient {
   const Daemon& daemon_;
   const std::string name_;
   const WaitOptions& options_;
-  Json tasks_before_, answer_;
+  Json services_before_, tasks_before_, answer_;
 };
 
 Result<std::string> login_for(const DeployOptions& options, const std::string& image) {
@@ -335,10 +343,11 @@ Result<int> deploy_project(const DeployOptions& options, const Strings& argument
   SKEP_TRY(build_missing_images(daemon, options, translation.builds, body["Services"]));
   body["ResolveImage"] = options.resolve_image.value_or("always");
 
+  StackClient stack(daemon, project.name, options.wait);
+  SKEP_TRY(stack.note_running());
   if (!options.wait.dry_run) SKEP_TRY(find_filled_volumes(daemon, body["Services"]));
   SKEP_TRY(send_folders(daemon, project, translation.uploads,
                         {options.refill, options.wait.dry_run}, body["Services"]));
-  StackClient stack(daemon, project.name, options.wait);
   SKEP_TRY(stack.send("deploy?", body));
   if (!options.wait.dry_run) remove_unused_folders(daemon, project.name);
   const Result<int> code = stack.watch(Rollout::Kind::deploy);

@@ -75,6 +75,17 @@ Rollout::Rollout(Kind kind, const Json& changes, const Json& tasks_before, model
   }
 }
 
+void Rollout::expect_back(const Json& services) {
+  for (const Json& service : services) {
+    const auto found = watched_.find(text_at(service, "/Spec/Name"));
+    if (found == watched_.end() || service.contains("JobStatus")) continue;
+    const int64_t running = integer_at(service, "/ServiceStatus/RunningTasks");
+    found->second.was_up = running > 0 &&
+                           running >= integer_at(service, "/ServiceStatus/DesiredTasks") &&
+                           !text_at(service, "/UpdateStatus/State").ends_with("paused");
+  }
+}
+
 Rollout::Verdict Rollout::judge(const Json& service, const Json& tasks, Watched& watched,
                                 model::WallTime now) const {
   if (service.is_null()) return {ProgressEnd::failed, "it was removed"};
@@ -148,7 +159,7 @@ ProgressStep Rollout::step(const Json& services, const Json& tasks, model::WallT
     watched.shown = true;
     step.lines.push_back({name, model::printable(verdict.text), {}});
     if (is_up) continue;
-    if (drops_unchanged_ && !watched.changed &&
+    if (drops_unchanged_ && !watched.changed && !watched.was_up &&
         text_at(by_name[name], "/UpdateStatus/State") != "updating") {
       step.lines.back().text += " (as before; not waited for)";
       passed_over_.push_back(name);

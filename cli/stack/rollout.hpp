@@ -24,6 +24,10 @@ class Rollout {
   // tasks from before the deploy.
   Rollout(Kind kind, const Json& changes, const Json& tasks_before, model::WallTime deadline);
 
+  // Watches those of `services` that ran all their tasks, even if they are down at the first poll.
+  // `services` are as in step(), but from before the command stopped any task.
+  void expect_back(const Json& services);
+
   // Determines the rollout's progress from one poll of the daemon. `services` are the stack's
   // services with their task counts. `tasks` are the tasks that run those services' current specs.
   ProgressStep step(const Json& services, const Json& tasks, model::WallTime now);
@@ -36,7 +40,7 @@ class Rollout {
 
  private:
   struct Watched {
-    bool changed = false, restarts = false, shown = false;
+    bool changed = false, restarts = false, shown = false, was_up = false;
     std::string last{};       // the service's state at the last poll
     model::WallTime since{};  // when that state last changed
   };

@@ -89,6 +89,19 @@ def test_a_folder_is_filled_once_and_overwritten_only_on_request(project):
     assert project.run("writer", "ls -A /dags") == [""]
 
 
+@pytest.mark.parametrize("stop_signal", ["KILL", "CONT"], ids=["stopped", "still_stopping"])
+def test_a_refill_waits_for_the_sidecar_that_it_took_down(project, stop_signal):
+    project.write("data/a", "1")
+    project.service("app", "./data:/data")
+    project.service("side", network_mode="service:app", stop_signal=stop_signal)
+    project.deploy()
+    [old] = node1.running(f"{project.name}_side")
+    project.write("data/a", "2")
+    assert "except for" not in project.deploy("--refill data")
+    [new] = node1.running(f"{project.name}_side")
+    assert new["ID"] != old["ID"]
+
+
 def test_a_missing_or_empty_file_is_writable_and_kept(project):
     project.write("state")
     project.service("app", "./acme.json:/acme.json", "./state:/state", user="1000:50")
