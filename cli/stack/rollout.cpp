@@ -142,8 +142,12 @@ Rollout::Verdict Rollout::judge(const Json& service, const Json& tasks, Watched&
   const int64_t monitor_ns = integer_at(service, "/Spec/UpdateConfig/Monitor");
   const bool is_young = now - watched.since <
                         (monitor_ns > 0 ? model::Nanoseconds(monitor_ns) : kStackMonitorDefault);
-  const bool goes_on = model::is_among(update, "updating rollback_started") ||
-                       ((watched.restarts || failures > 0) && running > 0 && is_young);
+  // A site's running tasks and the proxy apply a new label skep.https, and may then report trouble.
+  const bool is_changed_site =
+      watched.changed && !text_at(service, "/Spec/Labels/skep.https").empty();
+  const bool goes_on =
+      model::is_among(update, "updating rollback_started") ||
+      ((watched.restarts || is_changed_site || failures > 0) && running > 0 && is_young);
   return {goes_on ? ProgressEnd::waiting : ProgressEnd::succeeded, counts + " running"};
 }
 
