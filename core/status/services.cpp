@@ -232,7 +232,8 @@ struct Tally {
     // A task on a down node may still be recorded as running, but that can't be confirmed.
     const bool wanted =
         task.wanted() && !down.contains(task.slot.node ? task.slot.node : task.node);
-    running += wanted && task.status.state == TaskState::running;
+    // An interrupted sidecar is still wanted while it stops, but it has lost its network.
+    running += wanted && task.status.state == TaskState::running && !task.status.interrupted;
     if (task.status.state == TaskState::complete && (service->job || ends_its_replica(view, task)))
       completed.insert(task.slot);
     const auto node = task.slot.node ? view.node(task.slot.node) : nullptr;
