@@ -12,19 +12,16 @@
 #include <utility>
 
 namespace skep::async {
-namespace {
 
 namespace asio = boost::asio;
 
-Status perform(const std::function<Status()>& work) {
+Status call_catching(const std::function<Status()>& work) {
   try {
     return work();
   } catch (const std::exception& thrown) {
     return fail(ErrorKind::internal, thrown.what());
   }
 }
-
-}  // namespace
 
 BlockingWork::BlockingWork(size_t threads) : pool_(threads) {}
 
@@ -40,7 +37,7 @@ asio::awaitable<Status> BlockingWork::run(std::function<Status()> work) {
     auto waiting = std::make_shared<decltype(handler)>(std::move(handler));
     asio::post(pool_, [waiting = std::move(waiting), guard = asio::make_work_guard(loop), loop,
                        piece = std::move(piece)]() mutable {
-      asio::post(loop, [waiting = std::move(waiting), status = perform(piece)]() mutable {
+      asio::post(loop, [waiting = std::move(waiting), status = call_catching(piece)]() mutable {
         std::move (*waiting)(std::move(status));
       });
     });

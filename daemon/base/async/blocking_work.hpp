@@ -16,6 +16,9 @@
 
 namespace skep::async {
 
+// Calls `work` on this thread, and returns its result. An exception becomes an internal error.
+Status call_catching(const std::function<Status()>& work);
+
 class BlockingWork {
  public:
   explicit BlockingWork(size_t threads = 1);

@@ -6,6 +6,7 @@
 #include <boost/asio/post.hpp>
 #include <tuple>
 
+#include "daemon/base/async/blocking_work.hpp"
 #include "daemon/base/async/sleep.hpp"
 #include "daemon/base/log.hpp"
 
@@ -51,7 +52,7 @@ Status DiskQueue::submit(Job job) {
   late_ = result->get_future().share();
   boost::asio::post(thread_, [this, result, work = std::move(job)] {
     job_began_ = base::mono_time();
-    Status done = work();
+    Status done = call_catching(work);
     --unfinished_;
     result->set_value(std::move(done));
   });

@@ -29,7 +29,7 @@ class DiskQueue {
   ~DiskQueue() { thread_.join(); }
 
   // Adds a job, and returns its result. If the job is late, returns success, and a failure is
-  // logged later. Errors: also unavailable, if too many jobs wait.
+  // logged later. Errors: also unavailable, if too many jobs wait; internal, if the job throws.
   Status submit(Job job);
   // Waits for the real result of the latest submit(), which has returned `submitted`. Errors: also
   // internal at `deadline`; the job then stays in the queue.

@@ -24,6 +24,7 @@ TEST_CASE("each caller gets the result of its own job after the disk has hung") 
   CHECK(disk.is_behind());
   expect(disk.confirm(submitted, base::mono_time()), "doesn't answer");
   expect(disk.confirm(submitted), "full");
+  expect(disk.run([]() -> Status { throw std::runtime_error("thrown"); }), "thrown");
   expect(disk.run([] { return Status(); }), "none");
   loop.poll();
   answers.set_value();
