@@ -65,7 +65,12 @@ std::string route_trouble(const store::View& view, const model::Service& site) {
     const auto is_joined = [&](const model::NetworkAddress& one) {
       return model::address_on(task->addresses, one.network) != nullptr;
     };
-    if (task->spec_version == proxy->spec_version) {
+    if (task->status.error.ends_with(model::kReloadRejected)) {
+      trouble =
+          "the proxy gets no new names or certificates, because HAProxy rejects them; see "
+          "`skep service logs " +
+          proxy->name + "`";
+    } else if (task->spec_version == proxy->spec_version) {
       if (std::ranges::none_of(site.virtual_ips, is_joined))
         trouble = "the network of service " + site.name + " has no address left for the proxy";
     } else if (proxy->rollout && proxy->rollout->phase == model::Rollout::Phase::paused) {

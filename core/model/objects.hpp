@@ -564,6 +564,8 @@ struct TaskStatus {
 inline constexpr std::string_view kNotListening = "listened on none of its published ports";
 // The same for a running task that reloads, while a change of its files or networks fails.
 inline constexpr std::string_view kReloadFails = "can't apply a change";
+// The end of that error if the task's program still runs with its old files.
+inline constexpr std::string_view kReloadRejected = "the program has rejected its new files";
 
 // Identifies one replica of a service: by a number or, in the global modes, by a node.
 struct Slot {

@@ -122,6 +122,19 @@ def test_the_last_of_many_quick_changes_takes_effect(sites):
         sites.wait_for("api.test", f"/{last}")
 
 
+def test_a_rejected_reload_is_reported_and_repeated(sites):
+    pid = node1.running(PROXY)[0]["Status"]["ContainerStatus"]["PID"]
+    serial = sites.serial("www.shop.test")
+    with no_request_lost(sites):
+        node1.run("mount -N", pid, "-t", "tmpfs", "empty", "/run/secrets")
+        node1.skep("https renew www.shop.test")
+        for command in "https ls", "status":
+            eventually(lambda: node1.skep(command, check=False), Matching("HAProxy rejects them"))
+        node1.run("umount -N", pid, "/run/secrets")
+        eventually(lambda: sites.serial("www.shop.test") != serial)
+    eventually(lambda: "rejects" not in node1.skep("https ls"))
+
+
 @pytest.mark.parametrize("order", ["start-first", "stop-first"])
 def test_an_update_of_a_site_loses_no_request(sites, order):
     deploy("news", web=site("old", "news.test:8000", order))

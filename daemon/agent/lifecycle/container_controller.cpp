@@ -6,6 +6,8 @@
 #include <fcntl.h>
 
 #include <algorithm>
+#include <filesystem>
+#include <set>
 #include <tuple>
 #include <utility>
 
@@ -44,6 +46,19 @@ bool catches_signal(int64_t pid, uint32_t signal) {
   if (at == std::string::npos) return true;
   std::string_view mask = std::string_view(status).substr(at + kField.size());
   return ((model::take_number<uint64_t>(mask, 16).value_or(0) >> (signal - 1)) & 1) != 0;
+}
+
+// The children of the container's main process `pid`, as folders of the container's own /proc.
+std::set<std::string> main_process_children(int64_t pid) {
+  const auto processes = std::filesystem::path("/proc") / std::to_string(pid) / "root" / "proc";
+  std::set<std::string> children;
+  std::error_code gone;
+  for (std::filesystem::directory_iterator at(processes, gone), end; !gone && at != end;
+       at.increment(gone)) {
+    if (os::read_or_empty(at->path() / "status").find("\nPPid:\t1\n") != std::string::npos)
+      children.insert(at->path());
+  }
+  return children;
 }
 
 }  // namespace
@@ -155,6 +170,7 @@ asio::awaitable<Result<int64_t>> ContainerController::start() {
 asio::awaitable<Status> ContainerController::reload() {
   constexpr std::chrono::milliseconds kHandlerPause{20};
   constexpr std::chrono::seconds kHandlerWaitMax{5};
+  constexpr std::chrono::seconds kLoadWaitMax{60};
   for (const auto& step : steps_) SKEP_CO_TRY(co_await step->reload());
   // A program may ignore the signal while it is starting or reloading, as HAProxy does. It would
   // then keep the files that it has read before this change.
@@ -166,7 +182,18 @@ asio::awaitable<Status> ContainerController::reload() {
       co_return fail(ErrorKind::busy, "the program ignores its reload signal");
     co_await changed().changed_within(kHandlerPause);
   }
-  co_return co_await node_.runtime.signal(id_, std::to_string(signal));
+  const std::set<std::string> workers = main_process_children(state.pid);
+  SKEP_CO_TRY(co_await node_.runtime.signal(id_, std::to_string(signal)));
+  // The program has accepted the files if it starts a new worker. It gets more time for that while
+  // it has no handler, because it is then still reading them.
+  const base::MonoTime sent = base::mono_time();
+  for (bool overdue = false; !overdue;) {
+    co_await changed().changed_within(kHandlerPause);
+    overdue = base::mono_time() - sent >
+              (catches_signal(state.pid, signal) ? kHandlerWaitMax : kLoadWaitMax);
+    if (!std::ranges::includes(workers, main_process_children(state.pid))) co_return Status();
+  }
+  co_return fail(ErrorKind::invalid, std::string(model::kReloadRejected));
 }
 
 asio::awaitable<Status> ContainerController::stop(std::string signal,

@@ -63,7 +63,8 @@ class ContainerController {
   // reason why the container will never start.
   asio::awaitable<Result<int64_t>> start();
   // Gives the running container its owner's current files, and sends it TaskSpec::reload_signal.
-  // Errors: the runtime's or a step's; busy if the process has had no handler for the signal for 5 s.
+  // Errors: the runtime's or a step's; busy if the process has had no handler for the signal for 5 s;
+  // invalid if it doesn't answer the signal by starting a new child process.
   asio::awaitable<Status> reload();
   // Stops the process, if any, and waits for its exit. `signal` and `grace` default to the spec's
   // values. Errors: the runtime's.
