@@ -388,9 +388,18 @@ Result<int> deploy_project(const DeployOptions& options, const Strings& argument
   StackClient stack(daemon, project.name, options.wait);
   SKEP_TRY(stack.note_running());
   if (!options.wait.dry_run) SKEP_TRY(find_filled_volumes(daemon, body["Services"]));
-  SKEP_TRY(send_folders(daemon, project, translation.uploads,
-                        {options.refill, options.wait.dry_run}, body["Services"]));
-  SKEP_TRY(stack.send("deploy?", body));
+  FolderOptions folders{options.refill, options.wait.dry_run};
+  const auto upload_and_send = [&](Json request) -> Status {
+    SKEP_TRY(send_folders(daemon, project, translation.uploads, folders, request["Services"]));
+    folders.refill.clear();
+    return stack.send("deploy?", request);
+  };
+  // A simultaneous deploy may remove an upload before the services name it.
+  for (int retries = translation.uploads.empty() ? 0 : 3;; --retries) {
+    const Status sent = upload_and_send(body);
+    if (sent) break;
+    if (retries == 0 || sent.error().kind != ErrorKind::not_found) return fail(sent.error());
+  }
   if (!options.wait.dry_run) remove_unused_folders(daemon, project.name);
   const Result<int> code = stack.watch(Rollout::Kind::deploy);
   if (code && *code == 0) print_urls(daemon, body["Services"], options.wait);

@@ -91,7 +91,8 @@ class ProjectFolder {
     if (options.dry_run) return name_;
     if (const Status pushed = push(); !pushed)
       return fail(pushed.error().within("can't upload " + upload_.shown));
-    return stored_image();
+    if (Result<std::string> known = stored_image(); !known || *known != name_) return known;
+    return fail(ErrorKind::not_found, "the upload of " + upload_.shown + " was removed meanwhile");
   }
 
   // Replaces the data of each volume, while the tasks that mount it are stopped.
@@ -312,6 +313,7 @@ void remove_unused_folders(const Daemon& daemon, const std::string& stack) {
       // The managers refuse to remove an image that is needed, and take this only from an admin.
       const Result<Json> removed = daemon.del(kStoredImagesPath + ("/" + url_escape(name)));
       if (removed || removed.error().kind == ErrorKind::conflict) continue;
+      if (removed.error().kind == ErrorKind::not_found) continue;  // another deploy was faster
       return removed.error().kind == ErrorKind::denied ? Status() : fail(removed.error());
     }
     return {};

@@ -17,7 +17,7 @@ struct FolderOptions {
 };
 
 // Uploads what the managers lack, and writes the images' names into the specs `services`. Prints what
-// it does. Errors: invalid; too_large; those of the daemon.
+// it does. Errors: invalid; too_large; not_found if an upload has vanished; those of the daemon.
 Status send_folders(const Daemon& daemon, const compose::Project& project,
                     const std::vector<compose::Upload>& uploads, const FolderOptions& options,
                     Json& services);

@@ -10,8 +10,10 @@
 
 #include "core/allocator/capacity.hpp"
 #include "core/requests/file_requests.hpp"
+#include "core/requests/image_requests.hpp"
 #include "core/requests/network_requests.hpp"
 #include "core/requests/requests.hpp"
+#include "core/rules/mounts.hpp"
 #include "core/rules/networks.hpp"
 #include "core/rules/task_templates.hpp"
 #include "core/scheduler/groups.hpp"
@@ -83,6 +85,7 @@ class StackSwitch {
     for (const std::string& name : change_.removed) {
       if (const store::Row<model::Service> service = own(name)) draft_.erase(service->id);
     }
+    if (change_.rollback_to == 0) SKEP_TRY(check_uploads());
     for (const model::ServiceSpec& spec : change_.services) make_way_for(spec);
     SKEP_TRY(put_services());
     for (const scheduler::PlacementGroup& group : scheduler::groups_in(draft_, change_.stack))
@@ -104,6 +107,20 @@ class StackSwitch {
   store::Row<model::Service> own(const std::string& name) const {
     const auto found = before_.services.find(name);
     return found == before_.services.end() ? nullptr : draft_.service(found->second->id);
+  }
+
+  // Until a service names an uploaded folder, another deploy may remove it as unused. The client
+  // answers this error with a new upload. A dry run uploads nothing, and so names no digest.
+  Status check_uploads() const {
+    for (const model::ServiceSpec& spec : change_.services) {
+      for (const model::Mount& mount : spec.task.container.mounts) {
+        const std::string image = model::files_image_of(mount);
+        if (image.find('@') != image.npos && !find_stored_image(draft_.cluster()->images, image))
+          return fail(ErrorKind::not_found, "the managers don't have the uploaded files for " +
+                                                mount.target + " of service " + spec.name);
+      }
+    }
+    return {};
   }
 
   template <class File>
