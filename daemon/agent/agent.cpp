@@ -229,7 +229,7 @@ class NodeAgent final : public Agent {
   void assign(const AssignmentSet& wanted) override {
     if (node_.background.cancelled()) return;
     collector_.in_cluster = true;
-    node_.volumes.cluster().assigned().assign(wanted);
+    node_.volumes.cluster().assign(wanted);
     tasks_.assign(wanted);
   }
 

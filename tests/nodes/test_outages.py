@@ -32,7 +32,8 @@ def test_after_a_power_cut_the_first_node_takes_only_its_share(new_cluster):
 
 
 @csi.NEEDS
-def test_a_disk_that_a_lost_manager_has_detached_late_returns_to_its_task(new_cluster):
+@pytest.mark.parametrize("restarts", [False, True])
+def test_a_disk_that_a_lost_manager_has_detached_late_returns_to_its_task(new_cluster, restarts):
     """Regression: the task kept running without its disk."""
     managers = (node1, node2, node3)
     new_cluster(4)
@@ -52,6 +53,8 @@ def test_a_disk_that_a_lost_manager_has_detached_late_returns_to_its_task(new_cl
     eventually(lambda: other.exec("db.1", "echo one | dd of=/data/file conv=fsync"), "")
     held.unlink()
     eventually(csi.links, [])
+    if restarts:
+        lost.restart("kill")
     lost.playground("heal")
     eventually(lambda: other.exec("db.1", "dd if=/data/file of=/data/copy conv=fsync && cat /data/copy"), "one")
     assert csi.writers() == ["node4"]

@@ -7,11 +7,18 @@
 #include "daemon/agent/volumes/cluster_volumes.hpp"
 
 #include <boost/asio/this_coro.hpp>
+#include <filesystem>
 
+#include "core/base/time_text.hpp"
+#include "core/model/codec/codec.hpp"
+#include "core/model/codec/volume.pb.h"
 #include "daemon/agent/errors.hpp"
 #include "daemon/agent/identity_text.hpp"
 #include "daemon/agent/volumes/path_probes.hpp"
 #include "daemon/base/async/sleep.hpp"
+#include "daemon/base/folders.hpp"
+#include "sdk/os/fail.hpp"
+#include "sdk/os/files.hpp"
 
 namespace skep::agent {
 namespace {
@@ -153,15 +160,51 @@ asio::awaitable<Result<model::VolumeReport>> ClusterVolumes::call_as_controller(
   model::VolumeReport notice{step, model::StepOutcome::about_to_call};
   const Status allowed = co_await options_.report_volume(notice);
   if (!allowed) co_return fail(ErrorKind::busy, allowed.error().message);
-  const Result<model::VolumeReport> result = co_await driver.named.driver->perform(volume, step);
-  // Even a call that has failed may have had its effect.
   notice.outcome = model::StepOutcome::has_called;
-  while (true) {
+  proto::VolumeReport record;
+  codec::encode(notice, &record);
+  const std::string file =
+      calls_folder_ + "/" + volume.id.str() + "-" + model::time_text(options_.clock());
+  const async::DiskQueue::Job write = [file, folder = calls_folder_,
+                                       bytes = record.SerializeAsString()]() -> Status {
+    SKEP_TRY(base::make_folder(folder, base::FolderMode::closed));
+    return or_error(ErrorKind::internal, os::replace_file(file, bytes));
+  };
+  // A failover doesn't wait for a disk that is full or hangs.
+  warn_on_error(table_.disk_queue().submit(write), "volume " + volume.spec.name);
+  const Result<model::VolumeReport> result = co_await driver.named.driver->perform(volume, step);
+  co_await report_call(file, notice);  // even a call that has failed may have had its effect
+  co_return result;
+}
+
+asio::awaitable<void> ClusterVolumes::report_call(std::string file, model::VolumeReport notice) {
+  while (queues_.self()) {  // a node that has left its cluster has no leader to tell
     const Status told = co_await options_.report_volume(notice);
-    // A node that has left its cluster has no leader to tell.
-    if (told || !queues_.self()) co_return result;
+    if (told) break;
     co_await async::sleep_for(kCallReportPause);
   }
+  const async::DiskQueue::Job remove = [file] {
+    std::filesystem::remove(file);
+    return Status();
+  };
+  warn_on_error(table_.disk_queue().submit(remove), file);
+}
+
+void ClusterVolumes::load_interrupted_calls() {
+  std::error_code absent;
+  for (std::filesystem::directory_iterator at(calls_folder_, absent), end; !absent && at != end;
+       at.increment(absent)) {
+    proto::VolumeReport record;
+    if (!record.ParseFromString(os::read_or_empty(at->path()))) continue;
+    if (const auto notice = codec::decode(record)) interrupted_calls_[at->path()] = *notice;
+  }
+}
+
+void ClusterVolumes::assign(const AssignmentSet& set) {
+  queues_.assign(set);
+  if (!set.self) return;
+  for (const auto& [file, notice] : std::exchange(interrupted_calls_, {}))
+    background_.start(report_call(file, notice));
 }
 
 // Checks with the leader that the volume is still attached to this node. If the node was frozen,

@@ -19,12 +19,17 @@ class ClusterVolumes {
       : table_(table),
         drivers_(drivers),
         options_(options),
+        background_(background),
         queues_(std::move(loop), background, queue_hooks()) {
     table_.on_kept = [this](const std::string& name) {
       if (queues_.find(name)) queues_.wake();
     };
+    load_interrupted_calls();
   }
 
+  // Takes the managers' assignment. With the first one, it also tells the leader of the attach and
+  // detach calls that the previous skepd has begun and not reported.
+  void assign(const AssignmentSet& set);
   // The cluster volumes that the managers have assigned to this node.
   VolumeQueues& assigned() { return queues_; }
   // Unmounts (unstages) the unused cluster volumes that the managers no longer assign to this node.
@@ -66,6 +71,9 @@ class ClusterVolumes {
   // once the leader knows that the call has ended, so that it can undo a late one.
   asio::awaitable<Result<model::VolumeReport>> call_as_controller(
       Driver& driver, const model::ClusterVolume& volume, model::VolumeStep step);
+  // Sends `notice` until the leader has it, and then removes its copy in `file`.
+  asio::awaitable<void> report_call(std::string file, model::VolumeReport notice);
+  void load_interrupted_calls();
   // Mounts or unmounts the volume, and then has the leader confirm that it is still attached to this
   // node. Errors: busy without that confirmation; any error of the driver.
   asio::awaitable<Result<model::VolumeReport>> call_and_confirm(Driver& driver,
@@ -75,6 +83,10 @@ class ClusterVolumes {
   VolumeTable& table_;
   VolumeDrivers& drivers_;
   const AgentOptions& options_;
+  async::CoroutineGroup& background_;
+  // Has a file for each call of call_as_controller() whose end the leader doesn't know yet.
+  const std::string calls_folder_ = options_.data_dir + "/volume-calls";
+  std::map<std::string, model::VolumeReport> interrupted_calls_;  // by file, as found at the start
   VolumeQueues queues_;
 };
 

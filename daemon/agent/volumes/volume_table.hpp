@@ -88,6 +88,8 @@ class VolumeTable {
   }
   // Makes earlier writes durable against power loss.
   asio::awaitable<void> to_disk() { return db_.checkpoint(disk_); }
+  // The queue for other small files of the volumes.
+  async::DiskQueue& disk_queue() { return db_.disk(); }
 
   std::function<void(const std::string& name)> on_kept;  // called after each write of a row
 

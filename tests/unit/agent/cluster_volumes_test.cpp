@@ -135,6 +135,24 @@ TEST_CASE("no unmount or detach that may hit another node begins without the lea
   CHECK(one.world.nfs.steps.empty());
 }
 
+TEST_CASE("the leader learns of a detach during which skepd has ended") {
+  GrantedTask one(model::VolumeFence::volume, /*attaches=*/true);
+  one.own().state = AttachmentState::detaching;
+  one.rows[0].controller = one.self;
+  one.world.nfs.hangs_before = {"step data"};
+  one.send();
+  REQUIRE(one.world.until([&] { return !one.world.nfs.steps.empty(); }));
+  one.world.restart_agent();
+  REQUIRE(one.world.volume_reports.size() == 1);
+  one.rows.clear();
+  one.send();
+  REQUIRE(one.has_reported(2));
+  CHECK(one.world.volume_reports[1].outcome == model::StepOutcome::has_called);
+  CHECK(one.world.volume_reports[1].step == one.world.volume_reports[0].step);
+  const std::string calls = one.world.folder + "/data/volume-calls";
+  CHECK(one.world.until([&] { return std::filesystem::is_empty(calls); }));
+}
+
 TEST_CASE_METHOD(GrantedTask, "a fence is lifted once, however often that is reported") {
   own().state = AttachmentState::unfencing;
   send();
