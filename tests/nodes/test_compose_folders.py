@@ -10,7 +10,7 @@ import subprocess
 
 import pytest
 
-from harness import BUSYBOX, DOCKER, FROM_OUTSIDE, SKEP, curl, eventually, node1, node2, node3, run
+from harness import BUSYBOX, DOCKER, FROM_OUTSIDE, SKEP, background, curl, eventually, node1, node2, node3, run
 
 pytestmark = pytest.mark.endurance
 
@@ -144,6 +144,22 @@ def test_large_read_only_files_follow_deploys_rollbacks_and_moves(project):
     assert project.run("app", "cat /site/0") == ["old"]
     node1.skep("stack rm", project.name)
     eventually(lambda: node3.docker("volume ls -q -f label=com.docker.volume.anonymous"), "")
+
+
+def test_an_upload_that_a_simultaneous_deploy_removes_is_repeated(project):
+    project.write("a/file", "mine")
+    project.write("b/slow", os.urandom(10 << 20).hex())
+    project.service("app", "./a:/a:rw", "./b:/b:rw")
+    project.write("first.yaml", json.dumps({"services": project.services}))
+    with background(SKEP, "-H", node1.host, "stack", "deploy", "-c", "first.yaml", project.name,
+                    cwd=project.folder, stdout=subprocess.PIPE, text=True) as first:
+        assert any(line.startswith("upload ./b") for line in first.stdout)
+        first.send_signal(signal.SIGSTOP)
+        project.service("app")
+        project.deploy()
+        first.send_signal(signal.SIGCONT)
+        assert "upload ./a" in first.communicate(timeout=60)[0] and first.returncode == 0
+    assert project.run("app", "cat /a/file") == ["mine"]
 
 
 def test_too_large_a_folder_changes_nothing(project):
