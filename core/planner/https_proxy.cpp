@@ -75,8 +75,9 @@ void label_with_release(const store::View& view, model::TaskSpec& task) {
 
 // Chooses the virtual IP at which the proxy reaches `site`, and adds the networks that it needs for
 // that to `networks`. Returns no address if the site has none. `proxy` is the present template.
-model::Ipv4 reach_site(const store::View& view, const model::Service& site,
-                       const model::TaskSpec& proxy, std::set<model::NetworkId>& networks) {
+model::NetworkAddress reach_site(const store::View& view, const model::Service& site,
+                                 const model::TaskSpec& proxy,
+                                 std::set<model::NetworkId>& networks) {
   const model::NetworkAddress* chosen = nullptr;
   for (const model::NetworkAddress& one : site.virtual_ips) {
     // The proxy stays on a network as long as the site's old tasks do, to keep their connections.
@@ -87,19 +88,62 @@ model::Ipv4 reach_site(const store::View& view, const model::Service& site,
   }
   if (chosen == nullptr) return {};
   networks.insert(chosen->network);
-  return chosen->address.address;
+  return *chosen;
 }
 
+bool takes_requests(const store::Row<model::Task>& task) {
+  return task && task->wanted() && task->status.state == model::TaskState::running;
+}
+
+// Finds the sites whose tasks listen on different ports, because an update has changed the label
+// too. A virtual IP would lead to all of them on one port, so the proxy needs their own addresses.
+struct PortChanges {
+  // The running tasks of `route`, each with the port of its own spec. Empty if all have the route's
+  // port, or if there are too many.
+  std::vector<https::Server> tasks_of(const store::View& view, const https::Route& route,
+                                      model::NetworkId network) {
+    const model::Service& site = *route.service;
+    const auto port_in = [&](const store::Row<model::ServiceSpec>& spec) {
+      for (const model::HttpsRoute& own : spec->settings.https) {
+        if (own.host == route.host && own.path == route.path) return own.port;
+      }
+      return route.port;
+    };
+    const auto differs = [&](uint16_t port) { return port != route.port; };
+    if (!site.rollout || (site.rollout->reached && site.rollout->completed_at) ||
+        std::ranges::none_of(view.specs_of(site.id), differs, port_in))
+      return {};
+    sites.insert(site.id);
+    std::vector<https::Server> tasks;
+    for (std::optional<model::Slot> slot; (slot = view.next_slot(site.id, slot));) {
+      if (--slots_left < 0) return {};
+      for (const store::Row<model::Task>& task : view.tasks_of_slot(site.id, *slot)) {
+        const model::NetworkAddress* own = model::address_on(task->addresses, network);
+        if (own != nullptr && takes_requests(task))
+          tasks.push_back({own->address.address, port_in(view.spec_of(*task))});
+      }
+    }
+    if (std::ranges::none_of(tasks, differs, &https::Server::port)) return {};
+    return tasks;
+  }
+
+  std::set<model::ServiceId> sites;  // those whose tasks were read
+  int slots_left = 2000;  // for all routes; limits the leader's work and the configuration's size
+};
+
 // Sets the proxy's networks and secrets, and returns the sites for its configuration.
-std::vector<https::Site> gather_sites(const store::View& view, model::TaskSpec& proxy) {
+std::vector<https::Site> gather_sites(const store::View& view, model::TaskSpec& proxy,
+                                      PortChanges& port_changes) {
   std::vector<https::Site> sites;
   std::set<model::NetworkId> networks;
   std::set<model::SecretId> secrets;
   proxy.container.secrets.clear();
   for (const https::Route& route : https::routes(view)) {
     const model::Service& service = *route.service;
+    const model::NetworkAddress virtual_ip = reach_site(view, service, proxy, networks);
     sites.push_back({route, service.name, view.spec_of(service)->settings.drain_time,
-                     reach_site(view, service, proxy, networks)});
+                     virtual_ip.address.address});
+    sites.back().tasks = port_changes.tasks_of(view, route, virtual_ip.network);
     const store::Row<model::Secret> secret = https::secret_for(view, route.host);
     if (!secret) continue;
     sites.back().certificate = secret->id.str() + ".pem";
@@ -145,6 +189,11 @@ class HttpsProxy final : public Module {
     due_ = true;
   }
 
+  void on_task(const store::View&, const Change<model::Task>& change) override {
+    due_ |= port_changes_.sites.contains(change.row().service) &&
+            (takes_requests(change.before) || takes_requests(change.after));
+  }
+
   void on_network(const store::View&, const Change<model::Network>& change) override {
     due_ |= change.row().ingress;
   }
@@ -153,9 +202,10 @@ class HttpsProxy final : public Module {
   void decide(store::Draft& draft, model::WallTime, Batch&) override {
     if (!std::exchange(due_, false) || !draft.cluster()) return;
     lacks_ports_ = false;
+    port_changes_ = {};
     const store::Row<model::Service> present = draft.service_by_name(https::kProxyService);
     model::ServiceSpec spec = present ? *draft.spec_of(*present) : model::ServiceSpec();
-    const auto files = https::haproxy_files(gather_sites(draft, spec.task),
+    const auto files = https::haproxy_files(gather_sites(draft, spec.task, port_changes_),
                                             draft.cluster()->https_keys.thumbprint);
     if (spec.task.networks.empty()) {
       if (present) draft.erase(present->id);
@@ -199,6 +249,7 @@ class HttpsProxy final : public Module {
 
   model::IdSource& ids_;
   std::set<model::ServiceId> watched_;  // the sites and the proxy
+  PortChanges port_changes_;
   bool due_ = false;
   bool lacks_ports_ = false;  // port 80 or 443 can't be published
 };

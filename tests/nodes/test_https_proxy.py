@@ -145,6 +145,28 @@ def test_an_update_of_a_site_loses_no_request(sites, order):
     node1.skep("stack rm news")
 
 
+@pytest.mark.parametrize("order, replicas", [("start-first", 2), ("stop-first", 1)])
+def test_an_update_that_changes_the_port_loses_no_request(sites, order, replicas):
+    def deploy_on(port):
+        web = site(port, f"moved.test:{port}", order)
+        web["environment"]["PORT"], web["deploy"]["replicas"] = port, replicas
+        deploy("moved", web=web)
+        eventually(lambda: len(node1.tasks("moved_web", "running")), replicas)
+
+    deploy_on("8000")
+    sites.wait_for("moved.test")
+    idle = sites.connect("moved.test")
+    idle.request("GET", "/")
+    assert idle.getresponse().read() == b"8000 /"
+    with no_request_lost(sites, "moved.test"):
+        deploy_on("9000")
+    idle.request("POST", "/", "x")
+    assert idle.getresponse().read() == b"9000"
+    node1.skep("service scale moved_web=0")
+    sites.get("moved.test", status=503)  # the request isn't passed on for ever
+    node1.skep("stack rm moved")
+
+
 def test_a_websocket_lasts_until_the_old_task_stops(sites):
     deploy("chat", web=site("old", "chat.test:8000"))
     sites.wait_for("chat.test")

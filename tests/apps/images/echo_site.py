@@ -44,4 +44,4 @@ class Handler(http.server.BaseHTTPRequestHandler):
 
 
 time.sleep(1)
-http.server.ThreadingHTTPServer(("", 8000), Handler).serve_forever()
+http.server.ThreadingHTTPServer(("", int(os.environ.get("PORT", 8000))), Handler).serve_forever()

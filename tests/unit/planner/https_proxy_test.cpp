@@ -88,6 +88,26 @@ TEST_CASE_METHOD(ProxyWorld, "the proxy stays on a site's old network as long as
   CHECK(proxy_task().addresses[0].network == network);
 }
 
+TEST_CASE_METHOD(ProxyWorld, "an old task keeps its port only if the update replaces it") {
+  const auto has_server = [&](const model::NetworkAddress& one, const std::string& port) {
+    const auto config = store().by_name<model::Config>("skep-system-https-haproxy.cfg");
+    return config->spec.data.ends_with("task0 " + one.address.address.str() + ":" + port + "\n");
+  };
+  const model::NetworkAddress old_task = tasks(first_site).at(0)->addresses.at(0);
+  const model::NetworkAddress virtual_ip = store().service(first_site)->virtual_ips.at(0);
+  model::ServiceSpec next = site("a", "a");
+  next.labels["skep.https"] = "a.test:81";
+  REQUIRE(update(first_site, next));
+  CHECK(has_server(virtual_ip, "81"));
+  next.labels["skep.https"] = "a.test:82";
+  next.task.container.image = "other";
+  REQUIRE(update(first_site, next));
+  CHECK(has_server(old_task, "81"));
+  forget_and_replan();
+  settle();
+  CHECK(has_server(virtual_ip, "82"));
+}
+
 TEST_CASE_METHOD(ProxyWorld, "an upgrade of the entry nodes replaces the proxy") {
   for (const size_t index : {size_t{1}, size_t{0}}) {
     CHECK(proxy_task().id == first_task.id);
