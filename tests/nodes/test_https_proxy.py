@@ -12,9 +12,9 @@ import time
 import pytest
 
 import images
-from harness import Matching, curl, eventually, node1, node2
+from harness import Matching, curl, eventually, node1, node2, run_in
 from sites import PROXY, Sites, Visitor, echoes
-from traffic import OUTSIDE_ADDRESS, inside
+from traffic import OUTSIDE, OUTSIDE_ADDRESS, inside
 
 pytestmark = [pytest.mark.endurance, pytest.mark.cluster(2)]
 
@@ -69,6 +69,18 @@ def test_a_site_learns_the_clients_address_and_no_forged_one(sites, version):
                         "-w", "\n%{http_version}", "https://shop.test/request").splitlines()
     assert spoken == version and "forged" not in text
     assert dict(json.loads(text)["headers"]).items() >= {"x-forwarded-for": OUTSIDE_ADDRESS, "x-forwarded-proto": "https"}.items()
+
+
+def test_a_client_in_the_subnet_of_a_site_is_answered(sites):
+    deploy("office", {"ipam": {"config": [{"subnet": "192.168.7.0/24"}]}}, web=site("office", "office.test:8000"))
+    proxy_address = json.loads(sites.wait_for("office.test", "/request"))["from"][0]
+    for address in "192.168.7.99", proxy_address:
+        run_in(OUTSIDE, f"ip address add {address}/32 dev lo")
+        for node in node1, node2:
+            node.run(f"ip route add {address} via {OUTSIDE_ADDRESS}")
+            text = curl("--interface", address, "-k", "--resolve", f"shop.test:443:{node.address}", "https://shop.test/request")
+            assert dict(json.loads(text)["headers"])["x-forwarded-for"] == address.replace("192", "242", 1)
+    node1.skep("stack rm office")
 
 
 def test_a_connection_to_a_site_is_reused_but_not_for_long(sites):
