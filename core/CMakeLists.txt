@@ -8,7 +8,7 @@ skep_library(skep_feature_level SOURCES model/feature_level.cpp)
 skep_library(skep_model
   SOURCES
     base/address.cpp base/base64.cpp base/ids.cpp base/printable.cpp base/result.cpp base/text.cpp base/time_text.cpp
-    base/units.cpp
+    base/schedule.cpp base/units.cpp
     templates/functions.cpp templates/syntax.cpp templates/template.cpp templates/value.cpp
     model/objects.cpp model/rollout.cpp
     rules/allowed_clients.cpp rules/constraint.cpp rules/docker_paths.cpp rules/files.cpp rules/generic_resources.cpp

@@ -37,7 +37,7 @@ set(CPACK_STRIP_FILES ON)
 set(CPACK_DEBIAN_FILE_NAME DEB-DEFAULT)
 set(CPACK_DEBIAN_PACKAGE_SECTION admin)
 set(CPACK_DEBIAN_PACKAGE_SHLIBDEPS ON)
-set(CPACK_DEBIAN_PACKAGE_DEPENDS "containerd | containerd.io, ca-certificates, nftables, passwd, procps, tini, uacme")
+set(CPACK_DEBIAN_PACKAGE_DEPENDS "containerd | containerd.io, ca-certificates, nftables, passwd, procps, tini, tzdata, uacme")
 set(CPACK_DEBIAN_PACKAGE_BREAKS "runc (<< 1.1)")  # it would leave the mounts below a read-only one writable
 set(CPACK_DEBIAN_PACKAGE_RECOMMENDS "apparmor, kmod")
 set(CPACK_DEBIAN_PACKAGE_SUGGESTS "ceph-common, e2fsprogs, containernetworking-plugins")  # for volume-rbd and net-cni

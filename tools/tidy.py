@@ -25,7 +25,7 @@ WEB = (".ts", ".tsx", ".css")
 HASH = (".sh", ".cmake", ".py", ".sed")  # and CMakeLists.txt, dev, .ci/run
 
 # The standard headers that core/ may use: everything except files, threads, clocks and terminals.
-CORE_STD = set("""algorithm any array bit cassert cctype charconv chrono cmath compare concepts coroutine cstddef cstdint
+CORE_STD = set("""algorithm any array bit bitset cassert cctype charconv chrono cmath compare concepts coroutine cstddef cstdint
 cstdio cstdlib cstring deque exception expected format forward_list functional initializer_list iterator limits list
 map memory numbers numeric optional queue random ranges ratio set source_location span stack stdexcept string
 string_view system_error tuple type_traits typeinfo unordered_map unordered_set utility variant vector

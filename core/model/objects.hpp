@@ -24,6 +24,7 @@
 
 #include "core/base/address.hpp"
 #include "core/base/ids.hpp"
+#include "core/base/schedule.hpp"
 #include "core/base/time.hpp"
 #include "core/model/feature_level.hpp"
 #include "core/model/label_settings.hpp"

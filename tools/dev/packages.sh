@@ -29,6 +29,7 @@ checksums and compressed logs: zlib1g-dev
 JSON, TOML, logging, Result: nlohmann-json3-dev libtomlplusplus-dev libspdlog-dev libexpected-dev
 the command line: libcli11-dev libarchive-dev
 Compose files: libyaml-dev
+the time zones of schedules: libcctz-dev tzdata
 backups of volumes: libzstd-dev libxxhash-dev
 names found by regular expressions, as Docker reads them: libre2-dev
 what a file of a plugin exports, without running it: libelf-dev

@@ -27,6 +27,13 @@ void fields(auto& visit, Is<model::Meta> auto& value) {
   SKEP_FIELD_AS(updated_at, updated_at_unix_ns);
 }
 
+void fields(auto& visit, Is<model::ScheduleState> auto& value) {
+  SKEP_FIELD_AS(next, next_unix_ns);
+  SKEP_FIELD_AS(handled, handled_unix_ns);
+  SKEP_FIELD_AS(skipped, skipped_unix_ns);
+  SKEP_FIELD_AS(discarded, discarded_unix_ns);
+}
+
 void fields(auto& visit, Is<model::GenericResource> auto& value) {
   SKEP_FIELD(kind);
   SKEP_FIELD(count);
