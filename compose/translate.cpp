@@ -171,9 +171,10 @@ bool must_complete(const ServiceDraft& service) {
 Status translate_mode(ServiceDraft& service) {
   const Node& deploy = service.node["deploy"];
   std::string mode = deploy["mode"] ? deploy.take("mode").text : "replicated";
-  if (!mode.ends_with("-job") && must_complete(service)) {
+  const bool is_scheduled = service.labels.contains(std::string(model::kScheduleLabel));
+  if (!mode.ends_with("-job") && (is_scheduled || must_complete(service))) {
     mode += "-job";
-    service.note("runs as a job: once now, and again when it is changed");
+    if (!is_scheduled) service.note("runs as a job: once now, and again when it is changed");
     if (!deploy["restart_policy"] && !service.node["restart"])
       service.task["RestartPolicy"]["Condition"] = "none";
   }

@@ -62,6 +62,10 @@ inline constexpr std::string_view kVolumeOverlapLabel = "skep.volume-overlap";
 // storage plugin needs that, because it unmounts the volumes of the tasks that leave.
 // Example: skep.on-drain=stay
 inline constexpr std::string_view kOnDrainLabel = "skep.on-drain";
+// Service label: Runs a job at these times, and not when it is created or changed. The value has
+// cron's five fields or a word such as `@daily`, and then a time zone, by default UTC.
+// Example: skep.schedule="30 3 * * mon-fri Europe/Berlin"
+inline constexpr std::string_view kScheduleLabel = "skep.schedule";
 
 enum class VolumePolicy : uint8_t {
   pin,   // the slot waits for that node
@@ -83,6 +87,7 @@ struct LabelSettings {
   std::vector<Dependency> dependencies;        // in the label's order
   std::vector<HttpsRoute> https{};             // see core/rules/https_label.hpp
   bool stays_on_drain = false;
+  std::string schedule{};  // valid for parse_schedule(); empty: none
   bool operator==(const LabelSettings&) const = default;
 };
 

@@ -446,6 +446,12 @@ struct JobStatus {
   uint64_t iteration = 0;   // the spec version that began it; older tasks belong to earlier runs
   WallTime last_execution;  // when it began, by the leader's clock
   bool skipped = false;     // the run has no tasks: a rollback or an import stored the spec
+  // The rest is for scheduled jobs. `schedule` is present if and only if the spec has one.
+  std::optional<ScheduleState> schedule{};
+  bool idle = false;      // the run has ended, or none has begun; no task is created until the next
+  uint64_t runs = 0;      // how many spec versions are only copies, made to begin a run
+  std::string failure{};  // why the last run that has ended failed; empty if it didn't
+  std::string schedule_error{};  // why the leader can't follow the schedule
   bool operator==(const JobStatus&) const = default;
 };
 
@@ -465,6 +471,10 @@ struct Service {
   std::optional<JobStatus> job;          // present if and only if the mode is one of the two jobs
   std::optional<DependencyWait> wait{};  // blocks the tasks of the current spec
   bool operator==(const Service&) const = default;
+
+  bool is_scheduled() const { return job && job->schedule; }
+  // Whether this is a job that gets no new tasks until its next run.
+  bool is_dormant() const { return job && (job->skipped || job->idle); }
 };
 
 // Identifies one stored version of a service's spec.

@@ -17,11 +17,21 @@ namespace {
 using model::Task;
 using model::TaskState;
 
+// Whether a scheduled job's next run may use the slot. Its tasks of earlier runs then stay as
+// history, so that their logs can be read, until trim_history() deletes them.
+bool keeps_earlier_runs(const store::View& view, const model::Service& service, model::Slot slot) {
+  if (!service.is_scheduled()) return false;
+  const auto* job = std::get_if<model::ReplicatedJob>(&view.spec_of(service)->mode);
+  return job ? slot.number < job->total_completions : view.node(slot.node) != nullptr;
+}
+
 // Removes the slot's tasks that belong to a job's earlier runs, or all tasks if `service` is null.
 void remove_stale_tasks(store::Draft& draft, model::ServiceId id, model::Slot slot,
                         const model::Service* service) {
   for (const store::Row<Task>& task : draft.tasks_of_slot(id, slot)) {
-    if (service == nullptr || !model::of_current_run(*service, *task)) remove_task(draft, *task);
+    const bool stays = service && (model::of_current_run(*service, *task) ||
+                                   (!task->wanted() && keeps_earlier_runs(draft, *service, slot)));
+    if (!stays) remove_task(draft, *task);
   }
 }
 
@@ -42,7 +52,7 @@ SlotRows reconcile_slot(store::Draft& draft, const model::Service& service, mode
                         model::WallTime now, model::IdSource& ids) {
   if (service.job) remove_stale_tasks(draft, service.id, slot, &service);
   SlotRows rows = read_slot(draft, service, slot, now);
-  if (service.job && service.job->skipped) return rows;
+  if (service.is_dormant()) return rows;
   const store::Row<model::Node> node = slot.node ? draft.node(slot.node) : nullptr;
   const model::NodeFit fit =
       node ? model::node_fit(*draft.spec_of(service), *node) : model::NodeFit::run;
@@ -61,7 +71,11 @@ SlotRows reconcile_slot(store::Draft& draft, const model::Service& service, mode
       stop(draft, *task, now);
     }
   }
-  return read_slot(draft, service, slot, now);
+  rows = read_slot(draft, service, slot, now);
+  // A scheduled run can't wait for the node to return, because that would hold up all later runs.
+  if (service.is_scheduled() && rows.state == SlotState::vacant && !rows.tasks.empty())
+    rows.state = SlotState::given_up;
+  return rows;
 }
 
 // Why the job has failed. Empty unless all slots have ended and at least one has failed for good.
@@ -92,6 +106,18 @@ void record_job(store::Draft& draft, model::Service service, std::string failure
   draft.put(std::move(service));
 }
 
+// Records the end of a scheduled job's run. A failure isn't shown as a paused update, because it
+// would then fail the next deploy.
+void end_run(store::Draft& draft, model::Service service, const Census& slots,
+             model::WallTime now) {
+  const bool ran_nowhere = slots.size() == 0 && model::is_global(draft.spec_of(service)->mode);
+  service.job->failure =
+      ran_nowhere ? "no node could run it" : job_failure(draft, service, slots, now);
+  service.job->idle = true;
+  service.wait.reset();
+  draft.put(std::move(service));
+}
+
 }  // namespace
 
 void remove_task(store::Draft& draft, const Task& task) {
@@ -111,12 +137,13 @@ bool Reconciler::advance(store::Draft& draft, model::ServiceId id, model::WallTi
   const store::Row<model::Service> service = draft.service(id);
   const auto clear = [&](model::Slot slot) { remove_stale_tasks(draft, id, slot, nullptr); };
   if (!service) return scan_.catch_up(draft, id, budget, clear);
-  if (service->job && !service->job->last_execution) record_job(draft, *service, "", now);
+  if (service->job && !service->job->idle && !service->job->last_execution)
+    record_job(draft, *service, "", now);
   const auto reconcile = [&](model::Slot slot) {
     census_.record(draft, slot, reconcile_slot(draft, *service, slot, now, ids));
   };
   if (!scan_.catch_up(draft, id, budget, reconcile)) return false;
-  if (service->job && service->job->skipped) return true;
+  if (service->is_dormant()) return true;
 
   const store::Row<model::ServiceSpec> spec = draft.spec_of(*service);
   if (model::is_global(spec->mode) && next_node_) {
@@ -141,7 +168,11 @@ bool Reconciler::advance(store::Draft& draft, model::ServiceId id, model::WallTi
       break;
     }
   }
-  if (service->job) record_job(draft, *service, job_failure(draft, *service, census_, now), now);
+  if (service->is_scheduled()) {
+    if (census_.active() == 0) end_run(draft, *draft.service(id), census_, now);
+  } else if (service->job) {
+    record_job(draft, *service, job_failure(draft, *service, census_, now), now);
+  }
   return true;
 }
 

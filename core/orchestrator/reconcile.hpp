@@ -1,8 +1,8 @@
 // Gives a service the slots that its mode asks for (modes.hpp), by creating and stopping tasks.
 //
 // It doesn't replace outdated tasks; the rolling update does. A job has no rolling update: a new
-// run removes the tasks of the one before and begins with vacant slots. Tasks never move back to a
-// returning node.
+// run removes the tasks of the one before and begins with vacant slots. Only a scheduled job keeps
+// them as history. Tasks never move back to a returning node.
 //
 // The rules: docs/internals/semantics.md#slots, docs/internals/semantics.md#jobs
 // SPDX-License-Identifier: Apache-2.0

@@ -28,6 +28,7 @@
 #include "core/planner/deadlines.hpp"
 #include "core/planner/module.hpp"
 #include "core/rules/constraint.hpp"
+#include "core/rules/modes.hpp"
 #include "core/scheduler/scheduler.hpp"
 #include "core/scheduler/volume_nodes.hpp"
 #include "core/store/files.hpp"
@@ -332,8 +333,11 @@ class Evictions final : public Module {
         [&](const model::NetworkAddress& one) { return draft.network(one.network) != nullptr; });
     const bool can_run =
         has_networks && (task.status.state == TaskState::running || has_files(draft, task));
-    const bool may_stay =
-        !replaced && can_run && !task.ended() && !node.is_drained() && !task.status.interrupted;
+    const store::Row<model::Service> service = draft.service(task.service);
+    const bool run_is_over =
+        service && (service->is_dormant() || !model::of_current_run(*service, task));
+    const bool may_stay = !replaced && !run_is_over && can_run && !task.ended() &&
+                          !node.is_drained() && !task.status.interrupted;
     if (may_stay && node.is_down()) return watch(task);
     Task settled = task;
     settled.stops_for.lost_node = false;

@@ -78,6 +78,7 @@ std::unique_ptr<Module> make_placement();
 std::unique_ptr<Module> make_placement_groups(model::IdSource& ids);
 std::unique_ptr<Module> make_restarts(model::IdSource& ids);
 std::unique_ptr<Module> make_root_rotation();
+std::unique_ptr<Module> make_schedules(model::FindTimeZone find_zone);
 std::unique_ptr<Module> make_services(model::IdSource& ids);
 std::unique_ptr<Module> make_updates(model::IdSource& ids);
 std::unique_ptr<Module> make_volume_claims(size_t unused_kept = kUnusedClaimsKept);

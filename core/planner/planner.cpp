@@ -33,7 +33,7 @@ void Module::start(const store::View& view) {
 // The modules run in this order. Updates must come after placement, because an update may stop a
 // serving task early only if placement found no room for its successor. The tasks that an update
 // creates are placed in the planner's next iteration.
-Modules standard_modules(model::IdSource& ids) {
+Modules standard_modules(model::IdSource& ids, model::FindTimeZone find_zone) {
   Modules modules;
   modules.push_back(make_volume_claims());  // first, while an ended task is still wanted
   modules.push_back(make_evictions(ids));
@@ -46,6 +46,7 @@ Modules standard_modules(model::IdSource& ids) {
   modules.push_back(make_placement());
   modules.push_back(make_updates(ids));
   modules.push_back(make_placement_groups(ids));
+  modules.push_back(make_schedules(find_zone));  // after services, which ends the last run
   modules.push_back(make_volume_leases(ids));
   modules.push_back(make_volume_attachments(ids));
   modules.push_back(make_root_rotation());

@@ -29,14 +29,16 @@ inline constexpr int kRoundsMax = 1000;
 using Modules = std::vector<std::unique_ptr<Module>>;
 
 // Returns the modules in calling order. `ids` is used for new tasks and must outlive the modules.
-Modules standard_modules(model::IdSource& ids);
+// `find_zone` gives the time zones of scheduled jobs.
+Modules standard_modules(model::IdSource& ids, model::FindTimeZone find_zone = &model::only_utc);
 
 class Planner {
  public:
   // `batch_reads` limits how much work, counted in row reads, each of the planner's modules does in
   // one batch. Tests lower it so that even small changes take several batches.
-  explicit Planner(model::IdSource& ids, size_t batch_reads = kBatchReads)
-      : Planner([&ids] { return standard_modules(ids); }, batch_reads) {}
+  explicit Planner(model::IdSource& ids, size_t batch_reads = kBatchReads,
+                   model::FindTimeZone find_zone = &model::only_utc)
+      : Planner([&ids, find_zone] { return standard_modules(ids, find_zone); }, batch_reads) {}
   explicit Planner(std::function<Modules()> make_modules, size_t batch_reads = kBatchReads)
       : make_modules_(std::move(make_modules)), batch_reads_(batch_reads), loading_(Loading()) {}
 

@@ -17,6 +17,7 @@
 #include "core/identity/rotation.hpp"
 #include "core/model/codec/required_level.hpp"
 #include "core/requests/feature_level.hpp"
+#include "core/requests/job_requests.hpp"
 #include "core/requests/network_requests.hpp"
 #include "core/requests/node_claims.hpp"
 #include "core/requests/stack_requests.hpp"
@@ -154,14 +155,6 @@ std::set<std::string> dependency_names(const model::ServiceSpec& spec) {
   return names;
 }
 
-// Blocks the new spec's tasks until the services that the spec depends on are ready. The wait is
-// set even if they are ready already; in that case the planner clears `service.wait` before the
-// change is committed.
-void begin_wait(model::Service& service, const model::ServiceSpec& spec) {
-  const std::vector<model::Dependency>& dependencies = spec.settings.dependencies;
-  if (!dependencies.empty()) service.wait = model::DependencyWait{dependencies.front()};
-}
-
 // The anonymous volumes to store in the task's status. Its node isn't trusted, so names in
 // `reported` that don't belong to the task's slot are dropped. Once stored, the list never changes.
 std::vector<std::string> anonymous_volumes_of(const store::View& view, const model::Task& task,
@@ -295,8 +288,13 @@ Result<model::ServiceId> create_service(store::Draft& draft, model::ServiceSpec 
   service.id = model::ServiceId{ids.next()};
   service.name = spec.name;
   service.spec_version = 1;
-  begin_wait(service, spec);
   if (model::is_job(spec.mode)) service.job = model::JobStatus{service.spec_version, {}};
+  if (spec.settings.schedule.empty()) {
+    begin_wait(service, spec);
+  } else {
+    service.job->schedule.emplace();
+    service.job->idle = true;
+  }
   SKEP_TRY_ASSIGN(service.ports, allocator::allocate_ports(draft, service.id, spec));
   draft.put_spec({service.id, service.spec_version}, std::move(spec));
   draft.put(service);
@@ -339,6 +337,11 @@ void begin_run(model::Service& job, const model::ServiceSpec& before, model::Ser
 }
 
 }  // namespace
+
+void begin_wait(model::Service& service, const model::ServiceSpec& spec) {
+  const std::vector<model::Dependency>& dependencies = spec.settings.dependencies;
+  if (!dependencies.empty()) service.wait = model::DependencyWait{dependencies.front()};
+}
 
 void begin_update(model::Service& service, const model::ServiceSpec& before,
                   const model::ServiceSpec& after) {
@@ -392,7 +395,9 @@ Status update_service_among(store::Draft& draft, model::ServiceId id, uint64_t v
   if (changing.empty()) SKEP_TRY(scheduler::check_group(scheduler::group_of(draft, spec)));
   model::Service updated = *service;
   SKEP_TRY_ASSIGN(updated.ports, allocator::allocate_ports(draft, id, spec));
-  if (updated.job) {
+  if (updated.is_scheduled() || !spec.settings.schedule.empty()) {
+    change_schedule(draft, updated, spec);
+  } else if (updated.job) {
     begin_run(updated, *present, spec);
   } else {
     begin_update(updated, *present, spec);

@@ -60,6 +60,10 @@ Status update_service_among(store::Draft& draft, model::ServiceId id, uint64_t v
 // service.spec_version is still the version of `before`.
 void begin_update(model::Service& service, const model::ServiceSpec& before,
                   const model::ServiceSpec& after);
+// Blocks the new spec's tasks until the services that the spec depends on are ready. The wait is
+// set even if they are ready already; in that case the planner clears `service.wait` before the
+// change is committed.
+void begin_wait(model::Service& service, const model::ServiceSpec& spec);
 // Checks that all managers run a version of skep that supports every setting in `spec`. Errors:
 // those of needs_level().
 Status spec_is_readable(const store::View& view, const model::ServiceSpec& spec);

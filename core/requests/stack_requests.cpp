@@ -196,8 +196,8 @@ class StackSwitch {
       SKEP_TRY(create_service(draft_, spec, ids_, {spec.name}));
     }
     model::Service changed = *draft_.service_by_name(spec.name);
-    const bool skipped =
-        change_.skips_jobs && changed.job && changed.job->iteration == changed.spec_version;
+    const bool skipped = change_.skips_jobs && changed.job && !changed.job->idle &&
+                         changed.job->iteration == changed.spec_version;
     if (skipped) changed.job->skipped = true;
     if (skipped || change_.rollback_to != 0) changed.wait.reset();
     if (change_.rollback_to != 0 && changed.rollout) {

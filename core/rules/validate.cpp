@@ -54,6 +54,7 @@ constexpr std::array kKnownReservedLabels = {kProgressDeadlineLabel,
                                              kVolumeOverlapLabel,
                                              kOnDrainLabel,
                                              kGroupLabel,
+                                             kScheduleLabel,
                                              kAnonymousVolumesLabel,
                                              kAddressLabel,
                                              std::string_view(kWrittenForLabel),
@@ -448,6 +449,13 @@ Result<LabelSettings> parse_label_settings(const ServiceSpec& spec) {
   settings.stays_on_drain = on_drain != spec.labels.end() && on_drain->second == "stay";
   if (settings.stays_on_drain && !std::holds_alternative<Global>(spec.mode))
     return refuse_label(*on_drain, "that needs the mode global");
+  if (const auto label = spec.labels.find(std::string(kScheduleLabel));
+      label != spec.labels.end()) {
+    SKEP_TRY(parse_schedule(label->second));
+    if (!is_job(spec.mode))
+      return refuse_label(*label, "that needs the mode replicated-job or global-job");
+    settings.schedule = label->second;
+  }
   return settings;
 }
 

@@ -8,6 +8,7 @@
 #include <algorithm>
 
 #include "core/base/text.hpp"
+#include "core/base/time_text.hpp"
 #include "core/orchestrator/modes.hpp"
 #include "core/orchestrator/restart.hpp"
 #include "core/orchestrator/versions.hpp"
@@ -225,6 +226,26 @@ bool ends_its_replica(const store::View& view, const Task& task) {
                               [](const store::Row<Task>& other) { return other->wanted(); });
 }
 
+// What is wrong with a scheduled job's runs, and why. `missing` is why one of its slots runs nothing.
+std::map<std::string, Reason> schedule_problems(const model::Service& service,
+                                                const std::optional<Reason>& missing) {
+  std::map<std::string, Reason> problems;
+  if (!service.is_scheduled()) return problems;
+  const model::JobStatus& job = *service.job;
+  const std::string name = "the job " + service.name;
+  if (!job.failure.empty())
+    problems[name + " failed in its last run"] =
+        job.idle && missing && missing->task ? *missing : Reason{job.failure};
+  if (!job.schedule_error.empty()) problems[name + " can't be scheduled"].text = job.schedule_error;
+  if (const model::WallTime time = job.schedule->skipped)
+    problems[name + " skipped a run"].text =
+        "the run before was still going at " + model::time_text(time);
+  if (const model::WallTime time = job.schedule->discarded)
+    problems[name + " may repeat a run"].text =
+        "the leader's clock was set back from " + model::time_text(time);
+  return problems;
+}
+
 // Counts the tasks of one service. They may be passed to add() in any order.
 struct Tally {
   void add(const store::View& view, const std::set<model::NodeId>& down, const Task& task) {
@@ -267,7 +288,7 @@ struct Tally {
 std::vector<model::NodeId> unfilled_nodes(const store::View& view, const model::Service& service) {
   std::vector<model::NodeId> nodes;
   const store::Row<model::ServiceSpec> spec = view.spec_of(service);
-  if (!model::is_global(spec->mode) || (service.job && service.job->skipped)) return nodes;
+  if (!model::is_global(spec->mode) || service.is_dormant()) return nodes;
   view.each_node([&](const store::Row<model::Node>& node) {
     bool is_filled = false;
     view.each_task_of_slot(service.id, node->id, [&](const store::Row<Task>& task) {
@@ -337,6 +358,9 @@ std::vector<Problem> problems_of(const store::View& view, const model::Service& 
     const Subject subject{"service", service.id.str(), service.name};
     problems.push_back({level, check, subject, what, reason.text, reason.task});
   };
+  for (const auto& [what, reason] : schedule_problems(service, missing))
+    add(Level::warning, Check::services, what, reason);
+  if (service.job && service.job->idle) return problems;
   if (missing && service.job) {
     add(Level::warning, Check::services, "the job " + service.name + " doesn't complete", *missing);
   } else if (missing) {

@@ -22,8 +22,8 @@ std::map<model::ServiceId, TaskCounts> count_tasks(
 // Counts the tasks of all services.
 std::map<model::ServiceId, TaskCounts> count_tasks(const store::View& view);
 
-// Returns the service's problems: at most one about its tasks, and one about its update. `counts`
-// is the service's result from count_tasks().
+// Returns the service's problems: at most one about its tasks, one about its update, and those of
+// its schedule. `counts` is the service's result from count_tasks().
 std::vector<Problem> problems_of(const store::View& view, const model::Service& service,
                                  const TaskCounts& counts, model::WallTime now);
 

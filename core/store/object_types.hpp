@@ -115,7 +115,8 @@ template <>
 struct ObjectType<model::Service> : StoredAs<Kind::service, proto::Service> {
   static const std::string& name(const model::Service& row) { return row.name; }
   static bool same_spec(const model::Service& a, const model::Service& b) {
-    return a.spec_version == b.spec_version;
+    // A scheduled run that begins must not make a client's update fail as "out of sequence".
+    return a.spec_version - (a.job ? a.job->runs : 0) == b.spec_version - (b.job ? b.job->runs : 0);
   }
 };
 

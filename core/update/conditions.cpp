@@ -100,7 +100,7 @@ std::optional<bool> Readiness::meets(const store::View& view, const model::Servi
                                      Condition condition, model::WallTime now,
                                      store::Budget& budget) {
   if (service.wait) return false;
-  if (service.job && service.job->skipped) return true;
+  if (service.is_dormant()) return true;
   const store::Row<model::ServiceSpec> spec = view.spec_of(service);
   if (!model::is_global(spec->mode) && slots_asked_for(view, *spec) == 0) return true;
   Match match(view, service);

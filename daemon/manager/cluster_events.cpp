@@ -188,6 +188,12 @@ std::optional<LogLine> line_of(const store::Replaced<model::Service>& change,
                                        : std::string(model::mode_name(spec->mode)) + " tasks") +
                            " of " + spec->task.container.image;
   if (!before) return LogLine{LogLevel::info, name + " was created: " + what};
+  if (after->is_scheduled() && before->job) {
+    const model::JobStatus& job = *after->job;
+    if (job.runs != before->job->runs) return LogLine{LogLevel::info, name + " begins a run"};
+    if (job.idle && !before->job->idle && !job.failure.empty())
+      return LogLine{LogLevel::warning, name + ": " + job.failure};
+  }
   if (before->spec_version != after->spec_version) {
     if (model::is_rollback(*after) && after->rollout->is_active()) {
       return LogLine{LogLevel::warning,

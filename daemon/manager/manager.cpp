@@ -10,6 +10,7 @@
 #include "core/raft/forced_group.hpp"
 #include "daemon/base/clock.hpp"
 #include "daemon/base/log.hpp"
+#include "daemon/base/time_zones.hpp"
 #include "daemon/manager/calls.hpp"
 #include "daemon/manager/certificate_authority.hpp"
 #include "daemon/manager/cluster_events.hpp"
@@ -202,7 +203,8 @@ Result<std::unique_ptr<Manager>> Manager::start(asio::io_context& loop, ManagerO
   };
   Result<std::unique_ptr<Queue>> queue =
       Queue::open(loop, std::move(log.store), log.loaded, manager->ids_,
-                  planner::Planner(manager->ids_), std::move(queue_events));
+                  planner::Planner(manager->ids_, planner::kBatchReads, &base::find_time_zone),
+                  std::move(queue_events));
   if (!queue) {
     if (queue.error().kind == ErrorKind::unimplemented) return fail(queue.error());
     return fail(ErrorKind::internal, "the raft log can't be applied: " + queue.error().message);

@@ -38,6 +38,7 @@
 #include <sstream>
 
 #include "core/base/text.hpp"
+#include "core/base/time_text.hpp"
 #include "core/base/units.hpp"
 #include "core/requests/rollout_requests.hpp"
 #include "core/rules/local_volumes.hpp"
@@ -128,6 +129,7 @@ const std::map<std::string, Setting> kSettings = {
     {"volumes", SKEP_SETS(s.labels["skep.volumes"] = v)},
     {"group", SKEP_SETS(s.labels["skep.group"] = v)},
     {"volume-overlap", SKEP_SETS(s.labels["skep.volume-overlap"] = v)},
+    {"schedule", SKEP_SETS(s.labels["skep.schedule"] = model::replace_all(v, "_", " "))},
     {"on-drain", SKEP_SETS(s.labels["skep.on-drain"] = v)},
     {"written-for", SKEP_SETS(s.labels["skep.written-for"] = v)},
     {"and-bind", SKEP_SETS(s.task.container.mounts.push_back({model::MountType::bind, v, v}))},
@@ -421,6 +423,10 @@ class UpdateScript {
     const auto service = world_->store().service(service_);
     if (!service) return text;
     if (service->job) text += "iteration " + std::to_string(service->job->iteration) + "\n";
+    if (service->is_scheduled()) {
+      text += service->job->idle ? "idle" : "running";
+      text += ", next at " + model::time_text(service->job->schedule->next) + "\n";
+    }
     if (service->rollout) {
       text += model::update_state_name(*service->rollout);
       text += ": " + model::rollout_message(*service) + "\n";

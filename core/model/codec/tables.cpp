@@ -601,6 +601,11 @@ void fields(auto& visit, Is<model::JobStatus> auto& value) {
   SKEP_FIELD(iteration);
   SKEP_FIELD_AS(last_execution, last_execution_unix_ns);
   SKEP_FIELD(skipped);
+  SKEP_FIELD(schedule);
+  SKEP_FIELD(idle);
+  SKEP_FIELD(runs);
+  SKEP_FIELD(failure);
+  SKEP_FIELD(schedule_error);
 }
 
 void fields(auto& visit, Is<model::Service> auto& value) {

@@ -62,6 +62,13 @@ void print_mode(const model::ServiceSpec& spec, Writer& out) {
 }
 
 void print_update_status(const ServiceView& service, Writer& out) {
+  if (service.job && (service.job->schedule || service.job->idle)) {
+    // Docker's client would wait for the job's tasks, unless it sees a completed update.
+    return out.object([&] {
+      out.field("State", std::string("completed"));
+      out.field("Message", std::string("changes apply to the job's next run"));
+    });
+  }
   if (!service.rollout) return;
   const model::Rollout& rollout = *service.rollout;
   out.object([&] {
@@ -81,6 +88,9 @@ void print_job_status(const ServiceView& service, Writer& out) {
     out.object("JobIteration", [&] { out.field("Index", service.job->iteration); });
     out.field("LastExecution", service.job->last_execution);
     if (service.job->skipped) out.field("Skipped", service.job->skipped);
+    if (service.job->idle) out.field("Idle", service.job->idle);
+    if (service.job->schedule) out.field("NextExecution", service.job->schedule->next);
+    out.field("Failure", service.job->failure, Show::if_not_empty);
   });
 }
 

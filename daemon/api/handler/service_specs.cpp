@@ -20,6 +20,7 @@
 #include "daemon/agent/containers/log_request.hpp"
 #include "daemon/agent/images/task_images.hpp"
 #include "daemon/api/docker_json/docker_json.hpp"
+#include "daemon/base/time_zones.hpp"
 
 namespace skep::api {
 namespace {
@@ -91,6 +92,19 @@ void warn_of_anonymous_volumes(const model::ServiceSpec& before, const model::Se
       "the label skep.anonymous-volumes changes, so the next tasks don't get the anonymous volumes "
       "of the present ones; " +
       way_out);
+}
+
+// Checks that a scheduled job's time zone exists, and sets its default restart policy. With Docker's
+// default, a run that fails would be repeated for ever, and no later run would begin.
+Status settle_schedule(model::ServiceSpec& spec) {
+  const auto label = spec.labels.find(std::string(model::kScheduleLabel));
+  if (label == spec.labels.end()) return {};
+  SKEP_TRY_ASSIGN(const model::Schedule schedule, model::parse_schedule(label->second));
+  SKEP_TRY(base::find_time_zone(schedule.zone));
+  if (spec.task.restart) return {};
+  spec.task.restart = model::RestartPolicy{.condition = model::RestartCondition::none};
+  spec.as_given.erase("/TaskTemplate/RestartPolicy");
+  return {};
 }
 
 }  // namespace
@@ -166,6 +180,7 @@ std::vector<std::string> rollback_warnings(const model::ServiceSpec& present,
 Status settle_spec(model::ServiceSpec& spec, const model::ServiceSpec* before,
                    const model::ClusterSpec& cluster, std::vector<std::string>& warnings) {
   SKEP_TRY(agent::check_log_patterns("TaskTemplate.LogDriver", model::log_driver_of(spec.task)));
+  SKEP_TRY(settle_schedule(spec));
   if (before) keep_template(before->task, spec);
   // Some fields of the task template grant access to the host and are derived from the service's
   // labels. Derive them again, because keep_template() may have put the old template back.

@@ -1,5 +1,6 @@
 // Checks and completes the service spec that a client sent, before it is stored. Used for single
-// services and for stack deploys. All functions are pure and may run on any thread.
+// services and for stack deploys. All functions may run on any thread, and read no file but a time
+// zone's.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -69,6 +69,15 @@ void add_service_metrics(Exposition& out, const store::View& store, const model:
                                         "Tasks that should run. Jobs lack this metric."),
                    {"skep_service_last_failure_timestamp_seconds", failure.unix_ns / 1e9,
                     "When a task last failed or was rejected, or 0."}});
+  if (service.is_scheduled()) {
+    const model::JobStatus& job = *service.job;
+    out.add(labels, {{"skep_job_failed", !job.failure.empty(),
+                      "1 if a scheduled job's last finished run failed."},
+                     {"skep_job_last_run_timestamp_seconds", job.last_execution.unix_ns / 1e9,
+                      "When its last run began, or 0."},
+                     {"skep_job_next_run_timestamp_seconds", job.schedule->next.unix_ns / 1e9,
+                      "When its next run is due."}});
+  }
   if (!service.rollout || service.job) return;  // a failed job is "paused" for Docker's client
   // Labels: service, stack, state
   out.add(labels.with("state", model::update_state_name(*service.rollout)),

@@ -89,7 +89,7 @@ nlohmann::json service_change(const store::View& draft, const model::Service* be
                                     replaced        ? "replace"
                                     : *old == *next ? "retry"
                                                     : "update");
-  if (after.job ? after.job->iteration == after.spec_version && !after.job->skipped
+  if (after.job ? after.job->iteration == after.spec_version && !after.is_dormant()
                 : replaced || update::replaces_tasks(old->task, next->task) ||
                       (after.rollout && has_outdated_tasks(draft, after)))
     json["Restarts"] = true;

@@ -83,6 +83,14 @@ nlohmann::json short_row(const ClusterSnapshot& snapshot, const model::Service& 
   const auto stack = spec->labels.find("com.docker.stack.namespace");
   if (stack != spec->labels.end()) json["Stack"] = stack->second;
   if (service.job || counts.completed > 0) json["Completed"] = counts.completed;
+  if (service.is_scheduled()) {
+    const model::JobStatus& job = *service.job;
+    nlohmann::json& schedule = json["Schedule"];
+    schedule = {
+        {"Text", spec->settings.schedule}, {"Idle", job.idle}, {"Failed", !job.failure.empty()}};
+    if (job.last_execution) schedule["Last"] = model::time_text(job.last_execution);
+    if (job.schedule->next) schedule["Next"] = model::time_text(job.schedule->next);
+  }
   for (const auto* ports : {&service.ports, &spec->task.host_ports}) {
     for (const model::PortConfig& port : *ports) {
       json["Ports"].push_back((port.address ? port.address.str() + ":" : "") +

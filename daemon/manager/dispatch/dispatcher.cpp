@@ -326,6 +326,7 @@ asio::awaitable<Result<std::string>> Dispatcher::heartbeat(transport::Caller cal
   // the node is back, so return it to a normal lease.
   if (!std::exchange(session->has_lease, true)) detector_.forget(session->node);
   detector_.renew(session->node);
+  queue_.check_clock();
   if (request.has_trust()) {
     const model::NodeId node = caller.identity->node;
     SKEP_CO_TRY(limits_.admit(node, NodeLimits::Call::row_update));

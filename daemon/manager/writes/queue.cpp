@@ -205,6 +205,12 @@ bool Queue::propose_clock_step() {
   return true;
 }
 
+void Queue::check_clock() {
+  if (std::chrono::abs(date() - now()) <= kClockTolerance || !planner_.next_deadline()) return;
+  planner_due_ = true;
+  schedule_pump();
+}
+
 asio::awaitable<Status> Queue::submit(Request request, Lane lane, size_t reads) {
   Asked asked = with_empty_result(std::move(request));
   SKEP_CO_TRY(co_await wait_for(std::move(asked), model::RequestId(), lane, reads));

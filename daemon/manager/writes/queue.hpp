@@ -122,6 +122,10 @@ class Queue {
   // Adopts the cluster time (known_time()) that came with `message`. If this manager later becomes
   // the leader, it then has the right time even if its own clock is wrong.
   void learn_time(const raft::Message& message, model::WallTime time, raft::Index index);
+  // Runs the planner if the system clock has jumped while it waits for a deadline. The deadline's
+  // timer is monotonic, so a scheduled job would otherwise start late by the size of the jump.
+  // Cheap; call it when the loop is awake anyway.
+  void check_clock();
   bool leading() const { return leading_; }
   const store::Store& store() const { return store_; }
   // Snapshots and compacts the current log as soon as possible.

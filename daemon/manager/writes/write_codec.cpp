@@ -98,6 +98,11 @@ void fields(auto& visit, Is<RemoveNode> auto& value) {
   SKEP_FIELD(force);
 }
 
+void fields(auto& visit, Is<RunJob> auto& value) {
+  SKEP_FIELD(service);
+  SKEP_FIELD(replace);
+}
+
 void fields(auto& visit, Is<LeaveGroup> auto& value) {
   SKEP_FIELD(node);
 }
@@ -180,6 +185,7 @@ void fields(auto& visit, Is<Write> auto& value) {
   SKEP_WRITE(RemoveService, remove_service, write);
   SKEP_WRITE(PromoteCanary, promote_canary, write.service);
   SKEP_WRITE(RebalanceService, rebalance_service, write.service);
+  SKEP_WRITE(RunJob, run_job, write);
   SKEP_WRITE(CreateNetwork, create_network, write);
   SKEP_WRITE(RemoveNetwork, remove_network, write);
   SKEP_WRITE(AddUser, add_user, write);

@@ -10,6 +10,7 @@
 #include "core/planner/volumes/leases.hpp"
 #include "core/requests/feature_level.hpp"
 #include "core/requests/file_requests.hpp"
+#include "core/requests/job_requests.hpp"
 #include "core/requests/network_requests.hpp"
 #include "core/requests/requests.hpp"
 #include "core/requests/rollout_requests.hpp"
@@ -137,6 +138,11 @@ struct Performer {
   Result<std::string> operator()(const RebalanceService& write) {
     SKEP_TRY_ASSIGN(const size_t moves, requests::rebalance_service(draft, write.service, now));
     return std::to_string(moves);
+  }
+  Result<std::string> operator()(const RunJob& write) {
+    using requests::IfRunning;
+    return nothing(requests::run_job(draft, write.service,
+                                     write.replace ? IfRunning::replace : IfRunning::refuse));
   }
   Result<std::string> operator()(const UpdateService& write) {
     if (write.canary != 0) {

@@ -58,6 +58,11 @@ struct PromoteCanary {
 struct RebalanceService {
   model::ServiceId service;
 };
+// Runs a scheduled job now.
+struct RunJob {
+  model::ServiceId service;
+  bool replace = false;  // stops a run that is still going
+};
 // Restores the service's previous spec.
 struct RollbackService {
   model::ServiceId service;
@@ -143,7 +148,7 @@ using Write =
     std::variant<UpdateCluster, UpdateNode, RemoveNode, CreateService, UpdateService, RemoveService,
                  AdmitNode, JoinGroup, LeaveGroup, AddUser, RemoveUser, AddImage, RemoveImage,
                  model::VolumeChange, LeaseVolumes, EndVolumeLease, ClaimVolume, model::StackChange,
-                 model::HttpsChange, PromoteCanary, RebalanceService, RollbackService,
+                 model::HttpsChange, PromoteCanary, RebalanceService, RunJob, RollbackService,
                  CreateNetwork, RemoveNetwork SKEP_FILE_KINDS(SKEP_FILE_WRITES)>;
 #undef SKEP_FILE_WRITES
 

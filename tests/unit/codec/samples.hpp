@@ -216,8 +216,9 @@ inline model::Service service() {
                               "paused"};
   const model::DependencyWait wait{{"db", model::Dependency::Condition::healthy},
                                    model::DependencyWait::Reason::failed};
-  return {{{6, 7}}, kMeta, "web", 4, 3, update, {kPort}, {kAddress}, model::JobStatus{4, {5}, true},
-          wait};
+  const model::JobStatus job{4,    {5}, true,     model::ScheduleState{{6}, {7}, {8}, {9}},
+                             true, 2,   "failed", "no zone"};
+  return {{{6, 7}}, kMeta, "web", 4, 3, update, {kPort}, {kAddress}, job, wait};
 }
 
 inline model::Task task() {

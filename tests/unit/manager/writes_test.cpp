@@ -129,6 +129,7 @@ TEST_CASE("every write round-trips through the wire format") {
       model::HttpsChange{.kind = model::HttpsChange::Kind::renew, .name = "a.test"},
       PromoteCanary{service_id},
       RebalanceService{service_id},
+      RunJob{service_id, true},
       RollbackService{service_id, 44},
       CreateNetwork{{.name = "backend", .subnet = {{0x0a010000}, 16}}, true},
       RemoveNetwork{{{11, 12}}},
