@@ -34,6 +34,8 @@ skep service rebalance web
 skep service rm web
 # Undo the last update
 skep service rollback web
+# Try a nightly job without waiting for the night
+skep service run report
 # Run five replicas
 skep service scale web=5
 # Change the image, and start each new task before the old one stops

@@ -1,5 +1,5 @@
-// `skep service`: create, ls, ps, inspect, scale, update, rollback, promote, abort, rebalance and
-// rm.
+// `skep service`: create, ls, ps, inspect, scale, update, rollback, promote, abort, rebalance, run
+// and rm.
 // SPDX-License-Identifier: Apache-2.0
 #include <fmt/core.h>
 
@@ -16,6 +16,7 @@
 #include "cli/commands/service_pretty.hpp"
 #include "cli/commands/task_rows.hpp"
 #include "cli/output/converge.hpp"
+#include "cli/output/job_runs.hpp"
 #include "cli/output/listing.hpp"
 #include "cli/values.hpp"
 #include "core/base/text.hpp"
@@ -121,7 +122,7 @@ std::string replica_counts(const Json& service) {
 
 Result<int> list_tasks(const TaskListOptions& options, const Strings& names, const Daemon& daemon) {
   Strings ids;
-  std::string blocked;  // notes on blocked updates, which no task's row would show
+  std::string notes;  // on blocked updates and schedules, which no task's row would show
   std::string missing;
   for (const std::string& name : names) {
     const Result<Json> service = daemon.get(service_path(name));
@@ -130,7 +131,12 @@ Result<int> list_tasks(const TaskListOptions& options, const Strings& names, con
       const std::string update = text_at(*service, "/UpdateStatus/Message");
       const std::string stage = text_at(*service, "/UpdateStatus/Stage");
       if (stage == model::kAwaitsService || stage == model::kAwaitsPromotion)
-        blocked += "\nThe update of " + name + " is " + update + ".\n";
+        notes += "\nThe update of " + name + " is " + update + ".\n";
+      if (is_scheduled(*service)) {
+        notes += fmt::format("\nLast run of {}: {}. Next run: {}, at {}.\n", name,
+                             last_run_text(*service, now()), next_run_text(*service, now()),
+                             text_at(*service, "/JobStatus/NextExecution"));
+      }
       continue;
     }
     if (service.error().kind != ErrorKind::not_found) return fail(service.error());
@@ -142,7 +148,7 @@ Result<int> list_tasks(const TaskListOptions& options, const Strings& names, con
     SKEP_TRY(print_tasks(daemon, tasks, options));
     if (!options.quiet && !options.format) {
       print_last_failures(daemon, tasks, options);
-      std::fputs(blocked.c_str(), stderr);
+      std::fputs(notes.c_str(), stderr);
     }
   }
   if (!missing.empty()) return fail(ErrorKind::not_found, missing);
@@ -336,6 +342,22 @@ Result<int> update(const ServiceOptions& options, const Strings& given, const st
   return report_service(daemon, name, options.detach, {.quiet = options.quiet});
 }
 
+void add_job_run(const Command& group, const Daemon& daemon) {
+  const Command command = group.command("run", "Run a scheduled job now", "SERVICE");
+  SteeringOptions& options = command.own<SteeringOptions>();
+  bool& replace = command.own<bool>();
+  command.flag("-d,--detach", options.detach,
+               "Exit immediately instead of waiting for the run to end");
+  command.flag("-q,--quiet", options.quiet, "Suppress progress output");
+  command.flag("--replace", replace, "Stop a run that is still going");
+  command.run([&](const Strings& names) -> Result<int> {
+    SKEP_TRY(
+        daemon.post("/skep/v1" + service_path(names[0]) + (replace ? "/run?replace=1" : "/run")));
+    return report_service(daemon, names[0], options.detach,
+                          {.quiet = options.quiet, .awaits_run = true});
+  });
+}
+
 void add_looking(const Command& group, const Daemon& daemon) {
   const Command ls = group.command("ls", "List services").alias("list");
   LsOptions& list_options = ls.own<LsOptions>();
@@ -385,6 +407,7 @@ void add_changing(const Command& group, const Daemon& daemon) {
   add_steering("promote", "Let an update go on after its canaries", &promote_canary);
   add_steering("abort", "Roll back an update that has canaries", &abort_canary);
   add_steering("rebalance", "Move tasks until a service is spread evenly", &rebalance);
+  add_job_run(group, daemon);
 
   group.command("rm", "Remove one or more services", "SERVICE [SERVICE...]")
       .alias("remove")
@@ -405,12 +428,18 @@ Result<int> list_services(const LsOptions& options, const Daemon& daemon) {
                     {"Mode", mode_name(service)},
                     {"Replicas", replica_counts(service)},
                     {"Image", image},
+                    {"LastRun", last_run_text(service, now())},
+                    {"NextRun", next_run_text(service, now())},
                     {"Ports", ingress_ports_text(array_at(service, "/Endpoint/Ports"))}});
   }
   sort_rows(rows, "/Name");
-  const std::vector<Column> columns = {{"ID", "ID"},       {"NAME", "Name"},
-                                       {"MODE", "Mode"},   {"REPLICAS", "Replicas"},
-                                       {"IMAGE", "Image"}, {"PORTS", "Ports"}};
+  std::vector<Column> columns = {{"ID", "ID"},       {"NAME", "Name"},
+                                 {"MODE", "Mode"},   {"REPLICAS", "Replicas"},
+                                 {"IMAGE", "Image"}, {"PORTS", "Ports"}};
+  if (std::any_of(services.begin(), services.end(), &is_scheduled)) {
+    columns.push_back({"LAST RUN", "LastRun"});
+    columns.push_back({"NEXT RUN", "NextRun"});
+  }
   SKEP_TRY(print_listing(columns, rows, options.listing));
   return 0;
 }

@@ -14,6 +14,7 @@
 #include <nlohmann/json.hpp>
 
 #include "cli/clock.hpp"
+#include "cli/output/job_runs.hpp"
 #include "cli/output/progress.hpp"
 #include "cli/output/terminal.hpp"
 
@@ -127,9 +128,8 @@ void add_tasks(const Json& tasks, ProgressView& view) {
   }
 }
 
-Result<ProgressView> fetch_view(const Daemon& daemon, const std::string& name) {
-  SKEP_TRY_ASSIGN(const Json service,
-                  daemon.get("/services/" + url_escape(name) + "?insertDefaults=false"));
+Result<ProgressView> fetch_view(const Daemon& daemon, const std::string& name,
+                                const Json& service) {
   ProgressView view{.service = name};
   view.is_job = value_at(service, "/JobStatus").is_object();
   const Json& replicas = value_at(service, view.is_job ? "/Spec/Mode/ReplicatedJob/TotalCompletions"
@@ -189,7 +189,15 @@ Status wait_until_converged(const Daemon& daemon, const std::string& service,
                             const ConvergeOptions& options) {
   Progress progress;
   const auto poll = [&]() -> Result<ProgressStep> {
-    SKEP_TRY_ASSIGN(const ProgressView view, fetch_view(daemon, service));
+    SKEP_TRY_ASSIGN(const Json found,
+                    daemon.get("/services/" + url_escape(service) + "?insertDefaults=false"));
+    const std::string note = schedule_note(found, now()),
+                      failure = text_at(found, "/JobStatus/Failure");
+    if (!note.empty() && !options.awaits_run)
+      return ProgressStep{.lines = {{.name = "job", .text = note}}, .end = ProgressEnd::succeeded};
+    if (!failure.empty() && flag_at(found, "/JobStatus/Idle"))
+      return ProgressStep{.end = ProgressEnd::failed, .failure = failure};
+    SKEP_TRY_ASSIGN(const ProgressView view, fetch_view(daemon, service, found));
     return progress.step(view, now());
   };
   SKEP_TRY_ASSIGN(const ProgressEnd end, show_progress(poll, options));

@@ -14,6 +14,7 @@ namespace skep::cli {
 
 struct ConvergeOptions {
   bool quiet = false;
+  bool awaits_run = false;  // waits for a scheduled job too, because the command has started a run
 };
 
 // Calls `poll` repeatedly and draws its lines, until it reports an end. Returns `succeeded`, or

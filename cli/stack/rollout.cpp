@@ -7,6 +7,7 @@
 
 #include <nlohmann/json.hpp>
 
+#include "cli/output/job_runs.hpp"
 #include "core/base/printable.hpp"
 #include "core/base/text.hpp"
 #include "core/model/rollout.hpp"
@@ -89,6 +90,8 @@ void Rollout::expect_back(const Json& services) {
 Rollout::Verdict Rollout::judge(const Json& service, const Json& tasks, Watched& watched,
                                 model::WallTime now) const {
   if (service.is_null()) return {ProgressEnd::failed, "it was removed"};
+  if (const std::string note = schedule_note(service, now); !note.empty())
+    return {ProgressEnd::succeeded, note};
   if (flag_at(service, "/JobStatus/Skipped")) return {ProgressEnd::succeeded, "not run again"};
   const bool is_job = service.contains("JobStatus");
   int64_t running = 0, completed = 0, failures = 0;
