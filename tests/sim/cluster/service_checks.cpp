@@ -327,6 +327,7 @@ Status ServiceChecks::check(const Decision& decision) {
       SKEP_TRY(check_placement_group(decision, task));
     }
   }
+  if (decision.service.is_scheduled()) return check_schedule(decision, slots);
   if (decision.service.job) SKEP_TRY(check_job(decision, slots));
   std::erase_if(slots, [&](const auto& slot) {
     return !is_open(decision.after, *decision.after.spec_of(decision.service), slot.first);
@@ -382,6 +383,30 @@ Status ServiceChecks::check_job(const Decision& decision, const Slots& slots) {
   return broken(std::to_string(active) + " slots of the job run at once");
 }
 
+Status ServiceChecks::check_schedule(const Decision& decision, const Slots& slots) {
+  const auto minute = [](model::WallTime time) -> int64_t {
+    return (time - model::WallTime()) / std::chrono::minutes(1);
+  };
+  const model::JobStatus& job = *decision.service.job;
+  const store::Row<model::Service> before = decision.before.service(decision.service.id);
+  if (!before || minute_began_ - decision.time > std::chrono::hours(3))
+    abandoned_minutes_.insert(minute(std::exchange(minute_began_, decision.time)));
+  const bool is_new = minute(decision.time) > minute(minute_began_);
+  if (is_new) minute_began_ = decision.time;
+  const uint64_t started = job.runs - (before ? before->job->runs : 0);
+  if (started > (is_new ? 1u : 0u)) return broken("a scheduled time starts a second run");
+  if (is_new && started == 0 && before->job->idle &&
+      !abandoned_minutes_.contains(minute(decision.time)))
+    return broken("a scheduled time starts no run");
+  for (const auto& [name, tasks] : slots) {
+    for (const TaskRow& task : tasks) {
+      if (is_live(task) && (job.idle || task->spec_version < job.iteration))
+        return broken(short_name(*task) + " is wanted outside its run");
+    }
+  }
+  return {};
+}
+
 Status ServiceChecks::check_floor(const Decision& decision, const Slots& slots) {
   const model::ServiceSpec& spec = *decision.after.spec_of(decision.service);
   std::set<model::Slot> filled;
@@ -417,6 +442,8 @@ Status ServiceChecks::check_floor(const Decision& decision, const Slots& slots) 
 }
 
 Status check_at_rest(const store::View& view, const model::Service& service) {
+  if (service.is_scheduled())
+    return service.job->idle ? Status() : Status(broken("its run doesn't end"));
   const std::optional<model::Rollout>& status = service.rollout;
   if (status && !status->completed_at)
     return broken("it stays at: " + model::rollout_message(service));

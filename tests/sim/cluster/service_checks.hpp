@@ -7,6 +7,9 @@
 //   - A task of a placement group without volumes is placed on a node that has another of its tasks.
 //     At rest, all members that mount no volume are on one node.
 //   - A job runs no more slots at a time than it may, and none again that has completed.
+//   - A job that is scheduled for every minute starts a run in the first decision of each minute,
+//     unless it is still running, and at no other time. So no minute starts two runs, and missed
+//     minutes start one. Only a clock that goes back by over three hours makes minutes count again.
 //   - An update begins no more slots at a time than its parallelism, and stops no more.
 //   - It stays above its floor: all replicas serve with start-first, and all but the parallelism
 //     with stop-first. This holds from the time that all serve, until a task dies, one of its nodes
@@ -48,6 +51,7 @@ class ServiceChecks {
  private:
   Status check_floor(const Decision& decision, const Slots& slots);
   Status check_job(const Decision& decision, const Slots& slots);
+  Status check_schedule(const Decision& decision, const Slots& slots);
   Status check_rollout(const Decision& decision, const Slots& slots);
 
   struct Floor {
@@ -56,7 +60,9 @@ class ServiceChecks {
   };
   std::optional<Floor> floor_;  // nullopt: something else than an update has taken tasks
   std::set<std::pair<uint64_t, model::Slot>> completed_;  // of a job, with the run
-  std::set<std::string> released_;  // images that no dependency holds back any more
+  model::WallTime minute_began_;         // the time of the first decision in the latest minute
+  std::set<int64_t> abandoned_minutes_;  // from which the clock went far back
+  std::set<std::string> released_;       // images that no dependency holds back any more
 };
 
 // Whether the service's update is over, it is even, and each slot has exactly one task, which runs

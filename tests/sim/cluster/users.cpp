@@ -100,6 +100,16 @@ void Users::begin(Time end) {
     const std::string name = "s" + std::to_string(i);
     submit(0, {"create " + name, manager::CreateService{draw_spec(name)}});
   }
+  if (random_.per_mille(400)) {
+    model::ServiceSpec spec{.name = "cron", .labels = {{"skep.schedule", "* * * * *"}}};
+    spec.mode = model::ReplicatedJob{1, 2};
+    if (random_.per_mille(400)) spec.mode = model::GlobalJob();
+    spec.task.container.image = kGoodImage;
+    spec.task.container.command = {"work"};
+    if (random_.per_mille(500))
+      spec.task.restart.emplace().condition = model::RestartCondition::none;
+    submit(0, {"create cron", manager::CreateService{spec}});
+  }
   submit(0, change_secret(checks_.rows()));
   act(end);
 }
@@ -128,6 +138,12 @@ std::optional<Users::Change> Users::draw_change(const store::View& view) {
   }
   if (has_volumes_ && random_.per_mille(200)) return change_volume(view);
   if (random_.per_mille(150)) return change_secret(view);
+  if (const auto cron = view.service_by_name("cron"); cron && random_.per_mille(150)) {
+    model::ServiceSpec spec = *view.spec_of(*cron);
+    ++spec.task.force_update;
+    set_replicas(spec, random_.between(1, 3));
+    return Change{"update cron", manager::UpdateService{cron->id, cron->meta.version, spec}};
+  }
   const std::string name = "s" + std::to_string(random_.between(1, services_max_));
   if (const auto service = view.service_by_name(name)) return change_service(view, *service);
   return Change{"create " + name, manager::CreateService{draw_spec(name)}};
