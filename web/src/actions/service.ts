@@ -34,6 +34,7 @@ async function pinImage(template: TaskSpec) {
 }
 
 function replacement(service: Service, { UpdateConfig }: ServiceSpec): string {
+  if (service.Schedule) return "this applies to the job's next run";
   if (isJob(service)) return "this runs the job again";
   const parallelism = UpdateConfig ? UpdateConfig.Parallelism : 1;
   return `this replaces ${count(service.Desired, "task")}, ${parallelism ? `${parallelism} at a time` : "all at once"}`;
@@ -97,6 +98,15 @@ const restart: Maker = (service) => ({
   },
 });
 
+const runNow: Maker = (service) => ({
+  verb: "Run now",
+  plan: () => ({
+    effect: "this runs the job once, in addition to its schedule",
+    command: command("run", service.Name),
+    run: async () => void (await call("POST", `/skep/v1/services/${service.ID}/run`)),
+  }),
+});
+
 const rollBack: Maker = (service) => ({
   verb: "Roll back",
   plan({ Spec, PreviousSpec }) {
@@ -136,7 +146,7 @@ const remove: Maker = (service) => ({
 
 /** The actions that the service's mode and state allow. */
 export function serviceActions(service: Service): Action<ServiceSpec>[] {
-  const makers = [changeImage, restart, rollBack, remove];
+  const makers = service.Schedule ? [runNow, changeImage, remove] : [changeImage, restart, rollBack, remove];
   if (service.Mode === "replicated") makers.unshift(scale);
   if (service.Update?.Stage === "awaits_promotion") makers.unshift(promote);
   return makers.map((make) => make(service));

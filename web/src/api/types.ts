@@ -26,6 +26,7 @@ export interface Service {
   Desired: number;
   Running: number;
   Completed?: number;
+  Schedule?: { Text: string; Idle: boolean; Failed: boolean; Last?: string; Next?: string };
   SpecVersion: number;
   Ports?: string[];
   Update?: { State: string; Stage: string; Message: string };

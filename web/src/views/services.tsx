@@ -5,7 +5,7 @@ import { serviceActions } from "../actions/service";
 import { cluster, knowsTasks, tasksOf } from "../api/cluster";
 import { useGet } from "../api/hooks";
 import type { Inspected, Service, ServiceSpec } from "../api/types";
-import { byName, count, imageName, printable, shell } from "../format";
+import { ago, byName, count, fromNow, imageName, printable, shell } from "../format";
 import { isJob, problemsOf, serviceState } from "../model";
 import { Badge, Empty, Facts, Heading, href, labelLines, Loaded, Missing, ServiceLink, Tabs, TooManyTasks } from "../parts/basics";
 import { PlacementGroups } from "../parts/groups";
@@ -19,6 +19,14 @@ import { TasksAndHistory } from "../parts/tasks";
 import { Terminal } from "../parts/terminal";
 import { Usage } from "../parts/usage";
 import { templateFacts } from "./task";
+
+/** The service's mode, or a scheduled job's last and next run. */
+function modeOrRuns({ Mode, Schedule }: Service): string {
+  if (!Schedule) return Mode;
+  const { Idle, Failed, Last, Next } = Schedule;
+  const last = Last ? `last run ${ago(Last)}${!Idle ? " (running)" : Failed ? " (failed)" : ""}` : "never run";
+  return Next ? `${last}, next ${fromNow(Next)}` : last;
+}
 
 /** A table of services. Services with a problem come first. */
 export function ServiceTable({ services, step }: { services: Service[]; step?: number }) {
@@ -40,7 +48,7 @@ export function ServiceTable({ services, step }: { services: Service[]; step?: n
         Service: (service) => <ServiceLink service={service} />,
         Tasks: (service) => (
           <>
-            <Badge {...serviceState(service)} /> {service.Mode !== "replicated" && <small>{service.Mode}</small>}
+            <Badge {...serviceState(service)} /> {service.Mode !== "replicated" && <small>{modeOrRuns(service)}</small>}
           </>
         ),
         Image: (service) => <code>{imageName(service.Image)}</code>,
@@ -91,6 +99,7 @@ const Settings = ({ service }: { service: Service }) => (
 function whyNoTask(service: Service): string {
   if (service.Mode === "replicated" && service.Desired === 0) return "It is scaled to 0. Scale it up to get a task.";
   if (problemsOf(service.ID).length > 0) return "No task runs at the moment. The reason is above.";
+  if (service.Schedule) return "The job waits for its next run.";
   return isJob(service) ? "The job isn't running. Restart runs it again." : "No task runs at the moment.";
 }
 
@@ -114,7 +123,8 @@ export function ServiceView({ name, tab }: { name: string; tab: string }) {
   const about = (
     <>
       <Badge {...serviceState(service)} />
-      <span>{service.Mode}</span>
+      <span>{modeOrRuns(service)}</span>
+      {service.Schedule && <code>{printable(service.Schedule.Text)}</code>}
       <code>{imageName(service.Image)}</code>
       {service.Ports?.map((port) => (
         <code>{port}</code>
