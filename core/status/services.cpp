@@ -226,6 +226,33 @@ bool ends_its_replica(const store::View& view, const Task& task) {
                               [](const store::Row<Task>& other) { return other->wanted(); });
 }
 
+// One example of each kind of trouble in the slots of a service.
+struct SlotReasons {
+  std::optional<Reason> missing;  // why a slot runs nothing
+  std::optional<Reason> stuck;    // why a slot's next task doesn't start
+  std::optional<Reason> failure;  // why a slot keeps failing
+  std::optional<Reason> closed;   // why a running task refuses connections
+};
+
+SlotReasons slot_reasons(const store::View& view, const model::Service& service,
+                         const model::ServiceSpec& spec, model::WallTime now) {
+  SlotReasons reasons;
+  auto& [missing, stuck, failure, closed] = reasons;
+  for (const auto& [slot, rows] : orchestrator::slots_of(view, service, now)) {
+    if (rows.state == orchestrator::SlotState::vacant ||
+        rows.state == orchestrator::SlotState::completed)
+      continue;
+    const SlotStory story = story_of(view, spec, rows, now);
+    if (slot.node && store::is_silent(view, slot.node)) continue;  // that is the node's problem
+    if (!missing && !story.runs) missing = reason_of(view, service, story, now);
+    if (!stuck && story.runs && story.waiting) stuck = reason_of(view, service, story, now);
+    if (!closed) closed = story.closed;
+    if (story.failed && story.recent_failures >= kFailuresOfALoop)
+      failure = failure_of(view, *story.failed);
+  }
+  return reasons;
+}
+
 // What is wrong with a scheduled job's runs, and why. `missing` is why one of its slots runs nothing.
 std::map<std::string, Reason> schedule_problems(const model::Service& service,
                                                 const std::optional<Reason>& missing) {
@@ -337,22 +364,7 @@ std::map<model::ServiceId, TaskCounts> count_tasks(const store::View& view) {
 std::vector<Problem> problems_of(const store::View& view, const model::Service& service,
                                  const TaskCounts& counts, model::WallTime now) {
   const store::Row<model::ServiceSpec> spec = view.spec_of(service);
-  std::optional<Reason> missing;  // why a slot runs nothing
-  std::optional<Reason> stuck;    // why a slot's next task doesn't start
-  std::optional<Reason> failure;  // why a slot keeps failing
-  std::optional<Reason> closed;   // why a running task refuses connections
-  for (const auto& [slot, rows] : orchestrator::slots_of(view, service, now)) {
-    if (rows.state == orchestrator::SlotState::vacant ||
-        rows.state == orchestrator::SlotState::completed)
-      continue;
-    const SlotStory story = story_of(view, *spec, rows, now);
-    if (slot.node && store::is_silent(view, slot.node)) continue;  // that is the node's problem
-    if (!missing && !story.runs) missing = reason_of(view, service, story, now);
-    if (!stuck && story.runs && story.waiting) stuck = reason_of(view, service, story, now);
-    if (!closed) closed = story.closed;
-    if (story.failed && story.recent_failures >= kFailuresOfALoop)
-      failure = failure_of(view, *story.failed);
-  }
+  const auto [missing, stuck, failure, closed] = slot_reasons(view, service, *spec, now);
   std::vector<Problem> problems;
   const auto add = [&](Level level, Check check, const std::string& what, const Reason& reason) {
     const Subject subject{"service", service.id.str(), service.name};
