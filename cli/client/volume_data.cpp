@@ -238,6 +238,21 @@ Status VolumeLease::end(const std::string& moved_to) const {
   return {};
 }
 
+Result<std::optional<VolumeLease>> lease_for_copy(const Daemon& daemon, VolumeLease::Wish wish,
+                                                  VolumeSite& site, std::string& query) {
+  const bool of_cluster = site.kind == VolumeSite::Kind::cluster;
+  if (!of_cluster && (!wish.stops_users || site.node.empty())) return std::nullopt;
+  wish.volumes = {site.name};
+  if (!of_cluster) wish.node = site.node;
+  SKEP_TRY_ASSIGN(VolumeLease lease, VolumeLease::take(daemon, wish));
+  SKEP_TRY_ASSIGN(const std::string node, lease.wait());
+  if (of_cluster) {
+    SKEP_TRY_ASSIGN(site, volume_on(daemon, node, site.name));
+    query += "&lease=" + lease.id();
+  }
+  return std::optional(std::move(lease));
+}
+
 Result<VolumeRead> read_volume(const VolumeSite& site, const std::string& action,
                                const std::function<Status(std::string_view)>& write,
                                const std::function<void(uint64_t)>& progress) {

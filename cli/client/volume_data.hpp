@@ -93,6 +93,12 @@ class VolumeLease {
   std::jthread renewer_;                             // owns the connection
 };
 
+// Reserves the volume with a lease if the backup or restore needs one: always for a cluster volume,
+// and for a local volume if its tasks must be stopped. For a cluster volume, also points `site` at
+// the node chosen for the copy, and adds the lease's id to `query`.
+Result<std::optional<VolumeLease>> lease_for_copy(const Daemon& daemon, VolumeLease::Wish wish,
+                                                  VolumeSite& site, std::string& query);
+
 struct VolumeRead {
   uint64_t bytes = 0;  // the space that the files take on their disk
   uint64_t files = 0;

@@ -68,24 +68,6 @@ class CopyBar {
 
 // --- backup and restore
 
-// Reserves the volume with a lease if the backup or restore needs one: always for a cluster volume,
-// and for a local volume if its tasks must be stopped. For a cluster volume, also points `site` at
-// the node chosen for the copy, and adds the lease's id to `query`.
-Result<std::optional<VolumeLease>> lease_for_copy(const Daemon& daemon, VolumeLease::Wish wish,
-                                                  VolumeSite& site, std::string& query) {
-  const bool of_cluster = site.kind == VolumeSite::Kind::cluster;
-  if (!of_cluster && (!wish.stops_users || site.node.empty())) return std::nullopt;
-  wish.volumes = {site.name};
-  if (!of_cluster) wish.node = site.node;
-  SKEP_TRY_ASSIGN(VolumeLease lease, VolumeLease::take(daemon, wish));
-  SKEP_TRY_ASSIGN(const std::string node, lease.wait());
-  if (of_cluster) {
-    SKEP_TRY_ASSIGN(site, volume_on(daemon, node, site.name));
-    query += "&lease=" + lease.id();
-  }
-  return std::optional(std::move(lease));
-}
-
 void warn_of_other_nodes(const VolumeSite& site, const CopyOptions& options) {
   if (!site.on_many_nodes || (site.kind == VolumeSite::Kind::cluster && options.stop)) return;
   std::fprintf(stderr, "WARNING: containers on other nodes may use the data of %s meanwhile\n",

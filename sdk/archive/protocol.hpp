@@ -11,6 +11,7 @@
 //   recover   cleans up after every interrupted unpack. Requires: no other node is unpacking
 //   chown     if root owns the volume's folder, gives all of root's files to ID, which is UID:GID
 //
+// pack-plain and unpack-plain use a tar without zstd, and so without a checksum.
 // Every action ends by sending `done` or `failed`.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once

@@ -263,6 +263,16 @@ Status pack(const Tree& volume) {
   return output.finish(scan.digest());
 }
 
+Status pack_plain(const Tree& volume) {
+  const Output output = [](std::string_view bytes) -> Status {
+    for (size_t at = 0; at < bytes.size(); at += kPayloadBytesMax)
+      SKEP_TRY(send_message({Kind::data}, bytes.substr(at, kPayloadBytesMax)));
+    return {};
+  };
+  return write_tar(output, Detail::exact,
+                   [&](const Sink& sink) { return Scan().run(volume, {}, sink); });
+}
+
 Status verify(const Tree& staged, const Decompressor& input) {
   Scan scan;
   SKEP_TRY(scan.run(staged, {.uncached = true}, [](const Entry& entry) {
@@ -275,8 +285,14 @@ Status verify(const Tree& staged, const Decompressor& input) {
 
 Status stage_archive(const Tree& staged, const std::string& action) {
   Decompressor input;
+  std::string plain;
+  const Input next = [&]() -> Result<std::string_view> {
+    if (action != "unpack-plain") return input.read();
+    SKEP_TRY_ASSIGN(plain, receive_message(Kind::data));
+    return std::string_view(plain);
+  };
   const Input tar = [&]() -> Result<std::string_view> {
-    SKEP_TRY_ASSIGN(const std::string_view piece, input.read());
+    SKEP_TRY_ASSIGN(const std::string_view piece, next());
     // libarchive wants more, but the input has ended. Report that ourselves: libarchive would
     // accept a tar that is cut off between two files.
     if (piece.empty()) return truncated();
@@ -284,7 +300,7 @@ Status stage_archive(const Tree& staged, const std::string& action) {
   };
   SKEP_TRY(
       write_tree(staged, {}, [&](const Sink& sink) { return read_tar(tar, Detail::exact, sink); }));
-  SKEP_TRY(drain([&] { return input.read(); }));  // up to the checksum
+  SKEP_TRY(drain(next));  // up to the checksum
   // Flush the restored files. syncfs() also reports every write error that has occurred on this
   // file system since `staged.root` was opened.
   SKEP_TRY(must(syncfs(staged.root.get()), "writing to the disk"));
@@ -336,12 +352,13 @@ Status volume_job(const std::string& action, const std::string& folder, const st
   }
   // Without this locale, libarchive marks UTF-8 file names as binary. Set it only for packing: when
   // unpacking with this locale, libarchive would apply Unicode normalisation to the names.
-  if (action == "pack") std::setlocale(LC_CTYPE, "C.UTF-8");
-  const bool reads = action == "measure" || action == "pack";
+  if (action.starts_with("pack")) std::setlocale(LC_CTYPE, "C.UTF-8");
+  const bool reads = action == "measure" || action.starts_with("pack");
   Tree volume;
   SKEP_TRY_ASSIGN(volume.root, isolate(folder, reads ? Access::read : Access::write));
   SKEP_TRY(enter_sandbox(volume.root));
   if (action == "pack") return pack(volume);
+  if (action == "pack-plain") return pack_plain(volume);
   if (action == "chown") return hand_over(volume, id);
   if (action == "measure")
     return Scan().run(volume, {Detail::basic}, [](const Entry&) { return Status(); });

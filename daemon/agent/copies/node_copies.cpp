@@ -111,7 +111,8 @@ asio::awaitable<Status> NodeCopies::read(const VolumeCopy& copy, CopyRecord& rec
   SKEP_CO_TRY_ASSIGN(const std::string path, co_await mount(record, Access::read));
   SKEP_CO_TRY(co_await suspend_users(copy, record));
   const model::WallTime since = node_.options.clock();
-  const char* action = copy.action == VolumeCopy::Action::measure ? "measure" : "pack";
+  const char* pack = copy.plain ? "pack-plain" : "pack";
+  const char* action = copy.action == VolumeCopy::Action::measure ? "measure" : pack;
   ArchiveProcess process(node_.loop);
   Status done = process.start({node_.options.archive_program, action, path, record.holder});
   if (done) done = co_await copy.while_wanted(process.send_to(copy));
@@ -128,7 +129,7 @@ asio::awaitable<Status> NodeCopies::write(const VolumeCopy& copy, CopyRecord& re
   const model::WallTime since = node_.options.clock();
   record.staging = true;
   SKEP_CO_TRY(co_await save(record));
-  const char* action = copy.is_move ? "verify" : "unpack";
+  const char* action = copy.is_move ? "verify" : copy.plain ? "unpack-plain" : "unpack";
   ArchiveProcess process(node_.loop);
   Status done = process.start({node_.options.archive_program, action, path, record.holder});
   if (done) done = co_await copy.while_wanted(process.stage(copy.source));

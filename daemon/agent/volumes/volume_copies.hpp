@@ -42,6 +42,7 @@ struct VolumeCopy {
   VolumeSpec volume;  // a restore creates it if it is missing
   std::string lease;  // for a cluster volume: the id of the volume lease that has attached it here
   VolumeUsers users = VolumeUsers::warn;
+  bool plain = false;  // the archive isn't compressed, so that restic can deduplicate it
   // The backup or restore runs its cancellable steps through this callback. The callback awaits the
   // given coroutine, and cancels it if the API client disconnects.
   std::function<boost::asio::awaitable<Status>(boost::asio::awaitable<Status>)> while_wanted;

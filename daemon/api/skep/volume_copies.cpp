@@ -7,6 +7,7 @@
 //   POST /spare, DELETE /spare   marks or unmarks the volume as an old copy left by a move
 //
 // `users` says what to do about containers that mount the volume. `lease` is a volume lease's id.
+// With `plain=1`, the archive of a backup or a restore is a tar without zstd.
 // `move` is the JSON with which to create a moved volume. agent::VolumeCopy explains the rest.
 //
 // A backup is framed like a container's stdout and stderr, so that an error can follow partial
@@ -41,6 +42,7 @@ Result<agent::VolumeCopy> asked_copy(CopyAction action, const Request& request,
   copy.action = action;
   copy.volume.name = request.parameter("name");
   copy.users = rule->second;
+  copy.plain = request.query_flag("plain");
   copy.lease = request.query_value("lease");
   if (!copy.lease.empty() && !model::TaskId::parse(copy.lease))
     return fail(ErrorKind::invalid, "query lease: not an id");
