@@ -74,6 +74,10 @@ skep_library(skep_cli_stack
     stack/builds.cpp stack/image_files.cpp stack/folder_archive.cpp stack/folders.cpp
   LINK skep_cli_commands skep_compose PRIVATE_LINK nlohmann_json::nlohmann_json LibArchive::LibArchive OpenSSL::Crypto)
 
+skep_library(skep_cli_backup
+  SOURCES backup/commands.cpp backup/job.cpp backup/repository.cpp backup/restic.cpp backup/save.cpp
+  LINK skep_cli_commands PRIVATE_LINK nlohmann_json::nlohmann_json)
+
 skep_library(skep_cli_import
   SOURCES import/commands.cpp import/plan.cpp import/secrets.cpp import/take_over.cpp
   LINK skep_cli_commands PRIVATE_LINK nlohmann_json::nlohmann_json)
@@ -95,5 +99,5 @@ target_include_directories(skep_cli_machine PRIVATE ${CMAKE_CURRENT_BINARY_DIR}/
 
 add_executable(skep main.cpp)
 target_include_directories(skep PRIVATE ${CMAKE_SOURCE_DIR})
-target_link_libraries(skep PRIVATE skep_cli_import skep_cli_machine skep_cli_stack skep_cli_commands skep_playground)
+target_link_libraries(skep PRIVATE skep_cli_backup skep_cli_import skep_cli_machine skep_cli_stack skep_cli_commands skep_playground)
 skep_warnings(skep)

@@ -20,7 +20,7 @@ skep_library(skep_model
 add_subdirectory(model/codec)
 add_subdirectory(raft)
 set(SKEP_HEADERS store)
-foreach(module store allocator orchestrator scheduler dispatcher identity update endpoints probes health https images status)
+foreach(module store allocator orchestrator scheduler dispatcher identity update endpoints probes health https backup images status)
   add_subdirectory(${module})
 endforeach()
 
@@ -34,4 +34,4 @@ skep_library(skep_planner
     planner/groups.cpp planner/https_proxy.cpp planner/root_rotation.cpp planner/schedules.cpp planner/services.cpp planner/updates.cpp
     planner/volumes/attachments.cpp planner/volumes/claims.cpp planner/volumes/leases.cpp
   LINK skep_update skep_identity skep_orchestrator skep_scheduler skep_dispatcher skep_store_codec
-       skep_allocator skep_store skep_model)
+       skep_allocator skep_backup skep_store skep_model)

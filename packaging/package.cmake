@@ -37,9 +37,9 @@ set(CPACK_STRIP_FILES ON)
 set(CPACK_DEBIAN_FILE_NAME DEB-DEFAULT)
 set(CPACK_DEBIAN_PACKAGE_SECTION admin)
 set(CPACK_DEBIAN_PACKAGE_SHLIBDEPS ON)
-set(CPACK_DEBIAN_PACKAGE_DEPENDS "containerd | containerd.io, ca-certificates, nftables, passwd, procps, tini, tzdata, uacme")
+set(CPACK_DEBIAN_PACKAGE_DEPENDS "containerd | containerd.io, ca-certificates, nftables, passwd, procps, restic, tini, tzdata, uacme")
 set(CPACK_DEBIAN_PACKAGE_BREAKS "runc (<< 1.1)")  # it would leave the mounts below a read-only one writable
-set(CPACK_DEBIAN_PACKAGE_RECOMMENDS "apparmor, kmod")
+set(CPACK_DEBIAN_PACKAGE_RECOMMENDS "apparmor, kmod, openssh-client")
 set(CPACK_DEBIAN_PACKAGE_SUGGESTS "ceph-common, e2fsprogs, containernetworking-plugins")  # for volume-rbd and net-cni
 set(CPACK_DEBIAN_PACKAGE_CONTROL_EXTRA preinst postinst prerm postrm triggers)
 list(TRANSFORM CPACK_DEBIAN_PACKAGE_CONTROL_EXTRA PREPEND ${CMAKE_CURRENT_LIST_DIR}/)

@@ -181,6 +181,23 @@ skep secret ls --filter name=db
 # Remove a secret that no service uses
 skep secret rm db-password
 
+# Back up to a bucket every night
+skep backup init --password-file password.txt --env-file s3.env s3:s3.example.com/backups
+# Change the schedule and the retention
+skep backup init --schedule '30 2 * * * Europe/Berlin' --keep daily=14,monthly=12
+# Make a backup now
+skep backup run
+# List the backups in the cluster's repository
+skep backup ls
+# See which volumes are saved, and how
+skep backup volumes
+# Download and verify everything in the repository
+skep backup check --read-data
+# See the settings, and when the next backup is due
+skep backup inspect
+# Make no more backups; those in the repository stay
+skep backup off
+
 # Get certificates from Let's Encrypt for all services with the label skep.https
 skep https setup --agree-tos --email admin@example.com
 # Sign the names below home.arpa with the cluster's private CA

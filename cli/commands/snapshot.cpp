@@ -99,25 +99,7 @@ Result<int> save(const SecretOptions& options, const std::string& path, const Da
   Json body = Json::object();
   if (passphrase) body["passphrase"] = *passphrase;
   if (options.plain) body["plain"] = true;
-  SKEP_TRY_ASSIGN(NewFile file, NewFile::create(path));
-  Status written;
-  std::string end;
-  uint64_t size = 0;
-  const ChunkSink sink = [&](std::string_view chunk) {
-    written = file.write(chunk);
-    size += chunk.size();
-    end += chunk.substr(chunk.size() - std::min(chunk.size(), kEnd.size()));
-    end.erase(0, end.size() - std::min(end.size(), kEnd.size()));
-    return written.has_value();
-  };
-  SKEP_TRY(daemon.download("/skep/v1/snapshot/save", body, sink));
-  SKEP_TRY(written);
-  if (end != kEnd) {
-    return fail(
-        ErrorKind::unavailable,
-        "the daemon did not send all of the snapshot; nothing was kept, so run the command again");
-  }
-  SKEP_TRY(file.keep());
+  SKEP_TRY_ASSIGN(const uint64_t size, download_snapshot(daemon, body, path));
   std::printf("Saved the cluster to %s (%llu bytes%s).\n", path.c_str(),
               static_cast<unsigned long long>(size),
               options.plain ? ", not sealed: anyone who reads it has the cluster's root key" : "");
@@ -167,6 +149,30 @@ Result<int> restore(const RestoreOptions& options, const std::string& path, cons
 }
 
 }  // namespace
+
+Result<uint64_t> download_snapshot(const Daemon& daemon, const Json& body,
+                                   const std::string& path) {
+  SKEP_TRY_ASSIGN(NewFile file, NewFile::create(path));
+  Status written;
+  std::string end;
+  uint64_t size = 0;
+  const ChunkSink sink = [&](std::string_view chunk) {
+    written = file.write(chunk);
+    size += chunk.size();
+    end += chunk.substr(chunk.size() - std::min(chunk.size(), kEnd.size()));
+    end.erase(0, end.size() - std::min(end.size(), kEnd.size()));
+    return written.has_value();
+  };
+  SKEP_TRY(daemon.download("/skep/v1/snapshot/save", body, sink));
+  SKEP_TRY(written);
+  if (end != kEnd) {
+    return fail(
+        ErrorKind::unavailable,
+        "the daemon did not send all of the snapshot; nothing was kept, so run the command again");
+  }
+  SKEP_TRY(file.keep());
+  return size;
+}
 
 Status save_snapshot(const Daemon& daemon, const std::string& path,
                      const std::optional<std::string>& passphrase_file) {

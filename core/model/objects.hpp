@@ -26,6 +26,7 @@
 #include "core/base/ids.hpp"
 #include "core/base/schedule.hpp"
 #include "core/base/time.hpp"
+#include "core/model/backups.hpp"
 #include "core/model/feature_level.hpp"
 #include "core/model/label_settings.hpp"
 #include "core/model/mount_spec.hpp"
@@ -148,6 +149,7 @@ struct Cluster {
   std::vector<StoredImage> images{};  // oldest first
   HttpsSettings https{};
   HttpsKeys https_keys{};
+  Backups backups{};
   bool operator==(const Cluster&) const = default;
 };
 

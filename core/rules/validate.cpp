@@ -55,6 +55,7 @@ constexpr std::array kKnownReservedLabels = {kProgressDeadlineLabel,
                                              kOnDrainLabel,
                                              kGroupLabel,
                                              kScheduleLabel,
+                                             kBackupLabel,
                                              kAnonymousVolumesLabel,
                                              kAddressLabel,
                                              std::string_view(kWrittenForLabel),
@@ -436,6 +437,14 @@ Result<Nanoseconds> drain_time(const Labels& service_labels) {
   return service_labels.contains(std::string(kHttpsLabel)) ? kDrainBehindProxy : kDrainDefault;
 }
 
+Status validate_backup_label(const Labels& labels) {
+  const auto label = labels.find(std::string(kBackupLabel));
+  if (label == labels.end() || std::ranges::count(kBackupMethods, label->second) > 0 ||
+      (label->second.starts_with(kBackupCommandPrefix) && label->second != kBackupCommandPrefix))
+    return {};
+  return refuse_label(*label, "expected pause, stop, live, off or exec:COMMAND");
+}
+
 Result<LabelSettings> parse_label_settings(const ServiceSpec& spec) {
   LabelSettings settings;
   SKEP_TRY_ASSIGN(settings.progress_deadline, progress_deadline(spec.labels));
@@ -445,6 +454,10 @@ Result<LabelSettings> parse_label_settings(const ServiceSpec& spec) {
   SKEP_TRY_ASSIGN(settings.volume_policy, parse_volume_policy(spec));
   SKEP_TRY_ASSIGN(settings.dependencies, parse_dependencies(spec.labels));
   SKEP_TRY(validate_group_label(spec));
+  SKEP_TRY(validate_backup_label(spec.labels));
+  for (const Mount& mount : spec.task.container.mounts) {
+    if (mount.volume) SKEP_TRY(validate_backup_label(mount.volume->labels));
+  }
   const auto on_drain = spec.labels.find(std::string(kOnDrainLabel));
   settings.stays_on_drain = on_drain != spec.labels.end() && on_drain->second == "stay";
   if (settings.stays_on_drain && !std::holds_alternative<Global>(spec.mode))

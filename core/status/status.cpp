@@ -6,6 +6,7 @@
 
 #include <tuple>
 
+#include "core/backup/backups.hpp"
 #include "core/base/text.hpp"
 #include "core/base/time_text.hpp"
 #include "core/https/names.hpp"
@@ -64,6 +65,7 @@ class Assessment {
                          {Check::volumes, volumes()},   {Check::certificates, certificates()},
                          {Check::disks, disks()},       {Check::networks, networks()}};
     if (std::string sites = https_names(); !sites.empty()) report_.summaries[Check::https] = sites;
+    if (std::string saved = backups(); !saved.empty()) report_.summaries[Check::backups] = saved;
     if (asks_only_managers(view_)) {
       for (const Check check : {Check::disks, Check::networks})
         report_.summaries[check] +=
@@ -281,6 +283,35 @@ class Assessment {
     }
     return count > kNamesShownMax ? fmt::format("{} and {} more", text, count - kNamesShownMax)
                                   : text;
+  }
+
+  // Empty if backups are off and there are no volumes.
+  std::string backups() {
+    const store::Row<model::Cluster> cluster = view_.cluster();
+    if (!cluster) return "";
+    const model::Backups& state = cluster->backups;
+    const auto warn = [&](const std::string& what, const std::string& why) {
+      report_.problems.push_back({Level::warning, Check::backups, {}, what, why});
+    };
+    const std::set<std::string> uncovered = backup::uncovered(view_);
+    if (!uncovered.empty()) {
+      warn("no backup covers " + *uncovered.begin() +
+               (uncovered.size() > 1 ? fmt::format(" and {} more", uncovered.size() - 1) : ""),
+           state.location.empty()
+               ? "the label skep.backup has no effect until you run `skep backup init`"
+               : "`skep backup volumes` lists the data; give its service the label "
+                 "skep.backup=pause, or skep.backup=off if it needs no backup");
+    }
+    if (state.location.empty())
+      return backup::targets(view_).empty() ? "" : "off; `skep backup init` turns them on";
+    if (!state.failure.empty()) warn("the last backup failed", state.failure);
+    if (const std::string why = backup::why_overdue(state, facts_.now); !why.empty())
+      warn("a backup is overdue", why);
+    const std::string minute = model::time_text(state.succeeded_at).substr(0, 16);
+    return (state.succeeded_at
+                ? "the last complete one is from " + model::replace_all(minute, "T", " ") + " UTC"
+                : "none is complete yet") +
+           (state.running_on ? "; one is running" : "");
   }
 
   std::string disks() {

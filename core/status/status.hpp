@@ -29,11 +29,12 @@ enum class Check : uint8_t {
   certificates,
   disks,
   networks,
-  https  // has a summary only while a service has the label skep.https
+  https,   // has a summary only while a service has the label skep.https
+  backups  // has a summary only if they are set up, or if the cluster has volumes
 };
-inline constexpr std::array<std::string_view, 9> kCheckNames = {
+inline constexpr std::array<std::string_view, 10> kCheckNames = {
     "quorum",       "nodes", "services", "updates", "volumes",
-    "certificates", "disks", "networks", "https"};
+    "certificates", "disks", "networks", "https",   "backups"};
 
 // What a problem is about.
 struct Subject {

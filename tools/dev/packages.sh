@@ -46,6 +46,7 @@ page_packages='the web page: npm esbuild'
 run_packages='
 containers: containerd runc tini
 certificates for HTTPS: uacme
+scheduled backups: restic
 the playground: docker-registry busybox-static iproute2 nftables procps curl ca-certificates
 volumes that nodes share: rclone fuse3
 '

@@ -25,6 +25,7 @@
 // The types that have public codec functions, as X(struct and message name, name in error texts).
 #define SKEP_ENCODED_TYPES(X)            \
   SKEP_FILE_KINDS(X)                     \
+  X(Backups, "backups")                  \
   X(Certificate, "certificate")          \
   X(Cidr, "subnet")                      \
   X(Cluster, "cluster")                  \

@@ -201,6 +201,20 @@ void fields(auto& visit, Is<model::HttpsChange> auto& value) {
   SKEP_FIELD(pem);
 }
 
+void fields(auto& visit, Is<model::Backups> auto& value) {
+  SKEP_FIELD(revision);
+  SKEP_FIELD(location);
+  SKEP_FIELD(access);
+  visit(OrNone{value.folder_node}, SKEP_WIRE(folder_node));
+  SKEP_FIELD(schedule);
+  SKEP_FIELD(keep);
+  SKEP_FIELD(times);
+  visit(OrNone{value.running_on}, SKEP_WIRE(running_on));
+  SKEP_FIELD_AS(succeeded_at, succeeded_at_unix_ns);
+  SKEP_FIELD(failure);
+  SKEP_FIELD(labelled);
+}
+
 void fields(auto& visit, Is<model::Cluster> auto& value) {
   SKEP_FIELD(id);
   SKEP_FIELD(meta);
@@ -223,6 +237,7 @@ void fields(auto& visit, Is<model::Cluster> auto& value) {
   SKEP_FIELD(user_root_key_pem);
   SKEP_FIELD(https);
   SKEP_FIELD(https_keys);
+  SKEP_FIELD(backups);
   SKEP_FIELD(images);
   SKEP_FIELD(feature_level);
 }

@@ -9,6 +9,7 @@
 
 #include "core/rules/mounts.hpp"
 #include "core/rules/roles.hpp"
+#include "core/rules/validate.hpp"
 #include "core/rules/volume_steps.hpp"
 #include "core/store/volumes.hpp"
 #include "daemon/agent/volumes/volumes.hpp"
@@ -218,6 +219,7 @@ Answer create_volume(Context& context, const Request& request, Exchange&) {
       asked.cluster->sharing = model::VolumeSharing::all;
     }
   }
+  SKEP_CO_TRY(model::validate_backup_label(asked.labels));
   if (asked.cluster) co_return co_await create_cluster_volume(context, *asked.cluster);
   agent::VolumeSpec wish{asked.name, asked.driver, asked.options, asked.labels};
   SKEP_CO_TRY_ASSIGN(const agent::Volume volume, co_await context.volumes.create(std::move(wish)));

@@ -56,6 +56,7 @@ struct Context {
   async::BlockingWork kernel_reads{2};
   Records records{loop.get_executor()};
   async::NameLocks role_locks{loop.get_executor()};  // see wait_for_role_lock() in routing.cpp
+  std::weak_ptr<void> backup_turn{};  // held by the backup job that runs on this node
 };
 
 using Handler = Answer (*)(Context& context, const Request& request, Exchange& exchange);
@@ -128,6 +129,7 @@ extern const Routes kSnapshotRoutes;
 extern const Routes kPluginRoutes;
 extern const Routes kUserRoutes;
 extern const Routes kHttpsRoutes;
+extern const Routes kBackupRoutes;
 extern const Routes kPageRoutes;
 extern const Routes kStoredImageRoutes;
 extern const Routes kDockerPluginRoutes;
@@ -151,6 +153,9 @@ asio::awaitable<Status> resolve_standalone_networks(
 // allowed to create such a container.
 Result<agent::StandaloneContainer*> standalone_owner(Context& context, const Request& request,
                                                      const std::string& reference = "");
+
+// Starts the scheduled backups that are this manager's to make. Runs until it is cancelled.
+asio::awaitable<void> make_scheduled_backups(Context& context);
 
 // Logs an audit line saying that the request's user did `what`, regardless of the log level. A
 // modifying request is audited automatically when it ends; handlers call this only to log earlier.

@@ -28,6 +28,8 @@ struct Options {
   std::vector<std::string> names;        // more host names for that listener's certificate
   // A request that has begun is refused if nothing more arrives for this long.
   std::chrono::nanoseconds silence_max = std::chrono::seconds(30);
+  // The words that run the `skep` command against this daemon, as an administrator.
+  std::vector<std::string> own_client{};
 };
 
 }  // namespace skep::api

@@ -263,7 +263,8 @@ Dispatcher::Dispatcher() {
                               kVolumeLeaseRoutes,  kPageRoutes,
                               kMetricsRoutes,      kPlacementGroupRoutes,
                               kRolloutRoutes,      kStackRoutes,
-                              kComposeRoutes,      kAbsentRoutes}) {
+                              kComposeRoutes,      kBackupRoutes,
+                              kAbsentRoutes}) {
     for (const Route& route : routes) {
       SKEP_ASSERT(route.needs >= Role::read, "every route names the role that it needs");
       patterns_.push_back({split(route.pattern), route});

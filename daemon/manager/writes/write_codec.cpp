@@ -198,6 +198,7 @@ void fields(auto& visit, Is<Write> auto& value) {
   SKEP_WRITE(model::VolumeChange, change_volume, FromModel{write});
   SKEP_WRITE(model::StackChange, change_stack, FromModel{write});
   SKEP_WRITE(model::HttpsChange, change_https, FromModel{write});
+  SKEP_WRITE(model::Backups, change_backups, FromModel{write});
   SKEP_WRITE(CreateFile<model::Config>, create_config, write);
   SKEP_WRITE(UpdateFile<model::Config>, update_config, write);
   SKEP_WRITE(RemoveFile<model::Config>, remove_config, write);

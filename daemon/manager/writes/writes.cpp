@@ -6,6 +6,7 @@
 
 #include <algorithm>
 
+#include "core/backup/backups.hpp"
 #include "core/https/certificates.hpp"
 #include "core/planner/volumes/leases.hpp"
 #include "core/requests/feature_level.hpp"
@@ -180,6 +181,9 @@ struct Performer {
   }
   Result<std::string> operator()(const model::HttpsChange& write) {
     return nothing(https::apply_change(draft, write, ids, now));
+  }
+  Result<std::string> operator()(const model::Backups& write) {
+    return nothing(backup::replace(draft, write));
   }
   Result<std::string> operator()(const AddUser& write) {
     return nothing(requests::add_user(draft, write.added));

@@ -148,8 +148,8 @@ using Write =
     std::variant<UpdateCluster, UpdateNode, RemoveNode, CreateService, UpdateService, RemoveService,
                  AdmitNode, JoinGroup, LeaveGroup, AddUser, RemoveUser, AddImage, RemoveImage,
                  model::VolumeChange, LeaseVolumes, EndVolumeLease, ClaimVolume, model::StackChange,
-                 model::HttpsChange, PromoteCanary, RebalanceService, RunJob, RollbackService,
-                 CreateNetwork, RemoveNetwork SKEP_FILE_KINDS(SKEP_FILE_WRITES)>;
+                 model::HttpsChange, model::Backups, PromoteCanary, RebalanceService, RunJob,
+                 RollbackService, CreateNetwork, RemoveNetwork SKEP_FILE_KINDS(SKEP_FILE_WRITES)>;
 #undef SKEP_FILE_WRITES
 
 // What the leader knows about the raft members, beyond what the store records.

@@ -48,6 +48,8 @@ inline model::Cluster cluster() {
   c.https = {"https://ca.test", "roots",   "a@b.test",           true,
              {"lan"},           "proxy:1", {"node.role==worker"}};
   c.https_keys = {"account key", "thumbprint", "sites' root", "sites' key"};
+  c.backups = {3,        "/backups", "{}",   {{1, 2}}, "@daily", "last=2", {{4}, {5}, {6}, {7}},
+               {{3, 4}}, {8},        "full", {"data"}};
   const model::PlatformManifest manifest{"amd64", "sha256:b", "manifest", 3};
   c.images = {{"docker.io/library/app:1", "sha256:a", "index", 1, 2, {manifest}, {97}, true, "c"}};
   c.unlock_key = "SWMKEY-1-k";

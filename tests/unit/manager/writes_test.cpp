@@ -127,6 +127,7 @@ TEST_CASE("every write round-trips through the wire format") {
       model::StackChange{
           "app", 1, "alice", 2, true, {{.name = "net"}}, {config}, {config}, {service}, {"old"}},
       model::HttpsChange{.kind = model::HttpsChange::Kind::renew, .name = "a.test"},
+      model::Backups{.revision = 2, .location = "/backups"},
       PromoteCanary{service_id},
       RebalanceService{service_id},
       RunJob{service_id, true},

@@ -1,0 +1,309 @@
+// Makes one backup: the volumes one after another, and then the state and the stored images.
+//
+// A volume that fails doesn't stop the others. The backup is then partial, and refers to that
+// volume's copy in the backup before it. So the newest backup always has the newest good copy of
+// everything. Only a complete backup is followed by pruning. repository.cpp describes the layout.
+// SPDX-License-Identifier: Apache-2.0
+#include <fmt/core.h>
+
+#include <algorithm>
+#include <filesystem>
+#include <map>
+#include <nlohmann/json.hpp>
+#include <set>
+
+#include "cli/backup/job.hpp"
+#include "cli/client/framed_stream.hpp"
+#include "cli/client/volume_data.hpp"
+#include "cli/clock.hpp"
+#include "cli/commands/commands.hpp"
+#include "cli/values.hpp"
+#include "core/base/printable.hpp"
+#include "core/base/time_text.hpp"
+#include "core/rules/mounts.hpp"
+#include "sdk/os/fail.hpp"
+#include "sdk/os/files.hpp"
+#include "sdk/os/json.hpp"
+
+namespace skep::cli {
+namespace {
+
+constexpr std::chrono::hours kBackupCommandTimeMax{1};
+constexpr size_t kCommandOutputBytes = 200;   // of its end, for the user
+constexpr size_t kLabelledVolumesMax = 1000;  // that one node may report, and that skepd remembers
+
+// Whether two entries mean the same data.
+bool is_same_volume(const Json& a, const Json& b) {
+  return text_at(a, "/Name") == text_at(b, "/Name") &&
+         (text_at(a, "/Kind") != "local" || text_at(a, "/Node") == text_at(b, "/Node"));
+}
+
+std::string volume_title(const Json& volume) {
+  const std::string hostname = text_at(volume, "/Hostname");
+  return "volume " + text_at(volume, "/Name") + (hostname.empty() ? "" : " of " + hostname);
+}
+
+// Adds the volumes of `node` that have the label themselves. What a service says comes first.
+Status add_labelled_volumes(const Daemon& daemon, const Json& node, Json& volumes) {
+  SKEP_TRY_ASSIGN(const std::string filter, filters_value({"label=skep.backup"}));
+  SKEP_TRY_ASSIGN(const Json list,
+                  daemon.on_node(text_at(node, "/ID")).get("/volumes?filters=" + filter));
+  size_t count = 0;
+  for (const Json& one : array_at(list, "/Volumes")) {
+    if (value_at(one, "/ClusterVolume").is_object() ||
+        value_at(one, "/Labels").contains("skep.spare-copy"))
+      continue;
+    if (++count > kLabelledVolumesMax)
+      return fail(ErrorKind::too_large, "it has more than 1000 volumes with the label skep.backup");
+    SKEP_TRY(model::validate_volume_name(text_at(one, "/Name")));
+    const Json entry = {{"Name", text_at(one, "/Name")},
+                        {"Kind", "local"},
+                        {"Node", text_at(node, "/ID")},
+                        {"Hostname", text_at(node, "/Hostname")},
+                        {"Services", Json::array()}};
+    auto known = std::find_if(volumes.begin(), volumes.end(),
+                              [&](const Json& other) { return is_same_volume(other, entry); });
+    if (known == volumes.end()) known = volumes.insert(known, entry);
+    if (!text_at(*known, "/Method").empty()) continue;
+    (*known)["Method"] = text_at(one, "/Labels/skep.backup");
+    (*known)["Labelled"] = true;
+  }
+  return {};
+}
+
+// Runs `command` with the shell of the task's container.
+Status run_in_task(const Daemon& daemon, const std::string& task, const std::string& command) {
+  const Json exec = {
+      {"Cmd", {"sh", "-c", command}}, {"AttachStdout", true}, {"AttachStderr", true}};
+  SKEP_TRY_ASSIGN(const Json made, daemon.post("/containers/" + task + "/exec", exec));
+  const std::string path = "/exec/" + url_escape(text_at(made, "/Id"));
+  SKEP_TRY_ASSIGN(Connection connection, hijack(daemon, path + "/start", "{}"));
+  std::string output;
+  FramedStream frames;
+  for (const Deadline deadline = deadline_after(kBackupCommandTimeMax);;) {
+    SKEP_TRY(frames.feed(std::exchange(connection.received(), ""),
+                         [&](OutputStream, std::string_view bytes) { output += bytes; }));
+    output.erase(0, output.size() - std::min(output.size(), kCommandOutputBytes));
+    if (connection.has_ended()) break;
+    const Status advanced = connection.advance(deadline);
+    if (Deadline::clock::now() >= deadline)
+      return fail(ErrorKind::deadline, "its command didn't end within an hour");
+    SKEP_TRY(advanced);
+  }
+  SKEP_TRY_ASSIGN(const Json ended, daemon.get(path + "/json"));
+  const Json& code = value_at(ended, "/ExitCode");
+  if (!code.is_number()) return fail(ErrorKind::unavailable, "the connection to its command broke");
+  if (code == 0) return {};
+  // The output may hold secrets, so it isn't part of the failure, which every role can read.
+  job_says(std::string(stripped(output)));
+  return fail(ErrorKind::unavailable, "its command exited with " + compact(code));
+}
+
+class BackupRun {
+ public:
+  explicit BackupRun(const BackupJob& job) : job_(job) {}
+
+  Result<Json> make() {
+    SKEP_TRY_ASSIGN(const Json survey, survey_volumes(job_.daemon));
+    std::set<std::string> labelled;
+    for (const Json& volume : array_at(survey, "/Volumes")) {
+      const std::string method = text_at(volume, "/Method"), name = text_at(volume, "/Name");
+      if (flag_at(volume, "/Labelled") && !array_at(volume, "/Services").empty() &&
+          labelled.size() < kLabelledVolumesMax)
+        labelled.insert(name);
+      if (method.empty() || method == "off" || name.starts_with('/')) continue;
+      if (const Status saved = save_volume(volume); !saved) {
+        note_failure(volume_title(volume), saved.error().message);
+        SKEP_TRY(carry_over([&](const Json& old) { return is_same_volume(volume, old); }));
+      }
+    }
+    // A silent node may have volumes that the managers don't know of.
+    for (const Json& node : array_at(survey, "/Nodes")) {
+      if (!node.contains("Error")) continue;
+      const size_t before = volumes_.size();
+      SKEP_TRY(carry_over(
+          [&](const Json& old) { return text_at(old, "/Node") == text_at(node, "/ID"); }));
+      if (volumes_.size() > before || flag_at(node, "/Ready"))
+        note_failure("the volumes of " + text_at(node, "/Hostname"), text_at(node, "/Error"));
+    }
+    SKEP_TRY_ASSIGN(const std::string id, save_cluster(array_at(survey, "/Nodes")));
+    return Json{{"ID", id},
+                {"Complete", failures_.empty()},
+                {"Failure", conclude(id)},
+                {"Labelled", labelled}};
+  }
+
+ private:
+  void note_failure(const std::string& what, const std::string& why) {
+    failures_.push_back(model::printable(what + ": " + ellipsis(why, 1000)));
+    job_says("Can't save " + failures_.back());
+  }
+
+  // Prunes after a complete backup. Returns what has failed in this run, or "".
+  std::string conclude(const std::string& id) const {
+    if (!failures_.empty())
+      return "backup " + id + " is partial; it has no new copy of " + model::join(failures_, "; ");
+    const Status pruned = prune_backups(job_);
+    return pruned ? ""
+                  : "backup " + id +
+                        " is complete, but old ones weren't deleted: " + pruned.error().message;
+  }
+
+  Status stream_volume(VolumeSite site, const std::string& method,
+                       const Restic::Write& write) const {
+    // A command in a volume's own label has no service to run in, so it counts as "pause".
+    const std::string users = method == "stop" ? "stop" : method == "live" ? "warn" : "pause";
+    std::string query = "backup?plain=1&users=" + users;
+    const VolumeLease::Wish wish{.purpose = "a backup", .stops_users = method == "stop"};
+    SKEP_TRY_ASSIGN(const auto lease, lease_for_copy(job_.daemon, wish, site, query));
+    const auto pass = [&](std::string_view bytes) {
+      return lease ? lease->during([&] { return write(bytes); }) : write(bytes);
+    };
+    const auto show = [&](uint64_t bytes) {
+      job_progress(site.name + ": " + format_decimal_bytes(bytes));
+    };
+    SKEP_TRY_ASSIGN(const VolumeRead read, read_volume(site, query, pass, show));
+    if (lease) SKEP_TRY(lease->end());
+    return write(read.tail);
+  }
+
+  Status save_volume(Json volume) {
+    const std::string name = text_at(volume, "/Name"), node = text_at(volume, "/Node");
+    SKEP_TRY_ASSIGN(const VolumeSite site, node.empty()
+                                               ? find_volume(job_.daemon, std::nullopt, name)
+                                               : volume_on(job_.daemon, node, name));
+    SKEP_TRY(site.exists());
+    for (const Json& one : array_at(volume, "/Commands")) {
+      job_progress(name + ": running its command");
+      const auto [ran, is_new] = commands_.try_emplace(compact(one));
+      if (is_new)
+        ran->second = run_in_task(job_.daemon, text_at(one, "/Task"), text_at(one, "/Command"));
+      if (!ran->second) return ran->second;
+    }
+    volume["Time"] = model::time_text(now());
+    const auto produce = [&](const Restic::Write& write) {
+      return stream_volume(site, text_at(volume, "/Method"), write);
+    };
+    const Strings words = {"--host=" + cluster_, "--tag=skep-volume,run=" + run_, "--stdin",
+                           "--stdin-filename=" + name + ".tar"};
+    SKEP_TRY_ASSIGN(const Json summary, job_.restic.save(words, produce));
+    if (site.kind == VolumeSite::Kind::shared) volume["Kind"] = "shared";
+    volume["Settings"] = parse_json<Json>(site.settings);
+    volume["Snapshot"] = text_at(summary, "/snapshot_id");
+    volume["File"] = "/" + name + ".tar";
+    volume["Bytes"] = integer_at(summary, "/total_bytes_processed");
+    volume["Run"] = run_;
+    report(volume_title(volume), summary);
+    volumes_.push_back(std::move(volume));
+    return {};
+  }
+
+  static void report(const std::string& what, const Json& summary) {
+    const auto size = [&](const char* path) {
+      return format_decimal_bytes(static_cast<uint64_t>(integer_at(summary, path)));
+    };
+    job_says(fmt::format("Saved {} ({}, {} new).", what, size("/total_bytes_processed"),
+                         size("/data_added")));
+  }
+
+  // Takes over the previous backup's entries that are `wanted`, unless this backup has newer ones.
+  Status carry_over(const std::function<bool(const Json&)>& wanted) {
+    if (previous_.is_null()) {
+      SKEP_TRY_ASSIGN(const Json backups, list_backups(job_.restic));
+      std::string id;
+      for (const Json& one : backups) {
+        if (text_at(one, "/Cluster") == cluster_) id = text_at(one, "/ID");
+      }
+      if (id.empty()) return {};
+      SKEP_TRY_ASSIGN(previous_, read_backup(job_.restic, id));
+    }
+    for (const Json& old : array_at(previous_, "/Volumes")) {
+      const auto is_newer = [&](const Json& one) { return is_same_volume(one, old); };
+      if (wanted(old) && std::ranges::none_of(volumes_, is_newer)) volumes_.push_back(old);
+    }
+    return {};
+  }
+
+  // Returns the folders of the `images` that this manager has in full.
+  Result<Strings> image_folders(const Json& images) {
+    if (::symlink(text_at(job_.request, "/ImageFolder").c_str(), "images") != 0)
+      return fail_errno("can't link the stored images");
+    std::set<std::string> folders;
+    for (const Json& image : images) {
+      const std::string folder = "images/" + model::split(text_at(image, "/Digest"), ':').back();
+      std::error_code error;
+      uint64_t bytes = 0;
+      for (std::filesystem::directory_iterator file(folder, error), end; !error && file != end;) {
+        bytes += file->file_size(error);
+        if (!error) file.increment(error);
+      }
+      if (error || std::cmp_less(bytes, integer_at(image, "/Size"))) {
+        note_failure("image " + text_at(image, "/Name"),
+                     "this manager has no whole copy of it yet");
+      } else {
+        folders.insert(folder);
+      }
+    }
+    return Strings(folders.begin(), folders.end());
+  }
+
+  // Writes the snapshot that makes this run a backup, and returns its short id.
+  Result<std::string> save_cluster(const Json& nodes) {
+    job_progress("Saving the cluster's state");
+    SKEP_TRY(download_snapshot(job_.daemon, Json{{"plain", true}}, "cluster.snapshot"));
+    SKEP_TRY_ASSIGN(const Json images, job_.daemon.get("/skep/v1/images"));
+    SKEP_TRY_ASSIGN(Strings words, image_folders(images));
+    const Json backup = {
+        {"Format", 1},        {"Cluster", cluster_}, {"Time", model::time_text(now())},
+        {"Nodes", nodes},     {"Images", images},    {"Failures", failures_},
+        {"Volumes", volumes_}};
+    SKEP_TRY(os::write_file("backup.json", indented(backup) + "\n"));
+    int64_t bytes = 0;
+    std::set<std::string> older_runs;
+    for (const Json& volume : volumes_) {
+      bytes += integer_at(volume, "/Bytes");
+      const std::string run = text_at(volume, "/Run");
+      if (run != run_ && older_runs.insert(run).second) words.push_back("--tag=uses=" + run);
+    }
+    words.insert(words.end(), {"backup.json", "cluster.snapshot", "--host=" + cluster_,
+                               fmt::format("--tag=skep-backup,{},run={},volumes={},bytes={}",
+                                           failures_.empty() ? "complete" : "partial", run_,
+                                           volumes_.size(), bytes)});
+    SKEP_TRY_ASSIGN(const Json summary, job_.restic.save(words));
+    report("the cluster's state and its stored images", summary);
+    return text_at(summary, "/snapshot_id").substr(0, 8);
+  }
+
+  const BackupJob& job_;
+  const std::string cluster_ = text_at(job_.request, "/Cluster");
+  const std::string run_ = std::to_string(now().unix_ns);
+  std::map<std::string, Status> commands_;  // each runs once, even if its task has several volumes
+  std::vector<Json> volumes_;               // the entries of backup.json
+  Strings failures_;
+  Json previous_;  // the last backup.json, from its first use
+};
+
+}  // namespace
+
+Result<Json> survey_volumes(const Daemon& daemon) {
+  SKEP_TRY_ASSIGN(Json volumes, daemon.get(kBackupsPath + "/volumes"));
+  SKEP_TRY_ASSIGN(const Json rows, daemon.get("/nodes"));
+  Json nodes = Json::array();
+  for (const Json& row : rows) {
+    if (flag_at(row, "/Status/Left")) continue;
+    Json node = {{"ID", text_at(row, "/ID")},
+                 {"Hostname", text_at(row, "/Description/Hostname")},
+                 {"Role", text_at(row, "/Spec/Role")},
+                 {"Ready", text_at(row, "/Status/State") == "ready"}};
+    if (const Status asked = add_labelled_volumes(daemon, node, volumes); !asked)
+      node["Error"] = asked.error().message;
+    nodes.push_back(std::move(node));
+  }
+  return Json{{"Volumes", volumes}, {"Nodes", nodes}};
+}
+
+Result<Json> save_backup(const BackupJob& job) {
+  return BackupRun(job).make();
+}
+
+}  // namespace skep::cli

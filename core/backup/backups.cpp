@@ -1,0 +1,191 @@
+// Targets come from the services' present specs, so a new label also counts for a volume that
+// exists already, and restarts no task.
+// SPDX-License-Identifier: Apache-2.0
+#include "core/backup/backups.hpp"
+
+#include <algorithm>
+
+#include "core/base/text.hpp"
+#include "core/model/stack.hpp"
+#include "core/rules/local_volumes.hpp"
+#include "core/rules/roles.hpp"
+#include "core/rules/system_objects.hpp"
+#include "core/store/volumes.hpp"
+
+namespace skep::backup {
+namespace {
+
+constexpr std::chrono::hours kOverdueAfter{1};
+
+// By name and, for a local volume, by node.
+using Targets = std::map<std::pair<std::string, model::NodeId>, Target>;
+
+// Raises the target's method to `method`, if that is stronger.
+void ask_for(Target& target, const std::string& method) {
+  const auto rank = [](const std::string& name) {
+    return std::ranges::find(model::kBackupMethods, name);
+  };
+  if (target.method.empty() || (!method.empty() && rank(method) > rank(target.method)))
+    target.method = method;
+}
+
+// Adds the data of `task`, whose service now has `spec`. If `only` is given, adds only that volume.
+void add_targets(Targets& all, const store::View& view, const model::Task& task,
+                 const model::ServiceSpec& spec, const std::string& only = "") {
+  const auto add = [&](const std::string& name, bool may_be_local, std::string label) {
+    if (name.empty() || (!only.empty() && name != only)) return;
+    if (label.empty()) label = model::label_value(spec.labels, model::kBackupLabel);
+    const bool of_cluster = store::volume_named(view, name) != nullptr;
+    const bool is_local = may_be_local && !of_cluster;
+    Target& target = all[{name, is_local ? task.node : model::NodeId()}];
+    target.name = name;
+    target.is_local = is_local;
+    if (!of_cluster) target.node = task.node;
+    target.services.insert(spec.name);
+    if (target.stack.empty()) target.stack = model::label_value(spec.labels, model::kStackLabel);
+    if (!label.starts_with(model::kBackupCommandPrefix)) return ask_for(target, label);
+    ask_for(target, "live");
+    if (!task.id || task.ended()) return;
+    // The role deploy may have written the command, and mustn't reach an older task's privileges.
+    if (model::host_access(*view.spec_of(task)).empty() || !model::host_access(spec).empty())
+      target.commands[task.id] = label.substr(model::kBackupCommandPrefix.size());
+  };
+  const store::Row<model::Node> node = view.node(task.node);
+  for (const model::Mount& mount : spec.task.container.mounts) {
+    if (!mount.is_volume() || mount.source.starts_with("group:")) continue;
+    add(model::mount_text(mount.source, task, spec, node.get()), model::may_be_local(mount),
+        mount.volume ? model::label_value(mount.volume->labels, model::kBackupLabel) : "");
+  }
+  for (const model::TaskVolume& one : task.volumes) {
+    if (!all.contains({one.name, model::NodeId()})) add(one.name, /*may_be_local=*/false, "");
+  }
+  for (const auto& names :
+       {model::anonymous_volumes_among(task, spec, task.status.anonymous_volumes),
+        model::data_binds(spec.task, spec.labels)}) {
+    for (const std::string& name : names) add(name, /*may_be_local=*/true, "");
+  }
+}
+
+}  // namespace
+
+std::vector<Target> targets(const store::View& view) {
+  Targets all;
+  std::map<std::string, std::set<uint64_t>> slots;  // that have a task, by service with data
+  view.each_service([&](const store::Row<model::Service>& service) {
+    const store::Row<model::ServiceSpec> spec = view.spec_of(*service);
+    if (model::is_system_name(service->name) ||
+        (spec->task.container.mounts.empty() && !model::keeps_anonymous_volumes(spec->labels)))
+      return;
+    std::set<uint64_t>& used = slots[service->name];
+    view.each_task_of_service(service->id, [&](const store::Row<model::Task>& task) {
+      if (!task->wanted() && !(service->job && view.node(task->node))) return;
+      used.insert(task->slot.number);
+      if (task->node) add_targets(all, view, *task, *spec);
+    });
+    for (const model::Mount& mount : spec->task.container.mounts) {
+      if (store::volume_named(view, mount.source))  // it needs no task
+        add_targets(all, view, model::Task(), *spec, mount.source);
+    }
+  });
+  // The claims have the data of replicas that wait for their node, and of services without tasks.
+  view.each<model::VolumeClaim>([&](const store::Row<model::VolumeClaim>& claim) {
+    const auto used = slots.find(claim->service);
+    if (used == slots.end() || !claim->node) return;
+    if (!used->second.empty() && !used->second.contains(claim->slot)) return;
+    const store::Row<model::Service> service = view.service_by_name(claim->service);
+    model::Task task;
+    task.service = service->id;
+    task.service_name = service->name;
+    task.slot.number = claim->slot;
+    task.node = claim->node;
+    task.status.anonymous_volumes = {claim->volume};
+    add_targets(all, view, task, *view.spec_of(*service), claim->volume);
+  });
+  view.each<model::ClusterVolume>([&](const store::Row<model::ClusterVolume>& volume) {
+    Target& target = all[{volume->spec.name, model::NodeId()}];
+    target.name = volume->spec.name;
+    target.is_local = false;
+    if (target.method.empty())
+      target.method = model::label_value(volume->spec.labels, model::kBackupLabel);
+  });
+  std::vector<Target> list;
+  for (auto& one : all) list.push_back(std::move(one.second));
+  return list;
+}
+
+std::set<std::string> uncovered(const store::View& view) {
+  const model::Backups& backups = view.cluster()->backups;
+  const std::set<std::string> labelled(backups.labelled.begin(), backups.labelled.end());
+  std::set<std::string> names;
+  for (const Target& target : targets(view)) {
+    if (target.method == "off") continue;
+    const bool is_chosen = !target.method.empty() || labelled.contains(target.name);
+    if (backups.location.empty() ? is_chosen : !is_chosen || model::names_a_bind(target.name))
+      names.insert(target.name);
+  }
+  return names;
+}
+
+Status validate(const model::Backups& backups) {
+  const std::string& location = backups.location;
+  if (!location.starts_with('/') && !location.starts_with("sftp:") &&
+      (!location.starts_with("s3:") || location.find('@') != std::string::npos)) {
+    return fail(ErrorKind::invalid,
+                "name a repository as s3:HOST/BUCKET, as sftp:USER@HOST:/FOLDER, or as the "
+                "absolute path of a folder on the manager");
+  }
+  for (const std::string& rule : model::split(backups.keep, ',')) {
+    const std::vector<std::string> parts = model::split(rule, '=');
+    if (parts.size() != 2 || !model::is_alphanumeric(parts[0]) ||
+        !model::is_among(parts[0], "last hourly daily weekly monthly yearly") ||
+        parts[1].starts_with('0') || !model::parse_number<uint16_t>(parts[1])) {
+      return fail(ErrorKind::invalid, "can't keep '" + rule +
+                                          "': expected last, hourly, daily, weekly, monthly or "
+                                          "yearly with a count above 0, as in daily=7,weekly=4");
+    }
+  }
+  return {};
+}
+
+Status replace(store::Draft& draft, model::Backups backups) {
+  model::Cluster cluster = *draft.cluster();
+  if (backups.revision++ != cluster.backups.revision)
+    return fail(ErrorKind::conflict, "the state of the backups has changed meanwhile; try again");
+  cluster.backups = std::move(backups);
+  draft.put(std::move(cluster));
+  return {};
+}
+
+model::Backups advance(const store::View& view, const Observer& observer) {
+  model::Backups next = view.cluster()->backups;
+  if (next.running_on) {
+    const store::Row<model::Node> node = view.node(next.running_on);
+    const bool is_lost = !node || !node->manager || node->is_down();
+    if (next.running_on == observer.self || (is_lost && observer.self == observer.leader)) {
+      next.running_on = {};
+      next.failure = "its manager stopped or was cut off; `skep backup run` repeats it";
+    }
+    return next;
+  }
+  const model::NodeId maker = next.folder_node ? next.folder_node : observer.leader;
+  if (next.location.empty() || maker != observer.self) return next;
+  const Result<model::Schedule> schedule = model::parse_schedule(next.schedule);
+  const Result<model::TimeZone> zone =
+      schedule.and_then([&](const model::Schedule& one) { return observer.find_zone(one.zone); });
+  if (!zone) {
+    next.failure = zone.error().message;
+  } else if (advance_schedule(next.times, *schedule, *zone, observer.now, model::LastRun::ended)) {
+    next.running_on = observer.self;
+  }
+  return next;
+}
+
+std::string why_overdue(const model::Backups& backups, model::WallTime now) {
+  if (!backups.times.next || now - backups.times.next <= kOverdueAfter) return "";
+  if (backups.running_on) return "the one before it is still running";
+  if (!backups.folder_node) return "the leader hasn't started it";
+  return "the repository is a folder on node " + backups.folder_node.str() +
+         ", which must be a running manager";
+}
+
+}  // namespace skep::backup

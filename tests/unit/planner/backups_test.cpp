@@ -1,0 +1,100 @@
+// Tests which volumes a backup saves, which manager starts it, and what `skep status` says of it.
+// SPDX-License-Identifier: Apache-2.0
+#include "core/backup/backups.hpp"
+
+#include <catch2/catch.hpp>
+
+#include "core/status/status.hpp"
+#include "tests/unit/planner/world.hpp"
+
+namespace skep::test {
+namespace {
+
+// Two nodes, of which the first leads, and a backup every hour.
+struct BackupWorld : World {
+  BackupWorld() : World(2) {
+    REQUIRE(keep({.location = "s3:host/bucket", .schedule = "0 * * * *", .keep = "last=1"}));
+    REQUIRE(keep(seen_by(0)));
+  }
+
+  const model::Backups& state() const { return store().cluster()->backups; }
+  Status keep(const model::Backups& next) { return ask(backup::replace, next); }
+  model::Backups seen_by(size_t index) const {
+    return backup::advance(store(), {node(index), node(0), now(), &model::only_utc});
+  }
+  std::string problems() const {
+    std::string text;
+    for (const status::Problem& one : status::assess(store(), {now(), node(0)}).problems) {
+      if (one.check == status::Check::backups) text += one.what + ";";
+    }
+    return text;
+  }
+  // A service with the volume "data".
+  static model::ServiceSpec database(const std::string& label, uint64_t replicas = 1) {
+    model::ServiceSpec made = spec("db", replicas);
+    made.task.container.mounts.push_back({.source = "data", .target = "/data"});
+    if (!label.empty()) made.labels["skep.backup"] = label;
+    return made;
+  }
+};
+
+TEST_CASE_METHOD(BackupWorld, "missed backups become one run, which only one manager starts") {
+  CHECK(seen_by(0) == state());
+  pass(std::chrono::hours(5));
+  CHECK(problems() == "a backup is overdue;");
+  CHECK(seen_by(1) == state());
+  const model::Backups rival =
+      backup::advance(store(), {node(1), node(1), now(), &model::only_utc});
+  REQUIRE(rival.running_on == node(1));
+  REQUIRE(keep(seen_by(0)));
+  CHECK_FALSE(keep(rival));
+  CHECK(state().running_on == node(0));
+  CHECK(problems().empty());
+  // The manager restarts, and finds its own run in the store.
+  REQUIRE(keep(seen_by(0)));
+  CHECK(problems() == "the last backup failed;");
+  CHECK(seen_by(0) == state());
+}
+
+TEST_CASE_METHOD(BackupWorld, "only the manager that has the folder backs up into it") {
+  model::Backups next = state();
+  next.folder_node = node(1);
+  REQUIRE(keep(next));
+  pass(std::chrono::hours(1));
+  CHECK(seen_by(0) == state());
+  CHECK(seen_by(1).running_on == node(1));
+}
+
+TEST_CASE_METHOD(BackupWorld, "a label covers an existing volume, also while it has no task") {
+  const model::ServiceId id = start(database(""));
+  CHECK(problems() == "no backup covers data;");
+  CHECK_FALSE(update(id, database("yes")));
+  REQUIRE(update(id, database("exec:sync")));
+  CHECK(problems().empty());
+  CHECK(backup::targets(store()).at(0).commands.at(tasks(id).at(0)->id) == "sync");
+  REQUIRE(scale(id, 0));
+  settle();
+  CHECK(backup::targets(store()).at(0).method == "live");
+  CHECK(backup::targets(store()).at(0).commands.empty());
+  REQUIRE(keep({.revision = state().revision}));
+  CHECK(problems() == "no backup covers data;");
+}
+
+TEST_CASE_METHOD(BackupWorld, "a mount's backup label beats the service's, on each node") {
+  model::ServiceSpec wanted = database("stop", 2);
+  wanted.task.container.mounts[0].volume.emplace().labels["skep.backup"] = "off";
+  start(wanted);
+  const std::vector<backup::Target> found = backup::targets(store());
+  REQUIRE(found.size() == 2);
+  CHECK(found[1].method == "off");
+  CHECK(problems().empty());
+}
+
+TEST_CASE("a retention that could keep no backup is refused") {
+  for (const char* keep : {"", "daily", "daily=0", "daily=-1", "tag=1", "last=1,", "=1"})
+    CHECK_FALSE(backup::validate({.location = "/backups", .keep = keep}));
+  CHECK(backup::validate({.location = "/backups", .keep = "last=1,yearly=10"}));
+}
+
+}  // namespace
+}  // namespace skep::test
